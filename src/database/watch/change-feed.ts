@@ -1,10 +1,10 @@
-// The change feed of a node: it follows partitions while somebody watches them.
+// The change feed of a node follows each partition for as long as a watch has keys in that partition.
 //
-// Watches need every change of their keys, in one order over all partitions, and a node without
-// watches must pay nothing. So the feed listens to the entries that the local replicas apply, copies
-// the changes of followed partitions into memory, and reports their keys. It schedules the rounds
-// that advance the resolved revision (resolved-revision.ts): at once after a change that somebody
-// waits for, otherwise a few times a second. It pins the MVCC history above the resolved revision.
+// Watches need every change of their keys, in one order over all partitions, and a node without watches must pay
+// nothing. So the feed listens to the entries that the local replicas apply, copies the changes of followed partitions
+// into memory, and reports their keys. It schedules the rounds that advance the resolved revision
+// (resolved-revision.ts): at once after a change that a watch waits for, otherwise a few times a second. It pins the
+// MVCC history above the resolved revision.
 
 import { CairnError } from '../../base/errors.js';
 import { groupBy } from '../../base/group-by.js';
@@ -24,19 +24,19 @@ import type { ChangedKey } from './change.js';
 import type { RecentChanges } from './recent-changes.js';
 import { ALONE_AFTER_MS, Followed, Resolver, type ResolverOptions } from './resolved-revision.js';
 
-/** The interval of rounds while nothing changes. Expiries are late by at most this. */
+/** The interval of rounds while nothing changes. It bounds the delay of an expiry event. */
 const IDLE_MS = 200;
 /** The interval if only consumers watch. A round over 64 partitions takes a millisecond of CPU. */
 const CONSUMER_IDLE_MS = 500;
-/** The shortest time between two rounds. Changes that come meanwhile share the next one. */
+/** The shortest time between two rounds. Changes that arrive meanwhile share the next round. */
 const BUSY_MS = 5;
-/** Recent changes are kept for this long after the last watch has ended: it may come back. */
+/** Recent changes are kept for this long after the last watch has ended, because its client may reconnect. */
 const KEPT_MS = 60_000;
 /** At this interval a node without watches drops the changes that nobody needs. */
 const UNWATCHED_MS = 1000;
-/** Another node polls the changes since its last round, which is at most this old. */
+/** The history of this last period stays pinned, because other nodes poll for the changes since their last round. */
 const POLLERS_LAG_MS = 2000;
-/** A partition that hangs keeps its history no longer than this. */
+/** A stalled partition pins the history for at most this long. */
 const PINNED_MS = 60_000;
 
 export interface ChangeFeedOptions extends ResolverOptions {
@@ -58,13 +58,13 @@ export class ChangeFeed {
   readonly #clock: Clock;
   readonly #followed: (Followed | undefined)[] = [];
   readonly #rows = new RowReader();
-  /** The newest change that somebody waits for. */
+  /** The newest revision that a watch is waiting for. */
   #wanted: Revision = 0;
-  /** The newest change that somebody needs, but not at once. */
+  /** The newest revision that the next round must cover, but that does not justify an earlier round. */
   #wantedLater: Revision = 0;
   #startedMs = -Infinity;
   #timer: Timer | null = null;
-  /** The next round begins in this loop turn, or as soon as it may. */
+  /** True if a round is scheduled for this loop turn, or for the end of `BUSY_MS`. */
   #isDue = false;
   #pin: RevisionPin | null = null;
   #isClosed = false;
@@ -117,7 +117,7 @@ export class ChangeFeed {
     if (this.#timer === null) this.#later(UNWATCHED_MS);
   }
 
-  /** With `mayComeBack`, recent changes are still kept for a while. */
+  /** With `mayComeBack`, recent changes are kept for `KEPT_MS`, in case the client reconnects. */
   unfollow(partitions: readonly number[], mayComeBack = true): void {
     for (const partition of partitions) {
       const followed = this.#followed[partition]!;
@@ -130,7 +130,7 @@ export class ChangeFeed {
     return this.#followed[partition] !== undefined;
   }
 
-  /** All changes of these partitions up to this revision can be read. 0: not known yet. */
+  /** Returns the revision up to which all changes of these partitions can be read, or 0 before their first round. */
   resolvedRevision(partitions: readonly number[]): Revision {
     let lowest = Infinity;
     for (const partition of partitions) lowest = Math.min(lowest, this.#followed[partition]!.resolved);
@@ -138,8 +138,7 @@ export class ChangeFeed {
   }
 
   /**
-   * No change of these partitions has a higher revision so far, and no round that runs goes beyond
-   * it.
+   * Returns an upper bound of the revisions that these partitions have applied, and that running rounds will resolve.
    */
   horizon(partitions: readonly number[]): Revision {
     const { host } = this.#options;
@@ -147,7 +146,7 @@ export class ChangeFeed {
     return Math.max(host.now(), this.#wanted, this.#wantedLater, this.resolver.newestElsewhere, ...applied);
   }
 
-  /** A replica that has applied this index has all resolved changes of the partition. */
+  /** Returns the log index that a replica must have applied to contain all resolved changes of the partition. */
   indexOf(partition: number): number {
     return this.#followed[partition]!.index;
   }
@@ -164,19 +163,19 @@ export class ChangeFeed {
     return partitions.filter((partition) => this.#followed[partition]!.advancedMs < sinceMs);
   }
 
-  /** False if certainly nothing in the partition expires in (after, upTo]. */
+  /** Returns false only if no key of the partition can have expired in (after, upTo]. */
   mayHaveExpired(partition: number, after: Revision, upTo: Revision): boolean {
     const followed = this.#followed[partition];
     return followed === undefined || followed.expiries.mayBeIn(after, upTo, followed.resolved);
   }
 
-  /** Somebody waits until all changes up to this revision can be read. */
+  /** Requests a round that resolves this revision as soon as possible. */
   want(revision: Revision): void {
     if (revision > this.#wanted) this.#wanted = revision;
     this.#soon();
   }
 
-  /** The next round covers this revision, but begins no sooner for it. */
+  /** Makes the next round cover this revision, without starting that round earlier. */
   wantLater(revision: Revision): void {
     if (revision > this.#wantedLater) this.#wantedLater = revision;
   }
@@ -202,7 +201,7 @@ export class ChangeFeed {
     const revision = bugPlanted('watch-entry-revision') ? entryRevision : this.#rows.revision;
     const { recent, onChange, mirrorView } = this.#options;
     const isWanted = onChange(bytes, keyStart, keyLength, revision) || !isSelective;
-    // The rows of a copy are not in the order of revisions, and no watch will get them.
+    // A mirror's copy does not arrive in revision order, and no watch receives its rows.
     if (isWanted && mirrorView?.position.isCopying !== true) recent.add(partition, revision, this.#rows);
     else recent.skip(partition, revision);
   }
@@ -216,13 +215,15 @@ export class ChangeFeed {
     if (appliedRevision > followed.resolved) this.#options.onUnknown(appliedRevision);
   }
 
-  /** The watermark of a mirror has moved. If its history now begins later, each topic must find that out. */
+  /**
+   * Called when a mirror's watermark moves. If history was lost, each topic must check whether it has missed changes.
+   */
   #moved(before: MirrorPosition, { historyFrom, mark }: MirrorPosition): void {
     if (historyFrom > before.historyFrom) this.#options.onUnknown(historyFrom);
     if (mark !== before.mark && this.#followed.some(Boolean)) this.#soon();
   }
 
-  /** A mirror judges time by its watermark. */
+  /** The current revision. On a mirror, this is the watermark. */
   get #now(): Revision {
     const { mirrorView, host } = this.#options;
     return mirrorView?.position.isOn === true ? mirrorView.revision : host.now();
@@ -269,8 +270,7 @@ export class ChangeFeed {
         this.#options.recent.end(partition);
         this.#followed[partition] = undefined;
       } else if (consumedUpTo !== null) {
-        // Otherwise a backup would keep 64 MB, and their growth would cause full garbage
-        // collections.
+        // Otherwise a backup would fill all the memory for recent changes, which causes full garbage collections.
         this.#options.recent.dropUpTo(partition, consumedUpTo);
         followed.isSelective = true;
       }
@@ -278,9 +278,9 @@ export class ChangeFeed {
   }
 
   /**
-   * Pins the history from the resolved revision on. Otherwise a short history window could take
-   * what a key had when it expired. Also keeps the last seconds for nodes that poll, and for
-   * clients that come back.
+   * Pins the history from the resolved revision on. With a short history window, a compaction could otherwise drop an
+   * expired value before its event is read. The last seconds also stay pinned for polling nodes and reconnecting
+   * clients.
    */
   #movePin(nowMs: number): void {
     const { engine } = this.#options;
@@ -293,7 +293,7 @@ export class ChangeFeed {
       if (nowMs - leftMs < KEPT_MS) lowest = Math.min(lowest, now - POLLERS_LAG_MS * REVISIONS_PER_MS);
     }
     const former = this.#pin;
-    // A snapshot that comes raises the floor, and waits until nothing below is pinned.
+    // An incoming Raft snapshot raises the history floor, and waits until no pin is below that floor.
     const wanted = Math.max(lowest, now - PINNED_MS * REVISIONS_PER_MS, engine.historyFloor);
     this.#pin = lowest < Infinity ? engine.pinRevision(wanted) : null;
     former?.release();

@@ -19,22 +19,20 @@ export interface ChangesRequest extends Omit<StoredRequest, 'maxChanges'> {
   readonly needsAllPrevious?: boolean;
   /** The keys are in the etcd keyspace, so they never expire. The value of each `previous` is its whole record. */
   readonly isEtcd?: boolean;
-  /** If all changes are in memory here, the list has only a small part of them. */
+  /** Requests a small part of the backlog at a time. It applies only if all changes are in this node's memory. */
   readonly inSlices?: boolean;
-  /** If all replicas are here, a list from tables has no more changes than one from memory. */
+  /** Limits a list from the tables to `MAX_CHANGES`. It applies only if all replicas are on this node. */
   readonly isShort?: boolean;
   /** Above this revision, the memory of this node has skipped no change of these ranges. */
   readonly recordedFrom?: Revision;
 }
 
-/**
- * For each partition the index up to which a replica must have applied to show all up to `upTo`.
- */
+/** Returns the log index that a replica of the partition must have applied to contain all changes up to `upTo`. */
 export type IndexOf = (partition: number) => number;
 
 /** Reads changes from other nodes. */
 export interface ChangesElsewhere {
-  /** `here`: why this node can't read them itself. */
+  /** `here` is the error with which the local read has failed, if there was a local read. */
   read(request: ChangesRequest, indexOf: IndexOf, here?: CairnError): Promise<ChangeList>;
 }
 
@@ -44,13 +42,13 @@ export interface ChangeReaderOptions {
   readonly recent: RecentChanges;
   readonly stored: StoredChanges;
   readonly elsewhere: ChangesElsewhere;
-  /** False if certainly nothing in the partition expired after `after`, up to `upTo`. */
+  /** Returns false only if no key of the partition can have expired in (after, upTo]. */
   readonly mayHaveExpired: (partition: number, after: Revision, upTo: Revision) => boolean;
 }
 
-/** A list of recent changes ends after about this many. */
+/** The approximate maximum number of changes in a list from memory. */
 const MAX_CHANGES = 1000;
-/** `previous` asks for this many keys at once. */
+/** The maximum number of keys that one call of `previous` looks up. */
 const MAX_PREVIOUS = 256;
 /** A slice has at least this many changes, which take a backup about 0.2 ms. */
 const SLICE_CHANGES = 48;
@@ -73,7 +71,7 @@ export class ChangeReader {
     const here = request.partitions.filter((partition) => groups[partition]!.appliedIndex >= indexOf(partition));
     const others = without(request.partitions, here);
     const lists: Promise<ChangeList>[] = [];
-    // Lists are cut to the shortest one, so other nodes would send the same changes for each slice.
+    // A merged list ends where its shortest input ends, so other nodes would resend their changes for each slice.
     const inSlices = request.inSlices === true && others.length === 0;
     const isShort = request.isShort === true && others.length === 0;
     if (here.length > 0) {
@@ -83,7 +81,7 @@ export class ChangeReader {
     return mergeLists(await Promise.all(lists));
   }
 
-  /** The request is for all keys. Returns a packed list if its changes are all in memory here, or null. */
+  /** Returns the changes of all keys as a packed list, or null if some changes are not in this node's memory. */
   pack(request: ChangesRequest, indexOf: IndexOf, room: Uint8Array): ChangeList | null {
     const { groups, recent } = this.#options;
     const { partitions, after, within, upTo, recordedFrom } = request;
@@ -92,9 +90,7 @@ export class ChangeReader {
     return within === null && partitions.every(isInMemory) ? recent.pack(partitions, after, upTo, room) : null;
   }
 
-  /**
-   * A snapshot may replace the history here, or a replica may leave. Then another node may have it.
-   */
+  /** Falls back to other nodes, because the local replica may be removed, or lose its history to a Raft snapshot. */
   async #readHereOrElsewhere(request: ChangesRequest, indexOf: IndexOf): Promise<ChangeList> {
     try {
       return await this.readHere(request);
@@ -106,7 +102,7 @@ export class ChangeReader {
     }
   }
 
-  /** Reads partitions whose replica here has applied what the request needs. */
+  /** Reads from the local replicas, which must have applied all changes that the request covers. */
   async readHere(request: ChangesRequest): Promise<ChangeList> {
     const { groups, recent, stored, mayHaveExpired } = this.#options;
     const { partitions, after, within, withPrevious, maxBytes, isEtcd = false } = request;
@@ -150,8 +146,8 @@ export class ChangeReader {
   }
 
   /**
-   * The change at `from` is one without `previous`. Returns it and perhaps some that follow, with
-   * what their keys had before. Rejects as `read`.
+   * Looks up the missing previous version of `changes[from]`, and perhaps of the changes after it. Returns the
+   * completed changes. Rejects with the same errors as `read`.
    */
   async previous(
     changes: readonly Change[],
@@ -180,7 +176,7 @@ export class ChangeReader {
     }
   }
 
-  /** The changes have the same partition and revision. */
+  /** All of `wanted` must have the same partition and revision. */
   async #previousElsewhere(
     wanted: readonly Change[],
     indexOf: IndexOf,
@@ -199,12 +195,12 @@ export class ChangeReader {
       change.previous !== undefined && i < wanted.length && compareBytes(keyOf(change), keyOf(wanted[i]!)) === 0;
     const found = takeWhile(list.changes, isWanted);
     if (found.length > 0) return found;
-    // The changes of a revision have another order in memory than in tables.
+    // The other node may order the changes of a revision differently. A request for one key avoids that problem.
     if (wanted.length > 1) return this.#previousElsewhere(wanted.slice(0, 1), indexOf, isEtcd, here);
     throw new CairnError('protocol_error', `expected a change at revision ${revision} from another node, found none`);
   }
 
-  /** Returns a function that throws if one of the replicas has left since. */
+  /** Returns a function that throws if one of the local replicas has been removed or replaced since this call. */
   #replicaCheck(partitions: readonly number[]): () => void {
     const { groups } = this.#options;
     const replicas = partitions.map((partition) => groups[partition]!.replicaId);
@@ -225,7 +221,7 @@ function takeWhile<T>(items: readonly T[], holds: (item: T, index: number) => bo
   return end < 0 ? items : items.slice(0, end);
 }
 
-/** `some` is a part of `all`, and mostly the whole. */
+/** `some` must be a subset of `all`. Usually both are equal, which needs no search. */
 function without(all: readonly number[], some: readonly number[]): readonly number[] {
   if (some.length === 0) return all;
   return some.length === all.length ? [] : all.filter((partition) => !some.includes(partition));

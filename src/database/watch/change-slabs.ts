@@ -1,6 +1,6 @@
-// Recent changes live long enough to reach V8's old generation, which frees memory only in a full
-// collection. With new slabs for all changes, a node that writes at its best rate has several of those
-// a second. So a slab is used again when its changes are dropped, unless a reader may have views of it.
+// Recent changes live long enough to reach V8's old generation, which only a full garbage collection frees. If every
+// slab were newly allocated, a node under full write load would run several full collections a second. So a slab is
+// reused when its changes are dropped, unless a reader may still have views of the slab.
 
 import type { Revision } from '../../base/times.js';
 
@@ -9,19 +9,19 @@ const SLAB_BYTES = 16 << 10;
 const LARGE_BYTES = SLAB_BYTES / 8;
 const MAX_SPARE = 256;
 
-/** All partitions share them. */
+/** The slabs that are free for reuse. All partitions share this list. */
 export type SpareSlabs = Uint8Array[];
 
 interface Slab {
   readonly bytes: Uint8Array;
-  /** The highest revision in it. */
+  /** The highest revision of the changes in this slab. */
   newest: Revision;
   isLent: boolean;
 }
 
 /** The memory for the recent changes of one partition. */
 export class ChangeSlabs {
-  /** The memory of the last `take`. */
+  /** The buffer to which the offset from the last `take` refers. */
   bytes: Uint8Array = new Uint8Array(0);
   readonly #spare: SpareSlabs;
   #current: Slab = { bytes: this.bytes, newest: 0, isLent: true };
@@ -33,7 +33,7 @@ export class ChangeSlabs {
     this.#spare = spare;
   }
 
-  /** Returns the offset of room in `bytes` for a change of this revision. */
+  /** Reserves `length` bytes for a change of this revision, and returns their offset in `bytes`. */
   take(length: number, revision: Revision): number {
     if (length > LARGE_BYTES) {
       this.bytes = new Uint8Array(length);
@@ -47,13 +47,13 @@ export class ChangeSlabs {
     return this.#used - length;
   }
 
-  /** A reader may keep views of all changes so far, so their slabs are left to the garbage collector. */
+  /** Excludes the current slabs from reuse, because a reader may keep views of their changes. */
   lent(): void {
     this.#current.isLent = true;
     if (this.#full.length > 0) this.#full.length = 0;
   }
 
-  /** The changes up to this revision are not read any more. */
+  /** Releases the slabs that have no change above `upTo` for reuse. */
   dropped(upTo: Revision): void {
     const kept = this.#full.findIndex(({ newest }) => newest > upTo);
     for (const { bytes } of this.#full.splice(0, kept < 0 ? Infinity : kept)) {

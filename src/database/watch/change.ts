@@ -5,15 +5,15 @@ import type { Revision } from '../../base/times.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import { isAbsentAt, isTombstone } from '../../storage/lsm/record.js';
 
-/** A list ends after about this many bytes, but has whole revisions. */
+/** The approximate maximum size of a list. A list exceeds it rather than split the writes of one revision. */
 export const LIST_BYTES = 1 << 20;
-/** A list ends after this many changes, even if few of them are wanted. */
+/** A list ends after this many changes were examined, even if few of them are in the requested ranges. */
 export const MAX_LOOKED_AT = 20_000;
 
-/** Only a filter gives `leave`: a put has replaced a value that matched by one that does not. */
+/** `leave` occurs only with a filter: a put has replaced a matching value by a value that does not match. */
 export type ChangeKind = 'put' | 'delete' | 'expire' | 'leave';
 
-/** One change of one key, as a view of memory that stays as it is. */
+/** One change of one key. The bytes that it refers to are never overwritten. */
 export interface Change {
   readonly kind: ChangeKind;
   readonly revision: Revision;
@@ -55,13 +55,13 @@ export interface ChangeList {
    * `to`, this is the expiry index key of the last one. Otherwise null.
    */
   readonly within: Uint8Array | null;
-  /** Only on request: the changes are here, and `changes` is empty. */
+  /** Present only for a watch that requested packed changes. `changes` is then empty. */
   readonly packed?: PackedChanges;
 }
 
 /**
- * What was written to all keys, without what has expired. The changes of one partition are together,
- * and in the order of their revisions.
+ * The writes to all keys, without expiry events. They are grouped by partition, and sorted by revision within each
+ * group.
  */
 export interface PackedChanges {
   /** Each row has a revision of its own (replication/groups/rows.ts). The watch's next list overwrites them. */
@@ -79,9 +79,7 @@ export interface ListRequest {
   readonly maxBytes: number;
 }
 
-/**
- * What a write has done to a key. A value may expire at once: then the key is absent from there on.
- */
+/** Returns the event type of a write. A value that has already expired when it is written counts as an expiry. */
 export function kindOfRecord(bytes: Uint8Array, recordStart: number, revision: Revision): ChangeKind {
   if (isTombstone(bytes, recordStart)) return 'delete';
   return isAbsentAt(bytes, recordStart, revision) ? 'expire' : 'put';

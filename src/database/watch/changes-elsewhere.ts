@@ -13,7 +13,7 @@ import { CHANGES, type ChangesResponse, type ChangesPoll } from './changes-rpc.j
 import type { OnPolled, PolledPart } from './resolved-revision.js';
 
 export interface ChangesElsewhereOptions extends ClusterContext {
-  /** Knows which nodes have a partition. */
+  /** Finds the nodes that have a replica of a partition. */
   readonly parts: PartReads;
 }
 
@@ -24,10 +24,7 @@ interface ReadPart {
 
 const RESPONSE_MS = 2000;
 
-/**
- * Gets changes of partitions that have no replica here from nodes that have one, and gives other
- * nodes what the local replicas have.
- */
+/** Reads changes from other nodes if the local replicas lack them, and serves such reads for other nodes. */
 export class ChangesElsewhere {
   readonly #options: ChangesElsewhereOptions;
   #feed: ChangeFeed | null = null;
@@ -37,7 +34,7 @@ export class ChangesElsewhere {
     this.#options = options;
   }
 
-  /** Sets what the requests of other nodes are served from. */
+  /** Provides the feed and the reader with which `handle` serves other nodes. */
   serve(feed: ChangeFeed, reader: ChangeReader): void {
     this.#feed = feed;
     this.#reader = reader;
@@ -45,7 +42,7 @@ export class ChangesElsewhere {
 
   // --- Requests to other nodes.
 
-  /** Reads one list of changes. `here`: why this node can't read them itself. */
+  /** Reads one list of changes. `here` is the error with which the local read has failed, if there was a local read. */
   async read(request: ChangesRequest, indexOf: IndexOf, here?: CairnError): Promise<ChangeList> {
     const maxBytes = Math.min(request.maxBytes, this.#options.parts.pageBytes);
     const { nodeId, host } = this.#options;
@@ -100,8 +97,8 @@ export class ChangesElsewhere {
   // --- Requests of other nodes.
 
   /**
-   * Rejects with `not_leader` if a partition has no replica here, with `not_ready` if it is behind,
-   * and with `history_gone`.
+   * Rejects with `not_leader` if a partition has no local replica, with `not_ready` if the replica lags, or with
+   * `history_gone`.
    */
   async handle({ indexes, keysOnly, ...request }: ChangesPoll): Promise<ChangesResponse> {
     const { partitions, after } = request;
@@ -111,7 +108,8 @@ export class ChangesElsewhere {
     this.#feed!.remember(partitions);
     const replicas = {
       applied: groups.map(({ appliedIndex }) => appliedIndex),
-      // No heartbeat brings the leaders' clocks to a node without a replica, and keys expire by those clocks.
+      // Keys expire by the leaders' clocks. A node without a replica gets no heartbeats, so it learns those clocks
+      // here.
       newest: Math.max(...groups.map(({ appliedRevision, raft }) => Math.max(appliedRevision, raft.confirmedClock))),
     };
     const readUpTo = (upTo: number): Promise<ChangeList> =>

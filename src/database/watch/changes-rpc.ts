@@ -80,7 +80,7 @@ function fieldsOf(change: Change): ChangeFields {
   };
 }
 
-/** Copies the key and the record, as the message has much else. */
+/** Copies the key and the record, so that the change does not keep the whole message in memory. */
 function changeOf({ revision, partition, key, record, place, previous }: ChangeFields): Change {
   const keyBytes = key ?? NO_BYTES;
   const recordBytes = record ?? NO_BYTES;

@@ -51,7 +51,7 @@ export interface ConsumersOptions extends Pick<ClusterContext, 'clock' | 'logger
 
 export interface ConsumerSpec extends HoldLimits {
   readonly name: string;
-  /** A consumer that is off holds nothing. Every compaction calls this. */
+  /** While this returns false, the consumer retains no history. Every compaction calls it. */
   readonly isOn: () => boolean;
   /**
    * Fetches the revision from which the consumer needs the history, from the node that runs it.
@@ -100,13 +100,13 @@ export class Consumers {
   }
 }
 
-/** One consumer as this node knows it. */
+/** The retention hold of one consumer on this node. */
 export class Consumer {
-  /** The disk has room for the history that this consumer holds. */
+  /** False while the disk has less than `minFreeBytes` free, which suspends the hold. */
   hasRoom = true;
   readonly #options: ConsumersOptions;
   readonly #spec: ConsumerSpec;
-  /** 0 until the checkpoint is known, which holds all history. */
+  /** 0 until the checkpoint is known. Meanwhile the hold retains as much history as its limits allow. */
   #checkpoint: Revision = 0;
   #timer: Timer | null;
 
@@ -116,7 +116,7 @@ export class Consumer {
     this.#timer = options.clock.setTimer(0, () => void this.#poll());
   }
 
-  /** The versions that are visible from this revision on must stay. Infinity holds nothing. */
+  /** Compactions must keep the versions that are visible from this revision on. Infinity if the hold is inactive. */
   get heldFrom(): Revision {
     const { isOn, historyMs } = this.#spec;
     if (!isOn() || !this.hasRoom) return Infinity;

@@ -59,7 +59,7 @@ export class EtcdChanges {
     this.#index = index;
   }
 
-  /** A key of the topic may have changed at this revision. */
+  /** Notifies the topic's listeners that one of its keys may have changed at this revision. */
   changed(topic: Topic, revision: Revision): void {
     if (revision <= this.#resolved || revision <= topic.newest) return;
     topic.newest = revision;

@@ -22,7 +22,7 @@ export interface ExpiryScanOptions extends ChangeListener {
 
 /** What the scans know of the expiries in one partition. */
 export class Expiries {
-  /** Nothing expires between the resolved revision and this one. 0: not known. */
+  /** No key expires between the resolved revision and this revision. 0 if the next expiry is unknown. */
   next: Revision = 0;
   /** The latest expiry above `knownFrom`. */
   last: Revision = 0;
@@ -30,13 +30,13 @@ export class Expiries {
   /** How many scans are running. */
   scans = 0;
 
-  /** The local replica did not see all that expired. */
+  /** Discards what the scans have found. Called when the local replica may have missed expiries. */
   forget(): void {
     this.next = 0;
     this.knownFrom = LATEST;
   }
 
-  /** False if certainly nothing expires in (after, upTo]. */
+  /** Returns false only if no key can expire in (after, upTo]. */
   mayBeIn(after: Revision, upTo: Revision, resolved: Revision): boolean {
     if (this.scans > 0 || after < this.knownFrom || this.last > after) return true;
     return upTo > resolved && upTo >= this.next;
@@ -54,13 +54,13 @@ export interface Advance {
   readonly to: Revision;
 }
 
-/** Reports the keys that expire during these advances. Null if there are certainly none. */
+/** Reports the keys that expire during these advances. Returns null if no scan is needed. */
 export function reportExpiries(options: ExpiryScanOptions, advances: readonly Advance[]): Promise<void> | null {
   const floor = options.engine.historyFloor;
   for (const { followed, to } of advances) {
     if (followed.resolved === 0 || followed.resolved >= floor || followed.expiries.next > floor) continue;
-    // A compaction may have dropped what expired up to the history floor. So each topic reads for
-    // itself, and a watch that needs this history ends.
+    // A compaction may have dropped the expiries up to the history floor. So each topic reads this period itself, and a
+    // watch that needs the lost history ends with an error.
     followed.expiries.forget();
     options.onUnknown(to);
   }
@@ -75,11 +75,11 @@ async function scan({ stored, onChange, onUnknown }: ExpiryScanOptions, advances
   const last = Math.max(...advances.map(({ to }) => to));
   const all = advances.map(({ followed }) => followed.expiries);
   for (const expiries of all) {
-    // Writes that are applied during the scan lower it.
+    // Writes that are applied during the scan lower `next` again.
     expiries.next = LATEST;
     expiries.scans++;
   }
-  // With few topics it is cheaper when each looks for its own keys.
+  // If there are few topics and many expiries, it is cheaper to let each topic scan for its own keys.
   const limit = MAX_EXPIRING * Math.max(1, ...advances.map(({ followed }) => followed.topics));
   try {
     const next = await stored.eachExpiring([...byPartition.keys()], after, last, limit, (partition, key, expiry) => {

@@ -64,7 +64,7 @@ export class RangeIndex<T extends HasRanges> {
   }
 }
 
-/** Of ranges in order and without overlaps: the index of the first one that ends behind the key. */
+/** Returns the index of the first range that ends after the key. The ranges must be sorted and disjoint. */
 export function firstRangeFrom(ranges: readonly KeyRange[], key: Uint8Array, start: number, length: number): number {
   let low = 0;
   let high = ranges.length;
@@ -82,10 +82,7 @@ export function isInRanges(ranges: readonly KeyRange[], key: Uint8Array, start: 
   return startKey !== undefined && compareRanges(key, start, length, startKey, 0, startKey.length) >= 0;
 }
 
-/**
- * Whether each of the `inner` ranges lies in one of the `outer` ones, which are in order and
- * without overlaps.
- */
+/** Whether each `inner` range lies within an `outer` range. The outer ranges must be sorted and disjoint. */
 export function coversRanges(outer: readonly KeyRange[], inner: readonly KeyRange[]): boolean {
   return inner.every(({ startKey, endKey }) => {
     const around = outer[firstRangeFrom(outer, startKey, 0, startKey.length)];

@@ -14,14 +14,14 @@ import { firstAbove, RevisionMerge } from './revision-merge.js';
 
 /** The changes of all partitions together take at most this much memory. */
 export const MAX_RECENT_BYTES: number = 64 << 20;
-/** About what a change takes in the lists of its partition. */
+/** The approximate memory that one change takes in the arrays of `Recent`. */
 const LISTED_BYTES = 40;
 /** A packed list ends after about this many changes. */
 const MAX_PACKED = 16_384;
 /** If the changes do not fit, the next attempt aims to fill this share of the buffer. */
 const FILLED_SHARE = 0.75;
 
-/** The record follows the key. */
+/** In `bytes`, the record directly follows the key. */
 export type ChangedRow = Pick<RowReader, 'bytes' | 'keyStart' | 'keyLength' | 'recordLength'>;
 
 /**
@@ -32,11 +32,11 @@ export type ChangedRow = Pick<RowReader, 'bytes' | 'keyStart' | 'keyLength' | 'r
 class Recent {
   /** All changes above this revision are here. */
   from: Revision;
-  /** The newest change that was left out, as no topic had its key. */
+  /** The revision of the newest change that was not copied, because no topic covered its key. */
   skipped: Revision = 0;
   bytes = 0;
   readonly revisions: Revision[] = [];
-  /** For each revision: in which slab its change is, and where. */
+  /** The slab and the offset of each change, in the order of `revisions`. */
   readonly slabs: Uint8Array[] = [];
   readonly starts: number[] = [];
   readonly memory: ChangeSlabs;
@@ -46,7 +46,7 @@ class Recent {
     this.memory = new ChangeSlabs(spare);
   }
 
-  /** The changes in (after, upTo]. Those that follow each other in a slab share a view. */
+  /** Returns the rows of the changes in (after, upTo]. Adjacent rows of a slab share one view. */
   runs(after: Revision, upTo: Revision): Uint8Array[] {
     const { revisions, slabs, starts } = this;
     const runs: Uint8Array[] = [];
@@ -60,13 +60,13 @@ class Recent {
   }
 }
 
-/** The last changes of partitions that somebody watches, as the local replicas have applied them. */
+/** An in-memory copy of the latest changes that the local replicas of watched partitions have applied. */
 export class RecentChanges {
   readonly #partitions: (Recent | undefined)[] = [];
   readonly #spare: SpareSlabs = [];
   readonly #maxBytes: number;
   #bytes = 0;
-  /** The newest change of any partition that was left out. */
+  /** The highest `skipped` revision of all partitions. */
   newestSkipped: Revision = 0;
 
   constructor(maxBytes: number = MAX_RECENT_BYTES) {
@@ -77,7 +77,7 @@ export class RecentChanges {
     return this.#bytes;
   }
 
-  /** The caller adds or skips each change of the partition above `from`. Forgets what was here. */
+  /** Discards the partition's changes. From here on, the caller must `add` or `skip` each change above `from`. */
   begin(partition: number, from: Revision): void {
     this.end(partition);
     this.#partitions[partition] = new Recent(from, this.#spare);
@@ -106,7 +106,7 @@ export class RecentChanges {
     if (revision > this.newestSkipped) this.newestSkipped = revision;
   }
 
-  /** Each partition must have all changes above `after`. */
+  /** Counts the changes above `after`. `hasAllAfter` must hold for each partition. */
   countAfter(partitions: readonly number[], after: Revision): number {
     let count = 0;
     for (const partition of partitions) {
@@ -123,12 +123,12 @@ export class RecentChanges {
     const length = keyLength + recordLength;
     const start = memory.take(OWN_HEAD_BYTES + length, revision);
     const slab = memory.bytes;
-    // Most entries have one row. Copying it with its old head saves a view.
+    // Most entries have one row. Copying the whole entry and overwriting its header avoids allocating a view.
     const isAlone = keyStart <= OWN_HEAD_BYTES && keyStart + length === bytes.length;
     if (isAlone) slab.set(bytes, start + OWN_HEAD_BYTES - keyStart);
     else slab.set(bytes.subarray(keyStart, keyStart + length), start + OWN_HEAD_BYTES);
     writeOwnHead(slab, start, keyLength, recordLength, revision);
-    // What a transaction over several partitions has written comes with a later entry.
+    // Revisions may arrive out of order: the rows of a two-phase commit are applied only when its intent is resolved.
     let at = revisions.length;
     for (; at > 0 && revisions[at - 1]! > revision; at--) {
       revisions[at] = revisions[at - 1]!;
@@ -142,7 +142,7 @@ export class RecentChanges {
     while (this.#bytes > this.#maxBytes) this.#dropSome();
   }
 
-  /** Each partition must have all changes above `after`. */
+  /** `hasAllAfter` must hold for each partition. */
   read(partitions: readonly number[], request: ListRequest): ChangeList {
     const { ranges, after, upTo, maxChanges, maxBytes } = request;
     const recents = partitions.map((partition) => this.#partitions[partition]!);
@@ -169,8 +169,8 @@ export class RecentChanges {
   }
 
   /**
-   * Copies the changes of all keys into `room`, without an object for each. Null if those of the next
-   * revision alone are too large. Each partition must have all changes above `after`.
+   * Copies the changes of all keys into `room`, without creating an object per change. Returns null if not even the
+   * next revision fits. `hasAllAfter` must hold for each partition.
    */
   pack(partitions: readonly number[], after: Revision, upTo: Revision, room: Uint8Array): ChangeList | null {
     const recents = partitions.map((partition) => this.#partitions[partition]!);
@@ -186,7 +186,7 @@ export class RecentChanges {
     }
   }
 
-  /** The highest revision from `low` to `high` that leaves at least this many changes above it. */
+  /** Returns the highest revision from `low` to `high` that has at least `left` changes above it. */
   #endOf(partitions: readonly number[], low: Revision, high: Revision, left: number): Revision {
     if (this.countAfter(partitions, high) >= left) return high;
     while (high - low > 1) {
@@ -201,7 +201,7 @@ export class RecentChanges {
     this.#drop(this.#partitions[partition]!, revision);
   }
 
-  /** Drops the oldest eighth of the partition that takes the most. */
+  /** Drops the oldest eighth of the changes of the partition that uses the most memory. */
   #dropSome(): void {
     let largest: Recent | undefined;
     for (const recent of this.#partitions) if (recent && recent.bytes > (largest?.bytes ?? 0)) largest = recent;

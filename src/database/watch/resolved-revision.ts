@@ -18,12 +18,12 @@ import type { OpenRecords } from '../transactions/open-records.js';
 import type { ChangedKey } from './change.js';
 import { Expiries, reportExpiries, type ExpiryScanOptions } from './expiry-scan.js';
 
-/** A partition that takes longer than this is resolved alone, so that it delays no other. */
+/** A partition whose round takes longer than this gets its own round, so that it delays no other partition. */
 export const ALONE_AFTER_MS = 1000;
 /** A round closes a timestamp at the leaders, waits for a replica and polls it: up to four round trips. */
 const ROUND_TRIPS = 4;
 
-/** A partition whose changes another node knows. */
+/** A partition whose changes are polled from another node. */
 export interface PolledPart {
   readonly partition: number;
   readonly resolved: Revision;
@@ -32,8 +32,8 @@ export interface PolledPart {
 }
 
 /**
- * Reports the new resolved revision of a part. `isUnknown`: keys that were not reported may have
- * changed too. `newest`: the newest revision that the other node has applied.
+ * Reports the new resolved revision of a partition. `isUnknown` is true if unreported keys may have changed too.
+ * `newest` is the newest revision that the other node has applied.
  */
 export type OnPolled = (part: PolledPart, isUnknown: boolean, newest: Revision) => void;
 
@@ -50,14 +50,15 @@ export interface ResolverOptions extends ExpiryScanOptions, ReachingHost {
 export class Followed {
   readonly group: Group;
   readonly expiries = new Expiries();
-  /** How many topics have keys in it. */
+  /** The number of topics that have keys in this partition. */
   topics = 0;
-  /** When a topic last ended, or another node last read its changes. */
+  /** When a topic of this partition last ended, or another node last read the partition's changes. */
   leftMs = -Infinity;
-  /** Only consumers read its changes, so those of other keys need no copy. */
+  /** True if only consumers read this partition. Changes of unwatched keys are then not copied into memory. */
   isSelective = false;
   /**
-   * All changes that will ever be at or below it are in the first `index` entries. 0: not known.
+   * The first `index` log entries contain every change that will ever be at or below this revision. 0 before the first
+   * round.
    */
   resolved: Revision = 0;
   index = 0;
@@ -65,7 +66,7 @@ export class Followed {
   advancedMs = 0;
   /** When the running round began; -Infinity if there is none. */
   roundMs = -Infinity;
-  /** A second round runs, for this partition alone. */
+  /** True while a second round runs for this partition alone, because the shared round is slow. */
   isAlone = false;
 
   constructor(group: Group) {
@@ -103,7 +104,7 @@ export class Resolver {
       (mark === null ? timestamps.completeUpTo(partition) >= upTo : appliedIndex >= mark.indexes[partition]!);
     await this.#resolveHere(part.filter(isHere), upTo);
     const others = part.filter((followed) => !isHere(followed));
-    // A response goes only as far as the slowest of its partitions.
+    // A poll advances only as far as its slowest partition, so slow partitions are polled separately.
     const slowMs = clock.monotonicMs() - ALONE_AFTER_MS - this.travelMs;
     const isSlow = ({ advancedMs }: Followed): boolean => advancedMs < slowMs;
     const polls = others.filter(isSlow).map((each) => [each]);
@@ -142,7 +143,7 @@ export class Resolver {
     const scanning = reportExpiries(this.#options, advances);
     if (scanning !== null) await scanning;
     for (const { followed, to, index, replicaId } of advances) {
-      // The replica has left, perhaps before all its expiries were found.
+      // The replica was removed or replaced during the scan, so the scan may have missed expiries.
       if (followed.group.replicaId !== replicaId) this.#options.onUnknown(to);
       this.#advance(followed, to, index);
     }
@@ -168,7 +169,7 @@ export class Resolver {
         const isFirst = parts.find(({ partition }) => partition === polled.partition)!.resolved === 0;
         // Another poll may have begun to follow the partition meanwhile.
         if (isFirst && byPartition.get(polled.partition)!.resolved > 0) return;
-        // A first poll reports no keys, and may pass the horizon of the watches that wait for it.
+        // A first poll reports no keys, although it may pass the start of a waiting watch. So any key may have changed.
         onPolled(polled, isUnknown || isFirst, newest);
       });
     } catch (error) {

@@ -27,7 +27,7 @@ export class ResumedWatches {
     this.#options = options;
   }
 
-  /** Rejects with `history_gone` if `since` does not belong to this store, and as `Watches.open` does. */
+  /** Rejects with `history_gone` if `since` does not belong to this store, or with the errors of `Watches.open`. */
   async open(options: WatchOptions): Promise<Watch> {
     const { watches, historyBegin, settings, host } = this.#options;
     const since = await historyBegin.since(options.since);
@@ -56,7 +56,10 @@ export class ResumedWatches {
     return end !== null && isBeyond({ lastChange: resumed.lastChange, revision: since }, end);
   }
 
-  /** Keys expire also while the store is down. The id of such an event is its revision, or one less. */
+  /**
+   * Whether `since` is the id of an expiry event, which is the expiry's revision or one less. Such an id does not
+   * indicate a rewind, because keys also expire while the store is down.
+   */
   async #isExpiry({ ranges, since }: WatchOptions): Promise<boolean> {
     const watch = await this.#options.watches.open({ ranges, since: since - 1, withState: false, withPrevious: false });
     try {

@@ -2,7 +2,7 @@ import type { Revision } from '../../base/times.js';
 
 /** A k-way merge of sorted lists of revisions. Among equal revisions, the earlier list comes first. */
 export class RevisionMerge {
-  /** Where the merge stands: `lists[list][index]`. The revision is Infinity at the end. */
+  /** The current revision, `lists[list][index]`. It is Infinity when all lists are exhausted. */
   revision: Revision = Infinity;
   list = 0;
   index = 0;

@@ -2,18 +2,17 @@ import type { Revision } from '../../base/times.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { ChangeFeed } from './change-feed.js';
 
-/** The next round waits this long for each change that came since the last one. */
+/** The next round is delayed by this time for each change since the last round. */
 const PAUSE_MS_PER_CHANGE = 0.25;
 /** A shorter pause is skipped, because rounds already have a minimum interval. */
 const MIN_PAUSE_MS = 2;
 const MAX_PAUSE_MS = 25;
-/** A standby stores each batch with an entry in every partition, and a sync. */
+/** The longest pause for a standby, for which each batch costs a sync and a log entry in every partition. */
 const MAX_RELAXED_PAUSE_MS = 100;
 
 /**
- * Decides when the changes of a prompt consumer are worth a round. A round and the delivery that
- * follows it cost as much as dozens of writes. So a consumer that is busy demands none, and one
- * that waits gets its round at once only while changes are few.
+ * Decides when a prompt consumer gets a round. A round and its delivery cost as much as dozens of writes. So a busy
+ * consumer requests no round, and a waiting consumer gets a round immediately only if there were few changes.
  */
 export class RoundDemand {
   readonly #feed: Pick<ChangeFeed, 'want' | 'wantLater'>;
@@ -21,9 +20,9 @@ export class RoundDemand {
   readonly #maxPauseMs: number;
   /** The newest change of the consumer's keys. */
   #newest: Revision = 0;
-  /** The changes since the consumer last began to wait. */
+  /** The number of changes since the consumer last began to wait. */
   #changes = 0;
-  /** The next change begins a round. */
+  /** True if the next change starts a round immediately. */
   #isOpen = false;
   #pause: Timer | null = null;
 
@@ -50,7 +49,7 @@ export class RoundDemand {
     else this.#pauseFor(pauseMs, readUpTo);
   }
 
-  /** A long pause has several steps. It ends after one without changes, as there is no more to gather. */
+  /** Pauses in steps. A step without changes ends the pause early, because waiting no longer enlarges the batch. */
   #pauseFor(leftMs: number, readUpTo: Revision): void {
     const stepMs = Math.min(leftMs, MAX_PAUSE_MS);
     const before = this.#changes;

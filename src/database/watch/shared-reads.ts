@@ -16,16 +16,14 @@ export interface SharedReadsOptions {
   readonly read: (request: ChangesRequest, indexOf: IndexOf) => Promise<ChangeList>;
 }
 
-/** The ranges of a pass are sorted in one step, and may be sent to another node. */
+/** Limits the ranges of a pass, because they are sorted synchronously and may be sent to another node. */
 export const MAX_RANGES = 4096;
 export const MAX_RANGE_BYTES = 256 << 10;
-/** A pass ends when it has found this much for all its topics together. */
+/** A pass ends when it has found this many bytes of changes for all its topics together. */
 const PASS_BYTES = 8 << 20;
-/** About what a change takes in the list of a topic, besides its bytes. */
+/** The approximate overhead of one change in the list of a topic. */
 const LISTED_BYTES = 16;
-/**
- * A loop turn does at most this much work. A list with changes counts 1, as it goes to a connection.
- */
+/** The units of work per loop turn. One unit is the delivery of a non-empty list to a connection. */
 const TURN_WORK = 256;
 const EMPTY_RESULT_WORK = 1 / 8;
 const LIST_WORK = 8;
@@ -145,7 +143,7 @@ export class SharedReads {
     }
   }
 
-  /** What has failed may concern only some of the topics, such as the history of one partition. */
+  /** Retries a failed pass for each topic separately, because the error may concern only one partition. */
   #split({ name, topics, readers, indexes }: Pass): void {
     const passes = new Map(Array.from(topics, (keys) => [keys, this.#newPass(name, indexes)]));
     for (const reader of readers) join(passes.get(reader.keys)!, reader);
@@ -160,7 +158,7 @@ export class SharedReads {
     const request = { after, within, upTo, withPrevious: first.withPrevious, maxBytes: LIST_BYTES, isAbandoned };
     this.#spend(LIST_WORK);
     const partitions = topics.size === 1 ? first.partitions : partitionsOf(topics);
-    // The feed forgets a partition whose watches end meanwhile.
+    // The indexes are copied, because the feed forgets a partition if its watches end during the pass.
     const indexes = (pass.indexes ??= new Map(partitions.map((each) => [each, this.#options.indexOf(each)])));
     const indexOf: IndexOf = (partition) => indexes.get(partition)!;
     if (topics.size === 1) {

@@ -7,12 +7,12 @@ import type { WatchFilter } from './watch-filters.js';
 
 type OpenScan = (options: ScanOptions) => Promise<Scan>;
 
-/** What several ranges hold at one read timestamp. */
+/** Reads the initial state of a watch: the keys and values of several ranges at one read timestamp. */
 export class StateScan implements ItemSource {
   readonly revision: Revision;
   readonly #openScan: OpenScan;
   readonly #filter: WatchFilter | null;
-  /** Stays open until the end, as it keeps the timestamp readable. */
+  /** The first scan stays open until `close`, because it pins the read timestamp. */
   readonly #first: Scan;
   #scan: Scan;
   #later: readonly KeyRange[];
@@ -27,7 +27,7 @@ export class StateScan implements ItemSource {
     this.#openScan = openScan;
   }
 
-  /** `at` 0: now. */
+  /** If `at` is 0, the scan takes a new read timestamp. */
   static async open(
     [first, ...later]: readonly KeyRange[],
     openScan: OpenScan,
@@ -48,7 +48,7 @@ export class StateScan implements ItemSource {
    */
   async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     if (this.#filter === null) return this.#readAll(limit, maxBytes, take);
-    // A scan's callback can't wait for the next loop turn, as a costly filter must.
+    // The items are copied, because an expensive filter yields to the event loop, which a scan's callback cannot do.
     const items: ItemView[] = [];
     await this.#readAll(limit, maxBytes, (item) => items.push(copyOf(item)));
     const matches = await this.#filter.items(items);
@@ -58,7 +58,7 @@ export class StateScan implements ItemSource {
 
   async #readAll(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     let isEmpty = true;
-    // A scan that was closed meanwhile gives nothing, and is not done.
+    // A closed scan returns no items and may never be done, so the loop also checks `#isClosed`.
     while (isEmpty && !this.done && !this.#isClosed) {
       if (this.#scan.done) await this.#openNext();
       await this.#scan.read(limit, maxBytes, (item) => {
@@ -66,7 +66,7 @@ export class StateScan implements ItemSource {
         take(item);
       });
     }
-    // Otherwise the reader would ask again and again, as the state is not done.
+    // Without this error, the caller would keep reading a scan that never ends.
     if (this.#refusal !== null) throw this.#refusal;
   }
 

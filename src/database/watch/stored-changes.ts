@@ -1,3 +1,15 @@
+// Reads the changes that are no longer in memory (recent-changes.ts), for a watch that resumes or lags.
+//
+// Cairn keeps no separate log of changes, so they are reconstructed from the engine's MVCC versions. The engine sorts
+// versions by key, but a watch needs them by revision. One *pass* over the watched ranges therefore builds a *version
+// index* (version-index.ts), from which many lists are read. An expiry writes no version. Expiries come from the
+// *expiry index* instead, and count only if the value was not replaced before it expired.
+//
+// - A list has every requested change in (after, to], in revision order. It never splits the writes of one revision.
+//   It may end among the expiries at `to`, and `within` then says where.
+// - The caller ensures that `upTo` is resolved, and that the local replicas have applied all changes up to it.
+// - Reading a list pins the history. A Raft snapshot may raise the history floor despite the pin, so the floor is
+//   checked again after the read. Lost history causes `history_gone`, never a gap (rule watches-miss-nothing).
 import { compareRanges, copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
@@ -34,15 +46,18 @@ const EMPTY = new Uint8Array(0);
 export interface StoredRequest {
   /** The ranges are sorted and do not overlap. */
   readonly ranges: readonly KeyRange[];
-  /** The `to` of the previous list. */
+  /** The revision at which the previous list ended. */
   readonly after: Revision;
-  /** The `within` of the previous list. Null selects everything that expires after `after`. */
+  /**
+   * The expiry index key at which the previous list stopped, if it stopped among the expiries at `after`. Otherwise
+   * null.
+   */
   readonly within: Uint8Array | null;
   /** No further change can appear at or below this revision. */
   readonly upTo: Revision;
-  /** The list ends after about this many bytes, but has whole revisions. */
+  /** The approximate maximum size of the list. The writes of one revision are never split. */
   readonly maxBytes: number;
-  /** The same for the number of written changes. By default it follows from `maxBytes`. */
+  /** The approximate maximum number of writes in the list. The default is derived from `maxBytes`. */
   readonly maxChanges?: number;
   /** An abandoned read may reject with `unavailable`. */
   readonly isAbandoned?: IsAbandoned;
@@ -50,7 +65,7 @@ export interface StoredRequest {
 
 export interface StoredChangesOptions extends SpillOptions {
   readonly engine: Engine;
-  /** The memory of all version indexes. */
+  /** The memory limit for all version indexes together. */
   readonly indexBytes?: number;
   /** Indexed by partition. */
   readonly groups: readonly Group[];
@@ -59,7 +74,7 @@ export interface StoredChangesOptions extends SpillOptions {
 /** Reads changes from memtables and tables. Rejects with `history_gone`. */
 export class StoredChanges {
   readonly indexes: VersionIndexes;
-  /** Versions and expiry rows that were looked at, since the start. */
+  /** The number of versions and expiry rows that this node has examined since it started. */
   rowsRead = 0;
   readonly #engine: Engine;
   readonly #clock: Clock;
@@ -166,7 +181,9 @@ export class StoredChanges {
     }
   }
 
-  /** Copies the bytes of the versions, so that a list does not keep the memory of its index. */
+  /**
+   * Adds the records that the index omits, and copies each version, so that the list does not keep the index in memory.
+   */
   async #complete(versions: readonly IndexedVersion[], slice: Slice, pin: RevisionPin): Promise<void> {
     const memory = new PayloadSlabs(versions.length < READ_AT_ONCE ? 0 : SLAB_BYTES);
     /** The versions whose record needs a block from the disk. */
@@ -188,7 +205,8 @@ export class StoredChanges {
   }
 
   /**
-   * A view that is valid until the next read. It saves the copy and the promise of `#readRecord`.
+   * Returns a view that is valid until the engine's next read, or null. It avoids the copy and the promise of
+   * `#readRecord`.
    */
   #recordInMemory({ partition, bytes, keyStart, keyLength, revision }: IndexedVersion): Uint8Array | null {
     const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
@@ -213,7 +231,7 @@ export class StoredChanges {
     let bytes = 0;
     const slice = this.#slice();
     let list: ChangeList = { changes, to: upTo, within: null };
-    // What expires at `after` itself is gone when the history begins there.
+    // Resuming among the expiries at `after` needs the history just before `after`, where those values still exist.
     await this.#pinning(within === null ? after : after - 1, async (pin) => {
       const cursor = this.#openExpiries(partitions, within === null ? firstExpiryKey(after + 1) : keyAfter(within));
       try {
@@ -250,8 +268,8 @@ export class StoredChanges {
   }
 
   /**
-   * Calls `expire` for each key that may expire at a revision in (after, upTo], but for `limit` keys
-   * only. Returns the expiry of the next one.
+   * Calls `expire` for at most `limit` keys that may expire in (after, upTo]. Returns the next expiry that was not
+   * reported, or LATEST.
    */
   async eachExpiring(
     partitions: readonly number[],
@@ -314,7 +332,7 @@ export class StoredChanges {
     return { ...change, previous: asRecord ? { ...previous, value: found.record } : previous };
   }
 
-  /** Whether the value that was written at `written` was there until it expired. */
+  /** Whether the value from revision `written` was still the key's newest version at its expiry. */
   async #expires(partition: number, key: Uint8Array, written: Revision, expiry: Revision): Promise<boolean> {
     const found = await this.#read(partition, key, expiry);
     return found?.revision === written || bugPlanted('watch-replaced-value-expires');
@@ -350,7 +368,9 @@ export class StoredChanges {
     return new Slice(this.#clock, () => this.#readers);
   }
 
-  /** A snapshot from another node has no history, and waits only some seconds for readers. */
+  /**
+   * Throws `history_gone` if the history floor has passed the pin. A Raft snapshot waits only a few seconds for pins.
+   */
   #mustKeep({ revision }: Pick<RevisionPin, 'revision'>): void {
     const floor = this.#engine.historyFloor;
     if (revision < floor && !bugPlanted('watch-lost-history-ignored')) throw historyGone(revision, floor);
@@ -361,7 +381,7 @@ export function replicaLeft(): CairnError {
   return new CairnError('not_ready', 'a replica left this node while its changes were read');
 }
 
-/** Copies the version into `memory`. `record` is given if the index has none. */
+/** Copies the version into `memory`. `record` is null if the index contains the record. */
 function moveTo(memory: PayloadSlabs, version: IndexedVersion, record: Uint8Array | null): void {
   const { bytes: source, keyStart: from, keyLength, recordLength: keptLength } = version;
   const recordLength = record?.length ?? keptLength;

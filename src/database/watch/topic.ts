@@ -13,20 +13,22 @@ export interface Waiting {
   readonly deliveredRevision: Revision;
   wake(): void;
   end(refusal: CairnError): void;
-  /** Delivers a progress event, if it is time for that. False if it waits no longer. */
+  /** Delivers a progress event if one is due. Returns false if the watch has stopped waiting. */
   tick(): boolean;
 }
 
 export interface TopicListener {
-  /** The keys may have changed after this revision, but have not changed between the registration and this revision. */
+  /**
+   * Called once, when a key may have changed. No key has changed between the listener's registration and `revision`.
+   */
   changedAfter(revision: Revision): void;
 }
 
 type TopicKeys = Pick<Topic, 'ranges' | 'partitions' | 'withPrevious' | 'isConsumer'>;
 
 /**
- * The keys that some watches have in common. Their changes are read once for all of them.
- * `published` counts the lists, so each watch knows whether it has seen the last one.
+ * A set of key ranges that several watches share, so that its changes are read only once. `published` counts the lists
+ * of changes, from which each watch can tell whether it has missed a list.
  */
 export class Topic {
   readonly name: string;
@@ -39,22 +41,22 @@ export class Topic {
   gathered = 0;
   /** A consumer has read all changes up to this revision. */
   consumedUpTo: Revision = 0;
-  /** Only the topic of a prompt consumer has one. */
+  /** Null unless the topic belongs to a prompt consumer. */
   demand: RoundDemand | null = null;
   /** Only a topic of the etcd API has listeners. It publishes no lists, and notifies each listener once instead. */
   listeners: Set<TopicListener> | null = null;
-  /** The memory for packed lists, if its one watch takes them. */
+  /** The buffer for packed lists. Null unless the topic's only watch has requested packed changes. */
   room: Uint8Array | null = null;
   /** Above this revision, `RecentChanges` has skipped no change of these keys. */
   recordedFrom: Revision = 0;
   watches = 0;
-  /** A key has changed, up to the revision `newest`. All changes up to `after` were published. */
+  /** True while the topic may have unpublished changes. Their revisions are in (after, newest]. */
   isMarked = false;
   newest: Revision = 0;
   after: Revision = 0;
   isReading = false;
   published = 0;
-  /** The last list. Null if each watch has to read it for itself. */
+  /** The list that was published last. If it is null, each watch reads those changes itself. */
   last: ChangeList | null = null;
   readonly #clock: Pick<Clock, 'defer'>;
   #waiting: Waiting[] = [];
@@ -84,11 +86,11 @@ export class Topic {
     this.wake();
   }
 
-  /** The watch has read everything, and waits for the next list. */
+  /** Registers a watch that has read all lists, and waits for the next list. */
   wait(watch: Waiting): void {
     this.#waiting.push(watch);
     if (this.demand === null) return;
-    // Without changes there is no read that would say so.
+    // Reads also update this revision, but an idle consumer does not read.
     this.consumedUpTo = watch.deliveredRevision;
     this.demand.waits(watch.deliveredRevision);
   }
@@ -116,7 +118,7 @@ export class Topic {
       });
       return;
     }
-    // Most topics have one watch. A new list for each, every second, would be most of the garbage.
+    // The array is filtered in place. Otherwise these arrays would be most of the garbage of idle watches.
     let kept = 0;
     for (const watch of waiting) if (watch.tick()) waiting[kept++] = watch;
     waiting.length = kept;

@@ -15,7 +15,7 @@ import { firstAbove, RevisionMerge } from './revision-merge.js';
 const HEAD_BYTES = 8;
 /** A record up to this size is always kept. That includes tombstones. */
 const SMALL_RECORD_BYTES = 128;
-/** A run is sorted and copied in one step, so it is short. */
+/** Runs are short, because each run is sorted and copied without yielding to the event loop. */
 const RUN_VERSIONS = 4096;
 const RUN_BYTES = 1 << 20;
 /** `halve` samples one in this many revisions. */
@@ -23,7 +23,7 @@ const SAMPLED = 64;
 
 /** The versions of these keys above `after` and up to `upTo`. */
 export interface VersionScope {
-  /** By partition: the id of its replica here. */
+  /** Maps each partition to the id of its local replica. */
   readonly replicas: ReadonlyMap<number, number>;
   readonly ranges: readonly KeyRange[];
   readonly after: Revision;
@@ -31,8 +31,8 @@ export interface VersionScope {
 }
 
 /**
- * A change as a view of the index, which its reader completes in place. `recordLength` is 0 if the record
- * has to be read from the engine, and `kind` is not known yet.
+ * A change that refers to the memory of the index. The caller fills in `kind`, and reads the record from the engine if
+ * `recordLength` is 0.
  */
 export type IndexedVersion = { -readonly [Member in keyof Change]: Change[Member] };
 
@@ -46,13 +46,13 @@ export interface Run {
 }
 
 /**
- * Tables are in the order of keys, and a watch needs the order of revisions. So the oldest changes
- * are only known after a pass over all versions of the range. The index keeps what one pass has
- * found, for many lists. To reach far with little memory, it leaves out most of the large records.
+ * Tables are sorted by key, but a watch needs revision order. Finding the oldest changes therefore takes a *pass* over
+ * all versions of the range. This index stores the result of one pass, and serves many lists from it. It omits most
+ * large records, so that it covers many revisions with little memory.
  */
 export class VersionIndex {
   readonly scope: VersionScope;
-  /** All versions up to this revision are here. `halve` lowers it. */
+  /** The index contains all versions of its scope up to this revision. `halve` lowers the revision. */
   to: Revision;
   bytes = 0;
   /** True if the pass must stop, because all its readers have left. */
@@ -67,19 +67,19 @@ export class VersionIndex {
   #unsortedView = dataViewOf(this.#unsorted);
   readonly #copier = new WordCopier();
 
-  /** `recordBytes`: if the large records take no more than this, none has to be read again. */
+  /** The index keeps large records up to a total of `recordBytes`. Further large records must be read again later. */
   constructor(scope: VersionScope, recordBytes: number) {
     this.scope = scope;
     this.to = scope.upTo;
     this.#roomForRecords = recordBytes;
   }
 
-  /** Whether it has the first versions of that scope. */
+  /** Whether the index contains the oldest versions of the wanted scope. */
   covers(wanted: VersionScope): boolean {
     return coversScope(this.scope, this.to, wanted);
   }
 
-  /** Adds the version at which the cursor stands. True if it is time for `endRun`. */
+  /** Adds the cursor's current version. Returns true if the run is full, so that the caller must call `endRun`. */
   add({ key, keyStart, keyLength, value, valueStart, valueLength, revision }: Cursor): boolean {
     const isLarge = valueLength > SMALL_RECORD_BYTES;
     const isKept = !isLarge || valueLength <= this.#roomForRecords;
@@ -97,7 +97,7 @@ export class VersionIndex {
     return this.#added(revision, end);
   }
 
-  /** Does the same for a version with the bytes that it had in a run. */
+  /** Like `add`, for a version that is already encoded as in a run. */
   addEncoded(revision: Revision, source: Uint8Array, sourceStart: number, length: number): boolean {
     const start = this.#starts.at(-1)!;
     this.#reserve(start + length);
@@ -118,7 +118,7 @@ export class VersionIndex {
     return this.#revisions.push(revision) >= RUN_VERSIONS || end >= RUN_BYTES;
   }
 
-  /** What was added since the last call belongs to this partition. */
+  /** Sorts the versions that were added since the last call into a run of this partition. */
   endRun(partition: number): void {
     const [added, addedStarts] = [this.#revisions, this.#starts];
     if (added.length === 0) return;
@@ -146,14 +146,17 @@ export class VersionIndex {
     return run;
   }
 
-  /** Nothing more is added. */
+  /** Frees the buffers for adding versions. */
   finish(): void {
     this.#unsorted = new Uint8Array(0);
     this.#unsortedView = dataViewOf(this.#unsorted);
     this.#copier.clear();
   }
 
-  /** Drops about the newer half, whole revisions only. False if there is only one revision. */
+  /**
+   * Drops about the newer half of the versions, without splitting a revision. Returns false if there is only one
+   * revision.
+   */
   halve(): boolean {
     const runs = this.#runs;
     const sampled = runs.flatMap(({ revisions }) => [...revisions.filter((_, i) => i % SAMPLED === 0)]);
@@ -172,7 +175,7 @@ export class VersionIndex {
     return true;
   }
 
-  /** The oldest versions of a scope that it covers: all up to the revision `to`. */
+  /** Returns the oldest requested versions, which are complete up to `to`. The index must cover the request. */
   read(partitions: readonly number[], request: ListRequest): { versions: IndexedVersion[]; to: Revision } {
     const { ranges, after, maxChanges, maxBytes } = request;
     const upTo = Math.min(request.upTo, this.to);
@@ -230,8 +233,8 @@ function bytesOfRun({ revisions, starts, bytes }: Run): number {
 }
 
 /**
- * The indexes of at most RUN_VERSIONS revisions, in the order of these. Equal ones keep their order.
- * Where revision and index fit one number, a typed array sorts several times as fast.
+ * Returns the positions of at most RUN_VERSIONS revisions in stable sorted order. If possible, each revision is packed
+ * into one number with its position, because a typed array sorts several times as fast.
  */
 function orderOf(revisions: readonly Revision[]): ArrayLike<number> {
   const lowest = Math.min(...revisions);

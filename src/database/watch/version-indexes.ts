@@ -6,9 +6,9 @@ import { VersionSpills, type SpillOptions } from './version-spills.js';
 
 /** All indexes together take at most this much memory. */
 export const MAX_INDEX_BYTES: number = 64 << 20;
-/** An index is not halved below this share. Otherwise it would save no pass. */
+/** An index with at most this share of the memory is not halved, because a smaller index would not save a pass. */
 const MIN_SHARE = 1 / 32;
-/** When the indexes take this share, a pass spills. */
+/** A pass spills to disk when the indexes use this share of their memory. */
 const SPILL_SHARE = 3 / 4;
 /** An index that is filled from a spill takes about this share. */
 const REFILL_SHARE = 1 / 4;
@@ -57,8 +57,8 @@ export class VersionIndexes {
   }
 
   /**
-   * An index that covers the scope. If there is none, `fill` makes the pass for a new one, and
-   * calls `endRun`. The caller asks again if `to` of the result is not above `after`.
+   * Returns an index that covers the scope. If none exists, `fill` scans the tables into a new index, and calls
+   * `endRun` for each run. The caller must retry if the result's `to` is not above `scope.after`.
    */
   async covering(
     scope: VersionScope,
@@ -66,13 +66,13 @@ export class VersionIndexes {
     fill: (index: VersionIndex) => Promise<void>,
     isAbandoned: IsAbandoned = () => false,
   ): Promise<VersionIndex> {
-    // The spill must not expire while its reader is busy with one index.
+    // This postpones the expiry of the spill, from which the reader will load its next index.
     this.spills.find(scope);
     for (;;) {
       if (isAbandoned()) throw readAbandoned();
       const complete = this.#findComplete(scope);
       if (complete !== null) return complete;
-      // A node whose request has timed out repeats it, and must not begin the pass anew each time.
+      // Joining a running pass matters for other nodes, which repeat a request after each timeout.
       const pass = this.#findPass(scope);
       if (pass === null) return this.#build(new VersionIndex(scope, recordBytes), fill, isAbandoned);
       pass.readers.push(isAbandoned);
@@ -104,7 +104,7 @@ export class VersionIndexes {
     return null;
   }
 
-  /** Ends a run of a pass, and makes room for it. */
+  /** Ends the current run of a pass. Spills or shrinks indexes if they exceed their memory. */
   async endRun(index: VersionIndex, partition: number): Promise<void> {
     index.endRun(partition);
     const isTooLarge = index.bytes > MIN_SHARE * this.#maxBytes && this.bytes > SPILL_SHARE * this.#maxBytes;

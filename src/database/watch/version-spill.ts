@@ -8,7 +8,7 @@ import { firstAbove, RevisionMerge } from './revision-merge.js';
 import type { ScratchFile } from './scratch-file.js';
 import type { Run, VersionIndex } from './version-index.js';
 
-/** An index reads about one block of each run in vain, and each block takes 16 bytes of memory. */
+/** With larger blocks, each index reads more versions that it does not need. Each block costs 16 bytes of memory. */
 const BLOCK_BYTES = 8 << 10;
 /** In a block, each version follows its revision (u64) and its length (u32). */
 const HEAD_BYTES = 12;
@@ -69,7 +69,7 @@ export class VersionSpill {
   }
 }
 
-/** The revision at which the blocks that end above `after` have `maxBytes`. */
+/** Returns the revision at which the blocks after `after` add up to `maxBytes`. */
 function revisionAfterBytes(runs: readonly SpilledRun[], after: Revision, maxBytes: number): Revision {
   const lists = runs.map(({ lastRevisions }) => lastRevisions);
   const merge = new RevisionMerge(lists, after);

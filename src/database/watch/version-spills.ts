@@ -79,7 +79,10 @@ export class VersionSpills {
     return isComplete ? spill : null;
   }
 
-  /** Finds a spill of the same keys, and postpones its expiry. For fewer keys a pass may be far cheaper. */
+  /**
+   * Finds a spill of exactly these keys, and postpones its expiry. For a subset of the keys, a new pass may be far
+   * cheaper.
+   */
   find(wanted: VersionScope): VersionSpill | null {
     for (const [spill, { scope }] of this.#complete) {
       if (!coversScope(scope, scope.upTo, wanted) || !coversRanges(wanted.ranges, scope.ranges)) continue;
@@ -89,7 +92,7 @@ export class VersionSpills {
     return null;
   }
 
-  /** As `VersionSpill.fill`. */
+  /** Calls `VersionSpill.fill`. After a failure, the spill is dropped and the index covers nothing. */
   async fill(spill: VersionSpill, index: VersionIndex, maxBytes: number, onGrown: () => void): Promise<void> {
     if (!bugPlanted('watch-spill-covers-later')) index.to = Math.min(index.to, this.#complete.get(spill)!.scope.upTo);
     try {
@@ -101,7 +104,7 @@ export class VersionSpills {
   }
 
   close(): void {
-    // A pass that is in progress may still leave a spill.
+    // A running pass may still complete a spill, which then expires at once.
     this.#idleMs = 0;
     for (const spill of this.#complete.keys()) this.#drop(spill);
   }

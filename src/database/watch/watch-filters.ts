@@ -8,12 +8,12 @@ import { keyOf, type Change, type ChangeKind } from './change.js';
 import { FilterJobs } from './filter-jobs.js';
 
 /**
- * The limit for the distinct filters of a node, in characters and instructions of patterns. Each takes up
- * to 200 bytes when it is compiled.
+ * Limits the total size of a node's distinct filters, counted in characters and pattern instructions. Each unit takes
+ * up to 200 bytes after compilation.
  */
 const MAX_FILTERS_SIZE = 2 << 20;
 
-/** The filters of a node's watches. Watches with the same text share one, and its work. */
+/** The filters of a node's watches. Watches with the same filter text share one filter and its results. */
 export class WatchFilters {
   readonly #filters = new Map<string, WatchFilter>();
   readonly #filterJobs: FilterJobs;
@@ -51,7 +51,7 @@ export class WatchFilters {
 /** Selects what a watch delivers. Its calls reject with `query_too_slow`. */
 export class WatchFilter {
   watches = 0;
-  /** For `FilterJobs`. */
+  /** The number of consecutive time quanta that this filter has used up (filter-jobs.ts). */
   fullQuanta = 0;
   readonly #matcher: Matcher;
   /** Whether the clients want the previous values, which the filter needs in any case. */
@@ -71,7 +71,7 @@ export class WatchFilter {
     if (--this.watches === 0) this.#onUnused();
   }
 
-  /** The events that these changes give. The same array of changes gets the same array. */
+  /** Returns the events that remain after filtering. The result is cached by the identity of `changes`. */
   events(changes: readonly Change[]): Promise<readonly Change[]> {
     let events = this.#events.get(changes);
     if (events === undefined) {
@@ -81,7 +81,7 @@ export class WatchFilter {
     return events;
   }
 
-  /** The items that match. Their views must stay valid until then. */
+  /** Resolves with the matching items. The items' bytes must stay valid until the promise settles. */
   items(items: readonly ItemView[]): Promise<readonly ItemView[]> {
     return this.#select(
       items,

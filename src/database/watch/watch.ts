@@ -14,10 +14,12 @@ export type WatchEvent =
   | {
       readonly kind: 'changes';
       readonly changes: readonly Change[];
-      /** False: more changes with the revision of the last one follow, unless a filter drops them. */
+      /** False if more changes of the last change's revision may follow. */
       readonly isWhole: boolean;
     }
-  /** Everything up to this revision was delivered. Comes once a second, and with packed changes. */
+  /**
+   * All changes up to this revision have been delivered. This event occurs once a second, and carries packed changes.
+   */
   | { readonly kind: 'progress'; readonly revision: Revision; readonly packed?: PackedChanges }
   /** Nothing can be delivered, because these partitions have no leader. */
   | { readonly kind: 'stalled'; readonly partitions: readonly number[] };
@@ -27,7 +29,7 @@ export interface WatchHost {
   readonly clock: Clock;
   /** Everything up to this revision can be delivered. */
   resolvedRevision(topic: Topic): Revision;
-  /** Resolves when this revision is resolved, or after a while. */
+  /** Waits until this revision is resolved, or until a short timeout. The caller must check the revision again. */
   whenResolved(topic: Topic, revision: Revision): Promise<void>;
   read(
     topic: Topic,
@@ -44,14 +46,12 @@ export interface WatchHost {
   ended(topic: Topic): void;
 }
 
-/**
- * The interval of progress events. It is below a second, as the time is checked only now and then.
- */
+/** The interval of progress events. It is below a second, because the time is checked only at each sweep. */
 const PROGRESS_MS = 850;
 /** Clients abandon a watch that is silent for 5 seconds. */
 const MAX_SILENCE_MS = 3000;
 const PAUSE_MS = 100;
-/** More changes are delivered in several parts. */
+/** The maximum number of changes in one event. A longer list is delivered in parts. */
 const MAX_AT_ONCE = 1000;
 
 /**
@@ -70,7 +70,7 @@ export class Watch implements Waiting {
   readonly #host: WatchHost;
   readonly #topic: Topic;
   readonly #filter: WatchFilter | null;
-  /** How many lists of the topic were read; -1 before the first. */
+  /** The value of `topic.published` up to which this watch has read; -1 until the watch has first caught up. */
   #seen = -1;
   /** Where the last list ended. */
   #after: Revision;
@@ -78,9 +78,9 @@ export class Watch implements Waiting {
   /** The list that is being delivered, and the index of its next change. */
   #list: ChangeList | null = null;
   #next = 0;
-  /** The next changes of the list, with the `previous` that they lack there. */
+  /** The next changes of the list, after their missing previous versions were looked up. */
   #completed: readonly Change[] | null = null;
-  /** What the filter has left of the next changes of the list. Null until it has looked at them. */
+  /** The next changes of the list, after filtering. Null until the filter has run. */
   #filtered: readonly Change[] | null = null;
   /** The revision of which the client has only a part of the changes; 0 for none. */
   #partialRevision: Revision = 0;
@@ -88,7 +88,7 @@ export class Watch implements Waiting {
   #delivered: Revision;
   readonly #beganMs: number;
   #progressMs = -Infinity;
-  /** The client waits to hear that everything up to this revision was delivered. 0: it does not. */
+  /** The revision for which `hurry` has requested a progress event, or 0. */
   #awaited: Revision = 0;
   #isHurrying = false;
   /** Non-null during a read of the history, which may take long. Ends the latest wait for that read. */
@@ -96,8 +96,8 @@ export class Watch implements Waiting {
   /** Ends the wait for the next list. */
   #wake: (() => void) | null = null;
   /**
-   * Delivers the progress while `next` waits. Returns whether it could. Most watches have nothing
-   * else to deliver, and so each second costs them no promise.
+   * Delivers a progress event while `next` waits, and returns whether it succeeded. This saves each idle watch one
+   * promise per second.
    */
   onProgress: ((revision: Revision) => boolean) | null = null;
   /** Called when `end` ends the watch. A caller of `next` does not need this. */
@@ -127,9 +127,9 @@ export class Watch implements Waiting {
   }
 
   /**
-   * Waits for the next event. Null when the watch was closed. Changes that have the same array in
-   * several watches are the same. Rejects with `history_gone` if no node has the missing changes
-   * any more, and with the error that has ended it.
+   * Waits for the next event, or resolves with null if the watch is closed. Watches that deliver the same changes may
+   * share one array. Rejects with `history_gone` if no node has the next changes any more, or with the error that was
+   * passed to `end`.
    */
   async next(): Promise<WatchEvent | null> {
     const topic = this.#topic;
@@ -177,7 +177,7 @@ export class Watch implements Waiting {
     this.#isHurrying = true;
     while (!this.#isClosed && this.#host.resolvedRevision(this.#topic) < this.#awaited) {
       await this.#host.whenResolved(this.#topic, this.#awaited);
-      // Later requests may keep raising the revision, and the earlier ones must not wait for them.
+      // Progress is reported after each wait, because later calls of `hurry` may keep raising `#awaited`.
       this.#progressMs = -Infinity;
       this.wake();
     }
@@ -185,7 +185,7 @@ export class Watch implements Waiting {
     this.wake();
   }
 
-  /** True once for each revision that `hurry` has named. */
+  /** Returns true once, when all changes up to `#awaited` have been delivered. */
   #hasReachedAwaited(): boolean {
     if (this.#awaited === 0 || this.#list !== null || this.#seen !== this.#topic.published) return false;
     if (this.#host.resolvedRevision(this.#topic) < this.#awaited) return false;
@@ -214,7 +214,7 @@ export class Watch implements Waiting {
     if (this.#host.clock.monotonicMs() - this.#progressMs < PROGRESS_MS) return true;
     const isDelivered = this.onProgress !== null && this.#host.stalled(this.#topic).length === 0;
     if (isDelivered && this.onProgress!(this.#progress())) return true;
-    // `next` returns it instead, so that its caller continues.
+    // The watch wakes up, so that `next` returns the progress event instead.
     this.#progressMs = -Infinity;
     this.wake();
     return false;
@@ -288,7 +288,7 @@ export class Watch implements Waiting {
     return this.#list === null ? this.#catchUp() : this.#readPrevious(this.#list);
   }
 
-  /** Reads what the topic has published for others, or before this watch began. */
+  /** Reads the changes that this watch has missed: those of earlier lists, or from before the watch was opened. */
   async #catchUp(): Promise<void> {
     const topic = this.#topic;
     const { published } = topic;
@@ -307,7 +307,7 @@ export class Watch implements Waiting {
       }
     }
     if (this.#after >= upTo && this.#within === null) this.#seen = published;
-    // Up to here the state scan has pinned the history that the first changes come from.
+    // The state scan has stayed open until now, because it pins the history from which the first changes are read.
     this.state?.close();
   }
 
@@ -327,7 +327,7 @@ export class Watch implements Waiting {
     }
   }
 
-  /** Rejects if another try can't help. */
+  /** Pauses before a retry. Rethrows the error if a retry cannot help. */
   async #pauseAfter(error: unknown): Promise<void> {
     if (!(error instanceof CairnError) || error.code === 'history_gone') throw error;
     await sleep(this.#host.clock, PAUSE_MS);
@@ -370,10 +370,11 @@ export class Watch implements Waiting {
     this.#host.delivered(changes.length);
     const { revision } = part.at(-1)!;
     const next = list.changes[this.#next]?.revision ?? (list.within === null ? Infinity : list.to);
-    // What is between two changes was delivered too.
+    // A revision counts as delivered only if none of its changes remains.
     this.#delivered = next === Infinity ? list.to : next > revision ? revision : revision - 1;
     if (changes.length === 0) {
-      // No change can tell the client that its last revision is whole, so a progress event does.
+      // The filter has dropped the rest of a partly delivered revision. A progress event tells the client that it is
+      // complete.
       if (this.#partialRevision > 0 && this.#delivered >= this.#partialRevision) {
         this.#partialRevision = 0;
         return { kind: 'progress', revision: this.#delivered };

@@ -7,7 +7,7 @@ import { RangeIndex, type HasRanges } from './range-index.js';
 /** The limit on ranges that are neither a key nor a prefix. They are sorted again after each addition or removal. */
 const MAX_OTHER_RANGES = 1000;
 
-/** Watches by the hash of their key or prefix. Most have one of their own. */
+/** Watches by the hash of their key or prefix. Most buckets contain one watch. */
 type ByHash<T> = Map<number, readonly Watched<T>[]>;
 
 interface Watched<T> {
@@ -16,20 +16,20 @@ interface Watched<T> {
 }
 
 /**
- * Finds the watches of a key. Nearly all watch one key or a prefix. So a change costs one look-up
- * for the key and one for each length of a prefix, however many watches there are.
+ * Finds the watches of a key. Nearly all watches cover one key or a prefix. So a change costs one lookup for the key
+ * and one for each distinct prefix length, regardless of the number of watches.
  */
 export class WatchedKeys<T extends HasRanges> {
   readonly #keys: ByHash<T> = new Map();
   /** The watches of prefixes, by the length of the prefix. */
   readonly #prefixes = new Map<number, ByHash<T>>();
-  /** The same as a list, as going through a map would allocate for each write. */
+  /** The entries of `#prefixes` as an array, because iterating over a Map would allocate on each write. */
   #byLength: readonly (readonly [number, ByHash<T>])[] = [];
   readonly #others = new Set<T>();
   /** The interval tree of `#others`; null until a change needs it. */
   #index: RangeIndex<T> | null = null;
 
-  /** False if there are too many ranges. */
+  /** Returns false if the watch would exceed `MAX_OTHER_RANGES`. */
   add(watch: T): boolean {
     const isOther = watch.ranges.some((range) => this.#mapOf(range) === null);
     if (isOther && this.#others.size >= MAX_OTHER_RANGES) return false;
@@ -63,7 +63,7 @@ export class WatchedKeys<T extends HasRanges> {
     if (this.#others.size > 0) (this.#index ??= new RangeIndex(this.#others)).find(bytes, start, length, found);
   }
 
-  /** Where a range belongs; null if it is neither a key nor a prefix. */
+  /** Returns the hash table for a range, or null if the range is neither a key nor a prefix. */
   #mapOf({ startKey, endKey }: KeyRange): ByHash<T> | null {
     if (endKey !== null && compareBytes(endKey, keyAfter(startKey)) === 0) return this.#keys;
     const prefixEnd = successorOfPrefix(startKey);

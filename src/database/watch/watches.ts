@@ -1,9 +1,9 @@
 // The watches of a node: streams of changes in the order of their revisions.
 //
-// A node may have 100,000 watches, and their clients read at any speed. A queue for each would take
-// unbounded memory, and a read for each would multiply the work. So watches of the same keys share
-// a topic. A change marks its topics. When the resolved revision has passed it, it is read once and
-// published as one list. Clients pull: one that has missed a list reads it from the MVCC history.
+// A node may have 100,000 watches, and their clients read at any speed. A queue per watch would take unbounded memory,
+// and a read per watch would multiply the work. So watches of the same keys share a *topic*. A change marks the topics
+// that cover its key. When the resolved revision has passed the change, each marked topic reads its changes once, and
+// publishes them as one *list*. A watch that has missed a list reads those changes from the MVCC history.
 
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { compareBytes } from '../../base/bytes.js';
@@ -40,13 +40,13 @@ import { WatchedKeys } from './watched-keys.js';
 
 export interface WatchOptions {
   readonly ranges: readonly KeyRange[];
-  /** The watch begins after this revision; 0: now. */
+  /** The watch begins after this revision, or now if it is 0. */
   readonly since: Revision;
-  /** The client continues with an earlier watch, from which it has `since` (resumed-watches.ts). */
+  /** Present if the client resumes an earlier watch, which has delivered up to `since` (resumed-watches.ts). */
   readonly resumed?: 'by-event-id' | { readonly timeline: string; readonly lastChange: Revision };
   /** Begin with the state of the keys at the revision after which the watch begins. */
   readonly withState: boolean;
-  /** The state has only the keys from this one on: the client has the others already. */
+  /** The initial state begins at this key, because the client already has the earlier keys. */
   readonly stateFrom?: Uint8Array;
   /** The items of the state have their whole records as values. */
   readonly stored?: true;
@@ -54,15 +54,15 @@ export interface WatchOptions {
   /** The JSON text of a filter. The watch then follows the values that match it. */
   readonly filter?: string;
   /**
-   * The name of the consumer that the watch belongs to. Such a watch reads old changes in long
-   * lists, so it takes more memory and catches up faster. New ones come up to half a second late.
+   * The name of the consumer that owns the watch. Such a watch reads old changes in long lists, so it uses more memory
+   * and catches up faster. New changes are delayed by up to half a second.
    */
   readonly consumer?: string;
-  /** The consumer passes each change on at once, so it gets new ones as soon as it waits for them. */
+  /** The consumer needs low latency, so a change starts a round whenever the consumer is waiting. */
   readonly isPrompt?: boolean;
   /**
-   * The prompt consumer watches all keys, and passes rows on unread. It gets recent changes packed,
-   * with its progress, and in larger batches while many are written.
+   * For a prompt consumer that watches all keys and forwards rows without decoding them. Recent changes arrive packed
+   * in its progress events, and in larger batches under a high write rate.
    */
   readonly isPacked?: boolean;
   /**
@@ -76,7 +76,7 @@ export interface WatchOptions {
 
 export interface WatchesOptions extends ClusterContext, TimestampPinsOptions, Omit<StoredChangesOptions, 'groups'> {
   readonly records: OpenRecords;
-  /** Knows which nodes have a partition. */
+  /** Finds the nodes that have a replica of a partition. */
   readonly parts: PartReads;
   readonly openScan: (options: ScanOptions) => Promise<Scan>;
   /** The factor by which the recent changes and the version indexes shrink in a small container. */
@@ -90,13 +90,13 @@ const MIN_WATCH_MEMORY_SHARE = 1 / 8;
 const PUBLISHED_AT_ONCE = 4096;
 /** A consumer reads at most this many bytes of changes at once. */
 const CONSUMER_BYTES = 32 << 20;
-/** Dozens of prompt consumers may each hold a list of this size. */
+/** The list size for prompt consumers. It is smaller, because a node may run dozens of them. */
 const PROMPT_BYTES = 4 << 20;
-/** This many changes are worth a round for a consumer. */
+/** A consumer that is not prompt requests a round after this many changes. */
 const CONSUMER_CHANGES = 1024;
-/** A consumer pauses before each list, so that most requests of clients wait for at most one. */
+/** A consumer pauses before each list, so that a client's request usually waits for at most one list. */
 const CONSUMER_PAUSE_MS = 4;
-/** Each watch gets a tick once in this many sweeps, to deliver its progress. */
+/** Each sweep visits a part of the topics. A watch gets a tick for its progress event once in `SWEEPS` sweeps. */
 const SWEEP_MS = 50;
 const SWEEPS = 18;
 const STALLED_MS = 2000;
@@ -124,20 +124,20 @@ export class Watches implements WatchHost {
   readonly #filters: WatchFilters;
   readonly #marked = new Set<Topic>();
   /**
-   * The marked topics are being visited, in several loop turns. `again`: the feed has advanced
-   * since that began.
+   * The state of publishing the marked topics, which may take several loop turns. `again` means that the feed has
+   * advanced meanwhile.
    */
   #visit: 'none' | 'running' | 'again' = 'none';
   /** Watches that wait until the change feed has reached their start revision. */
   readonly #beginning = new Set<() => void>();
-  /** The change whose topics are being marked. A closure for each would burden every write. */
+  /** The revision of the change whose topics are being marked. This field avoids a closure for each write. */
   #changedAt: Revision = 0;
   #isWatched = false;
   readonly #markChanged = (topic: Topic): void => {
     this.#isWatched = true;
     this.#mark(topic, this.#changedAt);
   };
-  /** Changes that were delivered, each counted for each watch. */
+  /** The number of delivered changes. A change counts once for each watch that received it. */
   deliveredChanges = 0;
   #count = 0;
   #sweeps = 0;
@@ -219,7 +219,7 @@ export class Watches implements WatchHost {
     let topic: Topic | null = null;
     let state: StateScan | null = null;
     try {
-      // Changes are recorded from here on, so that nothing is missing behind the first state.
+      // Joining comes before the state scan, so that every change after the initial state is recorded.
       topic = this.#join(own, withPrevious || filter !== null, options);
       if (options.isEtcd === true) return new Watch(this, topic, since, null);
       const unread = options.withState ? rangesFrom(topic.ranges, options.stateFrom) : [];
@@ -348,7 +348,7 @@ export class Watches implements WatchHost {
     const indexOf = this.feed.retainedIndexOf();
     topic.consumedUpTo = after;
     if (topic.demand !== null) {
-      // A short list is read in the time that the consumer's destination needs for the one before.
+      // Short lists let the next read overlap with the delivery of the previous list.
       return this.#readList({ ...request, maxBytes: PROMPT_BYTES, isShort: true }, indexOf, topic.room);
     }
     return sleep(this.clock, CONSUMER_PAUSE_MS).then(() =>
@@ -358,7 +358,7 @@ export class Watches implements WatchHost {
 
   #readList(request: ChangesRequest, indexOf: IndexOf, room: Uint8Array | null = null): Promise<ChangeList> {
     if (this.#isClosed) return Promise.reject(new CairnError('shutting_down', 'the node is shutting down'));
-    // Before that revision a mirror has gaps. Memory and other nodes may not know that yet.
+    // A mirror's history has gaps before this revision, which the recent changes and other nodes may not reflect yet.
     const historyFrom = this.#options.mirrorView?.position.historyFrom ?? 0;
     if (request.after < historyFrom) return Promise.reject(historyGone(request.after, historyFrom));
     const packed = room === null ? null : this.reader.pack(request, indexOf, room);
@@ -434,7 +434,7 @@ export class Watches implements WatchHost {
   }
 
   async #readFor(topic: Topic, upTo: Revision): Promise<void> {
-    // At the start nobody knows yet what came before, or it was not copied. A consumer reads at its own pace.
+    // No list is published before the first round, or if changes were not copied. A consumer reads at its own pace.
     if (topic.after === 0 || topic.after < topic.recordedFrom || topic.isConsumer) {
       topic.skipTo(upTo);
       return;
@@ -455,7 +455,8 @@ export class Watches implements WatchHost {
     this.#sweeps = (this.#sweeps + 1) % SWEEPS;
     let position = 0;
     for (const topic of this.#topics.values()) {
-      // Watches that began together are mostly of one connection, which then writes once for all.
+      // Topics are visited in blocks of 64. Neighbours often share a connection, which then sends their events in one
+      // write.
       if ((position++ >> 6) % SWEEPS === this.#sweeps) topic.tick();
     }
   }

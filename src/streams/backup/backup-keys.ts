@@ -1,7 +1,6 @@
-// The plan of a backup names its key by an id. The key itself never travels between nodes: each has
-// it from its own list of keys, or lacks it. Any node may have to take the backup over, so a start
-// asks all of them. A node that lacks the key later refuses to run the backup, and the job moves on
-// to another one (rule backups-keep-their-key).
+// The backup plan names its encryption key by id. The key itself is never sent between nodes: each node must have it in
+// its own key list. Any node may have to take over the backup, so `backup start` checks all nodes. A node that later
+// lacks the key refuses to run the backup, and the job moves to another node (rule backups-keep-their-key).
 import { CairnError } from '../../base/errors.js';
 import { keyName, PLAIN, type KeyId } from '../../base/key-id.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -17,7 +16,7 @@ export interface BackupKeysOptions extends Pick<ClusterContext, 'nodeId' | 'othe
 type Choice = Pick<BackupOptions, 'key'>;
 
 const START_TIMEOUT_MS = 3000;
-/** A node that hangs delays the status by this time. */
+/** An unresponsive node delays the status by at most this time. */
 const STATUS_TIMEOUT_MS = 500;
 const REMEDY =
   'append its line to the keys there (--encryption-key-file or --encryption-key-command), and restart. ' +
@@ -63,14 +62,14 @@ export class BackupKeys {
     if (nodes.length > 0) throw new CairnError('backup_refused', lacking(nodes, keyId));
   }
 
-  /** What the operator should change, although the backup may be running. */
+  /** Returns a warning about missing keys or missing encryption, or null. The backup may be running regardless. */
   async warningOf(plan: Choice): Promise<string | null> {
     const keyId = keyIdOf(plan);
     const nodes = keyId === PLAIN ? [] : await this.#nodesWithout(keyId, STATUS_TIMEOUT_MS);
     return nodes.length > 0 ? lacking(nodes, keyId) : this.#warningHere(plan);
   }
 
-  /** Logs what concerns this node, once. */
+  /** Logs this node's warning whenever the warning changes. */
   logWarning(plan: Choice | null): void {
     const warning = plan === null ? null : this.#warningHere(plan);
     if (warning !== null && warning !== this.#logged) this.#options.logger.warn({}, warning);
@@ -103,7 +102,7 @@ export class BackupKeys {
   }
 }
 
-/** Adds the key of the running backup to those that a node needs, so that it does not look removable. */
+/** Adds the backup's key to `neededKeys`, so that an operator does not remove that key. */
 export function withBackupKey(status: EncryptionStatus, keyId: KeyId = PLAIN): EncryptionStatus {
   if (keyId === PLAIN || status.neededKeys.includes(keyName(keyId))) return status;
   return { ...status, neededKeys: [...status.neededKeys, keyName(keyId)] };

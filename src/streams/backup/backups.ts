@@ -42,9 +42,9 @@ export interface BackupStatus extends Omit<BackupOptions, 'settings' | 'version'
   readonly progress: BackupProgress | null;
   /** The job owner. */
   readonly node: string | null;
-  /** The store that the owner writes to. Null for a folder, and if it is not known. */
+  /** The S3 endpoint that the job owner writes to. Null for a folder, or if the endpoint is unknown. */
   readonly endpoint: string | null;
-  /** Nodes lack the key, or the backup is plain although this node is encrypted. */
+  /** Set if a node lacks the key, or if the backup is unencrypted although this node is encrypted. */
   readonly warning: string | null;
 }
 
@@ -149,7 +149,7 @@ export class Backups {
     return this.job.assignment?.run?.backup.progress ?? null;
   }
 
-  /** Resolves when the target was reached and the plan is stored. `address` '' ends the backup. */
+  /** Resolves when the target has been checked and the plan is stored. An empty `address` stops the backup. */
   async set(options: BackupOptions): Promise<void> {
     if (options.address !== '') {
       this.#options.settings.refuseOnMirror('the start of a backup');
@@ -192,11 +192,11 @@ export class Backups {
     const first = { id: randomHex(random, ID_BYTES), address: '', settings: {}, keep: DEFAULT_KEEP, baseEveryMs: 1 };
     const stored = (await this.#plan.compareAndSwap(knownEpoch, (current) => (current ? null : first)))!;
     const { id, epoch } = stored;
-    // The operator should hear at once that the target can't be used.
+    // The target is checked before the plan is stored, so that `backup start` itself reports an unusable target.
     if (target !== null) {
       const owner = { clusterId, id, keyId: keyIdOf(plan) };
       if (stored.address === target.address) refuseOtherRun(target, keyIdOf(stored), owner.keyId);
-      // This comes before the marker, which would bind the target to a key that can't be used.
+      // This check precedes the marker, which would bind the target to a key that some nodes lack.
       if (owner.keyId !== PLAIN) await this.#keys.mustBeOnAllNodes(owner.keyId);
       if (this.#keys.hasAny) await refuseOtherFiles(target, owner).catch(refuse);
       await claim(target, owner).catch(refuse);
@@ -223,7 +223,7 @@ export class Backups {
       next: (before) => this.#nextLease(target.address, before),
       jobHold: settings.role.jobHold,
       heard: () => this.#heardWriter,
-      // The run ends only at the job's next tick. By then its target may be emptied and have another key.
+      // The run stops only at the job's next tick. By then, its target may have been emptied and given another key.
       isStopped: () => this.#keys.hasAny && (this.#wanted === null || this.keyId !== owner.keyId),
       clock,
       tuning: this.#tuning,
@@ -262,7 +262,7 @@ export class Backups {
     };
   }
 
-  /** The plan may leave the endpoint to the environment of each node. */
+  /** Returns the S3 endpoint that this node uses. If the plan names none, it comes from the node's environment. */
   #endpoint(): string | null {
     const { plan } = this;
     if (plan === null || !plan.address.startsWith('s3://')) return null;
@@ -271,7 +271,7 @@ export class Backups {
       this.#knownEndpoint = { epoch: plan.epoch, url: this.#reach.open(plan).endpoint ?? null };
       return this.#knownEndpoint.url;
     } catch (error) {
-      // The progress says what is wrong.
+      // The backup's progress already reports this error.
       if (error instanceof CairnError) return null;
       throw error;
     }
@@ -286,7 +286,8 @@ export class Backups {
   }
 
   /**
-   * A node that has heard of the last writer can take over without waiting (`LeasedTarget.take`).
+   * Asks the job owner who holds the lease. A node that knows the holder can take over without waiting
+   * (`LeasedTarget.take`).
    */
   async #askForNewWriter(): Promise<void> {
     const last = this.#writers.current?.leases.at(-1)?.writer ?? this.#writer;
@@ -295,8 +296,8 @@ export class Backups {
 }
 
 /**
- * The text of a backup's settings file (FORMAT.md). It has every setting that does not opt out:
- * in members of its own, or else as a whole under `others`.
+ * Returns the text of a backup's settings file (FORMAT.md). A setting may define its own members, or opt out with
+ * `backup: false`. All other settings are stored whole under `others`.
  */
 export function settingsOf({
   all,

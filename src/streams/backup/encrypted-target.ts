@@ -1,10 +1,9 @@
-// Whoever takes a bucket must learn no key, value or password hash from it. So an encrypted backup
-// is written and read through this wrapper, and the code that copies, merges and restores knows
-// nothing of encryption (FORMAT.md).
+// A stolen bucket must reveal no key, value or password hash. So an encrypted backup is written and read through this
+// wrapper, and the code that copies, merges and restores knows nothing of encryption (FORMAT.md).
 //
-// A file has up to 32 MiB, which would block the main thread for too long. So it is encrypted in
-// pieces, one in each turn of the loop. A piece is bound to its file by the key, and to its position by
-// the associated data, so nobody can cut, reorder or exchange anything unnoticed.
+// Encrypting a file of 32 MiB at once would block the main thread for too long. So a file is encrypted in pieces, one
+// per loop turn. The derived key binds a piece to its file, and the associated data binds the piece to its position.
+// Decryption therefore detects truncated, reordered and exchanged pieces.
 import { CorruptionError } from '../../base/errors.js';
 import { keyName } from '../../base/key-id.js';
 import { ENVELOPE_BYTES, FileCipher } from '../../encoding/codec/cipher.js';
@@ -33,7 +32,7 @@ export class EncryptedTarget implements BackupTarget {
   readonly endpoint?: string;
   readonly #target: BackupTarget;
   readonly #options: EncryptedTargetOptions;
-  /** Each file begins with the marker, because no file can be decrypted without the id in it. */
+  /** Each file begins with a copy of the marker, because decryption needs the marker's id. */
   readonly #head: Buffer;
 
   constructor(target: BackupTarget, options: EncryptedTargetOptions) {
@@ -48,7 +47,7 @@ export class EncryptedTarget implements BackupTarget {
     return this.#target.list(prefix);
   }
 
-  /** Rejects with `corruption` for a file that was changed, or that is not of this backup. */
+  /** Rejects with `corruption` if the file was modified, or belongs to another backup. */
   async read(name: string): Promise<Uint8Array | null> {
     const stored = await this.#target.read(name);
     return stored === null || staysPlain(name) ? stored : this.#decrypt(name, stored);
@@ -104,7 +103,7 @@ export class EncryptedTarget implements BackupTarget {
   }
 }
 
-/** A node without the key must be able to tell whose backup this is, and who writes. */
+/** A node without the key must still be able to identify the backup's cluster and its current writer. */
 function staysPlain(name: string): boolean {
   return name === MARKER || name === LEASE;
 }

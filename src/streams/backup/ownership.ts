@@ -48,8 +48,8 @@ export async function refuseOtherFiles(target: BackupTarget, owner: Owner): Prom
 }
 
 /**
- * Throws `backup_refused` if the key of the running backup is not the wanted one. The marker does not suffice: when the
- * target is emptied, the backup continues writing until it next looks at its lease.
+ * Throws `backup_refused` if the running backup uses another key. Checking the marker is not enough: after the target
+ * is emptied, the backup keeps writing until it next checks its lease.
  */
 export function refuseOtherRun({ address }: BackupTarget, running: KeyId, wanted: KeyId): void {
   if (running === wanted) return;
@@ -58,7 +58,7 @@ export function refuseOtherRun({ address }: BackupTarget, running: KeyId, wanted
   throw new CairnError('backup_refused', `${found}; ${remedy}`);
 }
 
-/** Throws `backup_refused` for the marker of another cluster or key, and `unavailable` for none. */
+/** Throws `backup_refused` if the marker names another cluster or key, and `unavailable` if the marker is missing. */
 export function checkOwner(target: BackupTarget, marker: Uint8Array | null, expected: Owner): void {
   const { clusterId, id, keyId = PLAIN } = expected;
   // A node whose mount is missing must not begin a backup on its own disk.
@@ -80,7 +80,7 @@ function checkKey({ address }: BackupTarget, found: KeyId, wanted: KeyId): void 
   throw new CairnError('backup_refused', `${address} has ${kind}, and a target keeps its key; ${remedy}`);
 }
 
-/** Whose backup is in the target. Throws `configuration` if there is none. */
+/** Reads the owner from the target's marker. Throws `configuration` if the marker is missing. */
 export async function ownerOf(target: BackupTarget): Promise<Owner> {
   const marker = await target.read(MARKER);
   if (marker === null) throw new CairnError('configuration', `${target.address} has no backup: no file ${MARKER}`);

@@ -9,8 +9,8 @@ export interface BackupPlan {
   /** Rises by one with each change. */
   readonly epoch: number;
   /**
-   * A random id, because clusters that were set up alike have the same cluster id and must not
-   * share a target. It is '' in a plan from before release 0.1.1.
+   * A random id that tells clusters apart. Clusters with the same configuration have the same cluster id, but must not
+   * share a target. The id is '' in a plan from before release 0.1.1.
    */
   readonly id: string;
   /** The address of the backup target, or '' if there is no backup. */
@@ -20,18 +20,23 @@ export interface BackupPlan {
   readonly keep: string;
   readonly baseEveryMs: number;
   /**
-   * Absent if the backup was started at cluster version 5. Nodes then read no more of `~/.aws` than
-   * release 0.1.1 does, so an upgrade changes neither the store nor the keys.
+   * Absent if the backup was started at cluster version 5. Nodes then read only those settings of `~/.aws` that release
+   * 0.1.1 reads, so an upgrade changes neither the endpoint nor the credentials.
    */
   readonly version?: 2;
-  /** The id of the key that encrypts the files, or `plain`. Absent means plain, without a choice. */
+  /**
+   * The id of the key that encrypts the files, or `plain`. If the operator chose neither, the files are unencrypted.
+   */
   readonly key?: string;
 }
 
 /** What an operator chooses. */
 export type BackupOptions = Omit<BackupPlan, 'epoch' | 'id'>;
 
-/** Returns the options as the cluster version lets them be stored. Throws `not_implemented`. */
+/**
+ * Converts the options to the form that the cluster version allows. Throws `not_implemented` if an option needs a
+ * higher version.
+ */
 export function planAt(features: Features, { key, ...options }: BackupOptions): BackupOptions {
   if (options.settings.sse !== undefined) requireFeature(features, 's3-encryption', 'server-side encryption');
   if (key !== undefined && features.has('encrypted-backups')) return { ...options, key, version: 2 };

@@ -12,7 +12,7 @@ export type BackupRequest =
   | { readonly kind: 'set'; readonly epoch: number; readonly plan: BackupOptions }
   /** The job owner reports its status. */
   | { readonly kind: 'progress' }
-  /** Any node looks for the backup with this id, and refuses with `backup_refused` if it can't. */
+  /** The receiver checks that it can read the backup with this id, and otherwise rejects with `backup_refused`. */
   | { readonly kind: 'find'; readonly id: string; readonly plan: BackupOptions }
   /** Any node says whether it has the key with this id. It needs cluster version 11. */
   | { readonly kind: 'key'; readonly keyId: KeyId }
@@ -23,8 +23,7 @@ export type BackupRequest =
   | { readonly kind: 'lease'; readonly writer: string; readonly address: string; readonly before: Lease | null };
 
 /**
- * `lease` and `hasKey` are in the responses to their requests, and the other optional members in
- * that to `progress`.
+ * `lease` answers the request `lease`, and `hasKey` the request `key`. The other optional members answer `progress`.
  */
 export interface BackupResponse {
   readonly epoch: number;
@@ -35,7 +34,7 @@ export interface BackupResponse {
   readonly writer?: string | null;
   /** The id of the job owner. */
   readonly node?: string;
-  /** The store that the owner writes to. Release 0.1.1 does not send it. */
+  /** The S3 endpoint that the job owner writes to. Release 0.1.1 does not send it. */
   readonly endpoint?: string | null;
   readonly lease?: Lease;
   readonly hasKey?: boolean;

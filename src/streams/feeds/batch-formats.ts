@@ -18,10 +18,10 @@ export interface BatchSpan {
 export interface BatchFormat {
   /** A body has at most this many bytes besides its changes. */
   readonly frameBytes: number;
-  /** Whether a key that reaches its time to live is a change of its own. */
+  /** Whether the format reports the expiry of a key as a separate change. */
   readonly hasExpiries: boolean;
   write(writer: ByteWriter, change: Change): void;
-  /** Copies what was written into a body. */
+  /** Builds the body of a batch from the output of `write`. The result is a copy. */
   body(written: Uint8Array, span: BatchSpan): Uint8Array;
 }
 
@@ -37,9 +37,9 @@ const COMMA = 0x2c;
 const END = Buffer.from(']}}');
 
 /**
- * The message of a webhook or of NATS. Its id is a hash of its bytes, and receivers drop an id that
- * they know. So the message depends on no clock, and a repeat has the same id from any owner. It has
- * the feed's random id, so no other feed sends the same bytes, whatever its name and cluster are.
+ * The message format of webhooks and NATS. A message's id is a hash of its bytes, by which receivers drop duplicates.
+ * The bytes therefore depend on no clock, so that any job owner repeats a message with the same id. They include the
+ * feed's random id, so that two feeds never send the same bytes.
  */
 export function messageFormat({ name, id, run, keysOnly }: Feed): BatchFormat {
   const head = ({ after, revision, newest }: BatchSpan): string =>
@@ -59,7 +59,7 @@ export function messageFormat({ name, id, run, keysOnly }: Feed): BatchFormat {
   };
 }
 
-/** Writes a key of the initial state, which only messages have. */
+/** Writes a key of the initial state. File sinks have no initial state. */
 export function writeStateElement(writer: ByteWriter, item: ItemView, keysOnly: boolean): void {
   const start = beginElement(writer, 'state');
   writeListItem(writer, item, keysOnly);
@@ -72,12 +72,12 @@ function beginElement(writer: ByteWriter, kind: keyof typeof KINDS): number {
   return writer.length;
 }
 
-/** Makes the members of the object at `start` follow `type`, by a comma in place of its brace. */
+/** Replaces the opening brace at `start` with a comma, so that the object's members follow `type`. */
 function joinMembers(writer: ByteWriter, start: number): void {
   writer.room(0)[start] = COMMA;
 }
 
-/** The lines of an incremental file of a backup (../backup/FORMAT.md). A put says when it expires. */
+/** The line format of a backup's incremental files (../backup/FORMAT.md). A put includes its expiry time. */
 export const LINES_FORMAT: BatchFormat = {
   frameBytes: 0,
   hasExpiries: false,

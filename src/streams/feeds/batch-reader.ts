@@ -17,9 +17,8 @@ const MAX_WAITING = 4;
 const MAX_WAITING_BYTES = 256 << 10;
 
 /**
- * Reads the batches of a feed from a position on. It runs ahead of its caller, so the next batch is
- * built while one is under way. When a few batches wait, it reads no further: the history is the
- * queue of a slow sink.
+ * Reads the batches of a feed from a position on. The reader builds the next batches while one is being sent, and stops
+ * when a few batches are waiting. So the backlog of a slow sink stays in the MVCC history instead of in memory.
  */
 export class BatchReader {
   readonly #context: FeedsContext;
@@ -105,7 +104,7 @@ export class BatchReader {
         if (next < changes.length) await this.#handOver(true);
       }
       this.#batches.reach(watch.deliveredRevision);
-      // Changes in memory come without a wait, so a large batch would be built in one loop turn.
+      // Changes from memory arrive without I/O. Without yielding, a large batch would block the event loop.
       await this.#handOver(this.#batches.waiting > 0 || this.#slice.isOver);
     }
   }

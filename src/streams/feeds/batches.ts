@@ -1,9 +1,9 @@
-// Cuts the changes of a watch into batches.
+// Splits the changes of a watch into batches.
 //
-// The size of a change is known only when it is written, and whether it ends its revision only when the next one comes.
-// So changes are written to one buffer, and a *cut* marks the last offset at which a batch may end: between two
-// revisions, or before a key that expires. When the buffer has grown past the limit, what lies before the cut becomes a
-// batch (rule feeds-keep-transactions-whole).
+// The size of a change is known only after it is encoded, and only the next change shows whether a revision is
+// complete. So changes are written to one buffer, and the *cut* is the last offset at which a batch may end: between
+// two revisions, or before an expiry. When the buffer exceeds the limit, the changes before the cut become a batch
+// (rule feeds-keep-transactions-whole).
 import { CairnError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
 import type { Revision } from '../../base/times.js';
@@ -19,9 +19,9 @@ export interface Batch {
   readonly body: Uint8Array | null;
   /** The revision of each change. All keys of the initial state have the revision of that state. */
   readonly revisions: readonly Revision[];
-  /** The keys of the first changes, by which the status names a batch that fails. */
+  /** The keys of the first changes. The status shows them if the batch fails. */
   readonly keys: readonly string[];
-  /** Where the feed is when the sink has confirmed this batch. */
+  /** The feed's position after the sink has confirmed this batch. */
   readonly position: Position;
   /**
    * True if the batch ends among keys that expire at the same revision. A checkpoint cannot express such a position.
@@ -35,7 +35,7 @@ const FIRST_BYTES = 4 << 10;
 export class Batches {
   readonly #feed: Feed;
   readonly #format: BatchFormat;
-  /** The changes of a batch take at most this many bytes, unless they can't be cut. */
+  /** The maximum size of a batch's changes. The writes of a single revision may exceed it. */
   readonly #roomBytes: number;
   readonly #maxRevisionBytes: number;
   readonly #writer: ByteWriter;
@@ -65,7 +65,7 @@ export class Batches {
     this.#cutUpTo = position.revision;
   }
 
-  /** The full batch that was made last, while it waits. */
+  /** The newest full batch that has not been taken yet. */
   get lastFull(): Batch | undefined {
     return this.#full.length > 0 ? this.#full.at(this.#full.length - 1) : undefined;
   }
@@ -75,7 +75,7 @@ export class Batches {
     return this.#full.length;
   }
 
-  /** Adds a key of the initial state. Any of them may begin a batch. */
+  /** Adds a key of the initial state. A batch may end between any two such keys. */
   addItem(item: ItemView): void {
     this.#cut(this.#cutUpTo);
     writeStateElement(this.#writer, item, this.#feed.keysOnly);
@@ -108,7 +108,7 @@ export class Batches {
     if (this.#writer.length > this.#maxRevisionBytes) throw this.#tooLarge(revision);
   }
 
-  /** All changes up to this revision were added. */
+  /** Records that all changes up to this revision have been added. */
   reach(revision: Revision): void {
     if (revision >= this.#newest) this.#cut(revision);
   }
@@ -143,7 +143,7 @@ export class Batches {
     return this.#seal({ revision: this.#cutUpTo, batchRevision: revision, stateFrom: null }, revision, this.#cutNewest);
   }
 
-  /** Makes a batch of what lies before the cut, and moves the rest to the start of the buffer. */
+  /** Builds a batch from the changes before the cut, and moves the remaining changes to the start of the buffer. */
   #seal(position: Position, revision: Revision, newest: Revision): Batch {
     const writer = this.#writer;
     const written = writer.view();

@@ -1,14 +1,14 @@
-// How far each feed has got. The checkpoints change every second, so they are a setting of their own, without the
-// filters and secrets of the definitions.
+// A checkpoint records how far a feed has delivered. Checkpoints change every second, so they have their own setting,
+// apart from the filters and secrets of the definitions.
 //
-// A former owner of the job may still report at any time. Its report is true, as the sink has confirmed it, but it may
-// be about a run that a replay has ended, or about a deleted feed of the same name. So a checkpoint names its feed by
-// id and run, applies only to that run, and never goes back (rule feeds-are-fenced).
+// A former job owner may still report a position at any time. The sink has confirmed that position, but perhaps for a
+// run that a replay has ended, or for a deleted feed of the same name. So a checkpoint names its feed by id and run,
+// applies only to that run, and never moves back (rule feeds-are-fenced).
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
 import type { Feed, FeedDefinitions } from './definition.js';
 
-/** What the sink has confirmed of a run. */
+/** The position up to which the sink has confirmed a run. */
 export interface Position {
   /** The sink has all changes up to this revision. It also advances while nothing changes. */
   readonly revision: Revision;
@@ -20,7 +20,7 @@ export interface Position {
 
 export interface Checkpoint extends Pick<Feed, 'name' | 'id' | 'run'> {
   readonly position: Position;
-  /** Why the last attempt has failed; null if it has not. */
+  /** The error of the last attempt, or null if that attempt succeeded. */
   readonly error: string | null;
 }
 
@@ -42,7 +42,7 @@ export function isCheckpoint({ id, run, position }: Checkpoint): boolean {
   return typeof id === 'string' && [run, position.revision, position.batchRevision].every(Number.isSafeInteger);
 }
 
-/** The checkpoint that is about the feed's current run. */
+/** Finds the checkpoint of the feed's current run. */
 export function checkpointOf<T extends Checkpoint>(feed: Feed, all: readonly T[] = []): T | undefined {
   return all.find(({ id, run }) => id === feed.id && run === feed.run);
 }
@@ -67,13 +67,13 @@ export function lagMs({ revision }: Pick<Position, 'revision'>, now: Revision): 
   return Math.max(0, (now - revision) / REVISIONS_PER_MS);
 }
 
-/** The stored checkpoints with an owner's reports. Null if there is nothing to store. */
+/** Merges the job owner's reports into the stored checkpoints. Returns null if there is nothing to store. */
 export function withReports(
   stored: FeedCheckpoints | null,
   definitions: FeedDefinitions,
   reports: readonly Checkpoint[],
 ): Omit<FeedCheckpoints, 'epoch'> | null {
-  // This writer would drop the checkpoints of feeds and runs that it has not heard of.
+  // With outdated definitions, this node would drop the checkpoints of newer feeds and runs.
   if (definitions.epoch < (stored?.definitionsEpoch ?? 0)) return null;
   const feeds = definitions.feeds.map((feed): Checkpoint => {
     const { name, id, run } = feed;

@@ -33,7 +33,7 @@ export interface FeedRequest extends FeedStart {
 /** Why a feed delivers nothing until it is resumed. */
 export interface Halt {
   readonly state: 'paused' | 'lost';
-  /** Null if a user has paused it. */
+  /** Null if a user has paused the feed. */
   readonly error: string | null;
 }
 
@@ -41,14 +41,14 @@ export interface Feed {
   readonly name: string;
   /** A random id that distinguishes the feed from earlier feeds of the same name. */
   readonly id: string;
-  /** Random, and new with each change by a user. An owner halts only the version that it ran. */
+  /** A random id that changes with each edit by a user. The job owner may halt only the version that it has run. */
   readonly version: string;
   readonly prefix: string;
   readonly filter: string | null;
   readonly prev: boolean;
   readonly keysOnly: boolean;
   readonly maxBytes: number;
-  /** Has secrets. */
+  /** Contains secrets, so responses must use `showSink`. */
   readonly sink: SinkSpec;
   /** The user whose rights apply to the feed. Null if the feed was created while the cluster had no users. */
   readonly user: Principal | null;
@@ -61,7 +61,7 @@ export interface Feed {
   readonly asked: { readonly since: Revision | null; readonly initial: boolean };
   /** Counts from 1, and rises with each replay. */
   readonly run: number;
-  /** The run delivers the changes above this revision, and with `initial` first the state at it. */
+  /** The run delivers the changes above this revision. With `initial`, it first delivers the state at this revision. */
   readonly from: Revision;
   readonly initial: boolean;
   readonly halt: Halt | null;
@@ -93,7 +93,7 @@ export function feedNamed(definitions: FeedDefinitions | null, name: string): Fe
   return definitions?.feeds.find((feed) => feed.name === name) ?? null;
 }
 
-/** The definitions with this feed in place of the one of that name. Null removes it. */
+/** Returns the definitions with the named feed added or replaced, or removed if `feed` is null. */
 export function withFeed(definitions: FeedDefinitions | null, name: string, feed: Feed | null): { feeds: Feed[] } {
   const others = definitions?.feeds.filter((each) => each.name !== name) ?? [];
   return { feeds: feed === null ? others : [...others, feed].sort((a, b) => (a.name < b.name ? -1 : 1)) };

@@ -1,9 +1,9 @@
-// What users do to feeds: create, change, pause, resume and delete, from any node.
+// Creates, updates, pauses, resumes and deletes feeds, on any node.
 //
-// An edit has slow steps, such as taking a timestamp or writing to a bucket. So it is prepared from
-// one version of the feed, and stored only if the feed still has that version. Otherwise it is
-// prepared again. The new version is a random id, by which an edit whose answer was lost finds out
-// that it is stored. So a replay raises `run` by one, however often its write is repeated.
+// An edit has slow steps, such as taking a timestamp or writing to a bucket. So it is prepared from one version of the
+// feed, and stored only if the feed still has that version. Otherwise it is prepared again. Each version is a random
+// id, so an edit whose response was lost can tell whether it was stored. A replay therefore increments `run` only once,
+// however often its write is retried.
 import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
 import { invalidRequest, CairnError } from '../../base/errors.js';
@@ -96,7 +96,7 @@ export class FeedEdits {
     }
   }
 
-  /** A feed that is not halted gets a new version too, which ends the pause before a retry. */
+  /** Resuming a running feed also creates a new version, so a feed that waits for a retry retries at once. */
   async resume(by: Identity | null, name: string, start: FeedStart): Promise<Feed> {
     checkStart(start);
     const { since, initial = false } = start;
@@ -252,7 +252,7 @@ export function controlled(by: Identity | null, name: string, feed: Feed | null)
   return feed;
 }
 
-/** The definitions with this feed. Throws `feed_refused` if it is one too many, or too large. */
+/** Like `withFeed`, but throws `feed_refused` if the feeds would exceed their limit of number or size. */
 function withinLimits(current: FeedDefinitions | null, name: string, feed: Feed | null): ReturnType<typeof withFeed> {
   const next = withFeed(current, name, feed);
   if (next.feeds.length > MAX_FEEDS) {

@@ -1,8 +1,8 @@
-// Delivers one version of one feed, on the owner of the job.
+// Delivers one version of one feed, on the job owner.
 //
-// One batch is under way at a time. It is sent again, with the same bytes, until the sink confirms
-// it or a user skips it. Only then does the position pass it (rule feeds-skip-nothing). Each run has
-// its own watch, connection and pauses, so a sink that is slow or dead delays only its own feed.
+// One batch is in flight at a time. It is resent with the same bytes until the sink confirms it or a user skips it.
+// Only then does the position advance (rule feeds-skip-nothing). Each run has its own watch, connection and retry
+// delays, so a slow or unreachable sink delays only its own feed.
 import { errorOrThrow, type CairnError } from '../../base/errors.js';
 import type { FailedBatchJson } from '../../base/feed-json.js';
 import type { Revision } from '../../base/times.js';
@@ -21,9 +21,9 @@ import { FileSender } from './sinks/file-sender.js';
 
 /** A sink of any type. */
 interface Sender extends Pick<MessageSink, 'prepare'> {
-  /** One attempt. The body has the changes above `from` up to `to`. Rejects with a SinkError. */
+  /** Makes one attempt to send the changes in (from, to]. Rejects with a SinkError. */
   send(body: Uint8Array, from: Revision, to: Revision, revisions: readonly Revision[]): Promise<void>;
-  /** The feed has no change above `from` up to `to`. Rejects with a SinkError if the sink has one. */
+  /** Called if the feed has no change in (from, to]. Rejects with a SinkError if the sink has a change in that span. */
   checkUnchanged?(from: Revision, to: Revision): Promise<void>;
   /** Aborts the attempt that is under way. */
   close(): void;
@@ -33,7 +33,9 @@ export interface FeedRunOptions extends FeedsContext {
   readonly countersOf: (feed: Feed) => FeedCounters;
 }
 
-/** The watch is closed after this many consecutive failures, or before a delay as long as this many first retries. */
+/**
+ * The watch is closed after this many consecutive failures, or before a delay of this many times the first retry delay.
+ */
 const LONG_OUTAGE_RETRIES = 3;
 const MAX_ERROR_CHARACTERS = 500;
 
@@ -43,7 +45,7 @@ export class FeedRun {
   readonly ended: Promise<void>;
   /** The error that no retry can fix, if one has ended the run. */
   fatal: CairnError | null = null;
-  /** The sink has confirmed all that the watch has found. */
+  /** True if the sink has confirmed every change that the watch has delivered. */
   isIdle = false;
   readonly #options: FeedRunOptions;
   readonly #sender: Sender;
@@ -55,7 +57,7 @@ export class FeedRun {
   /** Describes the pending batch from its first failure at the sink on. */
   #failedBatch: FailedBatchJson | null = null;
 
-  /** `before` is the stopped run of the same feed on this node, which may have got further. */
+  /** `before` is the feed's previous run on this node, whose position may be ahead of the stored checkpoint. */
   constructor(options: FeedRunOptions, feed: Feed, stored: readonly Checkpoint[] | undefined, before?: FeedRun) {
     this.#options = options;
     this.feed = feed;
@@ -84,7 +86,7 @@ export class FeedRun {
     return this.#loop.isStopped ? null : this.#failedBatch;
   }
 
-  /** Passes the failed batch as if the sink had confirmed it. Returns false if that batch has another id. */
+  /** Advances past the failed batch as if the sink had confirmed it. Returns false if that batch has another id. */
   skip(batchId: string): boolean {
     if (this.failedBatch?.id !== batchId) return false;
     this.#options.logger.warn(this.#logFields, 'a user has skipped a batch of the feed');
@@ -106,7 +108,7 @@ export class FeedRun {
   /** Returns why the feed may not deliver now, or null. */
   refusal(): CairnError | null {
     const { settings, access } = this.#options;
-    // After a fence the job stops only at its next tick.
+    // The role is checked here, because the job of a fenced source stops only at its next tick.
     return settings.role.changeRefusal('a feed') ?? readRefusal(access.known, this.feed);
   }
 
@@ -220,14 +222,14 @@ function describeBatch({ body, revisions, keys, position }: Batch): FailedBatchJ
   };
 }
 
-/** Null if a retry may help. */
+/** Returns the state in which this error leaves the feed, or null if a retry may help. */
 function haltFor(error: CairnError, feed: Feed, { revision }: Position): Halt | null {
   const paused = (text: string): Halt => ({ state: 'paused', error: text.slice(0, MAX_ERROR_CHARACTERS) });
   if (error instanceof SinkError) return error.isGone ? paused(error.message) : null;
   if (isDenial(error) || error.code === 'too_large') return paused(error.message);
   if (error.code === 'history_gone') return lostAt(feed, revision);
   if (error.code !== 'query_too_slow') return null;
-  // The error names a key, and whoever sees the status need not have the right to read it.
+  // The original error is not shown, because it names a key that readers of the status may lack the right to see.
   const remedy = `a watch with the same filter shows its key; change or delete that value, then ${newRunRemedy(feed)}`;
   return paused(`the filter needs too many steps for a value from revision ${revision} on: ${remedy}`);
 }

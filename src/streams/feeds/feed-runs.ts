@@ -1,8 +1,7 @@
-// The job of the feeds on its owner: one `FeedRun` for each feed, and the storing of what they
-// have reached.
+// The job that delivers all feeds. It keeps one `FeedRun` for each feed, and stores their checkpoints.
 //
-// All feeds share one singleton job, whose plan never changes. So a change of one feed restarts
-// only that feed's run, and one entry a second has the checkpoints of all.
+// All feeds share one singleton job, whose plan never changes. So editing a feed restarts only that feed's run, and one
+// log entry per second stores all checkpoints.
 import { CairnError } from '../../base/errors.js';
 import { everyWhenIdle, type JobRun } from '../../replication/cluster/jobs.js';
 import type { Timer } from '../../ports/clock.js';
@@ -15,7 +14,7 @@ import { isDenial } from './rights.js';
 export class FeedRuns implements JobRun {
   readonly done: Promise<void>;
   readonly #options: FeedRunOptions;
-  /** By the id of the feed. The run of a paused feed stays, as it knows the last position. */
+  /** The runs by feed id. The run of a paused feed is kept, because it has the latest position. */
   readonly #runs = new Map<string, FeedRun>();
   readonly #timer: Timer;
   #end!: () => void;

@@ -26,7 +26,7 @@ export interface PutFeed extends Omit<Stored, 'feed'> {
 
 /** The job's plan is constant, so that editing a feed does not restart the job. */
 const PLAN: Versioned = { epoch: 1 };
-/** A status waits this long for the owner, and then shows what is stored. */
+/** A status request waits this long for the job owner, and then falls back to the stored checkpoints. */
 const CALL_TIMEOUT_MS = 1000;
 /**
  * After a start, a node retains history of any age for this share of the age limit: about 15 minutes. A cluster that
@@ -38,7 +38,10 @@ const SUSPENDED: Halt = {
   error: 'this cluster is a mirror, so its feeds wait for a promotion; create the feed on the source',
 };
 
-/** The feeds of the cluster, as one node sees them. `by` is the caller; null if it has no user. */
+/**
+ * The feeds of the cluster, as one node sees them. In all methods, `by` is the calling user, or null for an anonymous
+ * caller.
+ */
 export class Feeds {
   job!: SingletonJob<Versioned, FeedRuns, FeedsResponse>;
   readonly #context: FeedsContext;
@@ -214,7 +217,7 @@ export class Feeds {
     };
   }
 
-  /** Each node has its own allow list and mounts. The job moves only to one that has all sinks. */
+  /** Rejects unless this node may use all sinks. Each node has its own allow list and mounts. */
   async #mustBeAllowed(): Promise<void> {
     for (const { halt, sink } of this.#all) if (halt === null) await this.#context.sinks.check(sink);
   }

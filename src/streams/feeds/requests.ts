@@ -6,9 +6,9 @@ import { peerWire } from '../../encoding/codec/peer-protocol.js';
 import type { Rpc } from '../../replication/peers/rpc.js';
 import { isCheckpoint, type Checkpoint } from './checkpoints.js';
 
-/** What the owner knows about a feed now. */
+/** The job owner's current view of a feed. */
 export interface FeedReport extends Checkpoint {
-  /** The sink has confirmed all that the watch has found. */
+  /** True if the sink has confirmed every change that the watch has delivered. */
   readonly isIdle: boolean;
   /** Earlier releases neither send nor read it. */
   readonly failedBatch?: FailedBatchJson | null;
@@ -27,7 +27,7 @@ export interface FeedsResponse {
   readonly feeds: readonly FeedReport[];
 }
 
-/** The requests of the job. They have no definitions, so no secrets: each node has its own copy. */
+/** The requests of the feeds job. They contain no secrets, because each node has its own copy of the definitions. */
 export const FEEDS: Rpc<FeedsRequest, FeedsResponse> = jsonRpc<FeedsRequest, FeedsResponse>(
   peerWire.Rpc.FEEDS,
   'feeds',

@@ -24,7 +24,7 @@ export function readRefusal(known: Authenticator, feed: Feed): CairnError | null
   return new CairnError('unauthenticated', `the feed has no user, and authentication was turned on; ${remedy}`);
 }
 
-/** A feed outlives the expiry of the token whose claim gave it roles, but not a withdrawal of that trust. */
+/** Returns why the roles from a token's claim no longer apply, or null. The token's expiry alone does not end them. */
 function whyClaimEnded(known: Authenticator, { user, claim }: Feed): string | null {
   if (user === null || rolesField(user) === null) return null;
   const name = userField(user)!;

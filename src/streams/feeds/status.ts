@@ -62,7 +62,7 @@ export function statusOf(
   };
 }
 
-/** The right `feeds` shows every feed, but keys need the right to read them. */
+/** Hides the keys of a failed batch from a user who has the right `feeds`, but may not read the feed's prefix. */
 export function shownTo(by: Identity | null, status: FeedStatus): FeedStatus {
   if (by === null || status.failedBatch === undefined || prefixRefusal(by, status) === null) return status;
   return { ...status, failedBatch: { ...status.failedBatch, keys: [] } };

@@ -11,7 +11,7 @@ export interface FeedTuning extends StoredHoldLimits {
   readonly graceMs: number;
   /** A file that is not full is written at most this often. */
   readonly fileMs: number;
-  /** A feed stops at a revision whose changes take more than this. */
+  /** A feed pauses at a revision whose changes exceed this size. */
   readonly maxRevisionBytes: number;
   /** While a feed fails, the leader of the meta group looks for a better owner this often. */
   readonly probeMs: number;

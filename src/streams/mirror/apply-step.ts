@@ -1,11 +1,12 @@
 // Stores changes of the source in one partition, with the source's revisions.
 //
-// A change may come twice: a new replicator begins at the watermark, and the old one may still be sending. But a row must
-// never go below the newest version of its key. So each partition has a row with the highest source revision in it. A
-// change above that is new. For any other the step reads the key, and skips the change unless it is newer.
+// A change may arrive twice: a new replicator begins at the watermark, while the old replicator may still be sending.
+// But a row must never be written below the newest version of its key. So each partition has a row that records its
+// highest source revision. A change above that revision is new. For any other change, the step reads the key, and skips
+// the change unless it is newer than the stored version.
 //
-// The same row has a *generation*. A copy and a promotion each begin a new one in all partitions, and from then on the
-// steps of earlier replicators are rejected. A late step could otherwise bring back a key that the copy has found
+// The same row records a *generation*. A copy or a promotion *seals* all partitions: it begins a new generation, after
+// which the steps of earlier replicators are rejected. A late step could otherwise restore a key that the copy has
 // deleted, or change the data of the new source.
 
 import { equalRanges, readUint53, writeUint53 } from '../../base/bytes.js';
@@ -58,15 +59,17 @@ export interface Application {
   readonly changes: Uint8Array;
   readonly partitionCount: number;
   readonly generation: number;
-  /** The entries get revisions above this one. */
+  /** The log entries must get revisions above this revision. */
   readonly above: Revision;
-  /** The partition has rows up to this revision that no step has stored. */
+  /** For a former source: its own writes, which no step has recorded, go up to this revision. */
   readonly highest: Revision;
-  /** The steps belong to one term. So if the last one commits, all have. */
+  /** All steps must be appended in this Raft term, so that the commit of the last step implies the commit of all. */
   readonly term: number;
-  /** The mirror has everything up to this revision, and compactions may have dropped tombstones there. */
+  /**
+   * Changes up to this revision are skipped: the mirror has them, and compactions may have dropped their tombstones.
+   */
   readonly doneUpTo: () => Revision;
-  /** The revision of the comparing copy that has these rows, or 0. */
+  /** The revision of the copy, if these rows belong to a copy with `isComparing`. Otherwise 0. */
   readonly copyRevision?: Revision;
   readonly indexSet: () => IndexSet;
 }
@@ -133,7 +136,7 @@ function changeAt(row: RowReader, partitionCount: number): SourceChange {
   };
 }
 
-/** No other row follows from such a put, so it goes into the entry as it came. */
+/** Whether the row is a put without derived rows, which can be copied into the entry unchanged. */
 function isPlainPut(row: RowReader, indexes: IndexSet): boolean {
   const { bytes, namespace, keyStart, recordStart, recordLength } = row;
   if (namespace !== USER_DATA || recordLength === 0 || isEtcdKey(row)) return false;
@@ -160,7 +163,10 @@ function storeChange(rows: RowWriter, state: State, change: SourceChange, versio
   }
 }
 
-/** A blind deletion leaves the expiry row of a value behind. The value comes again if its prefix is added again. */
+/**
+ * A deletion that did not read the value leaves its expiry row behind. The same value returns if its prefix is added
+ * again.
+ */
 function hasExpiryRow(state: State, { key, revision, expiresAt }: SourceChange): boolean | NeedsFetch {
   if (expiresAt <= revision) return false;
   const expiryKey = new Uint8Array(EXPIRY_KEY_BYTES);
@@ -174,7 +180,7 @@ function putWithoutExpiryRow(rows: RowWriter, state: State, { key, revision, val
   state.indexes.change(rows, key, value, expiresAt, revision, revision);
 }
 
-/** Takes as many changes as fit one entry. Without changes it only begins the generation. */
+/** Writes as many changes as fit into one log entry. A step without changes only begins the generation. */
 export class ApplyStep extends Step {
   /** After the evaluation: the offset of the first change that is left for the next step. */
   next: number;
@@ -228,8 +234,8 @@ export class ApplyStep extends Step {
     const { partitionCount, copyRevision = 0 } = this.#application;
     const indexes = this.#application.indexSet();
     const doneUpTo = this.#application.doneUpTo();
-    // The values of an added prefix may have any age. Until the watermark reaches the copy, no later deletion can
-    // exist.
+    // A copy may bring values of any age for an added prefix. No later deletion exists until the watermark reaches the
+    // copy.
     const wantedAbove = doneUpTo < copyRevision ? 0 : doneUpTo;
     const maxBytes = Math.min(MAX_STEP_BYTES, limits.maxEntryBytes - SPARE_BYTES);
     // Index rows and attachments are derived from the version before the entry, so an entry changes such a key once.

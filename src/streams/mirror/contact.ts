@@ -14,9 +14,9 @@ import type { MirrorContext } from './context.js';
 type ContactRequest = { readonly kind: 'instant' } | { readonly kind: 'news' };
 
 interface ContactResponse {
-  /** Why the source is out of reach, or null. */
+  /** Why the source is unreachable, or null. */
   readonly error: string | null;
-  /** The source had nothing above the revision this long before the response. */
+  /** The source had no change above `revision` at `ageMs` before this response. */
   readonly instant: { readonly revision: Revision; readonly ageMs: number } | null;
 }
 
@@ -30,7 +30,7 @@ const MAX_IN_FLIGHT = 4;
 const REFRESH_TIMEOUT_MS = 2000;
 
 export class Contact {
-  /** Why the source was out of reach when this node last asked, or null. */
+  /** Why the source was unreachable when this node last asked, or null. */
   error: string | null = 'this node has not heard of its source since it started';
   readonly #context: MirrorContext;
   /** Returns the replicator on this node, or the reason why there is none. */

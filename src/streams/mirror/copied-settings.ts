@@ -1,7 +1,7 @@
-// Rights, schemas and indexes hold on a mirror as they do on its source. They are settings of the source's meta group,
-// which no watch shows. So the source exports them as one JSON text with a tag, and sends the text to a mirror whose
-// tag differs. The leader of the mirror's meta group stores it in the mirror's own settings, from where every node has
-// it, also offline.
+// Rights, schemas and indexes must apply on a mirror as they do on its source. They are settings of the source's meta
+// group, which no watch delivers. So the source exports them as one JSON text with a tag, and sends the text to each
+// mirror whose tag differs. The leader of the mirror's meta group stores them in the mirror's own settings, so every
+// node has them even while the source is unreachable.
 //
 // `database/access/copied-access.ts` and `database/schemas/copied-schemas.ts` say what is copied and what stays local.
 import { createHash } from 'node:crypto';
@@ -49,9 +49,9 @@ interface Copy {
   readonly isEncrypted?: true;
 }
 
-/** The users and schemas of the source, as a mirror may have them. */
+/** The part of the source's users and schemas that a mirror may receive. */
 export interface ExportedSettings {
-  /** It changes whenever the content does. */
+  /** A hash of the content. */
   readonly tag: string;
   readonly json: () => string;
 }
@@ -73,7 +73,7 @@ const NO_ACCESS: CopiedAccess = {
 
 export class CopiedSettings {
   readonly #options: CopiedSettingsOptions;
-  /** By `isStandby`. Mirrors ask every second, and the settings rarely change. */
+  /** Cached exports, keyed by `isStandby`. Mirrors ask every second, and the settings rarely change. */
   readonly #exports = new Map<boolean, CachedExport>();
 
   constructor(options: CopiedSettingsOptions) {
@@ -101,7 +101,7 @@ export class CopiedSettings {
       ...(this.isEncryptedHere && { isEncrypted: true }),
     };
     const text = JSON.stringify(copy);
-    // Two sources may have other settings at the same epochs.
+    // Epochs would not do as a tag, because two sources may have different settings at the same epochs.
     const tag = createHash('sha256').update(text).digest('base64url').slice(0, 22);
     const exported = { config, set, tag, json: () => text };
     this.#exports.set(isStandby, exported);
@@ -109,15 +109,15 @@ export class CopiedSettings {
   }
 
   /**
-   * Stores an export on the leader of the mirror's meta group. It writes nothing once `isCurrent` is
-   * false, and nothing that is stored already. Rejects with `protocol_error` for any other text,
-   * and with the errors of `Setting.change`.
+   * Stores an export, on the leader of the mirror's meta group. Writes nothing if the settings are unchanged, or once
+   * `isCurrent` returns false. Rejects with `protocol_error` if the text is not an export, or with the errors of
+   * `Setting.change`.
    */
   async adopt(json: string, isStandby: boolean, isCurrent: () => boolean): Promise<Pick<Copy, 'isEncrypted'>> {
     const { access, settings, clusterId } = this.#options;
     const copy = parseCopy(json);
     const newKey = isStandby ? () => access.newKey() : null;
-    // Rights come first, as one of them may have been taken away.
+    // Rights are stored first, so that a revocation is not delayed.
     await settings.copy(AUTH_CONFIG, (current) => {
       if (!isCurrent() || (current === null && copy.access === null)) return null;
       const copied = copy.access ?? NO_ACCESS;

@@ -23,12 +23,14 @@ export interface ForwardingOptions {
   readonly requestTimeoutMs: number;
 }
 
-/** The writes under way share their connection with the heartbeats, which must not wait long behind them. */
+/** Forwarded writes are limited, because heartbeats share their connection and must not queue for long. */
 export const MAX_FORWARDED_WRITES = 4096;
 export const MAX_FORWARDED_BYTES: number = 32 << 20;
 /** A write waits this long for a connection at most. */
 const MAX_CONNECT_WAIT_MS = 3000;
-/** The source gives up after its own request timeout, and knows then whether it has executed the write. */
+/**
+ * The mirror waits this much longer than the request timeout, so that the source's more precise error arrives first.
+ */
 const ANSWER_GRACE_MS = 1000;
 
 export class Forwarding {
@@ -57,14 +59,16 @@ export class Forwarding {
     this.#send(command, write).then(end, (error: unknown) => end(errorOrThrow(error)));
   }
 
-  /** The bytes of `command` are not valid any more. The answer is decoded by its kind and its length alone. */
+  /**
+   * The bytes that `command` refers to may be reused by now. Decoding the response needs only its kind and its length.
+   */
   async #send(command: Command, write: Uint8Array): Promise<Outcome> {
     const { link, role, requestTimeoutMs } = this.#options;
     if (link === null) throw noSource();
     const { history, divergence } = role.state;
     if (divergence !== null) throw new CairnError('unavailable', `this mirror forwards no writes: ${divergence}`);
     const connection = link.ready ?? (await this.#connect(link));
-    // Rights decide what a mirror may write, so its list of prefixes need not travel with each write.
+    // The source checks a write against the mirror's rights, so the real list of prefixes need not be sent.
     const fields = { historyId: history?.id ?? '', prefixes: [''], write };
     return connection.call(fields, requestTimeoutMs + ANSWER_GRACE_MS).then(
       ({ written }) => decodeOutcome(command, written),
@@ -108,7 +112,7 @@ function forClient(error: CairnError, connection: SourceConnection): CairnError 
   const lacksRight = code === 'forbidden' && (extra?.['right'] === 'mirror' || extra?.['right'] === 'standby');
   const isOfToken = code === 'unauthenticated' || lacksRight;
   if (!isOfToken && code !== 'read_only' && code !== 'mirror_refused' && code !== 'shutting_down') return error;
-  // The next write reads the token again, and looks for the source.
+  // The next write reconnects, which rereads the token and searches the endpoints for the current source.
   connection.end();
   const what = isOfToken ? "refuses this mirror's own token" : 'takes no writes of this mirror';
   return new CairnError('unavailable', `the source ${connection.endpoint} ${what}: ${message}`);

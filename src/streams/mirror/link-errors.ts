@@ -6,7 +6,7 @@ import { CairnError } from '../../base/errors.js';
 /** The source was reached, and does not accept the mirror's token or user. */
 class Refusal extends Error {}
 
-/** Why one endpoint gave no connection. The message has the address once. */
+/** Describes why the connection to one endpoint failed. The message names the endpoint exactly once. */
 export function failureAt(endpoint: string, cause: Error, hasToken: boolean): Error {
   const refusal = cause instanceof CairnError ? refusalText(cause, hasToken) : null;
   if (refusal !== null) return new Refusal(`${endpoint}: ${refusal}`, { cause });
@@ -17,7 +17,10 @@ export function failureAt(endpoint: string, cause: Error, hasToken: boolean): Er
   return new Error(isUntrusted ? `${message} (--mirror-ca must be the CA of the source)` : message, { cause });
 }
 
-/** All nodes of a source know the same users, so one refusal says more than any other failure. */
+/**
+ * Combines the failures of all endpoints. A rejection takes precedence, because all nodes of a source have the same
+ * users.
+ */
 export function noConnection(failures: readonly Error[]): CairnError {
   const refusal = failures.find((failure) => failure instanceof Refusal);
   if (refusal !== undefined) return new CairnError('unavailable', `the source refuses this mirror: ${refusal.message}`);

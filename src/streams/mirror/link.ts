@@ -19,7 +19,7 @@ import { PageQueue } from './page-queue.js';
 
 /** How a mirror reaches its source, and what it follows there. */
 export interface MirrorFrom {
-  /** Client ports. */
+  /** The client ports of the source's nodes. */
   readonly endpoints: readonly Endpoint[];
   readonly network: Network;
   /** Called for each new connection. Resolves with '' if there is no token. */
@@ -46,7 +46,7 @@ const OFFLINE_MS = 200;
 export class SourceConnection {
   readonly #channel: Channel;
   readonly #clock: Clock;
-  /** What each request says about the mirror. */
+  /** The fields that identify the mirror in every request. */
   readonly #caller: MirrorFields;
 
   constructor(channel: Channel, clock: Clock, caller: MirrorFields) {
@@ -64,9 +64,9 @@ export class SourceConnection {
   }
 
   /**
-   * Rejects with the source's error, with `unavailable` if nothing was executed, or with `deadline_exceeded`.
-   * On a slow link the answer may be behind megabytes of pages. With `extendsTimeout` the timeout therefore
-   * begins again if anything has arrived meanwhile.
+   * Rejects with the source's error, with `unavailable` if nothing was executed, or with `deadline_exceeded`. On a slow
+   * link, the response may be queued after megabytes of pages. With `extendsTimeout`, the timeout therefore restarts if
+   * any bytes have arrived.
    */
   call(fields: MirrorFields, timeoutMs: number, extendsTimeout = false): Promise<MirrorAnswer> {
     const channel = this.#channel;
@@ -99,7 +99,7 @@ export class SourceConnection {
     return new PageQueue(this.#channel, { ...this.#caller, historyId, prefixes: [...prefixes], follow });
   }
 
-  /** Takes no more calls, and closes when those under way are answered. */
+  /** Stops accepting calls, and closes the connection when the calls in flight have their responses. */
   end(): void {
     this.#channel.end();
   }
@@ -147,7 +147,7 @@ export class SourceLink {
     return (this.#connecting ??= this.#tryAll().finally(() => (this.#connecting = null)));
   }
 
-  /** Sends a call to every endpoint, over connections of its own, whether the node there is a source or not. */
+  /** Sends a call to every endpoint over a separate connection, whether or not that node belongs to a source. */
   callEach(fields: MirrorFields, timeoutMs: number): { endpoint: string; answer: Promise<MirrorAnswer> }[] {
     return this.#from.endpoints.map((endpoint) => ({
       endpoint: `${endpoint.host}:${endpoint.port}`,

@@ -42,7 +42,7 @@ import type { MirrorContext } from './context.js';
 
 type ConsistencyOptions = Pick<ReadOptions, 'consistency' | 'minRevision'>;
 
-/** A timestamp that was chosen here may fall behind the history floor, when a copy ends. */
+/** A read is retried, because the end of a copy may raise the history floor above the read's timestamp. */
 const MAX_ATTEMPTS = 3;
 
 export class MirrorService implements Service {
@@ -94,7 +94,10 @@ export class MirrorService implements Service {
     return this.#routed.tryGet(key, start, length);
   }
 
-  /** The hot path of an edge. It needs no pin, as it ends within this step. `get` gives the reasons for 'blocked'. */
+  /**
+   * The hot path of an edge. It is synchronous, so it needs no pin. After 'blocked', `get` reads the key or reports the
+   * error.
+   */
   #tryAtWatermark(
     key: Uint8Array,
     start: number,
@@ -263,7 +266,7 @@ export class MirrorService implements Service {
     return new CairnError('unavailable', isLasting ? `${text}; to read its data, start it without that option` : text);
   }
 
-  /** Calls `read` with a timestamp, which is 0 if the cluster has turned out to be a source. */
+  /** Chooses a read timestamp and calls `read` with it. The timestamp is 0 if the cluster turns out to be a source. */
   async #read<T>(
     refusal: () => CairnError | null,
     at: Revision,
@@ -278,7 +281,7 @@ export class MirrorService implements Service {
       return dropped === null ? read(...timestamp) : Promise.reject(dropped);
     };
     if (at !== 0) {
-      // The limit also bounds how long an offline mirror honours rights that were taken away.
+      // The staleness limit also bounds how long an offline mirror honours revoked rights.
       const tooStale = this.#role.isSource ? null : this.stalenessRefusal();
       if (tooStale !== null) throw tooStale;
       return read(at, isStaleAt(at, options) ? { stalenessMs: this.#ageOf(at) } : {});
@@ -300,7 +303,7 @@ export class MirrorService implements Service {
     }
   }
 
-  /** How far the state at a revision is behind the newest one. Revisions are times of the source. */
+  /** Returns the staleness of a read at this revision, in milliseconds. Revisions are timestamps of the source. */
   #ageOf(at: Revision): number {
     const { host, mirrorView, staleness } = this.#context;
     const [newest, lagMs] = this.#role.isSource ? [host.now(), 0] : [mirrorView.revision, staleness.ms];
@@ -319,7 +322,7 @@ export class MirrorService implements Service {
     if (problem !== null) throw problem;
   }
 
-  /** Before its first copy a mirror may not have the source's users either. */
+  /** A mirror rejects requests until its first copy is complete, because it may also lack the source's users. */
   #noWatermarkRefusal(): CairnError | null {
     return this.#role.isMirror && this.#role.state.mark === null ? noWatermark() : null;
   }

@@ -77,7 +77,7 @@ export class Mirror {
     let hadWatermark = role.state.mark !== null;
     role.onChanged = () => {
       this.#reconcile();
-      // A mirror is ready with its first watermark, and must not judge its first requests by its own clock.
+      // A mirror becomes ready with its first watermark. From then on, tokens must expire by the source's clock.
       if (hadWatermark !== (role.state.mark !== null)) access.known.tick();
       hadWatermark = role.state.mark !== null;
     };
@@ -125,7 +125,7 @@ export class Mirror {
     return this.#context.standbys.forget(name);
   }
 
-  /** Ends the attempts to fence what a forced promotion has left behind. Rejects with `name_not_found`. */
+  /** Stops trying to fence the source that a forced promotion has replaced. Rejects with `name_not_found`. */
   forgetFormerSource(): Promise<void> {
     return this.#switchover.forgetFormerSources();
   }
@@ -208,16 +208,17 @@ function mustFit({ standby }: MirrorFrom, state: MirrorState, dataDir: string): 
 const SOURCE_SEARCH_MS = 5000;
 
 /**
- * A mirror diverges if `--mirror-from` leads to an unrelated cluster, but its data is still a copy of its own
- * source. So it keeps looking for that source, and a corrected address costs no new data directory.
+ * A mirror diverges if `--mirror-from` leads to an unrelated cluster, but its data is still a copy of its own source.
+ * This task keeps looking for that source, so that correcting the address is enough. When the task finds the source,
+ * the replicator resumes with its usual checks.
  *
- * Null unless the mirror has met an unrelated cluster. The replicator then checks the source as after any absence.
+ * Returns null unless the mirror has connected to an unrelated cluster.
  */
 function searchForOwnSource(role: Role, link: SourceLink | null): Task | null {
   const { divergence, history } = role.state;
   if (link === null || divergence?.startsWith(UNRELATED) !== true) return null;
   const run = async (): Promise<void> => {
-    // Without a name, no cluster lists this mirror as its standby.
+    // The standby name is omitted, so that no cluster registers this mirror as its standby.
     const calls = link.callEach({ standby: '', beat: {} }, SOURCE_SEARCH_MS);
     const answers = await Promise.all(calls.map(({ answer }) => answer.catch(errorOrThrow)));
     const pulses = answers.flatMap((answer) => (answer instanceof CairnError ? [] : (answer.pulse ?? [])));

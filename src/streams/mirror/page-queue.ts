@@ -1,5 +1,5 @@
-// The mirror's end of a stream of pages. The source sends some pages ahead, so a long link stays busy
-// while the mirror stores what it has. Credits bound the memory that they take.
+// The mirror's end of a stream of pages. The source sends pages ahead, so that a link with high latency stays busy
+// while the mirror stores earlier pages. Credit-based flow control bounds the memory of the queued pages.
 
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
@@ -17,7 +17,7 @@ export interface Page {
   readonly kind: 'changes' | 'copy' | 'copy-end';
   /** See row-list.ts. */
   readonly rows: Uint8Array;
-  /** The revision of a copy, or that up to which all changes were sent. */
+  /** In a copy, the revision of the copy. Otherwise the revision up to which all changes have been sent. */
   readonly revision: Revision;
 }
 

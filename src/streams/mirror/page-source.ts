@@ -1,6 +1,6 @@
-// The source's end of a stream: it turns a watch into pages of rows. Records go as they are stored,
-// because an expiry in milliseconds would be rounded. Keys that expire by themselves are left out: the
-// mirror finds them by its own expiry rows.
+// The source's end of a stream: it turns a watch into pages of rows. Records are sent in their stored form, because
+// converting an expiry to milliseconds would round it. Expiry events are omitted, because the mirror derives them from
+// its own expiry index.
 
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
@@ -31,7 +31,10 @@ export class PageSource {
   /** The pages of the last packed changes that were not taken yet. */
   #packed: Page[] = [];
 
-  /** `valuesAbove` is null without a copy. Otherwise the mirror has the values up to that revision. */
+  /**
+   * `valuesAbove` is null if the stream begins without a copy. A copy omits the values up to that revision, which the
+   * mirror has.
+   */
   constructor(watch: Watch, valuesAbove: Revision | null, isOfLineage: () => boolean, pageBytes: number = PAGE_BYTES) {
     this.#isOfLineage = isOfLineage;
     this.#pageBytes = pageBytes;
@@ -40,7 +43,10 @@ export class PageSource {
     this.#valuesAbove = valuesAbove ?? 0;
   }
 
-  /** Waits for the next page, whose rows last until the next call. Null after `close`. Rejects as `Watch.next` does. */
+  /**
+   * Waits for the next page, whose rows are valid until the next call. Resolves with null after `close`. Rejects with
+   * the errors of `Watch.next`.
+   */
   async next(): Promise<Page | null> {
     const page = await this.#nextPage();
     if (page === null) return null;
@@ -62,7 +68,7 @@ export class PageSource {
     return this.#packed.shift() ?? this.#changesPage();
   }
 
-  /** The rows are in the order of their partitions, so no revision is whole before the last page. */
+  /** Packed rows are grouped by partition, so only the last page advances the revision. */
   #pagesOf(bytes: Uint8Array, before: Revision, upTo: Revision): Page[] {
     const pages: Page[] = [];
     let start = 0;

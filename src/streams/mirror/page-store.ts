@@ -1,11 +1,11 @@
-// Stores the pages of the source, and moves the watermark past them (rule mirrors-show-the-source).
+// Stores the pages of the source, and advances the watermark past them (rule mirrors-show-the-source).
 //
-// Rows are committed in their partitions first. Only then does the watermark name their revision, with the log indexes
-// that have them. A crash in between leaves rows above the watermark, which nobody sees, and which come again.
+// Rows are first committed in their partitions. Only then is the watermark stored, with their revision and log indexes.
+// A crash in between leaves rows above the watermark. Those rows are invisible, and the source sends them again.
 //
-// Without the history after its watermark, the mirror copies the source's state at one revision R. Reads continue at
-// the old watermark meanwhile. The rows of a copy are not in the order of revisions, so it never turns back into a
-// watch: it resumes after its last key, or begins again at a later R.
+// If the source has lost the history after the watermark, the mirror copies the source's state at one revision R. Reads
+// continue at the old watermark meanwhile. The rows of a copy are not in revision order, so an interrupted copy cannot
+// be abandoned: it resumes after its last key, or starts over at a later R.
 
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
@@ -30,7 +30,7 @@ export interface PageStoreOptions extends MirrorContext {
   readonly onFollowing: () => void;
 }
 
-/** Each watermark is an entry that all nodes apply and parse. */
+/** Watermarks are rate-limited, because each watermark is a log entry that all nodes must apply and parse. */
 const MIN_WATERMARK_INTERVAL_MS = 20;
 
 export class PageStore {
@@ -101,12 +101,12 @@ export class PageStore {
       if (role.state.copy!.revision === 0)
         await change((state) => ({ copy: { ...state.copy!, revision, currentAtMs } }));
       const lists = pages.map(({ rows }) => rows);
-      const endKey = kind === 'copy-end' ? null : (keyBehindLast(pages) ?? from);
+      const endKey = kind === 'copy-end' ? null : (keyAfterLast(pages) ?? from);
       if (copy!.isComparing) await partitions.replace(generation(), lists, { startKey: from, endKey }, revision);
       else await partitions.apply(generation(), lists);
       this.#stored();
       if (endKey === null) {
-        // An earlier replicator may have stored a part of the copy, at indexes that this one does not know.
+        // The seal returns indexes that also cover the parts of the copy that an earlier replicator has stored.
         const indexes = (await partitions.seal(generation())).map(({ index }) => index);
         await change((state) => ({
           ...prefixesAfterCopy(state),
@@ -148,13 +148,13 @@ export class PageStore {
     this.#isFollowing = true;
   }
 
-  /** Runs beside the next pages, until the watermark has caught up. */
+  /** Stores watermarks until they have caught up with `#reached`. Further pages are applied concurrently. */
   async #storeWatermarks(): Promise<void> {
     const { role, change, clock, fail } = this.#options;
     try {
       do {
         const pause = sleep(clock, MIN_WATERMARK_INTERVAL_MS);
-        // A promotion that was requested at another node changes the same setting, and goes first.
+        // A promotion that another node has requested changes the same setting, and has priority.
         if (this.#reached > role.state.mark!.revision && !role.setting.isContended) {
           this.#hasNewRows = false;
           await change((state) => ({ mark: this.#watermarkAt(this.#reached, [...this.#indexes], state) }));
@@ -176,7 +176,7 @@ export class PageStore {
   }
 }
 
-function keyBehindLast(pages: readonly Page[]): Uint8Array | null {
+function keyAfterLast(pages: readonly Page[]): Uint8Array | null {
   const page = pages.findLast(({ rows }) => rows.length > 0);
   if (page === undefined) return null;
   const rows = readRows(page.rows);

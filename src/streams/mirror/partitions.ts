@@ -1,5 +1,5 @@
-// The replicator runs on one node, and the leaders of the partitions may be on any. This file has both
-// ends of the request that carries rows to them. It is idempotent, so it is sent until it succeeds.
+// The replicator runs on one node, but the leader of a partition may be on any node. This file has both ends of the RPC
+// that carries rows to those leaders. The RPC is idempotent, so it is retried until the request timeout.
 
 import { readUint32, writeUint32, copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -28,7 +28,7 @@ export interface PartitionsOptions extends ClusterContext {
   readonly writer: Pick<Writer, 'execute'>;
   readonly records: Pick<OpenRecords, 'of' | 'refusal'>;
   readonly mirrorView: MirrorView;
-  /** The indexes that writes on this node keep. */
+  /** Returns the secondary indexes that writes on this node must update. */
   readonly indexSet: () => IndexSet;
 }
 
@@ -37,12 +37,15 @@ interface RowsRequest {
   readonly generation: number;
   readonly above?: Revision;
   readonly highest?: Revision;
-  /** The rows name all keys that this range has at the revision. The bounds are in base64. */
+  /**
+   * Present if the rows list every key of this range at the revision, so that other keys are deleted. The bounds are in
+   * base64.
+   */
   readonly whole?: { readonly revision: Revision; readonly from: string; readonly to: string | null };
   readonly rows: Uint8Array;
 }
 
-/** A partition after a request. */
+/** The state of a partition after it has stored a request's rows. */
 export interface Applied {
   readonly partition: number;
   /** A replica that has applied this log index has the rows. */
@@ -67,7 +70,7 @@ const MIRROR_ROWS: Rpc<RowsRequest, Applied> = {
     },
     decode(bytes) {
       const rowsStart = 4 + readUint32(bytes, 0);
-      // The rows are needed for longer than the frame lasts.
+      // The rows are copied, because they outlive the frame's buffer.
       return { ...HEAD.decode(bytes.subarray(4, rowsStart)), rows: Buffer.from(bytes.subarray(rowsStart)) };
     },
   },
@@ -84,7 +87,7 @@ export class Partitions {
     options.serve(MIRROR_ROWS, this.#handle);
   }
 
-  /** Stores lists of rows. Resolves with the partitions that have got some. */
+  /** Stores lists of rows. Resolves with the partitions that received rows. */
   apply(generation: number, lists: readonly Uint8Array[]): Promise<Applied[]> {
     const parts = byPartition(lists, this.#options.host.groups.length);
     return this.#send(Array.from(parts, ([partition, rows]) => ({ partition, generation, rows })));
@@ -101,9 +104,8 @@ export class Partitions {
   }
 
   /**
-   * Begins a generation in all partitions, each as soon as it has no open intent. Their later entries
-   * are above `above`. A former source names its last revision as `highest`. The results are in the
-   * order of the partitions.
+   * Begins a generation in each partition, as soon as that partition has no open intent. Later entries get revisions
+   * above `above`. A former source passes its last revision as `highest`. The results are in partition order.
    */
   seal(
     generation: number,
@@ -137,7 +139,8 @@ export class Partitions {
     if (group === undefined) throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
     const refusal = host.refusalFor(group) ?? records.refusal(partition);
     if (refusal !== null) throw refusal;
-    // A former source may have intents. Their resolves write rows below the revisions of later changes.
+    // A former source may have open intents. Resolving them later would write rows below the revisions of these
+    // changes.
     if (records.of(partition).intents.size > 0) throw new CairnError('not_ready', `${group.name} has open intents`);
     const { term } = group.raft;
     if (whole !== undefined) {
@@ -152,7 +155,7 @@ export class Partitions {
     return this.#append(group, term, request, rows);
   };
 
-  /** Each step follows as soon as the one before is in the log, so all share one commit. */
+  /** Starts each step as soon as the previous step is in the log, so that all steps can share one commit. */
   async #append(group: Group, term: number, request: RowsRequest, changes: Uint8Array): Promise<Applied> {
     const { host, writer, engine, mirrorView, indexSet } = this.#options;
     const { partition, generation, above = 0, highest = 0 } = request;
@@ -163,7 +166,7 @@ export class Partitions {
       above: Math.max(checkRows(changes), above, highest),
       highest,
       term,
-      // A snapshot may bring a floor above the watermark that this node knows.
+      // A Raft snapshot may raise the history floor above the watermark that this node knows.
       doneUpTo: () => Math.max(mirrorView.revision, engine.historyFloor),
       copyRevision: request.whole?.revision ?? 0,
       indexSet,

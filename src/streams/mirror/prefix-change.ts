@@ -14,12 +14,12 @@ import type { Partitions } from './partitions.js';
 import type { Role } from './role.js';
 import { type MirrorState, type PrefixChange, servedPrefixes } from './state.js';
 
-/** True for an edge to which no source has sent a page. A first copy that begins again looks the same. */
+/** True for an edge that has not received a page yet. Also true if the edge's first copy is starting over. */
 export function isBlankEdge({ isStandby, mark, copy }: MirrorState): boolean {
   return !isStandby && mark === null && (copy === null || copy.revision === 0);
 }
 
-/** Equal sets of prefixes have equal texts. */
+/** Returns a canonical text, by which sets of prefixes can be compared. */
 export function prefixesText(prefixes: readonly string[]): string {
   return JSON.stringify([...new Set(prefixes)].sort((a, b) => (a < b ? -1 : 1)));
 }

@@ -56,7 +56,7 @@ export class PrefixChanger {
     return `the change to the prefixes ${prefixesText(prefixes)} has not ended: ${this.#steps.failure ?? needs}`;
   }
 
-  /** The prefixes of this node's option, if the edge follows others. */
+  /** This node's `--mirror-prefix` values if they differ from the stored prefixes, or null. */
   get #wanted(): readonly string[] | null {
     const { role, mirrorFrom } = this.#context;
     if (mirrorFrom === undefined || role.state.isStandby || isBlankEdge(role.state)) return null;

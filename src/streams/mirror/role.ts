@@ -1,5 +1,5 @@
-// Whether this cluster is a source or a mirror, as this node knows it, and what follows from that for the layers below:
-// a mirror takes no writes, reads at its watermark, and keeps the history around it.
+// Tracks whether this cluster is a source or a mirror, and configures the lower layers accordingly. A mirror executes
+// no writes, reads at its watermark, and retains the history around the watermark.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-ranges.js';
@@ -23,7 +23,7 @@ export interface RoleOptions extends ClusterContext {
   readonly writer: Pick<Writer, 'readOnly'>;
   readonly historyWindowMs: number;
   readonly mirrorFrom?: MirrorFrom | undefined;
-  /** The node has joined its cluster, and may not have received the settings yet. */
+  /** Returns true while a node that has joined its cluster may not have received the settings yet. */
   readonly lacksSettings: () => boolean;
 }
 
@@ -37,7 +37,10 @@ export class Role implements MirrorRole {
   state: MirrorState;
   /** The keys that the mirror serves. */
   ranges: readonly KeyRange[];
-  /** False after a start, while the log has a change of the role that may be committed, or the role may be lost. */
+  /**
+   * False after a start, until the role is confirmed: the log may have a change of the role, or the setting may be
+   * lost.
+   */
   isKnown = true;
   /** The cluster is known to be a source. Each request reads this. */
   isSource = false;
@@ -62,8 +65,8 @@ export class Role implements MirrorRole {
     role.setting = setting;
     // A damaged log must not stop the writes of a cluster that has never had a mirror.
     role.isKnown = !isSettingInTail(meta, MIRROR_STATE) || (meta.raft.repairing && setting.current === null);
-    // A node of a former source that has lost the setting would take writes, and drop the history at the watermark. Its
-    // snapshots would then take that history from the other replicas too.
+    // A node of a former source may have lost the setting. If it assumed that it is a source, it would accept writes
+    // and drop the history at the watermark. Its Raft snapshots would then erase that history on other replicas too.
     if (options.mirrorFrom !== undefined && setting.current === null && !role.isMirror) role.isKnown = false;
     if (setting.isUnreadable && meta.raft.isWithdrawn) role.isKnown = false;
     role.#applyState(role.state);
@@ -101,7 +104,8 @@ export class Role implements MirrorRole {
     const { lacksSettings, settings, historyWindowMs } = this.#options;
     if (!this.isKnown || lacksSettings() || settings.awaitsRepair) return 0;
     const { fence, divergence, mark, prefixChange, historyFrom } = this.state;
-    // The history may have the only copy of lost writes. It does not grow, as such a cluster stores no changes.
+    // The history may have the only copy of lost writes. Keeping it is cheap, because such a cluster stores no new
+    // changes.
     if (fence !== undefined || divergence !== null) return 0;
     if (!this.isMirror) return Infinity;
     const windowFrom = (mark?.revision ?? 0) - historyWindowMs * REVISIONS_PER_MS;

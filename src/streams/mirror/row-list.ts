@@ -45,10 +45,7 @@ function joined(lists: readonly Uint8Array[]): Uint8Array {
   return lists.length > 1 ? Buffer.concat(lists) : (lists[0] ?? NO_ROWS);
 }
 
-/**
- * Splits lists of rows by partition. The rows of each partition keep their order. Those that follow
- * each other in a list are not copied one by one.
- */
+/** Splits lists of rows by partition, and keeps their order. Adjacent rows of one partition are copied in one piece. */
 export function byPartition(lists: readonly Uint8Array[], partitionCount: number): Map<number, Uint8Array> {
   const runs = new Map<number, Uint8Array[]>();
   for (const bytes of lists) {

@@ -23,16 +23,16 @@ interface HeartbeatResponse {
   readonly history: Lineage;
   /** See `MirrorState.timeline`. */
   readonly timeline: string | undefined;
-  /** How far the source has the timeline that the mirror has stored. Null if that timeline has not ended. */
+  /** Where the mirror's stored timeline ends on the source, or null if that timeline has not ended. */
   readonly timelineEnd: Position | null;
   /** See `MirrorState.revisionsAheadMs`. */
   readonly aheadMs: number;
   readonly settingsTag: string;
   /** Empty if the mirror already has the current settings. */
   readonly settings: string;
-  /** The lineage for which the source is fenced, or ''. */
+  /** If the source is fenced, the id of the lineage that its successor begins. Otherwise ''. */
   readonly successorId: string;
-  /** The heartbeat has asked for the settings. */
+  /** True if the heartbeat has requested the settings. */
   readonly hasSettings: boolean;
 }
 
@@ -43,7 +43,7 @@ const FENCING_HEARTBEAT_MS = 50;
 const MIN_AHEAD_CHANGE_MS = 5000;
 const PAUSES_MS = [100, 2000] as const;
 
-/** Follows until it is stopped. */
+/** Replicates the source into this mirror until `stop`. After each failure, it starts a new session. */
 export class SourceReplicator {
   /** Why the last attempt has failed. Null while the source answers, and before the first attempt has ended. */
   error: string | null = null;
@@ -100,9 +100,9 @@ export class SourceReplicator {
   }
 }
 
-/** Follows over one connection, until something fails. */
+/** Replicates over one connection, until the first error. */
 class Session {
-  /** The source has the mirror's lineage, and the mirror has its settings. */
+  /** True once the source's lineage is verified and its settings are stored. */
   hasBegun = false;
   /** Ends the pause between two heartbeats. */
   wake: () => void = () => {};
@@ -120,11 +120,12 @@ class Session {
     this.#connection = connection;
   }
 
-  /** Always rejects in the end. `onFollowing` is called when the first page was stored. */
+  /** Runs until the session ends, and rejects with the reason. Calls `onFollowing` when the first page is stored. */
   async run(onFollowing: () => void): Promise<void> {
     try {
       this.#generation = (await this.#context.role.latest()).generation;
-      // Another node of the source may have a copy of its settings that is a moment older.
+      // The first heartbeat bypasses the source's cache, which may have older settings than the previous session
+      // stored.
       const pulse = await this.#heartbeat(true, true);
       await this.#adoptLineage(pulse);
       await this.#applyHeartbeat(pulse);
@@ -212,7 +213,7 @@ class Session {
       instant: pulse.instant ?? 0,
       asOfMs: sentMs - (pulse.ageMs ?? 0),
       history: { id: pulse.historyId, beganAt: pulse.beganAt ?? 0, ancestors },
-      // A node of an earlier release would follow without replacing the stored token.
+      // No token is stored before the upgrade, because a node of an earlier release would not keep the token current.
       timeline: (features.has('timelines') && pulse.timeline) || undefined,
       timelineEnd: pulse.timelineEnd
         ? { lastChange: pulse.timelineEnd.lastChange ?? 0, revision: pulse.timelineEnd.revision ?? 0 }
@@ -253,7 +254,7 @@ class Session {
     await role.setting.change((state) => (isCurrent() ? { ...state!, isSourceEncrypted: isEncrypted } : null));
   }
 
-  /** Tells the promotion where the fenced source ends. The mirror has its last settings. */
+  /** Records the fenced source's last revision in the promotion. The source's final settings must be stored already. */
   async #storeLastRevision(successorId: string, lastRevision: Revision): Promise<void> {
     const awaited = ({ promotion }: MirrorState): Fencing | null =>
       promotion?.stage === 'fencing' && promotion.id === successorId && promotion.lastRevision === 0 ? promotion : null;
@@ -264,13 +265,13 @@ class Session {
     });
   }
 
-  /** Takes the lineage of a source that is new to this mirror, or stores that the two have diverged. */
+  /** Adopts the source's lineage if it continues the mirror's data. Otherwise records that the mirror has diverged. */
   async #adoptLineage({ history, timeline, timelineEnd }: HeartbeatResponse): Promise<void> {
     const { role } = this.#context;
     const own = role.state.history;
     if (own?.id === history.id) return this.#checkTimeline(timelineEnd);
     if (own === null) return this.#change(() => ({ history }));
-    // An earlier source that was not fenced yet may answer too. Its successor is still to be found.
+    // A former source may respond before it is fenced. The mirror must keep looking for the current source.
     if (own.ancestors.some(({ id }) => id === history.id)) {
       throw new CairnError('unavailable', `${this.#connection.endpoint} is a former source that is not fenced yet`);
     }
@@ -288,7 +289,10 @@ class Session {
     await this.#diverge(divergence, history);
   }
 
-  /** Rule readers-notice-a-rewind. */
+  /**
+   * Diverges if the source was started from an older copy that lacks changes of this mirror
+   * (rule readers-notice-a-rewind).
+   */
   async #checkTimeline(end: Position | null): Promise<void> {
     if (end === null) return;
     const highest = await this.#highestRevision();

@@ -1,5 +1,5 @@
-// What a source does for its mirrors. It keeps nothing for an edge but its open stream. All heartbeats of a second
-// share one read timestamp and one read of the settings, so many edges cost little more than one.
+// Serves the requests of mirrors on a source. The only state for an edge is its open stream. All heartbeats within a
+// second share one read timestamp and one read of the settings, so many edges cost little more than one.
 
 import type { Identity } from '../../database/access/identity.js';
 import { copyBytes } from '../../base/bytes.js';
@@ -77,7 +77,7 @@ export class Source {
     return { beganAt, isMirrored: history !== null || mayBeMirror };
   }
 
-  /** Checks who sends a request. `connected` is the user of its connection. Throws a CairnError. */
+  /** Authenticates and validates a mirror's request. `connected` is the user of the connection. Throws a CairnError. */
   admit(connected: Identity | null, { token, prefixes, standby, historyId }: MirrorFields): MirrorCaller {
     const { access, features } = this.#context;
     requireFeature(features, 'mirrors', 'a mirror of this cluster');
@@ -112,7 +112,7 @@ export class Source {
     return this.#fences.answer(caller, fence);
   }
 
-  /** A source that a planned promotion has fenced serves its successor alone, up to its last revision. */
+  /** Whether a planned promotion of this standby has fenced the source. The source then serves only that standby. */
   #isFencedFor(standby: string, historyId = this.#context.role.state.history?.id): boolean {
     const { fence, history, promotion } = this.#context.role.state;
     return fence?.successor === standby && !fence.isForced && history!.id === historyId && !isSealing(promotion);
@@ -121,7 +121,7 @@ export class Source {
   async #lastHeartbeat(caller: MirrorCaller, beat: Heartbeat): Promise<MirrorAnswer> {
     const { role, mirrorView, copied } = this.#context;
     await mirrorView.whenReached(1);
-    // A shared read of the settings may be from before the fence.
+    // The shared read is bypassed, because it may have begun before the fence.
     const settings = beat.withSettings === true ? await copied.export(true) : undefined;
     if (!this.#isFencedFor(caller.standby, caller.historyId)) throw roleChanged();
     const { fence, history } = role.state;
@@ -197,7 +197,7 @@ export class Source {
         ? access.known.strangerRefusal(true)
         : identity.clusterRefusal('standby') && identity.clusterRefusal(caller.standby === '' ? 'mirror' : 'standby');
     access.known.follow({ watch, refusal });
-    const isProvable = !isCopy || (await this.#writeBehindCopy(watch));
+    const isProvable = !isCopy || (await this.#writeAfterCopy(watch));
     const isOfLineage = (): boolean => this.#context.role.state.history?.id === caller.historyId;
     const pageBytes = this.#context.tuning?.mirror?.pageBytes;
     const pages = new PageSource(watch, isCopy ? (follow.valuesAbove ?? 0) : null, isOfLineage, pageBytes);
@@ -207,11 +207,11 @@ export class Source {
   }
 
   /**
-   * A copy does not show when keys were deleted, so the mirror takes the revision of the copy for that
-   * of its last change. This source must then have a write at or above that revision. Returns false
-   * if its disk is full.
+   * A copy does not show when keys were deleted, so the mirror treats the copy's revision as its last change. The
+   * source therefore writes at or above that revision, or a restart would look like a rewind. Returns false if the disk
+   * is full.
    */
-  async #writeBehindCopy(watch: Watch): Promise<boolean> {
+  async #writeAfterCopy(watch: Watch): Promise<boolean> {
     try {
       await this.#context.timelines.renew();
       return true;
@@ -224,7 +224,7 @@ export class Source {
 
   /** Rejects unless this cluster is the source of the caller's lineage. */
   async mustHaveHistory({ standby, historyId }: MirrorCaller): Promise<void> {
-    // After `read_only` the successor would end the connection on which it takes the last changes.
+    // The error `read_only` would make the successor close the connection on which it receives the last changes.
     if (this.#isFencedFor(standby, historyId)) {
       throw new CairnError('unavailable', 'the source is fenced, as a standby takes over; retry');
     }
@@ -243,7 +243,7 @@ function pulseOf(
   return { historyId, beganAt, ancestors: [...ancestors], ...changed };
 }
 
-/** Mirrors continue following a source that can't write. */
+/** A full disk is ignored, so that mirrors keep following a source that cannot write. */
 function unlessDiskFull(error: unknown): void {
   if (errorOrThrow(error).code !== 'disk_full') throw error;
 }

@@ -1,12 +1,12 @@
-// Bounds the age of the watermark without comparing the clocks of two clusters. The source names a read timestamp that
-// it has taken after the mirror's request was sent, or a known time before. Once the watermark has reached that read
-// timestamp, the mirror has everything that the source had then.
+// Bounds the age of the watermark without comparing the clocks of two clusters. In response to a heartbeat, the source
+// sends a read timestamp and its age. The mirror subtracts that age from the time at which it sent the heartbeat. Once
+// the watermark reaches the timestamp, the mirror has every change that the source had at the resulting time.
 
 import { type Revision, revisionToMs } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import type { StoredWatermark, MirrorState } from './state.js';
 
-/** The source had nothing above the revision at this time of the monotonic clock. */
+/** The source had no change above `revision` at `asOfMs`, a time of this node's monotonic clock. */
 export interface SourceTimestamp {
   readonly revision: Revision;
   readonly asOfMs: number;
@@ -50,7 +50,7 @@ export class Staleness {
     return this.#pending.at(-1) ?? (this.#reached.asOfMs === -Infinity ? null : this.#reached);
   }
 
-  /** The wall clock at the newest read timestamp up to this revision, or null. */
+  /** Returns the wall-clock time of the newest read timestamp at or below this revision, or null. */
   wallMsOf(revision: Revision): number | null {
     const { asOfMs } = this.#pending.findLast((timestamp) => timestamp.revision <= revision) ?? this.#reached;
     return asOfMs === -Infinity ? null : Math.floor(this.#clock.wallMs() - (this.#clock.monotonicMs() - asOfMs));
@@ -86,7 +86,7 @@ export class Staleness {
     this.#advance();
   }
 
-  /** Null: the cluster has no watermark, or is a source. */
+  /** `mark` is null on a source, and on a mirror without a watermark. */
   setWatermark(mark: StoredWatermark | null, hasDiverged: boolean): void {
     // The read timestamps of a diverged mirror may come from a source that had been replaced already.
     if (hasDiverged || (mark === null && this.#watermark > 0)) {

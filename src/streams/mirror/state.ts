@@ -1,5 +1,5 @@
-// All that a cluster knows of its role is one cluster setting. So a watermark, a copy and a promotion change together
-// or not at all, and a restart undoes none of them.
+// The whole mirroring state of a cluster is one cluster setting. So the role, the watermark, a copy and a promotion
+// change atomically, and survive a restart.
 
 import { prefixRange, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
@@ -28,21 +28,25 @@ export interface Ancestor {
 }
 
 export interface StoredWatermark extends Watermark {
-  /** By the mirror's wall clock: when the source had nothing above the watermark. Only a restart uses it. */
+  /**
+   * A time of the mirror's wall clock at which the source had no change above the watermark. It is used after a
+   * restart.
+   */
   readonly currentAtMs: number;
 }
 
 /** A copy of the source's state at one revision, in the order of the keys. */
 export interface Copy {
-  /** 0 until the source has named it. */
+  /** 0 until the first page has arrived from the source. */
   readonly revision: Revision;
   /**
-   * As in `StoredWatermark`, for `revision`. A replicator that resumes the copy has heard of no read timestamp that old.
+   * The wall-clock time at which `revision` was current. It is stored, because a replicator that resumes the copy
+   * cannot derive it.
    */
   readonly currentAtMs?: number;
   /** The next key to copy, in base64. */
   readonly from: string;
-  /** The mirror had keys before, so some may have to be deleted. */
+  /** True if the mirror had keys before the copy, so that the copy must delete the keys that the source lacks. */
   readonly isComparing: boolean;
 }
 
@@ -66,7 +70,7 @@ export interface MirrorState extends Versioned {
   readonly prefixChange?: PrefixChange | undefined;
   /** The source node that was followed last encrypts its data directory. */
   readonly isSourceEncrypted?: boolean | undefined;
-  /** Null until a mirror has met its source, or a source its first mirror. */
+  /** The lineage. Null until a mirror first reaches its source, or until a source gets its first mirror. */
   readonly history: Lineage | null;
   /** The token by which the source can tell whether it still has what was copied (replication/cluster/timelines.ts). */
   readonly timeline?: string | undefined;
@@ -79,9 +83,9 @@ export interface MirrorState extends Versioned {
   readonly divergence: string | null;
   /** How far the source's revisions are ahead of its wall clocks, because a clock was once wrong. */
   readonly revisionsAheadMs?: number | undefined;
-  /** This mirror was the source of its lineage. */
+  /** Present if this mirror is a former source that a standby has fenced. */
   readonly fence?: Fence | undefined;
-  /** The last promotion of this cluster, until it is fenced itself. */
+  /** The last promotion of this cluster. It is removed when this cluster is fenced. */
   readonly promotion?: Promotion | undefined;
   /** The former sources that this cluster keeps trying to fence, whatever its own role is. */
   readonly unfenced?: readonly FormerSource[] | undefined;
@@ -107,7 +111,7 @@ export const MIRROR_STATE: SettingDefinition<MirrorState> = defineSetting({
   isValid: ({ role, prefixes, generation }) =>
     (role === 'source' || role === 'mirror') && Array.isArray(prefixes) && Number.isSafeInteger(generation),
   feature: 'mirrors',
-  // A restored cluster has other revisions, so it is another source.
+  // A restored cluster has new revisions, so it must not continue this lineage.
   backup: false,
 });
 

@@ -1,5 +1,5 @@
-// A stream of pages may hold some megabytes, far more than a client's watch. So a node has a limit of
-// its own for them. Edges and standbys are counted apart, so that no number of edges shuts out a standby.
+// A stream of pages may use several megabytes, far more than a client's watch, so streams have their own limit. Edges
+// and standbys are counted separately, so that edges can never lock out a standby.
 
 import { CairnError } from '../../base/errors.js';
 import { Semaphore } from '../../base/semaphore.js';

@@ -1,6 +1,6 @@
-// A mirror meets a source with another lineage after a promotion, or when the source was built again. It may continue
-// only if all that it has is also part of that lineage. The same holds when the source has begun a new timeline, as it
-// may have started from an older copy of its data directory.
+// Decides whether a mirror may keep following. A source has a new lineage after a promotion or a rebuild, and the
+// mirror may follow only if that lineage contains all of the mirror's changes. The same applies when the source has
+// begun a new timeline, because it may have started from an older copy of its data directory.
 
 import { REWOUND } from '../../base/mirror-json.js';
 import { shellWord } from '../../base/shell-word.js';
@@ -42,10 +42,13 @@ export function whyDiverged(state: MirrorState, found: Lineage, highest: Revisio
   return `the source was promoted at revision ${lastRevision}, and this mirror is at ${position}. ${remedy}. ${rescue}. ${fallback}`;
 }
 
-/** A mirror that has followed a replaced source lacks the successor's writes since the promotion. */
+/**
+ * Backdates the watermark to the promotion, because a mirror of the replaced source lacks the successor's writes since
+ * then.
+ */
 export function divergedWatermark({ mark, history, fence }: MirrorState, found: Lineage): StoredWatermark | null {
   const ancestor = found.ancestors.find(({ id }) => id === history!.id);
-  // The watermark of a fenced source has that age already.
+  // The watermark of a fenced source is already backdated.
   if (mark === null || ancestor === undefined || fence !== undefined) return mark;
   const beyondMs = Math.max(0, revisionToMs(mark.revision) - revisionToMs(ancestor.lastRevision));
   return { ...mark, currentAtMs: mark.currentAtMs - Math.ceil(beyondMs * MAX_TIME_PER_REVISION_TIME) };
@@ -57,7 +60,10 @@ function exportCommand(state: MirrorState): string {
   return '`cairn export --consistency stale PREFIX` for each prefix';
 }
 
-/** Returns null if the source, which has the mirror's timeline up to `end`, has all that the mirror has. */
+/**
+ * Returns why the mirror has diverged, or null if the source has all its changes. `end` is where their shared timeline
+ * ends.
+ */
 export function whyRewound(state: MirrorState, end: Position, highest: Revision): string | null {
   const lastChange = Math.max(highest, state.historyFrom, state.copy?.revision ?? 0);
   if (!isBeyond({ lastChange, revision: state.mark?.revision ?? 0 }, end)) return null;

@@ -23,7 +23,7 @@ export interface ExportEnd {
   readonly count: number;
 }
 
-/** The content of a line, in the form of an operation of the client's batch. */
+/** The content of a line, as an operation for the client's `batch`. */
 type LineOperation = LinePut | { readonly delete: string | Uint8Array };
 
 export interface LinePut {
@@ -40,7 +40,7 @@ export interface OperationLine {
   readonly operation: LineOperation;
   /** The revision of the original write; 0 if the line has none. */
   readonly revision: number;
-  /** Only the puts of an enabled etcd keyspace have it, and only in a backup. */
+  /** Present only in a backup, and only for the puts of an enabled etcd keyspace. */
   readonly etcd?: Omit<EtcdFields, 'position'>;
 }
 
@@ -102,7 +102,7 @@ function putOf(members: Members): LinePut {
 function exportEnd(members: Members): ExportEnd {
   members.expectOnly(END_MEMBERS);
   const done = members.json('done')!.toString('utf8');
-  // The node failed after it had sent a part: {"done":false,"error":{"detail":...}}.
+  // An export that failed midway ends with {"done":false,"error":{"detail":...}}.
   if (done !== 'true') {
     const reason = members.json('error')?.toString('utf8') ?? `"done":${done}`;
     throw invalidRequest(`the export is not complete: ${reason}`);
@@ -183,7 +183,7 @@ class Members {
     throw invalidRequest(`expected base64 in "${name}", found ${JSON.stringify(text.slice(0, 100))}`);
   }
 
-  /** `name` as text, or its bytes in `nameBase64`. */
+  /** Reads a key from the member `name` as text, or from the member `${name}Base64` as bytes. */
   key(name: string): string | Uint8Array {
     const text = this.text(name);
     if ((text === undefined) === !this.has(`${name}Base64`)) {

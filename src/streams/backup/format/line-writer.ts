@@ -37,7 +37,7 @@ function writeItemLine(writer: ByteWriter, item: ItemView, recordStart: number |
   writer.ascii('\n');
 }
 
-/** Reopens the object that was written last. */
+/** Appends the member `etcd` to the object that was written last, by overwriting its closing brace. */
 function addEtcdMember(writer: ByteWriter, { createRevision, version, lease }: EtcdFields): void {
   writer.length--;
   writer.ascii(`,"etcd":{"createRevision":${createRevision},"version":${version},"lease":"${lease.toString(16)}"}}`);
@@ -52,7 +52,7 @@ export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
     writeItemLine(writer, shown, recordStart);
     return true;
   }
-  // The put of a key says when it expires. A write that expires at once is a delete.
+  // An expiry needs no line, because the put has the expiry time. A put that has already expired becomes a delete.
   if (kind === 'expire' && position !== null) return false;
   const key = Buffer.from(copyBytes(bytes, keyStart, keyLength).buffer);
   const name = isUtf8(key)
@@ -98,7 +98,7 @@ export class LineWriter {
     if (writeChangeLine(this.#writer, change)) this.lines++;
   }
 
-  /** The lines so far, until the next `reset`. */
+  /** Returns the lines so far. The view is valid until the next `reset`. */
   view(): Uint8Array {
     return this.#writer.view();
   }

@@ -3,7 +3,7 @@
 import { CHANGES_FOLDER, type BackupFile, type BackupTarget } from '../../../ports/backup-target.js';
 
 export const MARKER = 'cairn-backup.json';
-/** This file names the process that writes. */
+/** This file names the process that holds the lease on the target. */
 export const LEASE = 'lease.json';
 export const FULL_BACKUPS = 'base/';
 export const CHANGES: string = CHANGES_FOLDER;
@@ -24,9 +24,7 @@ export interface ChangesFile {
 export interface FullBackupRevisions {
   /** The read timestamp of its first part. */
   readonly begun: number;
-  /**
-   * This is above `begun` after an interruption. Then each key was read somewhere between the two.
-   */
+  /** The read timestamp of the last part. It is above `begun` if the full backup was interrupted and resumed. */
   readonly revision: number;
 }
 
@@ -34,7 +32,7 @@ export interface FullBackup extends FullBackupRevisions {
   readonly isComplete: boolean;
   /** The parts are in the order of their names. */
   readonly parts: readonly BackupFile[];
-  /** The other files. The one that marks the backup as complete is the first. */
+  /** The names of the JSON files. The file that marks the full backup as complete comes first. */
   readonly lists: readonly string[];
 }
 
@@ -51,7 +49,7 @@ export function partName(full: FullBackupRevisions, part: number): string {
   return fullBackupFile(full, digits(part, PART_DIGITS), LINES);
 }
 
-/** Names the parts that an interrupted full backup had when it resumed at `revision`. */
+/** Returns the name of the file that lists the parts written before the full backup resumed at `revision`. */
 export function earlierName(full: FullBackupRevisions): string {
   return fullBackupFile(full, 'earlier', '.json');
 }
@@ -105,7 +103,7 @@ export function changesOf(files: readonly BackupFile[]): ChangesFile[] {
   });
 }
 
-/** Returns the revision up to which the files follow on `revision` without a gap. */
+/** Returns the revision up to which the incremental files continue from `revision` without a gap. */
 export function reachOf(changes: readonly ChangesFile[], revision: number): number {
   let reach = revision;
   for (const { from, to } of changes) {
@@ -115,7 +113,7 @@ export function reachOf(changes: readonly ChangesFile[], revision: number): numb
   return reach;
 }
 
-/** Leaves out each file whose changes are all in another one, such as a merged file. */
+/** Omits each file whose changes are all contained in another file, such as a merged file. */
 export function withoutParts(changes: readonly ChangesFile[]): ChangesFile[] {
   const whole: ChangesFile[] = [];
   for (const file of changes) {
@@ -127,7 +125,7 @@ export function withoutParts(changes: readonly ChangesFile[]): ChangesFile[] {
   return whole;
 }
 
-/** A span of revisions of which each can be restored. */
+/** Every revision from `from` to `to` can be restored. */
 export interface Restorable {
   readonly from: number;
   readonly to: number;

@@ -8,8 +8,8 @@ const BEFORE_REVISION = new TextEncoder().encode(',"revision":');
 const [SPACE, QUOTE, ZERO, NINE, BACKSLASH, CLOSING_BRACE] = [0x20, 0x22, 0x30, 0x39, 0x5c, 0x7d];
 
 /**
- * Reads {"key":"a","value":1,"revision":7} with a key of plain ASCII, as nearly all lines of a
- * backup or an export are. It allocates nothing. The revision may be absent.
+ * The fast path for lines like {"key":"a","value":1,"revision":7} with a plain ASCII key, which make up nearly all of a
+ * backup or an export. It allocates nothing. The revision is optional.
  */
 export class UsualPutReader {
   keyStart = 0;
@@ -20,7 +20,7 @@ export class UsualPutReader {
   revision = 0;
   readonly #scanner = new JsonScanner();
 
-  /** False for any other line, also for a wrong one. */
+  /** Returns false if the line has another form or is invalid. */
   read(bytes: Uint8Array, start: number, end: number): boolean {
     const brace = end - 1;
     if (bytes[brace] !== CLOSING_BRACE || !has(bytes, start, brace, BEFORE_KEY)) return false;
@@ -50,7 +50,7 @@ export class UsualPutReader {
   }
 }
 
-/** NaN unless these bytes are `,"revision":7`. */
+/** Parses a member such as `,"revision":7`. Returns NaN for any other bytes. */
 function revisionIn(bytes: Uint8Array, start: number, end: number): number {
   const digits = start + BEFORE_REVISION.length;
   if (!has(bytes, start, end - 1, BEFORE_REVISION) || bytes[digits] === ZERO) return Number.NaN;

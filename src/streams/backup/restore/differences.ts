@@ -3,7 +3,7 @@ import { PAGE_ITEMS, type PastItem } from '../format/file-reader.js';
 import { KeyRevisions } from './key-revisions.js';
 import type { PastState } from './past-state.js';
 
-/** A key of the cluster now. */
+/** A key that currently exists in the cluster. */
 export interface PresentKey {
   readonly keyBytes: Uint8Array;
   readonly revision: number;
@@ -16,9 +16,9 @@ export interface Difference {
 }
 
 /**
- * Compares a past state with the keys that are there now, which come in their order. Yields each
- * key that was there then or is there now, once. What has expired by `nowMs` counts as absent.
- * A page has values from only one page of the state, and may be empty.
+ * Compares a past state with the current keys, which must arrive in key order. Yields each key that exists on either
+ * side once. A value that has expired by `nowMs` counts as absent. Each page has values from only one page of the
+ * state, and may be empty.
  */
 export async function* differences(
   state: Pick<PastState, 'changed' | 'unchanged' | 'lastChanges'>,

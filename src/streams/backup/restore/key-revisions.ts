@@ -39,7 +39,10 @@ export class KeyRevisions {
     this.#slots.fill(0);
   }
 
-  /** Removes about the highest quarter of two or more keys, and returns the lowest removed key. Some key stays. */
+  /**
+   * Removes about the highest quarter of the keys, and returns the lowest removed key. Needs two keys, and keeps at
+   * least one.
+   */
   removeHighest(): Buffer {
     const limit = this.#upperQuartile();
     let kept = FIRST_ENTRY;

@@ -26,8 +26,8 @@ export interface PastOptions extends ReaderOptions {
 export type PastPages = AsyncGenerator<readonly PastItem[], void, undefined>;
 
 /**
- * The keys and values of a backup at one revision. It keeps in memory only the keys that have changed since the full
- * backup. If too many have changed, its span ends earlier than wanted, and `rest` has the others.
+ * The keys and values of a backup at one revision. Only the keys that have changed since the full backup are kept in
+ * memory. If there are too many, `span` covers only the start of the requested range, and `rest` continues after it.
  */
 export class PastState {
   /** Keys that have changed since the full backup, and the revision of the last change. */
@@ -81,7 +81,7 @@ export class PastState {
     return PastState.open(this.plan, this.#options, { ...this.#wanted, startKey: endKey }, this.changed);
   }
 
-  /** What has not changed since the full backup, in the order of the keys. */
+  /** Yields the items that have not changed since the full backup, in key order. */
   async *unchanged(): PastPages {
     const { parts, fullCount, uncounted } = this.plan;
     const { startKey: start, endKey: end } = this.span;

@@ -21,13 +21,13 @@ export type RestoreTarget = number | 'newest' | { readonly timeMs: number };
 export interface RestorePlan {
   /** The state to restore is that after all changes up to this revision. */
   readonly revision: number;
-  /** Changes up to this one are in the full backup. */
+  /** The full backup contains all changes up to this revision. */
   readonly fullRevision: number;
   /** The number of keys in the full backup, without those of the first `uncounted` parts. */
   readonly fullCount: number;
   readonly uncounted: number;
   readonly parts: readonly BackupFile[];
-  /** Together they have every change in (fullRevision, revision], some of them perhaps twice. */
+  /** These files contain every change in (fullRevision, revision]. They may overlap. */
   readonly changes: readonly ChangesFile[];
 }
 
@@ -44,7 +44,7 @@ export async function planRestore(target: BackupTarget, when: RestoreTarget): Pr
   const possible = fullBackups.filter((full) => full.isComplete && full.revision <= revision).reverse();
   let problem: CairnError | null = null;
   for (const full of possible) {
-    // The changes may begin after an earlier full backup.
+    // The incremental files have a gap after this full backup, and therefore also after all earlier full backups.
     if (reachOf(changes, full.begun) < revision) break;
     try {
       return await planFrom(target, full, changes, revision);
@@ -116,7 +116,7 @@ function timeOf(revision: number): string {
   return isoTime(revisionToMs(revision));
 }
 
-/** Leaves out files whose changes are in others, as two writers make them. */
+/** Chooses the fewest files that cover (from, to]. Files overlap after a merge, or if there were two writers. */
 function covering(changes: readonly ChangesFile[], from: number, to: number): ChangesFile[] {
   const chosen: ChangesFile[] = [];
   let reach = from;

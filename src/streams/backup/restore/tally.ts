@@ -29,7 +29,7 @@ export class Tally {
     this.#sums.set(bucket, plus(this.#sums.get(bucket) ?? ZERO, sum));
   }
 
-  /** Sums up the keys that are still there a minute after `nowMs`. */
+  /** Returns the count and checksum of the keys that do not expire before the end of the minute after `nowMs`. */
   at(nowMs: number): { readonly count: number; readonly checksum: string } {
     const first = Math.floor(nowMs / BUCKET_MS) + 2;
     const total = [...this.#sums].reduce((all, [bucket, sum]) => (bucket < first ? all : plus(all, sum)), ZERO);

@@ -34,7 +34,7 @@ export interface BackupProgress {
   readonly state: 'starting' | 'copying' | 'following' | 'trouble';
   /** Everything up to this time can be restored; null until the first full backup is complete. */
   readonly restorableUntilMs: number | null;
-  /** How many keys the full backup has that is being copied. */
+  /** The number of keys that the running full backup has copied so far. */
   readonly copiedKeys: number;
   /** The last error, while the backup is failing. */
   readonly trouble: string | null;
@@ -75,7 +75,7 @@ export class BackupRun {
     };
   }
 
-  /** The backup needs no version that was replaced at or below this revision. Null: not known. */
+  /** The backup needs no version that was replaced at or below this revision. Null until the target has been read. */
   get neededFrom(): number | null {
     const { changes } = this.#integrity;
     return changes === null ? null : Math.min(changes.checkpoint, this.#full?.revisions.revision ?? Infinity);
@@ -142,7 +142,7 @@ export class BackupRun {
     const { target, lease } = this.#options;
     const integrity = this.#integrity;
     const marker = await target.read(MARKER);
-    // The target was emptied or is not mounted, so nobody knows what can be restored.
+    // The target was emptied or is not mounted, so the status must not report a restorable time.
     if (marker === null) [integrity.changes, integrity.earlierReach] = [null, null];
     checkOwner(target, marker, this.#options);
     await lease?.take(() => this.#isStopped);
@@ -169,7 +169,7 @@ export class BackupRun {
     }
   }
 
-  /** Copies `next`, and then a full backup whenever one is due or the check asks for one. */
+  /** Copies `next`, and then another full backup whenever one is due or the integrity check requests one. */
   async #copyFullBackups(
     changes: ChangeCopier,
     next: FullBackupCopier | null,
@@ -195,7 +195,7 @@ export class BackupRun {
 
   async #copyFullBackup(full: FullBackupCopier): Promise<void> {
     const { logger, target, tuning, baseEveryMs } = this.#options;
-    // Without an earlier full backup nothing new can be restored, so then speed counts most.
+    // The copy is not throttled if no usable full backup exists, because nothing new can be restored until it ends.
     const throttleMs = this.#integrity.fullRevision === null ? 0 : Math.min(tuning.throttleMs, baseEveryMs / 2);
     this.#full = full;
     try {
@@ -209,7 +209,7 @@ export class BackupRun {
 
   /** A bucket's lifecycle rule may delete the marker and the settings file, which are otherwise written only once. */
   async #rewriteDeleted(): Promise<void> {
-    // Without the lease file it may be another folder, because a mount is missing.
+    // If the lease file is gone too, the mount may be missing, and a marker would land on the local disk.
     if ((await this.#options.target.read(LEASE)) === null) return;
     await claim(this.#options.target, this.#options);
     await this.#settings.keep();
@@ -222,7 +222,7 @@ export class BackupRun {
     }
   }
 
-  /** Returns a function that does the work, unless it has begun it within the last interval. */
+  /** Returns a function that starts `work` at most once per interval. */
   #atMostEvery(intervalMs: number, work: () => Promise<unknown>, lastMs = -Infinity): () => Promise<void> {
     const { clock } = this.#options;
     return async () => {

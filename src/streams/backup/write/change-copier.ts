@@ -23,13 +23,12 @@ export interface CopierOptions {
   readonly clock: Clock;
   readonly features: Features;
   readonly tuning: BackupTuning;
-  /** A file could not be written. It is tried again. */
+  /** Reports an error after which the backup retries. */
   readonly onError: (error: Error) => void;
 }
 
 /**
- * Size of the line buffer that is reused between files. A new one costs the main thread 1 ms per
- * MB.
+ * The size of the line buffer that is reused between files. Allocating a new buffer costs the main thread 1 ms per MB.
  */
 const KEPT_BYTES = 8 << 20;
 
@@ -50,7 +49,7 @@ type ChangeCopierOptions = Omit<CopierOptions, 'service' | 'executor' | 'feature
 export class ChangeCopier {
   /** The target has all changes up to this revision. */
   checkpoint: Revision;
-  /** Nothing has changed between `checkpoint` and this revision. */
+  /** No key has changed between `checkpoint` and this revision. */
   seenUpTo: Revision;
   /** When the watch last advanced. */
   advancedMs: number;

@@ -22,7 +22,7 @@ export interface CopyKeysInput {
 
 /** A part of a full backup (FORMAT.md). */
 export interface CopyKeysOutput {
-  /** The compressed part is in `room`, or in memory of its own. */
+  /** The compressed part. It is a view of `room` if it fits there. */
   readonly packed: Uint8Array;
   readonly count: number;
   /** The first key after the part; null at the end. */
@@ -41,7 +41,7 @@ export type BackupJobs = RunJobs & {
   joinRuns: { input: JoinRunsInput; output: CopyKeysOutput };
 };
 
-/** The jobs as functions. They read keys from tables, and write them as lines of a backup. */
+/** Creates the worker's job functions, which read keys from tables and encode them as backup lines. */
 export function createBackupJobs(
   disk: SyncDisk,
   gzip: (bytes: Uint8Array) => Uint8Array,

@@ -12,21 +12,20 @@ import { LineWriter } from '../format/line-writer.js';
 import { earlierName, partName, completeName, type FullBackupRevisions } from '../format/names.js';
 
 const PAGE_BYTES = 256 << 10;
-/** Most parts are smaller when they are compressed. */
+/** The size of each upload buffer. Most compressed parts fit into it. */
 const BUFFER_BYTES = 9 << 20;
 /** After each page the main thread pauses for this multiple of the read time, to serve clients. */
 const SCAN_PAUSE_FACTOR = 2;
 /** A throttled copy pauses for this multiple of its working time, so that it delays few requests. */
 const THROTTLE_FACTOR = 15;
-/** Other nodes pin the read timestamp of a reader for a minute after its last request. */
+/** Pauses must stay well below a minute, after which other nodes release the read timestamp of an idle reader. */
 const LONGEST_PAUSE_MS = 20_000;
 const PAUSE_STEP_MS = 200;
 
 /**
- * Copies all keys as they are at one read timestamp, or the rest of them after an interruption.
- * Workers read them from the tables of this node, or if it does not have all partitions, of the
- * nodes that have them. Where that fails, as with a damaged table, the main thread scans the
- * cluster.
+ * Copies all keys at one read timestamp, or the remaining keys after an interruption. Workers read the keys from this
+ * node's tables, and from other nodes for partitions without a local replica. If that fails, for example on a damaged
+ * table, the main thread scans the cluster instead.
  */
 export class FullBackupCopier {
   count = 0;
@@ -35,11 +34,11 @@ export class FullBackupCopier {
   readonly #tables: TableReads;
   readonly #interruption: Interruption | null;
   #parts: number;
-  /** The upload of the last part. The next one is made meanwhile. */
+  /** The upload of the latest part, during which the next part is read. */
   #writing: Promise<unknown> = Promise.resolve();
   #isStopped = false;
   readonly #begunMs: number;
-  /** One part is written while the next one is made. */
+  /** Parts alternate between two buffers: one is uploaded while the other is filled. */
   #buffers = newBuffers();
 
   private constructor(options: CopierOptions, tables: TableReads, before: Interruption | null) {
@@ -52,7 +51,7 @@ export class FullBackupCopier {
   }
 
   /**
-   * Resumes an interrupted full backup, if it was begun at `since` or later. Earlier changes may be
+   * Begins a full backup, or resumes an interrupted one that began at or after `since`. Changes before `since` may be
    * lost.
    */
   static async begin(options: CopierOptions, since: number): Promise<FullBackupCopier> {
@@ -68,8 +67,8 @@ export class FullBackupCopier {
   }
 
   /**
-   * Resolves with whether the full backup is complete. Rejects with the errors of a scan. For
-   * `throttleMs` it pauses between parts.
+   * Resolves with true if the full backup is complete, or false if it was stopped. During the first `throttleMs`, it
+   * pauses between parts. Rejects with the errors of a scan.
    */
   async run(throttleMs: number): Promise<boolean> {
     try {
@@ -137,7 +136,7 @@ export class FullBackupCopier {
   /** The fallback for `#copyPart`: reads the part with a cluster-wide scan, on the main thread. */
   async #scanPart(startKey: Uint8Array): Promise<CopyKeysOutput> {
     const { clock, service, tuning, compressor, features } = this.#options;
-    // Only whole records have etcd's fields. Other nodes know the option `stored` since they know mirrors.
+    // Only whole records have etcd's fields. Other nodes support `stored` from the same cluster version as mirrors.
     const stored = features.has('mirrors');
     const range = { startKey, endKey: null, reverse: false, keysOnly: false, ...(stored && { stored }) };
     const scan = await service.openScan({ ...range, at: this.revisions.revision });
@@ -175,7 +174,7 @@ export class FullBackupCopier {
     this.#writing.catch(() => undefined);
   }
 
-  /** Rejects when old versions can't be kept for the full backup any longer. */
+  /** Retries until the write succeeds. Rejects if the pinned history exceeds its limit of age or disk space. */
   async #writeWithRetries(name: string, bytes: Uint8Array): Promise<boolean> {
     const { target, clock, tuning, consumer } = this.#options;
     for (let isFirst = true; !this.#isStopped; isFirst = false) {

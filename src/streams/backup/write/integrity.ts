@@ -1,7 +1,6 @@
-// Files in a backup target get deleted or damaged, by people, by rules of a bucket and by disks.
-// `backup status` must not promise a point in time that `restore` would then refuse. So the run
-// checks the files now and then, takes the promise back, and repairs the backup with a new full
-// backup.
+// Operators, lifecycle rules and failing disks can delete or damage the files in a backup target. `backup status` must
+// not report a point in time that `restore` would then reject. So the run checks the files periodically. After damage,
+// it lowers the restorable time, and repairs the backup with a new full backup.
 import { CairnError } from '../../../base/errors.js';
 import { sleep } from '../../../ports/backoff.js';
 import { listBackup, type FullBackupRevisions } from '../format/names.js';
@@ -9,16 +8,16 @@ import { planRestore } from '../restore/restore-plan.js';
 import type { CopierOptions, ChangeCopier } from './change-copier.js';
 import { mergeChanges } from './merged-changes.js';
 
-/** Knows up to which revision the backup can be restored, and checks the files against that. */
+/** Tracks the newest restorable revision, and checks that the files for that revision exist. */
 export class Integrity {
   /** Writes the incremental files. Null until the run has read the target. */
   changes: ChangeCopier | null = null;
-  /** The revision of the complete full backup that `changes` follows. Null while none does. */
+  /** The revision of the complete full backup that the incremental files continue, or null if there is none. */
   fullRevision: number | null = null;
-  /** What can be restored until `changes` has reached `fullRevision`. Null for nothing. */
+  /** The newest restorable revision while `changes` has not reached `fullRevision`. Null if nothing can be restored. */
   earlierReach: number | null = null;
   readonly #options: CopierOptions & { readonly baseEveryMs: number };
-  /** When a full backup last began because the one before lacked parts. */
+  /** When a full backup was last started to replace a full backup with missing parts. */
   #replacedMs = -Infinity;
 
   constructor(options: CopierOptions & { readonly baseEveryMs: number }) {
@@ -57,7 +56,7 @@ export class Integrity {
     return damage.file.to;
   }
 
-  /** Looks for a missing part of the last full backup that no earlier one can replace. */
+  /** Checks whether a missing part of a full backup prevents a restore. Resolves with the same result as `check`. */
   async #checkParts(): Promise<number | null> {
     const { clock, tuning, baseEveryMs, onError } = this.#options;
     if ((await this.#missingPart()) === null) return null;
@@ -66,13 +65,13 @@ export class Integrity {
     if (damage === null) return null;
     onError(damage);
     [this.fullRevision, this.earlierReach] = [null, null];
-    // A target that loses the same part of each full backup must not be filled with them.
+    // Replacements are rate-limited, or a target that keeps losing parts would fill up with full backups.
     if (clock.monotonicMs() - this.#replacedMs < baseEveryMs) return null;
     this.#replacedMs = clock.monotonicMs();
     return 0;
   }
 
-  /** Resolves with null even if the target does not respond. */
+  /** Resolves with the error for a missing part, or with null. An unreachable target does not count as damage. */
   async #missingPart(): Promise<CairnError | null> {
     try {
       if (this.reach !== null) await planRestore(this.#options.target, this.reach);

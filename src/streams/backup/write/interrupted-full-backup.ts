@@ -13,26 +13,28 @@ import {
 import { readEarlier } from '../restore/restore-plan.js';
 import type { BackupTarget } from '../../../ports/backup-target.js';
 
-/** Retention may delete an older interrupted full backup, so it is not resumed. */
+/** An older interrupted full backup is not resumed, because retention may delete its parts. */
 const MAX_RESUME_AGE = 24 * 3_600_000 * REVISIONS_PER_MS;
 
 /** Where an interrupted full backup resumes. */
 export interface Interruption {
   /** The read timestamp of its first part. */
   readonly begun: number;
-  /** The names of the parts that it has. */
+  /** The names of the parts that were already written. */
   readonly parts: readonly string[];
   readonly lastKey: Uint8Array;
 }
 
-/** The newest full backup that somebody began to copy after the last complete one. */
+/** Returns the newest incomplete full backup, if it began after the last complete full backup. */
 export function interruptedOf(fullBackups: readonly FullBackup[]): FullBackup | null {
   const whole = fullBackups.findLast(({ isComplete }) => isComplete);
   const last = fullBackups.findLast(({ isComplete, parts }) => !isComplete && parts.length > 0);
   return last !== undefined && last.begun > (whole?.begun ?? 0) ? last : null;
 }
 
-/** Null if a new full backup must begin. The changes after `since` must be there, or still come. */
+/**
+ * Returns where to resume, or null if a new full backup must begin. All changes after `since` must reach the target.
+ */
 export async function findInterruption(
   options: ReaderOptions & { readonly target: Pick<BackupTarget, 'list'> },
   now: number,
@@ -65,9 +67,9 @@ async function partsOf(full: FullBackup, { target }: ReaderOptions): Promise<rea
 }
 
 /**
- * Returns the revision from which changes are to be copied, so that they follow on a complete full
- * backup, or else on one that was interrupted. Null if a new full backup must begin. The nodes no
- * longer have the changes after `lostAt`.
+ * Returns the revision from which to copy changes, so that they continue a complete full backup, or else an interrupted
+ * one. Returns null if a new full backup must begin. `lostAt` is a revision from which the nodes can no longer supply
+ * changes.
  */
 export function continuationOf(
   fullBackups: readonly FullBackup[],

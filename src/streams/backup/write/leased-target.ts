@@ -18,9 +18,9 @@ export interface LeaseOptions {
   readonly target: BackupTarget;
   /** The random id of this process. */
   readonly writer: string;
-  /** Whether a process of this cluster has written the lease, as a quorum knows it. */
+  /** Checks in the meta group whether a process of this cluster has written the lease. */
   readonly isOurs: (lease: Lease) => Promise<boolean>;
-  /** Resolves with the next lease of this process when a quorum knows it (`nextLease`). */
+  /** Commits the next lease of this process to the meta group, and resolves with that lease (`nextLease`). */
   readonly next: (before: Lease | null) => Promise<Lease>;
   /** Returns the process that a job owner last reported as the holder of the lease. */
   readonly heard: () => string | null;
@@ -38,17 +38,17 @@ const NO_ROOM: ReadonlySet<string> = new Set(['disk_full', 'overloaded']);
 export class LeasedTarget implements BackupTarget {
   readonly address: string;
   /**
-   * Another process has written meanwhile, or files were deleted: the target must be read again,
-   * after `take`.
+   * True if another process has taken the lease, or the lease file was deleted. The run must `take` it and reread the
+   * target.
    */
   isLost = false;
   readonly #options: LeaseOptions;
   #heldMs = -Infinity;
   /** The last lease of this process. */
   #own: Lease | null = null;
-  /** The lease that this process has taken over, until its own one is in the target. */
+  /** The previous writer's lease, until this process has replaced that lease in the target. */
   #before: Lease | null = null;
-  /** The target had a lease when this process last looked or wrote. */
+  /** True if the target had a lease file at this process's last read or write. */
   #hasLeaseFile = false;
   #renewedAfter: Revision = 0;
   #renewing: Promise<void> | null = null;
@@ -58,7 +58,7 @@ export class LeasedTarget implements BackupTarget {
     this.address = options.target.address;
   }
 
-  /** Whether this process was the last writer a moment ago. */
+  /** Whether this process has renewed the lease within `leaseTimeoutMs`. */
   get isHeld(): boolean {
     return !this.isLost && this.#options.clock.monotonicMs() - this.#heldMs < this.#options.tuning.leaseTimeoutMs;
   }
@@ -92,8 +92,8 @@ export class LeasedTarget implements BackupTarget {
   }
 
   /**
-   * Resolves when this process may write. Rejects with `backup_refused` if another cluster has
-   * written, and soon after `isOver` says so.
+   * Resolves when this process may write. Rejects with `backup_refused` if another cluster has written to the target,
+   * or with `unavailable` if `isOver` becomes true during the wait.
    */
   async take(isOver: () => boolean): Promise<void> {
     const { writer, next, heard, jobHold, clock, tuning } = this.#options;
@@ -106,12 +106,12 @@ export class LeasedTarget implements BackupTarget {
     try {
       await this.#write();
     } catch (error) {
-      // The target is full. Files can be removed all the same.
+      // The run continues without a written lease, so that retention can free space in the full target.
       if (error instanceof CairnError && error.code === 'disk_full') return;
       throw error;
     }
     if (found === null || found.writer === writer || found.writer === heard()) return;
-    // Two copies may have waited at the same time. The last one to write has the lease.
+    // Two copies of the cluster may have waited at the same time. The copy that writes last holds the lease.
     await sleep(clock, tuning.leaseRenewalMs);
     await this.#check();
   }
@@ -124,8 +124,8 @@ export class LeasedTarget implements BackupTarget {
   }
 
   /**
-   * Makes sure that a count was stored after the data of this revision was read. So a snapshot of a running
-   * node that lacks this data also lacks the count (rule readers-notice-a-rewind).
+   * Ensures that the lease was renewed after the data of this revision was read. A disk snapshot that lacks this data
+   * then also lacks the renewal, and is recognised as a copy (rule readers-notice-a-rewind).
    */
   async #renewAfter(revision: Revision): Promise<void> {
     if (revision <= this.#renewedAfter) return await this.keep();
@@ -166,7 +166,7 @@ export class LeasedTarget implements BackupTarget {
       const isOwn = found.writer === writer && found.beat <= (this.#own?.beat ?? 0);
       this.isLost = !isOwn && !isSame(found, this.#before);
     } else {
-      // Whoever has deleted it may have deleted the rest of the backup too.
+      // If the lease file was deleted, the rest of the backup may be gone too.
       this.isLost ||= this.#hasLeaseFile;
     }
     if (!this.isLost) return;
@@ -184,8 +184,8 @@ export class LeasedTarget implements BackupTarget {
   }
 
   /**
-   * Resolves with the last lease when nobody else writes any more. A copy that was made a moment
-   * ago has the lease of the original, which must get the time to renew it.
+   * Waits until the previous writer has stopped renewing, and resolves with its last lease. A fresh copy of a cluster
+   * knows the original's current lease, so only the original's next renewal reveals the copy.
    */
   async #awaitExpiry(found: Lease, isOver: () => boolean): Promise<Lease | null> {
     const { target, writer, isOurs, heard, clock, tuning } = this.#options;

@@ -51,7 +51,7 @@ async function read(file: ChangesFile, options: MergeOptions): Promise<Uint8Arra
   }
 }
 
-/** Stops at damage, and resolves with it. */
+/** Merges one group of files. Stops at the first damaged file, and resolves with that damage. */
 async function merge(
   options: MergeOptions,
   group: readonly ChangesFile[],
@@ -81,7 +81,7 @@ async function merge(
   return null;
 }
 
-/** Groups of files that follow on each other, each from one hour that was over an hour ago. */
+/** Returns groups of consecutive files. Each group lies within one hour that ended at least an hour ago. */
 export function mergeable(
   changes: readonly ChangesFile[],
   now: number,

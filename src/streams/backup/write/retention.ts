@@ -1,7 +1,7 @@
-// Retention deletes what `--keep` no longer needs, and must never delete more: not the full backup
-// that later changes follow on, not a file that a restore may be reading, not one that another node
-// is still completing, and nothing because a clock is wrong. `outdated` decides this from the
-// listing alone. `prune` deletes in an order that leaves a valid backup after every step.
+// Retention deletes the files that `--keep` no longer needs. It must keep the full backup on which later changes
+// depend, files that a restore may be reading, and a full backup that another node is still writing. A wrong clock must
+// not delete anything either. `outdated` selects the files from the listing alone. `prune` deletes them in an order
+// that leaves a valid backup after every step.
 import { durationToMs, revisionToMs } from '../../../base/times.js';
 import type { BackupTarget } from '../../../ports/backup-target.js';
 import {
@@ -16,14 +16,14 @@ import {
 const DAY_MS = 24 * 3_600_000;
 /** Another node may still be copying an incomplete full backup for this long, and needs its parts. */
 const LONGEST_COPY_MS = 2 * DAY_MS;
-/** Somebody may still read files that are no longer needed. */
+/** Outdated files are kept for this long, because a restore may still be reading them. */
 const LONGEST_RESTORE_MS = DAY_MS;
 const UNITS: Readonly<Record<string, number>> = { d: DAY_MS, w: 7 * DAY_MS, m: 30 * DAY_MS };
 
 /** The retention policy: every point in time within `everythingMs`, and then one full backup for each step. */
 export interface Keep {
   readonly everythingMs: number;
-  /** For example one a week, four of them. */
+  /** For example, `4w` keeps one full backup per week for four weeks. */
   readonly steps: readonly { readonly everyMs: number; readonly count: number }[];
 }
 
@@ -59,8 +59,8 @@ export function outdated(
   if (first === undefined) return { fullBackups: [], changes: [] };
   const kept = new Set(whole.filter(({ revision }) => revision >= first.revision));
   for (const { everyMs, count } of steps) {
-    // Steps begin at fixed times. If they moved with `nowMs`, a full backup could get into a step
-    // that has an older one.
+    // Steps have fixed boundaries. If they moved with `nowMs`, a kept full backup could later share a step with an
+    // older one, and be deleted.
     const begun = new Set<number>();
     for (const full of whole) {
       const ms = revisionToMs(full.revision);
@@ -85,14 +85,17 @@ export function outdated(
 }
 
 /**
- * The time from which retention counts back: the newest time in the backup or that of this clock,
- * whichever is earlier. If either is a day ahead, everything that should be kept would be too old.
+ * Returns the time from which retention counts back: the earlier of the backup's newest time and the wall clock. So one
+ * clock that is far ahead does not make needed files look outdated.
  */
 export function pruningMs(newestMs: number, wallMs: number): number {
   return Math.min(newestMs, wallMs);
 }
 
-/** Deletes outdated files until `mustEnd` says so. Resolves with how much was outdated. */
+/**
+ * Deletes outdated files, and stops early if `mustEnd` returns true. Resolves with the number and size of all outdated
+ * files.
+ */
 export async function prune(
   target: BackupTarget,
   keep: Keep,
@@ -101,7 +104,7 @@ export async function prune(
 ): Promise<{ readonly files: number; readonly bytes: number }> {
   const { fullBackups, changes } = await listBackup(target);
   const old = outdated(fullBackups, changes, keep, nowMs);
-  // The file that marks a full backup as complete goes before its parts.
+  // The file that marks a full backup as complete is deleted before the parts.
   const full = old.fullBackups.flatMap(({ lists, parts }) => [...lists, ...parts.map(({ name }) => name)]);
   const names = [...full, ...old.changes.map(({ name }) => name)];
   for (const name of names) if (!mustEnd()) await target.remove(name);

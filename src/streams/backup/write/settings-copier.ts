@@ -21,7 +21,7 @@ export class SettingsCopier {
   /** The settings that are not written yet, oldest first. */
   readonly #waiting: Settings[] = [];
 
-  /** `now`: the settings as they are at each call. */
+  /** `now` returns the current settings. */
   constructor(target: BackupTarget, now: () => Settings) {
     this.#target = target;
     this.#now = now;
@@ -35,7 +35,7 @@ export class SettingsCopier {
     this.#waiting.push({ text, revision: replaced?.revision ?? revision });
   }
 
-  /** Writes all that `note` has seen. */
+  /** Writes the settings that `note` has queued. */
   async copy(): Promise<void> {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const { text, revision } = next;
@@ -64,7 +64,7 @@ export class SettingsCopier {
   }
 }
 
-/** An encrypted file that is damaged can't be read at all. A new file must follow it. */
+/** A damaged encrypted file counts as absent, so that a new settings file is written. */
 function nullIfDamaged(error: unknown): null {
   if (error instanceof CairnError && error.code === 'corruption') return null;
   throw error;

@@ -5,7 +5,7 @@ import type { SortedRun } from '../../../database/reads/runs/run-rpc.js';
 
 const LENGTH_BYTES = 4;
 
-/** Adds a key to those of a run. */
+/** Appends the cursor's key and the length of its line to the key list of a run. */
 export function addKey(keys: ByteWriter, { key, keyStart, keyLength }: Cursor, lineLength: number): void {
   writeUint32(keys.room(LENGTH_BYTES), keys.length, keyLength);
   keys.length += LENGTH_BYTES;
@@ -53,8 +53,8 @@ class RunCursor {
 }
 
 /**
- * Merges the lines of runs that begin at one key and have different keys, in the order of the keys.
- * It ends where the first run ends, as that partition may have more keys after it.
+ * Merges runs that start at the same key and share no key. The result ends where the shortest run ends, because the
+ * keys after that point are incomplete.
  */
 export function joinRuns(runs: readonly SortedRun[]): Pick<SortedRun, 'lines' | 'next'> & { readonly count: number } {
   const ends = runs.flatMap(({ next }) => next ?? []).sort(compareBytes);

@@ -28,8 +28,8 @@ export class TargetReach {
   }
 
   /**
-   * Returns the same object for the same target. On a dead mount, the calls of each object block
-   * threads, so new objects would use up all threads. Throws `backup_refused`.
+   * Caches the target object. On a hung mount each object blocks threads, so new objects would exhaust the thread pool.
+   * Throws `backup_refused`.
    */
   open({ address, settings: given, version }: Location): BackupTarget {
     const settings = { ...given, hasBasicProfile: version === undefined };
@@ -57,7 +57,7 @@ export class TargetReach {
   }
 
   /**
-   * Throws an error as `backup_refused`. It names this node, as the user may have called another.
+   * Rethrows an error as `backup_refused`. The message names this node, because the user may have called another node.
    */
   refuse(error: unknown): never {
     if (!(error instanceof CairnError)) throw error;

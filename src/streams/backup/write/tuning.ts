@@ -16,7 +16,7 @@ export interface BackupTuning extends HoldLimits {
   readonly throttleMs: number;
   /** A failed write to the target is retried after this pause. */
   readonly pauseMs: number;
-  /** A backup that has not read further for this long is failing. */
+  /** The status reports an error if the backup has made no progress for this long. */
   readonly stalledMs: number;
   /** A failed attempt, and the search for a better job owner, are repeated after this pause. */
   readonly restartMs: number;
@@ -26,7 +26,7 @@ export interface BackupTuning extends HoldLimits {
   readonly maintenanceMs: number;
   /** The marker and the settings file are checked this often, and written again if they are gone. */
   readonly markerCheckMs: number;
-  /** The incremental files of this much time are merged when they are older than that. */
+  /** Incremental files are merged in periods of this length, once a further period has passed. */
   readonly mergeMs: number;
   /** A merged file has at most this size, compressed. */
   readonly mergedBytes: number;

@@ -9,7 +9,7 @@ export interface Lease {
 
 /**
  * This setting lists the processes of this cluster that have written backups, with their latest renewal counts. A copy
- * of the cluster's data lacks what came later, and so knows that it is a copy.
+ * of the cluster's data lacks the later renewals, and thereby recognises that it is a copy.
  */
 export interface BackupWriters {
   /** Rises by one with each change. */
@@ -27,7 +27,7 @@ interface KnownLease extends Lease {
 const RECENT_WRITERS = 50;
 /** The last writer may have exited before it wrote its lease. The target then still has the previous writer's lease. */
 const KEPT_PER_TARGET = 2;
-/** The oldest targets are forgotten. A cluster that returns to them needs another target. */
+/** Beyond this number, the oldest leases are forgotten. The cluster can then no longer write to their targets. */
 const MAX_LEASES = 100;
 
 export const BACKUP_WRITERS: SettingDefinition<BackupWriters> = defineSetting({
@@ -42,7 +42,7 @@ export function isLease(value: unknown): value is Lease {
   return typeof writer === 'string' && Number.isSafeInteger(beat);
 }
 
-/** Whether a process of this cluster has written the lease, as a quorum knows it. */
+/** Checks with a linearizable read whether a process of this cluster has written the lease. */
 export async function isOurs(
   document: Pick<Setting<BackupWriters>, 'latest'>,
   { writer, beat }: Lease,
@@ -52,8 +52,8 @@ export async function isOurs(
 }
 
 /**
- * The next lease of this process for a target. Resolves when a quorum knows it. `before` is the
- * lease that the target has now, if it is that of another process.
+ * Commits this process's next lease for a target, and resolves with that lease. `before` is the target's current lease,
+ * if it belongs to another process.
  */
 export async function nextLease(
   document: Pick<Setting<BackupWriters>, 'change'>,

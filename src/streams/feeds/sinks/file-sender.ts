@@ -16,7 +16,7 @@ export interface FolderOwner {
   readonly feed: string;
 }
 
-/** Gives the folder to this feed. Rejects with `feed_refused` if it is taken or can't be written. */
+/** Claims the folder for this feed. Rejects with `feed_refused` if the folder is in use or not writable. */
 export async function claimFolder(sinks: Sinks, spec: FilesSpec, owner: FolderOwner): Promise<void> {
   await refuseBackupAbove(sinks, spec);
   const sink = sinks.openFolder(spec);
@@ -30,7 +30,10 @@ export async function claimFolder(sinks: Sinks, spec: FilesSpec, owner: FolderOw
   }
 }
 
-/** Looks at the folders above, as far as they are allowed and can be read. */
+/**
+ * Rejects if a parent folder contains a backup. The search ends at the first parent that is not allowed or not
+ * readable.
+ */
 async function refuseBackupAbove(sinks: Sinks, spec: FilesSpec): Promise<void> {
   const address = parseSinkAddress(spec.address)!;
   for (let depth = address.segments.length - 1; depth >= 0; depth--) {
@@ -83,7 +86,7 @@ export class FileSender {
   async send(lines: Uint8Array, from: Revision, to: Revision, revisions: readonly Revision[]): Promise<void> {
     await this.#readFolder();
     this.#newest.check(from, to, revisions);
-    // The record comes first, so that a crash leaves no file that it does not cover.
+    // The newest revision is recorded first, so that a crash never leaves a file beyond that revision.
     await this.#newest.advance(to);
     await this.#sink.write(changesName(from, to), await this.#compressor.gzip(lines));
   }
@@ -117,9 +120,12 @@ type Selection = Pick<Feed, 'prefix' | 'filter'>;
  */
 class NewestChange {
   readonly #sink: FileSink;
-  /** A feed that is created again with other keys has other changes, so the record does not apply to it. */
+  /** A checksum of the prefix and the filter. The record does not apply to a recreated feed that selects other keys. */
   readonly #selection: number;
-  /** 0 if the folder has no record. Null until it is read: once is enough, as a rewind restarts the node. */
+  /**
+   * The recorded revision: 0 if there is none, null before `load`. It is read only once, because a rewind restarts the
+   * node.
+   */
   #revision: Revision | null = null;
 
   constructor(sink: FileSink, { prefix, filter }: Selection) {

@@ -1,5 +1,5 @@
-// The JSON of a sink: how a request becomes what a feed stores, and what an answer may show of it.
-// No error repeats a value of the request that could be a secret.
+// Parses the sink of a request into its stored form, and redacts a stored sink for responses. No error message repeats
+// a value that could be a secret.
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { sseProblem } from '../../../base/s3-encryption.js';
 import { credentialsOf, HIDDEN, parseSinkAddress, shownAddress, type SinkAddress } from '../../../base/sink-address.js';
@@ -12,7 +12,7 @@ export type ShownSink =
   | (Pick<FilesSpec, 'type' | 'address'> & Readonly<Partial<Record<(typeof S3_SHOWN)[number], string>>>);
 
 export interface SinkContext {
-  /** The sink that the feed has so far. Secrets that the request leaves out come from there. */
+  /** The feed's current sink, which supplies the secrets that the request omits. */
   readonly before: SinkSpec | null;
   readonly random: Random;
   /** By the wall clock. */
@@ -21,7 +21,7 @@ export interface SinkContext {
 
 export interface ParsedSink {
   readonly spec: SinkSpec;
-  /** The secret of a webhook, if it was made for this request. */
+  /** The secret of a webhook, if it was generated for this request. */
   readonly newSecret: string | null;
 }
 
@@ -35,7 +35,7 @@ const [MIN_SECRET_BYTES, NEW_SECRET_BYTES, MAX_SECRET_BYTES] = [24, 32, 64];
 const SECRET = /^whsec_((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?)$/;
 /** Subjects that begin with `$` are commands to the server, such as the one that deletes a stream. */
 const SUBJECT = /^(?!\$)(?=.{1,255}$)[^\s.*>]+(?:\.[^\s.*>]+)*$/;
-/** A region becomes part of a host name. One that begins with `s3` would name another bucket there. */
+/** A region becomes part of a host name, where a region that begins with `s3` would select another bucket. */
 const REGION = /^(?!s3)[a-z0-9][\w-]{0,62}$/i;
 const MAX_HEADERS = 16;
 const MAX_HEADER_BYTES = 8 << 10;
@@ -52,7 +52,7 @@ const MEMBERS: Readonly<Record<SinkSpec['type'], readonly string[]>> = {
   files: ['type', 'address', ...S3_SHOWN, ...S3_KEYS],
 };
 
-/** Throws `invalid_request`. Whether a node may deliver there is a question for `Sinks.check`. */
+/** Throws `invalid_request`. `Sinks.check` decides separately whether a node may deliver to the sink. */
 export function parseSink(json: unknown, context: SinkContext): ParsedSink {
   if (!isObject(json)) throw wrong('', 'an object such as {"type":"webhook","url":"https://..."}', kindOf(json));
   const { type } = json;
@@ -76,7 +76,7 @@ function webhookOf(json: Json, before: WebhookSpec | null, { random, nowMs }: Si
     before === null || before.secret === secret
       ? before?.previous
       : { secret: before.secret, untilMs: nowMs + ROTATION_MS };
-  // Headers go only to the URL that they were given for.
+  // Stored headers may be secrets, so they are dropped when the URL changes.
   const kept = url === before?.url ? before.headers : undefined;
   const headers = json['headers'] === undefined ? kept : headersOf(json['headers'] ?? {}, kept);
   if (headers?.['authorization'] !== undefined && credentialsOf(new URL(url)) !== null)
@@ -137,7 +137,7 @@ function natsOf(json: Json, before: NatsSpec | null): NatsSpec {
       'a subject such as cairn.orders, of at most 255 characters, without wildcards, spaces or a first "$"';
     throw wrong('.subject', expected, JSON.stringify(subject.slice(0, 80)));
   }
-  // A token goes only to the server that it was given for.
+  // The stored token is dropped when the URL changes, so that it never reaches another server.
   const token = json['token'] === undefined && url === before?.url ? before.token : optionalText(json, 'token');
   if (token === undefined) return { type: 'nats', url, subject };
   if (parseSinkAddress(url)!.hasSecrets) throw wrong('', 'a token or credentials in the URL', 'both');
@@ -187,12 +187,12 @@ function checkStore(settings: Omit<FilesSpec, 'type' | 'address'>): void {
   if (wrongSse !== null) throw invalidRequest(`sink.${wrongSse}`);
   if (accessKeyId === undefined ? (secretAccessKey ?? sessionToken) !== undefined : secretAccessKey === undefined)
     throw wrong('', 'accessKeyId and secretAccessKey together, or no keys for those of the node', 'only a part');
-  // They become headers, and the error for a wrong header would quote them.
+  // Credentials are sent in headers, and the error for an invalid header would reveal them.
   const odd = S3_KEYS.find((name) => /[^ -~]/.test(settings[name] ?? ''));
   if (odd !== undefined) throw wrong(`.${odd}`, 'ASCII', 'other characters');
 }
 
-/** Returns what an answer may show of a sink. */
+/** Returns the sink without its secrets. */
 export function showSink(spec: SinkSpec): ShownSink {
   if (spec.type === 'webhook') {
     const headers = spec.headers && Object.fromEntries(Object.keys(spec.headers).map((name) => [name, HIDDEN]));
@@ -210,7 +210,7 @@ export function isSinkSpec(value: unknown): value is SinkSpec {
   return value['type'] === 'nats' ? has('url', 'subject') : value['type'] === 'files' && has('address');
 }
 
-/** Returns those of the members that are there. */
+/** Returns the named string members that are present. */
 function textsOf<Name extends string>(json: Json, names: readonly Name[]): Partial<Record<Name, string>> {
   const texts: Partial<Record<Name, string>> = {};
   for (const name of names) {

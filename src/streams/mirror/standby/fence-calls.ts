@@ -1,5 +1,6 @@
-// A standby's calls to fence its source. They go to all endpoints at once: the list may name several
-// clusters, of which none may be a source any more, and a node in a lost region must delay nothing.
+// A standby's calls to fence its source. They go to all endpoints in parallel, because the endpoints may belong to
+// several clusters, and an unreachable region must not delay the call. Possibly none of those clusters is still a
+// source.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { MirrorFields, SourceLink } from '../link.js';
@@ -23,8 +24,8 @@ const OUTCOMES = Object.keys(FENCE_OUTCOMES) as FenceOutcome[];
 const OF_THE_SOURCE: ReadonlySet<FenceOutcome> = new Set(['ready', 'fenced', 'taken']);
 
 /**
- * Resolves with the first answer of the source of this lineage. If there is none, it resolves with what each endpoint
- * has said.
+ * Resolves with the first response from the source of this lineage. Without such a response, it resolves with the
+ * response or error of every endpoint.
  */
 export function callFence(
   link: Pick<SourceLink, 'callEach'>,
@@ -59,7 +60,7 @@ export function answerWith(
   );
 }
 
-/** No endpoint belongs to a cluster that has the lineage. */
+/** True if every endpoint has responded, and none belongs to a cluster with the caller's lineage. */
 export function isLineageOver(answers: readonly (FenceAnswer | CairnError)[]): boolean {
   return answers.every((each) => answerWith([each], 'superseded', 'unrelated') !== null);
 }

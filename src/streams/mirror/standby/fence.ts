@@ -1,12 +1,12 @@
 // The source's side of a promotion (rule planned-promotion-loses-nothing).
 //
-// A standby must not take writes while its source does, and must know the source's last revision. So it *fences* the
+// A standby must not accept writes while its source does, and must know the source's last revision. So it *fences* the
 // source: one compare-and-swap turns the source into a mirror, and names its successor. The leader of the meta group
-// then waits until all nodes know this, chooses a last revision above their clocks, seals the partitions there, and
-// makes it the watermark. The successor learns it from its next heartbeat.
+// waits until all nodes know the new role, and chooses a last revision above their clocks. It seals the partitions at
+// that revision, and stores the revision as the watermark. The successor learns the revision from its next heartbeat.
 //
-// Whatever can make a planned fence wait is checked by an earlier call that changes nothing. The fence itself is
-// rejected only for permanent reasons, so a late copy of a refused request fences nothing.
+// An earlier, read-only call checks for temporary obstacles. The fence itself is rejected only for permanent reasons,
+// so a delayed duplicate of a rejected request cannot fence the source.
 
 import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.js';
 import { revisionToMs, type Revision } from '../../../base/times.js';
@@ -28,7 +28,10 @@ export class Fences {
     this.#liveness = liveness;
   }
 
-  /** Answers a standby, on any node. A fence that is confirmed is stored, and is completed by `seal`. */
+  /**
+   * Handles a standby's fence request, on any node. The fence is stored before it is confirmed, and `seal` completes it
+   * later.
+   */
   async answer(
     caller: { readonly standby: string; readonly historyId: string },
     request: NonNullable<MirrorFields['fence']>,
@@ -114,7 +117,9 @@ function fenced(state: MirrorState, historyId: string, fence: Fence): MirrorStat
   return isOwn && fence.isForced ? forced(state) : null;
 }
 
-/** Returns the state in which a fence no longer waits for silent nodes, or null if none does. */
+/**
+ * Marks a pending fence as forced, so that it stops waiting for unreachable nodes. Returns null if no fence is waiting.
+ */
 export function forced(state: MirrorState): MirrorState | null {
   const { fence, mark } = state;
   return fence && !fence.isForced && mark === null ? { ...state, fence: { ...fence, isForced: true } } : null;

@@ -1,5 +1,5 @@
-// Each node decides by its own copy of the role whether it takes writes and answers reads. A liveness check has every
-// node read the role anew, and collects their clocks.
+// Each node decides from its own copy of the role whether it accepts writes and serves reads. A liveness check makes
+// every node reread the role, and collects their revision clocks.
 
 import type { Revision } from '../../../base/times.js';
 import { barrier } from '../../../replication/cluster/barrier.js';

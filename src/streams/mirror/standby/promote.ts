@@ -1,6 +1,6 @@
-// The operator's call, on any node of a standby. It checks all that it can without harm to the source, stores that a
-// promotion has begun, and waits for its end. The work is done by the leader of the meta group (promoter.ts), even if
-// this node or the caller is gone.
+// Handles `cairn mirror promote` on any node of a standby. It runs the checks that do not affect the source, records
+// that a promotion has begun, and waits for the result. The leader of the meta group does the work (promoter.ts), and
+// continues even if this node or the caller fails.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { PromotionJson } from '../../../base/promotion-json.js';
@@ -28,7 +28,7 @@ interface PromoteOptions extends MirrorContext {
 const MAX_WAIT_MS = 15_000;
 /** A replicator that has just lost or changed its source connects again within this time. */
 const RECONNECT_MS = 3000;
-/** A source that may be lost gets this long to say that it has another successor. */
+/** The timeout for asking a source that may be down whether another standby has taken over. */
 const SUCCESSOR_MS = 1000;
 const PAUSES_MS = [5, 50] as const;
 const FORCE = '`cairn mirror promote --force` does without the source, and loses what this standby lacks';
@@ -84,7 +84,7 @@ async function beginPlanned(options: PromoteOptions, before: MirrorState): Promi
 /** The source has answered that it has another successor. */
 class OtherSuccessor extends CairnError {}
 
-/** `--force` is the way out only if no other cluster is known to have taken over. */
+/** Recommends `--force` only if no other cluster is known to have taken over. */
 function adviceFor({ divergence, fence }: MirrorState, refusal: CairnError): string {
   if (isSourceRewound({ divergence })) return `The cause: ${divergence}`;
   if (divergence !== null) return `Another cluster is the source. ${TWO_SOURCES}. ${WAY_BACK}`;
@@ -115,7 +115,7 @@ async function check(
       `expected this standby to catch up with its source: ${caughtUp.message.replace(/; (retry|a stale .*)$/, '')}`,
     );
   }
-  // An empty step shows that each partition here can commit.
+  // Sealing the current generation changes no data, and proves that each partition of the standby can commit.
   await partitions.seal(generation);
   const answers = await askSource(2 * requestTimeoutMs);
   const ready = answerWith(answers, 'ready');
@@ -136,9 +136,9 @@ async function beginForced({ role, host, random }: PromoteOptions): Promise<void
     if (promotion?.stage === 'done' || isSealing(promotion)) return null;
     mustBeStandby(state!);
     if (state!.mark === null) throw refused('this cluster was fenced just now');
-    // The source may be fenced for the id of a planned promotion already.
+    // A planned promotion keeps its id, because the source may already be fenced for that id.
     const { id, standbys } = promotion?.stage === 'fencing' ? promotion : { id: newId, standbys: [] };
-    // If this is a fenced source, its successor is the one that may take writes.
+    // If this cluster is a fenced source, the cluster that may still accept writes is its successor.
     const unfencedId = fence?.successorId ?? history!.id;
     return { ...state!, ...sealing(state!, 'undoing', { id, standbys, unfencedId }, host.now()) };
   });

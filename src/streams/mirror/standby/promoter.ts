@@ -1,6 +1,5 @@
-// Takes a promotion from each stage to the next (stages.ts), on the leader of the meta group. A step
-// stores its result only if the stage is still the one that it has found, so a step that was overtaken
-// by `--force` or by another leader changes nothing.
+// Advances a promotion through its stages (stages.ts), on the leader of the meta group. A step stores its result only
+// if the stage has not changed meanwhile. So a step that `--force` or another leader has overtaken changes nothing.
 
 import { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
@@ -11,7 +10,10 @@ import type { Fencing, Promotion, Sealing } from './stages.js';
 import { Undo } from './undo.js';
 import type { MirrorContext } from '../context.js';
 
-/** Each heartbeat carries the ancestors. A mirror that has missed more promotions has to start empty. */
+/**
+ * The ancestors are limited, because each heartbeat carries them. A mirror that misses more promotions must start
+ * empty.
+ */
 const MAX_ANCESTORS = 32;
 
 export class Promoter {
@@ -44,7 +46,7 @@ export class Promoter {
     return this.#advance(fencing, () => ({ promotion: { stage: 'refused', id: fencing.id, reason } }));
   }
 
-  /** The watermark has reached the last revision of the fenced source. */
+  /** Called when the watermark has reached the last revision of the fenced source. */
   stopFollowing(fencing: Fencing): Promise<void> {
     const attempt = { id: fencing.id, standbys: fencing.standbys, unfencedId: null };
     return this.#advance(fencing, (state) => sealing(state, 'closing', attempt, this.#context.host.now()));
@@ -60,7 +62,7 @@ export class Promoter {
     const inexact = inexactPartitions.length > 0 && { inexactPartitions };
     if (inexact)
       logger.error(inexact, 'no replica has the history at the mark, so these partitions may keep later changes');
-    // A new generation shuts out the late requests of this stage, which would undo the writes of users.
+    // The new generation rejects delayed undo requests, which would otherwise revert users' writes.
     await this.#advance(promotion, () => ({
       generation: generation + 1,
       promotion: { ...promotion, ...inexact, stage: 'closing', firstRevision: Math.max(revision, historyFrom) + 1 },
@@ -100,7 +102,9 @@ export class Promoter {
   }
 }
 
-/** Stops at the watermark: the new generation ends the replicator. `now` is a revision of this cluster. */
+/**
+ * Returns the state that ends replication at the watermark, by a new generation. `now` is a revision of this cluster.
+ */
 export function sealing(
   { generation, mark, divergence }: MirrorState,
   stage: Sealing['stage'],
@@ -108,9 +112,9 @@ export function sealing(
   now: Revision,
 ): Pick<MirrorState, 'generation' | 'promotion'> {
   const lastRevision = mark!.revision;
-  // The later the new lineage begins, the more mirrors of the old one can continue.
+  // A mirror can follow the new lineage only if its watermark is below that lineage's start, so a late start is better.
   const firstRevision = Math.max(lastRevision, now) + 1;
-  // But a mirror that has followed a rewound source beyond this watermark lacks the writes that the source has lost.
+  // After a rewind, a mirror beyond this watermark lacks the writes that the source has lost, so it must diverge.
   const nextRevision = isSourceRewound({ divergence }) ? lastRevision + 1 : firstRevision;
   const revisions = { lastRevision, nextRevision, firstRevision };
   return { generation: generation + 1, promotion: { ...attempt, ...revisions, stage, isForced: stage === 'undoing' } };

@@ -26,7 +26,10 @@ const MAX_HOLD_MS = 8000;
 const MAX_LAG_MS = 5000;
 /** A retry waits this long for the answers of the standbys. */
 const ANSWER_TIMEOUT_MS = 1000;
-/** A standby that answers is only behind, and would send its fence itself. So it is asked less often. */
+/**
+ * The polling interval for a standby that responds. Such a standby only lags, and would send a fence if it were
+ * promoted.
+ */
 const ASK_AGAIN_MS = 10_000;
 /** This request changes nothing, and tells whether a cluster continues the caller's lineage. */
 const LINEAGE_CHECK = { successorId: '0', isCheck: true };
@@ -70,7 +73,7 @@ export class SourceCheck implements JobHold {
     return this.replacement ?? (this.#isWaiting ? 'this source checks whether a standby was promoted' : null);
   }
 
-  /** Says that a forced promotion has replaced this cluster as the source. Null if none is known. */
+  /** A message for operators if a forced promotion has replaced this cluster as the source. Otherwise null. */
   get replacement(): string | null {
     const { fence } = this.#context.role.state;
     if (fence?.isForced === true) {
@@ -83,7 +86,7 @@ export class SourceCheck implements JobHold {
 
   async pass(isRetry: boolean): Promise<void> {
     const { clock } = this.#context;
-    // The attempt before may have failed in an isolation that has ended since the last tick.
+    // The previous attempt may have failed during a network partition that has healed since the last tick.
     if (isRetry && this.#isStandbyMissing) await succeedsWithin(clock, this.#ask(), ANSWER_TIMEOUT_MS);
     while (this.replacement === null && this.#isWaiting) {
       await sleep(clock, POLL_MS);
@@ -96,7 +99,7 @@ export class SourceCheck implements JobHold {
     return !this.#context.role.isMirror && this.#context.standbys.all.length > 0;
   }
 
-  /** After a pause a job may run before the next tick, so the absence is not only detected there. */
+  /** This is computed on demand, because after a pause of the process a job may run before the next tick. */
   get #isAbsent(): boolean {
     return this.#context.host.now() - this.#presentAt > MIN_ABSENCE_MS * REVISIONS_PER_MS;
   }

@@ -1,5 +1,5 @@
-// What a fence and a promotion store in the setting `mirror`. Each stage is stored before its work
-// begins, and its work may run twice. So any later leader of the meta group can take it up.
+// The state of a fence or a promotion in the setting `mirror`. Each stage is stored before its work begins, and that
+// work is idempotent. So any later leader of the meta group can resume the stage.
 
 import type { Revision } from '../../../base/times.js';
 import type { ListedStandby } from './standby-list.js';
@@ -10,11 +10,11 @@ export interface Fence {
   readonly successor: string;
   /** The lineage that the standby begins. Two standbys may share a name, but never this id. */
   readonly successorId: string;
-  /** The fence does not wait for nodes that are silent. */
+  /** True if the fence does not wait for unreachable nodes. */
   readonly isForced: boolean;
   /** The source has no write above this revision. It is 0 until it is chosen, and then becomes the watermark. */
   readonly lastRevision: Revision;
-  /** By the wall clock: the successor took no write before this time. Release 0.2.0 does not store it. */
+  /** The successor accepted no write before this wall-clock time. Release 0.2.0 does not store it. */
   readonly currentAtMs?: number;
 }
 
@@ -32,7 +32,7 @@ interface Attempt {
   readonly id: string;
 }
 
-/** The source is fenced or about to be, and the replicator takes its last changes. */
+/** The source is fenced or about to be fenced, and the replicator receives the source's last changes. */
 export interface Fencing extends Attempt {
   readonly stage: 'fencing';
   /** The lineage of the source. */
@@ -51,18 +51,18 @@ interface Refused extends Attempt {
 
 interface Succession extends Attempt {
   readonly isForced: boolean;
-  /** The watermark at which this cluster has stopped to follow. */
+  /** The watermark at which this cluster stopped following its source. */
   readonly lastRevision: Revision;
-  /** All users' writes get at least this revision. */
+  /** Every write after the promotion gets at least this revision. */
   readonly firstRevision: Revision;
-  /** As in `Undone`. It is absent if there are none. */
+  /** The partitions that may keep changes above the watermark (undo.ts). Absent if there are none. */
   readonly inexactPartitions?: readonly number[] | undefined;
 }
 
 /** The replicator has stopped. The stage `undoing` restores the values at the watermark, and runs only with `--force`. */
 export interface Sealing extends Succession {
   readonly stage: 'undoing' | 'closing';
-  /** As in `Ancestor`. */
+  /** The changes of the new lineage are at or above this revision. */
   readonly nextRevision: Revision;
   /** The lineage of a source that may still take writes, or null. */
   readonly unfencedId: string | null;

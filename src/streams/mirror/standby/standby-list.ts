@@ -1,7 +1,7 @@
-// A standby that was away for longer than the history window would have to copy everything again, and a source that is
-// lost meanwhile would take all those changes with it. So a source lists its standbys in a setting, with the watermark
-// of their last heartbeat, and each node holds the history from there on, within the limits of feeds (rule
-// consumers-keep-their-history).
+// A standby that is offline for longer than the history window would need a new copy. If the source failed before that
+// copy ended, all changes since the watermark would be lost. So a source lists its standbys in a setting, each with the
+// watermark of its last heartbeat. Every node retains the history from there on, within the same limits as for feeds
+// (rule consumers-keep-their-history).
 
 import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { StandbyJson } from '../../../base/mirror-json.js';
@@ -20,7 +20,7 @@ const MAX_STANDBYS = 8;
 /** A watermark is stored at most this often. That is a little less than the time between two heartbeats. */
 const STORE_MS = 900;
 
-/** The clock of this node may be a little behind a watermark that has come from another one. */
+/** A watermark may be this far ahead of this node's clock, because it may come from another node's clock. */
 const MAX_AHEAD_MS = 1000;
 
 export interface ListedStandby {
@@ -66,7 +66,7 @@ export class StandbyList {
   readonly #limits: StoredHoldLimits;
   readonly #limitedFromMs: number;
   readonly #holds: StoredHolds;
-  /** By name: when this node began to store a watermark last. */
+  /** When this node last began to store a watermark, by the name of the standby. */
   readonly #storedMs = new Map<string, number>();
   #setting!: Setting<StoredList>;
   #stored: StoredList | null = null;
@@ -127,7 +127,9 @@ export class StandbyList {
     });
   }
 
-  /** Begins the list of a lineage that is about to begin, so that its standbys need no copy. */
+  /**
+   * Stores the standbys for the lineage that a promotion is about to begin, so that they can follow without a new copy.
+   */
   async inherit(historyId: string, standbys: readonly ListedStandby[]): Promise<void> {
     await this.#setting.change((stored) =>
       stored?.historyId === historyId ? null : { historyId, standbys: standbys.slice(0, MAX_STANDBYS) },
@@ -169,7 +171,10 @@ export class StandbyList {
     });
   }
 
-  /** A standby that is new or beyond the limit is about to copy, and needs the history from now on. */
+  /**
+   * Applies a heartbeat to a list entry. A standby that is new or beyond the age limit will copy, so its hold starts
+   * now.
+   */
   #moved(listed: ListedStandby, heartbeat: ListedStandby): ListedStandby {
     const wanted = Math.max(listed.heldFrom, heartbeat.heldFrom);
     const heldFrom = wanted > 0 && this.#isWithinLimit(wanted) ? wanted : this.#options.host.now();

@@ -1,5 +1,5 @@
-// Puts fences and promotions together on one node. While the setting `mirror` names unfinished work,
-// the leader of the meta group does its next step, and repeats one that has failed. Otherwise no timer runs.
+// Assembles fences and promotions on one node. While the setting `mirror` records unfinished work, the leader of the
+// meta group runs the next step, and retries that step if it fails. Otherwise no timer runs.
 
 import type { PromotionJson } from '../../../base/promotion-json.js';
 import type { MirrorState } from '../state.js';

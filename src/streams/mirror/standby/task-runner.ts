@@ -1,5 +1,5 @@
-// Runs the task that the setting `mirror` asks for on the leader of the meta group, and repeats it until
-// the setting asks for another one. Without a task no timer runs.
+// Runs the task that the setting `mirror` currently requires, on the leader of the meta group. The task is repeated
+// until the setting requires another task. Without a task, no timer runs.
 
 import { errorOrThrow } from '../../../base/errors.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
@@ -7,7 +7,7 @@ import { every } from '../../../replication/cluster/jobs.js';
 import type { Timer } from '../../../ports/clock.js';
 
 export interface Task {
-  /** Tasks with one name do the same work. */
+  /** Identifies the task: tasks with the same name do the same work. */
   readonly name: string;
   /** The minimum time between two starts of the task. */
   readonly intervalMs: number;
@@ -32,7 +32,7 @@ export class TaskRunner {
     this.#wanted = wanted;
   }
 
-  /** Why the task has failed last on this node, or null. */
+  /** The error of the task's last run on this node, or null. */
   get failure(): string | null {
     return this.#last?.failure ?? null;
   }
@@ -57,7 +57,7 @@ export class TaskRunner {
         logger.warn({ reason }, 'a step of a promotion or a prefix change will be repeated');
       return reason;
     };
-    // The state changes within the apply of an entry, where nothing may be proposed.
+    // The task is deferred, because this method may run while a log entry is applied, when proposals are not allowed.
     void Promise.resolve()
       .then(task.run)
       .then(() => null, failed)

@@ -1,11 +1,11 @@
 // A standby that loses its source may have rows above its watermark: parts of transactions, or of a copy. A mirror
-// hides them, but a source shows its newest rows. So a forced promotion writes the value at the watermark again for
-// each such key, all at one revision above the rows, as if the source had done that. Repeating this does no harm, as
-// the values at the watermark stay the same.
+// hides those rows, but a source shows its newest rows. So a forced promotion rewrites each such key with its value at
+// the watermark, at one revision above all rows. The undo is idempotent, because the values at the watermark never
+// change.
 //
-// This is the disaster path, so it must end. Each node holds the history at the watermark (role.ts), and one replica
-// that has it is enough. If none has, a partition with rows above the watermark goes back as far as its history allows,
-// and the promotion says so.
+// Disaster recovery depends on the undo, so it must always finish. Each node retains the history at the watermark
+// (role.ts), and one replica with that history is enough. If no replica has it, the partition is reverted as far as its
+// history allows, and the promotion reports the partition as *inexact*.
 
 import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
@@ -33,18 +33,18 @@ export interface UndoPlan {
 export interface Undone {
   /** How many keys were written. */
   readonly keys: number;
-  /** These may keep changes above the watermark, as no replica had the history there. */
+  /** The partitions that may keep changes above the watermark, because no replica had the history at the watermark. */
   readonly inexactPartitions: readonly number[];
 }
 
-/** How far one partition has come. */
+/** The progress of the undo in one partition. */
 interface Progress {
-  /** As in the request. It is null at the end. */
+  /** The first key of the next page, in base64. Null when the partition is done. */
   from: string | null;
   keys: number;
-  /** The node that has answered last. It is asked first, so that a silent one delays only one page. */
+  /** The node that responded last. It is asked first, so that an unreachable node delays only one page. */
   node: string | null;
-  /** Since when no replica that answers has the history at the watermark, by the monotonic clock. */
+  /** The monotonic time since which all reachable replicas have lacked the history at the watermark, or null. */
   goneSinceMs: number | null;
   isInexact: boolean;
 }
@@ -56,13 +56,13 @@ interface UndoRequest extends UndoPlan {
   readonly index: number;
   /** The first key to look at, in base64. */
   readonly from: string;
-  /** A replica without the history at the watermark reads at its history floor. */
+  /** If true, a replica without the history at the watermark reads at its history floor instead of failing. */
   readonly isInexact: boolean;
 }
 
 interface UndoResponse {
   readonly keys: number;
-  /** As `from`. It is null at the end of the partition. */
+  /** The first key of the next page, in base64. Null at the end of the partition. */
   readonly next: string | null;
 }
 
@@ -71,7 +71,7 @@ const MIRROR_UNDO = jsonRpc<UndoRequest, UndoResponse>(peerWire.Rpc.MIRROR_UNDO,
     [partition, index, generation, mark, revision].every(Number.isSafeInteger) && typeof from === 'string',
 });
 
-/** One request does no more than this, so that it ends within its timeout. */
+/** These limits keep one request within its timeout. */
 const MAX_PAGE_KEYS = 512;
 const MAX_PAGE_VERSIONS = 100_000;
 const MAX_PAGE_BYTES = 1 << 20;
@@ -166,7 +166,7 @@ export class Undo {
     const { replicaId } = group;
     const space = spaceOf(replicaId, USER_DATA);
     if (engine.keptFrom > mark && !isInexact) throw historyGone(mark, engine.keptFrom);
-    // A floor that is only announced has dropped nothing yet.
+    // The watermark may be below the history floor and still be readable. Only `keptFrom` shows what was dropped.
     const pin = engine.pinRevision(Math.max(mark, engine.historyFloor));
     const at = engine.keptFrom > mark ? pin.revision : mark;
     const rows = new RowList();
@@ -218,7 +218,7 @@ export class Undo {
         const last = keys.at(-1);
         const isNew = last?.length !== length || !equalRanges(last, 0, cursor.key, start, length);
         if (cursor.revision > mark && isNew) keys.push(copyBytes(cursor.key, start, length));
-        // The newest version of a key comes first, so the key is done.
+        // The page may end within a key, because only the newest version matters, and that version comes first.
         if (keys.length === MAX_PAGE_KEYS || versions === MAX_PAGE_VERSIONS) {
           return { keys, next: keyBehind(copyBytes(cursor.key, start, length)) };
         }
