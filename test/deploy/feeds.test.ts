@@ -148,7 +148,7 @@ test('Rule feeds-skip-nothing: real sinks get every change while nodes and sinks
       const found = texts.find((text) => text.includes(secret) || text.includes(encodeURIComponent(secret)));
       assert.equal(found, undefined, `expected ${secret} nowhere`);
     }
-    for (const shown of [moody.url, 'cairn_feed_lag_seconds', 'the feed can not deliver']) {
+    for (const shown of [moody.url, 'cairn_feed_lag_seconds', 'the feed failed to deliver']) {
       assert.ok(
         texts.some((text) => text.includes(shown)),
         `expected ${shown} among the texts that were searched`,

@@ -31,7 +31,7 @@ function shapeOf(output: string): string {
   return output.replace(REVISION, 'REVISION').replace(/"(expiresAt|requestId)":"[^"]+"/g, '$1');
 }
 
-/** Returns the output of a shell command. A watch never ends, so it is stopped one event after its first put. */
+/** Returns the output of a shell command. A watch never ends, so it is stopped at the progress after its first put. */
 async function outputOf(command: string, environment: Readonly<Record<string, string>>): Promise<string> {
   const child = spawn('sh', ['-c', `exec ${command}`], {
     env: { PATH: process.env['PATH'], ...environment },
@@ -41,11 +41,12 @@ async function outputOf(command: string, environment: Readonly<Record<string, st
   let output = '';
   for await (const text of child.stdout.setEncoding('utf8')) {
     output += text as string;
-    const event = /^.*?\nevent: put\n.*?\n\n.*?(?=\n\n)/s.exec(output);
+    const event = /^.*?\nevent: put\n.*?\nevent: progress\n.*?(?=\n\n)/s.exec(output);
     if (event === null) continue;
     child.kill();
     await closed;
-    return event[0];
+    // On a busy machine, the watch may report its progress or a stall before the put.
+    return event[0].replace(/^(?:id: .*\n)?event: (?:progress|stalled)\ndata: .*\n\n/gm, '');
   }
   assert.deepEqual(await closed, [0, null], command);
   return output.trim();

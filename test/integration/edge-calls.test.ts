@@ -253,7 +253,7 @@ test('a source bounds what mirrors ask of it', async (t) => {
     assert.deepEqual(new Set(codes.flat()), new Set(['ok']));
     first.send({ id: 2, mirror: { prefixes, ...fields } });
     const { error } = (await first.next())!;
-    assert.match(`${error?.code}: ${error?.message}`, /^overloaded: expected at most 2000 edges that follow one node/);
+    assert.match(`${error?.code}: ${error?.message}`, /^overloaded: .* has reached its limit of 2000 edges/);
     const standby = await RawClient.open(own, clientPort);
     assert.deepEqual(await codesOf(standby, 1, { ...fields, prefixes: [''], standby: 'us' }), ['ok']);
     edges[0]!.socket.destroy();

@@ -224,11 +224,11 @@ test('an edge of a source with users and TLS', async (t) => {
 
   await t.test('names the option that its first start lacks', async () => {
     await edge.start();
-    await logs(/the source refuses this mirror: [\d.:]+: expected a token, found none. Give --mirror-token-file/);
+    await logs(/the source refuses this mirror: [\d.:]+: it requires a token. Pass --mirror-token-file/);
     await edge.kill();
     writeFileSync(tokenFile, 'no-token');
     await edge.start(['--mirror-token-file', tokenFile]);
-    await logs(/the source refuses this mirror: [\d.:]+: the token of --mirror-token-file does not count/);
+    await logs(/the source refuses this mirror: [\d.:]+: it rejected the token in --mirror-token-file/);
     writeFileSync(tokenFile, own);
     await logs(/the source refuses this mirror: user .* may not read all keys.* --mirror-prefix/);
     await edge.kill();

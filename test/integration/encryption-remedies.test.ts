@@ -72,7 +72,7 @@ test('the advice about the keys of a node and its backup works', async (t) => {
   const finished = (key: string): Promise<string> => done('key', 'status', '--wait', '--key', key, '-o', 'json');
 
   await t.test('a plain node gets the key of a backup, and stays plain', async () => {
-    assert.match(await refusedBackup(first, '--key', A), /append its line .* needs the line plain above it/);
+    assert.match(await refusedBackup(first, '--key', A), /append the key .* put the line "plain" above the key/);
     await restartWith('plain', LINE_A);
     await backUp(first, '--key', A);
     await finished('plain');
@@ -104,7 +104,7 @@ test('the advice about the keys of a node and its backup works', async (t) => {
 
   await t.test('a stopped backup goes on with the key of its target', async () => {
     await done('backup', 'stop');
-    assertSays(await refusedBackup(second, '--key', 'plain'), `go on with --key ${A}`);
+    assertSays(await refusedBackup(second, '--key', 'plain'), `continue with --key ${A}`);
     await backUp(second, '--key', A);
   });
 

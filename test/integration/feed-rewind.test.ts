@@ -58,7 +58,7 @@ test('Rule feeds-notice-a-rewind: files and the receiver of the guide stop a fee
 
   node = await startInProcess(copy, flags);
   await until('the feed of files pauses without a write', async () => (await feed('files')).state === 'paused');
-  assert.match((await feed('files')).error!, /put back to an older copy; choose a new folder/);
+  assert.match((await feed('files')).error!, /an older copy of its data; choose a new folder/);
   const written = await call('PUT', 'kv/new', { value: 1 });
   await until('the receiver refuses', async () => (await feed('hook')).state === 'retrying');
 

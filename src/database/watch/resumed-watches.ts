@@ -32,7 +32,7 @@ export class ResumedWatches {
     const { watches, historyBegin, settings, host } = this.#options;
     const since = await historyBegin.since(options.since);
     if (!settings.role.isMirror && (await this.#isRewound(options))) {
-      const found = `this store was put back to an older copy, and may lack changes up to revision ${since}`;
+      const found = `this store was started from an older copy of its data, and may lack changes up to revision ${since}`;
       throw new CairnError('history_gone', `${found}; read the state again`, {
         extra: { minRevision: host.now(), rewound: true },
       });

@@ -59,7 +59,7 @@ export class VersionSpills {
       const spareBytes = freeBytes < MIN_FREE_BYTES ? freeBytes : freeBytes - MIN_FREE_BYTES;
       const maxBytes = Math.min(MAX_SPILLED_BYTES, Math.floor(MAX_SHARE_OF_FREE_SPACE * spareBytes));
       if (this.bytes + index.bytes > maxBytes)
-        throw new CairnError('too_large', `expected at most ${maxBytes} bytes of scratch files, found more`);
+        throw new CairnError('too_large', `the scratch files would exceed their limit of ${maxBytes} bytes`);
       const spill = this.#growing.get(index) ?? new VersionSpill(await ScratchFile.create(disk, dataDir, random));
       this.#growing.set(index, spill);
       for (let run = index.takeRun(); run !== undefined; run = index.takeRun()) await spill.add(run);

@@ -36,7 +36,7 @@ export class WatchFilters {
     const size = text.length + matcher.instructions;
     if (this.#size + size > MAX_FILTERS_SIZE) {
       const expected = `expected the filters of this node's watches to have at most ${MAX_FILTERS_SIZE} characters`;
-      throw new CairnError('overloaded', `${expected}, found ${this.#size + size}; watch at another node, or later`);
+      throw new CairnError('overloaded', `${expected}, found ${this.#size + size}; use another node, or retry later`);
     }
     const filter = new WatchFilter(matcher, withPrevious, this.#filterJobs, () => {
       this.#filters.delete(name);

@@ -212,9 +212,9 @@ export class Watches implements WatchHost {
    */
   async open(options: WatchOptions): Promise<Watch> {
     const { ranges, since, withPrevious } = options;
-    if (this.#count >= MAX_WATCHES) throw new CairnError('overloaded', `this node has ${this.#count} watches already`);
+    if (this.#count >= MAX_WATCHES) throw new CairnError('overloaded', `this node has reached its limit of ${MAX_WATCHES} watches; use another node`);
     const own = disjoint(ranges);
-    if (own.length === 0) throw invalidRequest('expected keys to watch, found an empty range');
+    if (own.length === 0) throw invalidRequest('the range to watch is empty; its end must be after its start');
     const filter = options.filter === undefined ? null : this.#filters.join(options.filter, withPrevious);
     let topic: Topic | null = null;
     let state: StateScan | null = null;
@@ -264,7 +264,7 @@ export class Watches implements WatchHost {
       if (!this.#keys.add(topic)) {
         throw new CairnError(
           'overloaded',
-          'too many ranges are watched on this node that are neither a key nor a prefix',
+          'this node watches too many ranges that are neither a key nor a prefix; watch a prefix, or use another node',
         );
       }
       this.#topics.set(name, topic);

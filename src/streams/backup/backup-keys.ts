@@ -19,8 +19,8 @@ const START_TIMEOUT_MS = 3000;
 /** An unresponsive node delays the status by at most this time. */
 const STATUS_TIMEOUT_MS = 500;
 const REMEDY =
-  'append its line to the keys there (--encryption-key-file or --encryption-key-command), and restart. ' +
-  'A node that is to stay unencrypted needs the line plain above it';
+  'append the key to the keys of each such node (--encryption-key-file or --encryption-key-command), and restart it. ' +
+  'To keep a node unencrypted, put the line "plain" above the key';
 
 /** Knows which nodes have the key of a backup. */
 export class BackupKeys {
@@ -52,7 +52,7 @@ export class BackupKeys {
   requireChoice(plan: Choice): void {
     if (!this.#isPlainByDefault(plan)) return;
     const choice = `--key ${keyName(this.#list.writingId)} encrypts it, and --key plain does not ("key" in the API)`;
-    const text = `node ${this.#options.nodeId} is encrypted: expected a key for the backup, found none; ${choice}`;
+    const text = `node ${this.#options.nodeId} is encrypted, so you must choose a key for the backup; ${choice}`;
     throw new CairnError('backup_refused', text);
   }
 

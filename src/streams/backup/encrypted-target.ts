@@ -83,7 +83,7 @@ export class EncryptedTarget implements BackupTarget {
     if (!this.#head.equals(stored.subarray(0, this.#head.length))) {
       const expected = `a file of this backup, encrypted with key ${keyName(this.#options.key.id)}`;
       const other = markerAtHead(stored);
-      const found = other === null ? 'one without the first line of such files' : `one that begins ${excerpt(other)}`;
+      const found = other === null ? 'a file without the encryption header' : `a file that begins ${excerpt(other)}`;
       throw new CorruptionError(name, expected, found);
     }
     const cipher = this.#cipherOf(name);

@@ -53,7 +53,7 @@ export async function refuseOtherFiles(target: BackupTarget, owner: Owner): Prom
  */
 export function refuseOtherRun({ address }: BackupTarget, running: KeyId, wanted: KeyId): void {
   if (running === wanted) return;
-  const found = `the backup to ${address} runs with --key ${keyName(running)}, and a target keeps its key`;
+  const found = `the backup to ${address} runs with --key ${keyName(running)}, and the key of a target cannot change`;
   const remedy = `choose another folder or prefix for --key ${keyName(wanted)}, or stop the backup and empty the target`;
   throw new CairnError('backup_refused', `${found}; ${remedy}`);
 }
@@ -64,7 +64,7 @@ export function checkOwner(target: BackupTarget, marker: Uint8Array | null, expe
   // A node whose mount is missing must not begin a backup on its own disk.
   if (marker === null) {
     const advice = 'mount the backup target again, or begin a new backup there with `cairn backup start`';
-    throw new CairnError('unavailable', `${target.address}: expected ${MARKER}, found none; ${advice}`);
+    throw new CairnError('unavailable', `${target.address}: the marker file ${MARKER} is missing; ${advice}`);
   }
   const owner = ownerIn(marker);
   if (owner.id === id && owner.clusterId === clusterId) return checkKey(target, owner.keyId ?? PLAIN, keyId);
@@ -76,8 +76,8 @@ export function checkOwner(target: BackupTarget, marker: Uint8Array | null, expe
 function checkKey({ address }: BackupTarget, found: KeyId, wanted: KeyId): void {
   if (found === wanted) return;
   const kind = found === PLAIN ? 'a plain backup' : `a backup under key ${keyName(found)}`;
-  const remedy = `go on with --key ${keyName(found)}, or choose another folder or prefix for --key ${keyName(wanted)}`;
-  throw new CairnError('backup_refused', `${address} has ${kind}, and a target keeps its key; ${remedy}`);
+  const remedy = `continue with --key ${keyName(found)}, or choose another folder or prefix for --key ${keyName(wanted)}`;
+  throw new CairnError('backup_refused', `${address} has ${kind}, and the key of a target cannot change; ${remedy}`);
 }
 
 /** Reads the owner from the target's marker. Throws `configuration` if the marker is missing. */
@@ -98,7 +98,7 @@ export function ownerIn(marker: Uint8Array): Owner {
   if (feed !== undefined)
     throw new CairnError(
       'backup_refused',
-      `${MARKER}: expected a backup, found the files of a feed; choose another folder or prefix`,
+      `${MARKER}: this target contains the files of a feed, not a backup; choose another folder or prefix`,
     );
   const expected = 'the id of a cluster, and version 1 or version 2 with a key';
   throw new CairnError('backup_refused', `${MARKER}: expected ${expected}, found ${excerpt(marker)}`);

@@ -167,8 +167,8 @@ export class Batches {
   }
 
   #tooLarge(revision: Revision): CairnError {
-    const expected = `expected the changes of one revision to take at most ${this.#maxRevisionBytes} bytes`;
-    return new CairnError('too_large', `${expected}, found more at ${revision}; to skip them, resume since it`);
+    const problem = `the changes of revision ${revision} exceed the limit of ${this.#maxRevisionBytes} bytes`;
+    return new CairnError('too_large', `${problem}; to skip them, resume the feed with --since ${revision}`);
   }
 }
 

@@ -109,7 +109,7 @@ export class FeedEdits {
         const begin = stateFrom === null ? `since ${revision}` : 'initial';
         // If this feed were deleted first, nothing would retain the history that the new feed needs.
         const remedy = `give the user a role that may read, or create another feed with ${begin} and then delete this one`;
-        throw new CairnError('feed_refused', `the feed "${name}" can not read: ${refusal.message}; ${remedy}`);
+        throw new CairnError('feed_refused', `the feed "${name}" cannot read its keys: ${refusal.message}; ${remedy}`);
       }
       checkFits(before, initial);
       if (since !== undefined || initial) {
@@ -131,8 +131,8 @@ export class FeedEdits {
   async #created(by: Identity | null, name: string, request: FeedRequest, pin: Pin): Promise<Stored> {
     const { prefix, filter = null, prev = false, keysOnly = false, since, initial = false } = request;
     if (prefix === undefined || request.sink === undefined) {
-      const missing = prefix === undefined ? 'prefix (an empty one is all keys)' : 'sink';
-      throw invalidRequest(`expected prefix and sink for the new feed "${name}", found no ${missing}`);
+      const missing = prefix === undefined ? 'prefix (an empty prefix selects all keys)' : 'sink';
+      throw invalidRequest(`the new feed "${name}" needs a ${missing}`);
     }
     const refusal = by && prefixRefusal(by, { prefix });
     if (refusal !== null) throw refusal;
@@ -281,14 +281,14 @@ function checkRequest(name: string, request: FeedRequest): void {
   if (!Number.isInteger(maxBytes) || maxBytes < 1 || maxBytes > MAX_BATCH_BYTES) {
     throw invalidRequest(`maxBytes: expected an integer from 1 to ${MAX_BATCH_BYTES}, found ${maxBytes}`);
   }
-  if (prev === true && keysOnly === true) throw invalidRequest('expected prev or keysOnly, found both');
+  if (prev === true && keysOnly === true) throw invalidRequest('prev and keysOnly cannot be combined');
   checkStart(request);
   if (filter !== undefined) void new Matcher(parseFilterText(filter));
 }
 
 function checkStart({ since, initial }: FeedStart): void {
   if (since === undefined) return;
-  if (initial === true) throw invalidRequest('expected since or initial, found both');
+  if (initial === true) throw invalidRequest('since and initial cannot be combined');
   if (!Number.isSafeInteger(since) || since < 0) throw invalidRequest(`since: expected a revision, found ${since}`);
 }
 
@@ -297,7 +297,7 @@ function checkFits({ sink, prev, keysOnly }: Pick<Feed, 'sink' | 'prev' | 'keysO
   const found = Object.entries({ initial, prev, keysOnly }).find(([, isSet]) => isSet)?.[0];
   if (sink.type !== 'files' || found === undefined) return;
   const remedy = initial ? 'begin the feed from now, then copy the keys with `cairn export`' : 'leave it out';
-  throw invalidRequest(`expected no initial, prev or keysOnly with a sink of files, found ${found}; ${remedy}`);
+  throw invalidRequest(`a file sink does not support ${found}; ${remedy}`);
 }
 
 /** Throws `feed_refused` if the request changes more of the feed than its sink and `maxBytes`. */
@@ -308,9 +308,9 @@ function checkUnchanged({ name, prefix, filter, prev, keysOnly, asked }: Feed, r
   const changed = members.find((member) => given[member] !== undefined && given[member] !== fixed[member]);
   if (changed === undefined) return;
   const remedy =
-    changed in asked ? 'to begin elsewhere, resume it with since or initial' : 'delete it and create it again';
-  const expected = `the feed "${name}" exists, and only its sink and maxBytes can change`;
-  throw new CairnError('feed_refused', `${expected}; found another ${changed}: ${remedy}`);
+    changed in asked ? 'to change its start, resume it with since or initial' : 'delete it and create it again';
+  const problem = `the feed "${name}" exists, and only its sink and maxBytes can change`;
+  throw new CairnError('feed_refused', `${problem}; the request changes ${changed}: ${remedy}`);
 }
 
 /** Removes white space from JSON text. Parsing and printing the text would round long numbers. */

@@ -158,7 +158,7 @@ export class FeedRun {
   }
 
   #confirmed(batch: Batch): void {
-    if (this.#failures > 0) this.#options.logger.info({ feed: this.feed.name }, 'the feed delivers again');
+    if (this.#failures > 0) this.#options.logger.info({ feed: this.feed.name }, 'the feed is delivering again');
     this.#advancePast(batch);
   }
 
@@ -185,7 +185,7 @@ export class FeedRun {
     const isFirstAtSink = batch !== null && error instanceof SinkError && this.#failedBatch === null;
     if (isFirstAtSink) this.#failedBatch = describeBatch(batch);
     if (this.#failures++ === 0 || isFirstAtSink) {
-      logger.warn({ ...this.#logFields, reason }, 'the feed can not deliver, and retries');
+      logger.warn({ ...this.#logFields, reason }, 'the feed failed to deliver, and will retry');
     }
     this.#error = reason;
     // Jitter shortens the delay by up to half, so the base delay is doubled.
@@ -235,7 +235,7 @@ function haltFor(error: CairnError, feed: Feed, { revision }: Position): Halt | 
 }
 
 export function lostAt(feed: Feed, revision: Revision): Halt {
-  return { state: 'lost', error: `the history behind revision ${revision} is gone; ${newRunRemedy(feed)}` };
+  return { state: 'lost', error: `the history after revision ${revision} is gone; ${newRunRemedy(feed)}` };
 }
 
 /** Says how the sink gets the current keys after a gap. Files take no initial state. */

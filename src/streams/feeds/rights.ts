@@ -16,11 +16,11 @@ export function readRefusal(known: Authenticator, feed: Feed): CairnError | null
     const ended = whyClaimEnded(known, feed);
     const refusal = prefixRefusal(known.ofUser(ended === null ? feed.user : userOf(feed)!), feed);
     if (ended === null || !isDenial(refusal)) return refusal;
-    const text = `the roles from the token of user "${userOf(feed)}" no longer count, as ${ended}`;
+    const text = `the roles from the token of user "${userOf(feed)}" no longer apply, because ${ended}`;
     return new CairnError('unauthenticated', `${text}; resume the feed with a valid token of this user`);
   }
   if (!known.isEnabled) return known.problem;
-  const remedy = 'an administrator who resumes it becomes its user';
+  const remedy = 'resume it as an administrator, who then becomes its user';
   return new CairnError('unauthenticated', `the feed has no user, and authentication was turned on; ${remedy}`);
 }
 

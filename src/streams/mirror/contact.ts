@@ -31,7 +31,7 @@ const REFRESH_TIMEOUT_MS = 2000;
 
 export class Contact {
   /** Why the source was unreachable when this node last asked, or null. */
-  error: string | null = 'this node has not heard of its source since it started';
+  error: string | null = 'this node has had no contact with its source since it started';
   readonly #context: MirrorContext;
   /** Returns the replicator on this node, or the reason why there is none. */
   readonly #replicator: () => SourceReplicator | string;
@@ -75,7 +75,7 @@ export class Contact {
     }));
     const { error, instant } = await asking.finally(() => this.#permits.release());
     if (error === null && instant !== null) return instant.revision;
-    throw new CairnError('unavailable', `${error ?? 'the source does not answer'}; a stale read needs no source`);
+    throw new CairnError('unavailable', `${error ?? 'the source does not answer'}; a stale read works without the source`);
   }
 
   async #ask(call: () => Promise<ContactResponse>): Promise<ContactResponse> {

@@ -147,6 +147,6 @@ function parseCopy(json: string): Copy {
   } catch {
     // Reported below.
   }
-  const expected = 'expected the users, schemas and indexes of the source, found something else';
-  throw new CairnError('protocol_error', `${expected}; run the same release on the source and its mirrors`);
+  const problem = 'this mirror cannot read the users, schemas and indexes that the source sent';
+  throw new CairnError('protocol_error', `${problem}; run the same release on the source and its mirrors`);
 }

@@ -46,7 +46,7 @@ export class Forwarding {
     const write = encodeCommandFrame(ONLY_ID, command).subarray(FRAME_HEADER_BYTES);
     const isFull = this.#writes >= MAX_FORWARDED_WRITES || this.#bytes + write.length > MAX_FORWARDED_BYTES;
     if (isFull && this.#writes > 0) {
-      const text = `${this.#writes} writes with ${this.#bytes} bytes are on their way to the source; retry`;
+      const text = `too many writes are being forwarded to the source (${this.#writes}, with ${this.#bytes} bytes); retry`;
       return queueMicrotask(() => done(new CairnError('overloaded', text)));
     }
     this.#writes++;
@@ -95,9 +95,9 @@ export class Forwarding {
 function decodeOutcome(command: Command, written: Uint8Array | null | undefined): Outcome {
   try {
     const outcome = written ? outcomeOf(command, decodeResponse(written, 0, written.length)) : null;
-    return outcome ?? unknownOutcome('the source gave an answer of another kind');
+    return outcome ?? unknownOutcome('the source sent a response of the wrong type');
   } catch (error) {
-    return unknownOutcome(`the source gave an unreadable answer (${errorOrThrow(error).message})`);
+    return unknownOutcome(`the source sent an unreadable response (${errorOrThrow(error).message})`);
   }
 }
 
@@ -114,7 +114,7 @@ function forClient(error: CairnError, connection: SourceConnection): CairnError 
   if (!isOfToken && code !== 'read_only' && code !== 'mirror_refused' && code !== 'shutting_down') return error;
   // The next write reconnects, which rereads the token and searches the endpoints for the current source.
   connection.end();
-  const what = isOfToken ? "refuses this mirror's own token" : 'takes no writes of this mirror';
+  const what = isOfToken ? "refuses this mirror's own token" : 'does not accept writes from this mirror';
   return new CairnError('unavailable', `the source ${connection.endpoint} ${what}: ${message}`);
 }
 

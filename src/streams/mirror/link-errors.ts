@@ -38,6 +38,6 @@ export function followingProblem({ code, message, extra }: CairnError, isStandby
 function refusalText({ code, message }: CairnError, hasToken: boolean): string | null {
   if (code === 'forbidden') return `${message}. Add that right to its role at the source`;
   if (code !== 'unauthenticated') return null;
-  if (hasToken) return `the token of --mirror-token-file does not count: ${message}`;
-  return 'expected a token, found none. Give --mirror-token-file, for a user with the right "mirror" or "standby"';
+  if (hasToken) return `it rejected the token in --mirror-token-file: ${message}`;
+  return 'it requires a token. Pass --mirror-token-file with the token of a user with the right "mirror" or "standby"';
 }

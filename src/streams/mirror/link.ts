@@ -105,7 +105,7 @@ export class SourceConnection {
   }
 
   destroy(): void {
-    this.#channel.destroy(new Error('the node shuts down'));
+    this.#channel.destroy(new Error('the node is shutting down'));
   }
 }
 
@@ -163,7 +163,7 @@ export class SourceLink {
 
   close(): void {
     this.#isClosed = true;
-    for (const cancel of this.#attempts) cancel(new Error('the node shuts down'));
+    for (const cancel of this.#attempts) cancel(new Error('the node is shutting down'));
     this.#connection?.destroy();
   }
 
@@ -207,7 +207,7 @@ export class SourceLink {
     let token = '';
     try {
       token = await this.#from.token();
-      if (this.#isClosed) throw new Error('the node shuts down');
+      if (this.#isClosed) throw new Error('the node is shutting down');
       const silence = { silenceMs: SILENCE_MS, isOnly: false, onSilence: () => {} };
       const names = { host, port, token, clientName: this.#clientName };
       const connecting = Channel.connect({ network, clock, connectTimeoutMs: CONNECT_MS, ...names, ...silence });
@@ -233,7 +233,7 @@ function send(channel: Channel, call: Parameters<Channel['send']>[0]): number {
   try {
     return channel.send(call);
   } catch (error) {
-    throw new CairnError('too_large', `the source takes no such request: ${(error as Error).message}`);
+    throw new CairnError('too_large', `the request is too large for the source: ${(error as Error).message}`);
   }
 }
 

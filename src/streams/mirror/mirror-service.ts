@@ -335,7 +335,7 @@ export class MirrorService implements Service {
 
   #rangeRefusal(ranges: readonly KeyRange[]): CairnError | null {
     const isOutside = (range: KeyRange): boolean => !isEmpty(range) && without(range, this.#role.ranges).length > 0;
-    return ranges.some(isOutside) ? this.#notMirrored('a range that has other keys') : null;
+    return ranges.some(isOutside) ? this.#notMirrored('a part of this range') : null;
   }
 
   #notMirrored(found: string): CairnError {
@@ -343,7 +343,7 @@ export class MirrorService implements Service {
     const named = prefixes.slice(0, 5).map((prefix) => JSON.stringify(prefix.slice(0, 100)));
     const list = named.join(', ') + (prefixes.length > named.length ? ', ...' : '');
     const served = list === '' ? 'no complete prefix yet' : `only the prefixes ${list}`;
-    return new CairnError('not_mirrored', `this edge has ${served}, found ${found}; ask its source`);
+    return new CairnError('not_mirrored', `this edge has ${served}, so it cannot serve ${found}; ask its source`);
   }
 }
 

@@ -29,7 +29,7 @@ import type { MirrorContext, MirrorOptions } from './context.js';
 const TICK_MS = 200;
 const REFRESH_MS = 250;
 const PLAIN_COPY =
-  'the source encrypts its data at rest, but this node stores it in plain text. Make a key with `cairn key new`, and start the node with --encryption-key-file';
+  'the source encrypts its data at rest, but this node stores it in plain text. Create a key with `cairn key new`, and start the node with --encryption-key-file';
 
 export class Mirror {
   readonly role: Role;
@@ -199,7 +199,7 @@ export class Mirror {
 function mustFit({ standby }: MirrorFrom, state: MirrorState, dataDir: string): void {
   const wrong = (text: string): CairnError => new CairnError('configuration', `${dataDir} ${text}`);
   if (standby === '' && state.role === 'source') {
-    throw wrong('belongs to a cluster that is no mirror. An edge needs an empty --data-dir');
+    throw wrong('belongs to a cluster that is not a mirror. An edge needs an empty --data-dir');
   }
   if (standby === '' && state.isStandby) throw wrong('belongs to a standby: start it with --standby');
   if (standby !== '' && !state.isStandby) throw wrong("belongs to an edge, which can't become a standby");

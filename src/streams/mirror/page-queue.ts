@@ -84,7 +84,7 @@ export class PageQueue {
     const { kind: number, rows, revision } = mirror?.page ?? {};
     const kind = (['changes', 'copy', 'copy-end'] as const).find((each) => PAGE_KINDS[each] === (number ?? 0));
     if (!mirror?.page || kind === undefined) {
-      return this.stop(new CairnError('protocol_error', 'expected a page from the source, found something else'));
+      return this.stop(new CairnError('protocol_error', 'the source sent a response that is not a page of changes'));
     }
     this.#pages.push({ kind, rows: rows ?? NO_ROWS, revision: revision ?? 0 });
     this.#wake?.();

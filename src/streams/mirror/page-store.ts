@@ -59,7 +59,7 @@ export class PageStore {
         if (errorOrThrow(error).code !== 'history_gone') throw error;
         logger.info(
           { mark: role.state.mark?.revision ?? 0 },
-          'the source no longer has the history, so the mirror copies',
+          'the source no longer has the changes that this mirror needs, so the mirror copies the keys again',
         );
       }
       await this.#storingWatermarks;
@@ -93,10 +93,10 @@ export class PageStore {
       const pages = await queue.take();
       const { kind, revision } = pages.at(-1)!;
       if (kind === 'changes' || revision < (mark?.revision ?? 0)) {
-        throw new CairnError('protocol_error', `expected a copy above the mark, found ${kind} at revision ${revision}`);
+        throw new CairnError('protocol_error', `expected a copy above the watermark, found ${kind} at revision ${revision}`);
       }
       if (prefixChange !== undefined && revision === mark?.revision) {
-        throw new CairnError('not_ready', 'a change of prefixes needs a revision above the mark; retry');
+        throw new CairnError('not_ready', 'a change of prefixes needs a revision above the watermark; retry');
       }
       if (role.state.copy!.revision === 0)
         await change((state) => ({ copy: { ...state.copy!, revision, currentAtMs } }));

@@ -136,7 +136,7 @@ export class Partitions {
     const { host, records } = this.#options;
     const { partition, whole, rows } = request;
     const group = host.groups[partition];
-    if (group === undefined) throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
+    if (group === undefined) throw new CairnError('protocol_error', `partition ${partition} does not exist`);
     const refusal = host.refusalFor(group) ?? records.refusal(partition);
     if (refusal !== null) throw refusal;
     // A former source may have open intents. Resolving them later would write rows below the revisions of these

@@ -31,7 +31,7 @@ export async function takePrefixes(role: Role, partitions: Partitions, prefixes:
   const change = (generation: number, members: Partial<MirrorState>): Promise<unknown> =>
     role.setting.change((state) => {
       if (state?.generation === generation && isBlankEdge(state)) return { ...state, ...members };
-      throw new CairnError('not_ready', 'another node has followed the source meanwhile');
+      throw new CairnError('not_ready', 'another node has started following the source in the meantime');
     });
   const generation = role.state.generation + 1;
   await change(generation - 1, { generation });

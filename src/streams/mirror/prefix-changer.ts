@@ -50,10 +50,10 @@ export class PrefixChanger {
     const prefixes = this.#wanted ?? (state.prefixChange && state.prefixes);
     if (prefixes === undefined) return null;
     if (!this.#context.features.has('prefix-changes')) {
-      return featureMissing('prefix-changes', 'this edge keeps its prefixes, as a change').message;
+      return featureMissing('prefix-changes', 'this edge keeps its prefixes, because changing them').message;
     }
-    const needs = 'it needs the source, and all nodes of this edge with that --mirror-prefix';
-    return `the change to the prefixes ${prefixesText(prefixes)} has not ended: ${this.#steps.failure ?? needs}`;
+    const needs = 'the source must be reachable, and all nodes of this edge must run with that --mirror-prefix';
+    return `the change to the prefixes ${prefixesText(prefixes)} has not finished: ${this.#steps.failure ?? needs}`;
   }
 
   /** This node's `--mirror-prefix` values if they differ from the stored prefixes, or null. */
@@ -84,7 +84,7 @@ export class PrefixChanger {
     await Promise.all(nodes.map((node) => this.#endpoint.call(node, request)));
     await role.setting.change((state) => {
       if (state?.generation === generation && others().every((node) => nodes.includes(node))) return next(state);
-      throw new CairnError('not_ready', 'the edge has begun a copy, or has got a node meanwhile');
+      throw new CairnError('not_ready', 'the edge has started a copy or gained a node in the meantime');
     });
     if (role.state.generation > generation) this.#restartReplicator();
   }
@@ -93,7 +93,7 @@ export class PrefixChanger {
     const { nodeId, mirrorFrom } = this.#context;
     const own = prefixesText(mirrorFrom?.prefixes ?? []);
     if (own === prefixesText(prefixes)) return;
-    throw new CairnError('unavailable', `node ${nodeId} has --mirror-prefix ${own}; give all nodes the same`);
+    throw new CairnError('unavailable', `node ${nodeId} has --mirror-prefix ${own}; give all nodes the same prefixes`);
   }
 
   /** Resolves when no table of this node has a key that the last copy has deleted. Snapshots leave them out too. */

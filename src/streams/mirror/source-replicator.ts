@@ -85,7 +85,7 @@ export class SourceReplicator {
       } catch (error) {
         const message = followingProblem(errorOrThrow(error), role.state.isStandby);
         if (this.#isStopped) return;
-        if (this.error !== message) logger.warn({ reason: message }, 'the mirror does not follow its source');
+        if (this.error !== message) logger.warn({ reason: message }, 'the mirror cannot follow its source');
         this.error = message;
       }
       this.#session = null;
@@ -157,7 +157,7 @@ class Session {
     const pulse = await this.#heartbeat(true, false);
     await this.#applyHeartbeat(pulse);
     if (pulse.successorId !== '') {
-      throw new CairnError('not_ready', 'the source is fenced, as a standby takes over; retry');
+      throw new CairnError('not_ready', 'the source is fenced, because a standby is taking over; retry');
     }
     return pulse.instant;
   }
@@ -203,7 +203,7 @@ class Session {
       requestTimeoutMs,
       extendsTimeout,
     );
-    if (!pulse?.historyId) throw new CairnError('protocol_error', 'expected the answer to a beat, found another');
+    if (!pulse?.historyId) throw new CairnError('protocol_error', 'the source sent an invalid response to a heartbeat');
     const ancestors = (pulse.ancestors ?? []).map(({ id, lastRevision, nextRevision }) => ({
       id: id ?? '',
       lastRevision: lastRevision ?? 0,
@@ -231,7 +231,7 @@ class Session {
     const { role, staleness } = this.#context;
     if (this.#ending !== null) throw this.#ending;
     if (history.id !== role.state.history?.id)
-      throw new CairnError('unavailable', 'the source has begun a new history');
+      throw new CairnError('unavailable', 'the source has started a new lineage, as it does after a promotion');
     if (hasSettings && pulse.timeline !== role.state.timeline) await this.#change(() => ({ timeline: pulse.timeline }));
     if (settings !== '') {
       const { storesRangeRules } = this.#context.copied;

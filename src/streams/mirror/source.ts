@@ -99,7 +99,7 @@ export class Source {
       const history = { id: randomHex(random, 16), beganAt: historyBegin.revision, ancestors: [] };
       await role.setting.update((state) => (state === null ? { ...SOURCE, history } : null));
     }
-    if (role.isMirror) throw new CairnError('read_only', 'this cluster is a mirror itself, and nobody can follow it');
+    if (role.isMirror) throw new CairnError('read_only', 'this cluster is a mirror itself; point --mirror-from at its source');
     return role.state.history!;
   }
 
@@ -226,11 +226,11 @@ export class Source {
   async mustHaveHistory({ standby, historyId }: MirrorCaller): Promise<void> {
     // The error `read_only` would make the successor close the connection on which it receives the last changes.
     if (this.#isFencedFor(standby, historyId)) {
-      throw new CairnError('unavailable', 'the source is fenced, as a standby takes over; retry');
+      throw new CairnError('unavailable', 'the source is fenced, because a standby is taking over; retry');
     }
     const { id } = await this.history();
     if (id === historyId) return;
-    throw new CairnError('mirror_refused', `expected a mirror of history ${id}, found one of ${historyId || 'none'}`);
+    throw new CairnError('mirror_refused', `expected a mirror with the lineage ${id}, found ${historyId || 'none'}`);
   }
 }
 
@@ -258,9 +258,9 @@ function problemOf({ prefixes, standby }: MirrorCaller): CairnError | null {
     return wrong(`expected 1 to ${MAX_PREFIXES} prefixes to follow, found ${prefixes.length}`);
   }
   if (prefixes.some((prefix) => Buffer.byteLength(prefix) > MAX_USER_KEY_BYTES)) {
-    return wrong(`expected prefixes of at most ${MAX_USER_KEY_BYTES} bytes, found a longer one`);
+    return wrong(`a prefix exceeds the limit of ${MAX_USER_KEY_BYTES} bytes`);
   }
   if (standby === '') return null;
   if (!STANDBY_NAME.test(standby)) return wrong('expected up to 64 letters, digits and "._-" as the name of a standby');
-  return prefixes.includes('') ? null : wrong('expected a standby to follow all keys, found only some prefixes');
+  return prefixes.includes('') ? null : wrong('a standby must follow all keys, not only some prefixes');
 }

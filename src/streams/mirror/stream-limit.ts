@@ -30,8 +30,8 @@ export class StreamLimit {
       this.#permits.release();
     }
     if (!this.#permits.tryAcquire()) {
-      const problem = `expected at most ${this.#limit} ${this.#kind} that follow one node of the source, found one more`;
-      throw new CairnError('overloaded', `${problem}; name further nodes in --mirror-from`);
+      const problem = `this node of the source has reached its limit of ${this.#limit} ${this.#kind}`;
+      throw new CairnError('overloaded', `${problem}; add other nodes to --mirror-from`);
     }
     try {
       const watch = await open();

@@ -144,8 +144,8 @@ test('a plain backup goes on when the nodes get encrypted, with a warning until 
   for (const host of [leader, ...others]) give(host, directoryKeys(KEY));
   await putAndCopy('a');
   assert.match((await run(backups.status()))!.warning!, new RegExp(`is not encrypted.* --key ${ID}`));
-  await assert.rejects(run(backups.set(PLAN)), { code: 'backup_refused', message: /expected a key for the backup/ });
-  await assert.rejects(run(backups.set({ ...PLAN, key: ID })), { code: 'backup_refused', message: /keeps its key/ });
+  await assert.rejects(run(backups.set(PLAN)), { code: 'backup_refused', message: /choose a key for the backup/ });
+  await assert.rejects(run(backups.set({ ...PLAN, key: ID })), { code: 'backup_refused', message: /cannot change/ });
   await run(backups.set({ ...PLAN, key: 'plain' }));
   assert.equal((await run(backups.status()))?.warning, null);
   await run(backups.set({ ...PLAN, address: '' }));

@@ -138,7 +138,7 @@ test('when everything in its target is deleted, a backup says so, and begins ane
   target.files.clear();
   await pass(12_000);
   assert.equal(backups.progress?.restorableUntilMs, null);
-  assert.match(backups.progress?.trouble ?? '', /expected cairn-backup.json, found none/);
+  assert.match(backups.progress?.trouble ?? '', /cairn-backup.json is missing/);
   assert.equal(target.files.size, 0);
   await node.run(backups.set(PLAN));
   await pass(12_000);
@@ -527,7 +527,7 @@ test('a backup whose target hangs says so, and an idle one does not', async () =
   kept.fault = { slowMs: 60_000 };
   await node.run(node.put('a', '1'));
   await pass(40_000);
-  assert.match((await troubleOf(kept)) ?? '', /has stood still for \d\d s/);
+  assert.match((await troubleOf(kept)) ?? '', /has made no progress for \d\d s/);
   kept.fault = null;
   await pass(40_000);
   assert.equal(await troubleOf(kept), null);

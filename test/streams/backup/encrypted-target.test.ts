@@ -93,7 +93,7 @@ test('a target keeps its key, also when it has lost its marker', async () => {
     const [own, other] = [first, second].map((keyId) => ({ ...OWNER, keyId }));
     const refusal = {
       code: 'backup_refused',
-      message: new RegExp(`keeps its key; go on with --key ${keyName(first)}`),
+      message: new RegExp(`cannot change; continue with --key ${keyName(first)}`),
     };
     await refuseOtherFiles(stored, other!);
     await claim(stored, own!);

@@ -86,7 +86,7 @@ test('a revision beyond all bounds is refused, and what came before it can still
     () => {
       for (let i = 0; i < 100; i++) batches.add(changeOf('delete', `key ${i}`, FROM + 2));
     },
-    { code: 'too_large', message: /found more at 1002; to skip them, resume since it/ },
+    { code: 'too_large', message: /revision 1002 exceed .* resume the feed with --since 1002/ },
   );
   assert.deepEqual([batches.take(true)?.revisions.length, batches.take(true)], [1, null]);
 });

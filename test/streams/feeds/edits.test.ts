@@ -11,19 +11,19 @@ test('a request that is wrong names the member, and makes no feed', async (t) =>
   const world = await FeedWorld.start(t);
   const { feeds } = world;
   const cases: readonly (readonly [FeedRequest, string, RegExp])[] = [
-    [{ prefix: undefined }, 'invalid_request', /found no prefix/],
-    [{ sink: undefined }, 'invalid_request', /found no sink/],
+    [{ prefix: undefined }, 'invalid_request', /needs a prefix/],
+    [{ sink: undefined }, 'invalid_request', /needs a sink/],
     [{ prefix: '\ud800' }, 'invalid_request', /prefix: expected Unicode/],
     [{ prefix: 'x'.repeat(4097) }, 'invalid_request', /prefix: expected at most 4096/],
     [{ maxBytes: 0 }, 'invalid_request', /maxBytes/],
     [{ maxBytes: (4 << 20) + 1 }, 'invalid_request', /maxBytes/],
-    [{ prev: true, keysOnly: true }, 'invalid_request', /prev or keysOnly/],
+    [{ prev: true, keysOnly: true }, 'invalid_request', /prev and keysOnly/],
     [{ since: 5, initial: true }, 'invalid_request', /since or initial/],
     [{ since: 2 ** 52 }, 'invalid_request', /since: revision \d+ is in the future/],
     [{ since: 5 }, 'history_gone', /before this store began/],
     [{ filter: '{"a":{"$nope":1}}' }, 'invalid_query', /\$nope/],
-    [{ sink: FILES, initial: true }, 'invalid_request', /found initial; .*cairn export/],
-    [{ sink: FILES, prev: true }, 'invalid_request', /found prev/],
+    [{ sink: FILES, initial: true }, 'invalid_request', /not support initial; .*cairn export/],
+    [{ sink: FILES, prev: true }, 'invalid_request', /not support prev/],
   ];
   for (const [request, code, message] of cases) await assert.rejects(world.create('f', request), { code, message });
   await assert.rejects(world.create('a"b'), { code: 'invalid_request', message: /^name:/ });

@@ -12,7 +12,7 @@ test('a resume since a revision that is too large skips only that revision', asy
   const since = await world.write('k', 0);
   const last = await world.write('k', 1, 'x'.repeat(2000), 2);
   const receiver = await world.create('f', { since });
-  const [, large] = /found more at (\d+); to skip them, resume since/.exec(
+  const [, large] = /to skip them, resume the feed with --since (\d+)/.exec(
     (await world.becomes('f', 'paused')).error!,
   )!;
   await world.run(world.feeds.resume(null, 'f', { since: Number(large) }));

@@ -51,7 +51,7 @@ async function revocation(t: TestContext, revoke: AccessChange): Promise<void> {
   await world.runFor(3000);
   assert.deepEqual(receiver.values, [], 'it has read without the right');
   assert.match((await world.becomes('f', 'paused')).error!, /user "ann"/);
-  await assert.rejects(world.run(world.feeds.resume(root, 'f')), { code: 'feed_refused', message: /can not read/ });
+  await assert.rejects(world.run(world.feeds.resume(root, 'f')), { code: 'feed_refused', message: /cannot read/ });
   await change({ what: 'user', name: 'ann', roles: ['shop'] });
   await world.run(world.feeds.resume(ann, 'f'));
   await world.delivered('f', last);

@@ -17,7 +17,7 @@ test('a refusal is reported before nodes that are down', () => {
   const refused = failureAt('eu2:1', new CairnError('unauthenticated', 'it was revoked'), true);
   assert.equal(
     noConnection([down, refused]).message,
-    'the source refuses this mirror: eu2:1: the token of --mirror-token-file does not count: it was revoked',
+    'the source refuses this mirror: eu2:1: it rejected the token in --mirror-token-file: it was revoked',
   );
 });
 

@@ -108,7 +108,7 @@ function notCovered(revision: number | undefined, spans: readonly Restorable[]):
   const known = spans.map(({ from, to }) => (from === to ? timeOf(from) : `${timeOf(from)} to ${timeOf(to)}`));
   const expected = `expected a time that the backup has (${known.join(', ') || 'it has none yet'})`;
   const isNew = revision > (spans.at(-1)?.to ?? Infinity);
-  const advice = isNew ? '; it is not copied yet: try again in a minute, or name one of these times' : '';
+  const advice = isNew ? '; that time is not backed up yet: try again in a minute, or name one of these times' : '';
   return new CairnError('history_gone', `${expected}, found ${timeOf(revision)}, revision ${revision}${advice}`);
 }
 

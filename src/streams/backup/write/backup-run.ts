@@ -235,7 +235,7 @@ export class BackupRun {
   #noteError({ message }: Error): void {
     const { clock, logger, target } = this.#options;
     const isNew = message !== this.#lastError?.message;
-    if (isNew) logger.warn({ reason: message, place: target.address }, 'the backup has trouble');
+    if (isNew) logger.warn({ reason: message, place: target.address }, 'the backup has failed, and will retry');
     this.#lastError = { message, atMs: clock.monotonicMs() };
   }
 
@@ -248,6 +248,6 @@ export class BackupRun {
     if (this.#lastError !== null && nowMs - this.#lastError.atMs < ERROR_SHOWN_MS) return this.#lastError.message;
     const stalledMs = nowMs - (this.#integrity.changes?.advancedMs ?? this.#startedMs);
     if (stalledMs < tuning.stalledMs) return null;
-    return `the backup has stood still for ${Math.round(stalledMs / 1000)} s; its target or a partition does not answer`;
+    return `the backup has made no progress for ${Math.round(stalledMs / 1000)} s; its target or a partition is not responding`;
   }
 }

@@ -170,7 +170,7 @@ export class LeasedTarget implements BackupTarget {
       this.isLost ||= this.#hasLeaseFile;
     }
     if (!this.isLost) return;
-    const text = `expected ${LEASE} of this process, found none or that of another process`;
+    const text = `this node has lost the backup lease: ${LEASE} was deleted, or another process has replaced it`;
     throw new CairnError('unavailable', `${target.address}: ${text}`);
   }
 
@@ -221,12 +221,12 @@ async function readLease(target: BackupTarget): Promise<Lease | null> {
   if (bytes === null) return null;
   const lease: unknown = objectIn(bytes);
   if (isLease(lease)) return lease;
-  const text = `expected ${LEASE} to name who writes, found ${excerpt(bytes)}`;
+  const text = `${LEASE} is not a valid lease file; it contains ${excerpt(bytes)}`;
   throw new CairnError('backup_refused', `${target.address}: ${text}`);
 }
 
 function copyRefusal({ address }: BackupTarget): CairnError {
-  const text = `another cluster with the same data has written to ${address}, as this one is a copy or was set back`;
+  const text = `another cluster with the same data has written to ${address}, so this cluster is a copy or was started from older data`;
   return new CairnError('backup_refused', `${text}; start the backup in another folder or prefix, or stop it`);
 }
 

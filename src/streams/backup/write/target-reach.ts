@@ -48,9 +48,9 @@ export class TargetReach {
     try {
       const marker = await target.read(MARKER);
       if (marker !== null && ownerIn(marker).id === plan.id) return;
-      const found = marker === null ? 'none' : 'another';
-      const text = `${target.address}: expected the ${MARKER} that another node has written, found ${found}`;
-      throw new CairnError('backup_refused', `${text}. Is it the same folder or store on each node?`);
+      const found = marker === null ? 'is missing' : 'belongs to another backup';
+      const text = `${target.address}: on this node, ${MARKER} ${found}`;
+      throw new CairnError('backup_refused', `${text}. All nodes must use the same shared folder or bucket`);
     } catch (error) {
       this.refuse(error);
     }
@@ -74,12 +74,12 @@ export class TargetReach {
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
         if (error.code === 'backup_refused') return [error.message];
-        logger.warn({ peer, reason: error.message }, 'it is not known whether a node can reach the backup');
+        logger.warn({ peer, reason: error.message }, 'could not check whether a node can reach the backup target');
       }
       return [];
     };
     const reasons = (await Promise.all(others().map(refusalOf))).flat();
     if (reasons.length === 0) return;
-    throw new CairnError('backup_refused', `expected a backup target that all nodes can use; ${reasons.join('; ')}`);
+    throw new CairnError('backup_refused', `not all nodes can use the backup target; ${reasons.join('; ')}`);
   }
 }

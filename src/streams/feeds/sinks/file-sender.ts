@@ -54,8 +54,8 @@ async function checkMarker(sink: FileSink, owner: FolderOwner): Promise<void> {
   const marker = await sink.read(MARKER);
   if (marker === null) {
     const update = `cairn feed update ${owner.feed} --to ${sink.address}`;
-    const advice = `mount it on this node, or begin anew there with \`${update}\``;
-    throw new SinkError(`${sink.address}: expected the feed's marker file ${MARKER}, found none; ${advice}`);
+    const advice = `mount it on this node, or start over in that folder with \`${update}\``;
+    throw new SinkError(`${sink.address}: the feed's marker file ${MARKER} is missing; ${advice}`);
   }
   const { feed, clusterId } = objectIn(marker) ?? {};
   if (feed === owner.feed && clusterId === owner.clusterId) return;
@@ -145,7 +145,7 @@ class NewestChange {
     const newest = this.#revision ?? 0;
     if (newest <= from || newest > to || revisions.includes(newest)) return;
     const found = `the files have a change at revision ${newest} that this cluster lacks`;
-    const cause = 'its data was put back to an older copy';
+    const cause = 'the cluster was started from an older copy of its data';
     const remedy = 'choose a new folder with `cairn feed update --to`, resume, and reload readers from `cairn export`';
     throw new SinkError(`${found}, so ${cause}; ${remedy}`, { isGone: true });
   }

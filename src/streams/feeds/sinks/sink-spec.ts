@@ -100,7 +100,7 @@ function headersOf(json: unknown, kept: WebhookSpec['headers']): WebhookSpec['he
   for (const [written, given] of Object.entries(json)) {
     const name = written.toLowerCase();
     if (!HEADER_NAME.test(name)) throw wrong('.headers', 'names of up to 64 letters, digits and "._-"', 'other text');
-    if (RESERVED_HEADER.test(name)) throw wrong('.headers', 'no header that frames or signs the request', name);
+    if (RESERVED_HEADER.test(name)) throw invalidRequest(`sink.headers: the header ${name} is reserved; remove it`);
     if (headers.has(name)) throw wrong('.headers', 'each name once', `${name} twice`);
     const value = given === HIDDEN ? kept?.[name] : given;
     if (value === undefined)
@@ -111,7 +111,7 @@ function headersOf(json: unknown, kept: WebhookSpec['headers']): WebhookSpec['he
   }
   const bytes = [...headers].flat().join('').length;
   if (headers.size > MAX_HEADERS || bytes > MAX_HEADER_BYTES)
-    throw wrong('.headers', `at most ${MAX_HEADERS} with ${MAX_HEADER_BYTES} bytes`, `${headers.size} with ${bytes}`);
+    throw wrong('.headers', `at most ${MAX_HEADERS} headers with ${MAX_HEADER_BYTES} bytes`, `${headers.size} with ${bytes}`);
   return headers.size === 0 ? undefined : Object.fromEntries(headers);
 }
 
@@ -119,7 +119,7 @@ function checkSecret(secret: string): void {
   const [, key] = SECRET.exec(secret) ?? [];
   const bytes = Buffer.byteLength(key ?? '', 'base64');
   if (bytes >= MIN_SECRET_BYTES && bytes <= MAX_SECRET_BYTES) return;
-  const expected = `"whsec_" and ${MIN_SECRET_BYTES} to ${MAX_SECRET_BYTES} bytes in base64 (without it, Cairn makes one)`;
+  const expected = `"whsec_" and ${MIN_SECRET_BYTES} to ${MAX_SECRET_BYTES} bytes in base64 (omit the secret to have one generated)`;
   throw wrong('.secret', expected, key === undefined ? 'other text' : `${bytes} bytes`);
 }
 
@@ -134,7 +134,7 @@ function natsOf(json: Json, before: NatsSpec | null): NatsSpec {
   const subject = requiredText(json, 'subject');
   if (!SUBJECT.test(subject)) {
     const expected =
-      'a subject such as cairn.orders, of at most 255 characters, without wildcards, spaces or a first "$"';
+      'a subject such as cairn.orders, of at most 255 characters, without wildcards, spaces or a leading "$"';
     throw wrong('.subject', expected, JSON.stringify(subject.slice(0, 80)));
   }
   // The stored token is dropped when the URL changes, so that it never reaches another server.
@@ -167,7 +167,7 @@ function filesOf(json: Json, before: FilesSpec | null): FilesSpec {
   const settings = { ...location, ...textsOf(keepsKeys ? { ...before } : json, S3_KEYS) };
   const [unused] = Object.keys(settings);
   if (kind === 'folder' && unused !== undefined)
-    throw wrong(`.${unused}`, 'it only with s3://bucket/prefix', 'a folder');
+    throw invalidRequest(`sink.${unused}: applies only to s3://bucket/prefix, not to a folder`);
   checkStore(settings);
   return { type: 'files', address, ...settings };
 }
@@ -186,7 +186,7 @@ function checkStore(settings: Omit<FilesSpec, 'type' | 'address'>): void {
   const wrongSse = sseProblem(settings);
   if (wrongSse !== null) throw invalidRequest(`sink.${wrongSse}`);
   if (accessKeyId === undefined ? (secretAccessKey ?? sessionToken) !== undefined : secretAccessKey === undefined)
-    throw wrong('', 'accessKeyId and secretAccessKey together, or no keys for those of the node', 'only a part');
+    throw invalidRequest("sink: give accessKeyId and secretAccessKey together, or omit all credentials to use the node's own");
   // Credentials are sent in headers, and the error for an invalid header would reveal them.
   const odd = S3_KEYS.find((name) => /[^ -~]/.test(settings[name] ?? ''));
   if (odd !== undefined) throw wrong(`.${odd}`, 'ASCII', 'other characters');

@@ -72,7 +72,7 @@ export function reasonsOf(answers: readonly (FenceAnswer | CairnError)[]): strin
 
 function reasonOf({ outcome, endpoint, successor }: FenceAnswer): string {
   if (outcome === 'taken') return `the source is fenced for the standby ${JSON.stringify(successor)} already`;
-  if (outcome === 'superseded') return `${endpoint} has a later history: another cluster was promoted`;
-  if (outcome === 'unrelated') return `${endpoint} has another history: it is another cluster, or was built again`;
+  if (outcome === 'superseded') return `${endpoint} has a newer lineage: another cluster was promoted`;
+  if (outcome === 'unrelated') return `${endpoint} has an unrelated lineage: it is another cluster, or was rebuilt`;
   return `${endpoint} is ${outcome === 'mirror' ? 'a mirror' : 'a source that is not fenced'}`;
 }

@@ -40,7 +40,7 @@ export class Fences {
     const { standby: successor, historyId } = caller;
     const successorId = request.successorId ?? '';
     if (successor === '' || !HISTORY_ID.test(successorId)) {
-      throw invalidRequest('expected a fence to name a standby, and the id of its new history');
+      throw invalidRequest('a fence request must name a standby and the id of its new lineage');
     }
     const before = outcomeOf(await role.latest(), historyId, successorId);
     if (request.isCheck === true && before === 'ready') return this.#check(successor);
@@ -50,7 +50,7 @@ export class Fences {
     if (request.isCheck !== true) await role.setting.update((state) => state && fenced(state, historyId, fence));
     const outcome = outcomeOf(role.state, historyId, successorId);
     if (before === 'ready' && outcome === 'fenced') {
-      logger.warn({ standby: successor, forced: fence.isForced }, 'this source is fenced, as a standby takes over');
+      logger.warn({ standby: successor, forced: fence.isForced }, 'this source is fenced, because a standby is taking over');
     }
     return { fenced: { outcome: FENCE_OUTCOMES[outcome], successor: role.state.fence?.successor ?? '' } };
   }
@@ -75,7 +75,7 @@ export class Fences {
     await change(({ currentAtMs = clock.wallMs() }) => ({
       mark: { revision, indexes: sealed.map(({ index }) => index), currentAtMs },
     }));
-    logger.info({ revision }, 'the fenced source has ended its last writes');
+    logger.info({ revision }, 'the fenced source has completed its last writes');
   }
 
   /** Returns the latest time known to precede the promotion. A forced fence may arrive days after the promotion. */
@@ -142,6 +142,6 @@ function outcomeOf(
 
 function mustBeNone(silent: readonly string[], code: 'unavailable' | 'mirror_refused'): void {
   if (silent.length === 0) return;
-  const text = `expected every node of the source to answer; ${silent.join(', ')} has not, and could go on serving`;
+  const text = `every node of the source must respond, but ${silent.join(', ')} did not, and could keep serving clients`;
   throw new CairnError(code, `${text}. Start it, or remove it with \`cairn node remove\``);
 }

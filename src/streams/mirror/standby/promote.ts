@@ -31,8 +31,8 @@ const RECONNECT_MS = 3000;
 /** The timeout for asking a source that may be down whether another standby has taken over. */
 const SUCCESSOR_MS = 1000;
 const PAUSES_MS = [5, 50] as const;
-const FORCE = '`cairn mirror promote --force` does without the source, and loses what this standby lacks';
-const TWO_SOURCES = 'A forced promotion would make two sources, unless that cluster is lost or stopped for good';
+const FORCE = '`cairn mirror promote --force` works without the source, but loses the writes that this standby lacks';
+const TWO_SOURCES = 'A forced promotion would create two sources, unless that cluster is lost or stopped for good';
 const WAY_BACK =
   'To switch back, save the writes that the source lacks, start this cluster with empty data directories, and promote it when it follows';
 
@@ -63,7 +63,7 @@ export async function promote(options: PromoteOptions, isForced: boolean): Promi
 function mustBeStandby({ role, isStandby, mark, fence }: MirrorState): void {
   if (role === 'source') throw refused('this cluster is a source already');
   if (!isStandby) throw refused("this is an edge, which can't become a source: only a mirror with --standby can");
-  if (mark === null && !fence) throw refused('this standby has no whole copy of its source yet');
+  if (mark === null && !fence) throw refused('this standby has no complete copy of its source yet');
 }
 
 async function beginPlanned(options: PromoteOptions, before: MirrorState): Promise<void> {
@@ -106,20 +106,20 @@ async function check(
   const askSource = async (timeoutMs: number): ReturnType<typeof callFence> => {
     const answers = await callFence(link, history!.id, { successorId: id, isCheck: true }, timeoutMs);
     if (answerWith(answers, 'taken', 'superseded') === null || answerWith(answers, 'ready') !== null) return answers;
-    throw new OtherSuccessor('mirror_refused', `the source does not confirm: ${reasonsOf(answers)}`);
+    throw new OtherSuccessor('mirror_refused', `the source did not confirm the promotion: ${reasonsOf(answers)}`);
   };
   if (caughtUp instanceof CairnError) {
     // A source that has handed over to another standby can't be followed, but it is not lost.
     if (role.state.fence === undefined) await askSource(SUCCESSOR_MS);
     throw refused(
-      `expected this standby to catch up with its source: ${caughtUp.message.replace(/; (retry|a stale .*)$/, '')}`,
+      `this standby cannot catch up with its source: ${caughtUp.message.replace(/; (retry|a stale .*)$/, '')}`,
     );
   }
   // Sealing the current generation changes no data, and proves that each partition of the standby can commit.
   await partitions.seal(generation);
   const answers = await askSource(2 * requestTimeoutMs);
   const ready = answerWith(answers, 'ready');
-  if (ready === null) throw refused(`the source does not confirm: ${reasonsOf(answers)}`);
+  if (ready === null) throw refused(`the source did not confirm the promotion: ${reasonsOf(answers)}`);
   return { parentId: history!.id, standbys: ready.standbys };
 }
 
@@ -162,7 +162,7 @@ async function until<T>({ role, clock, failure }: PromoteOptions, found: (state:
     throw new CairnError('unavailable', 'the fence of this cluster is not complete yet; retry');
   const isFencing = promotion?.stage === 'fencing';
   const reason = failure() ?? (isFencing ? 'it waits for all nodes of the source, and for their last changes' : null);
-  const text = `the promotion has begun, and goes on by itself${reason === null ? '' : ` (${reason})`}`;
+  const text = `the promotion has begun, and continues in the background${reason === null ? '' : ` (${reason})`}`;
   throw new CairnError('unavailable', `${text}. Repeat the call to wait for it${isFencing ? `. ${FORCE}` : ''}`);
 }
 

@@ -42,7 +42,7 @@ export class Promoter {
   }
 
   refuse(fencing: Fencing, reason: string): Promise<void> {
-    this.#context.logger.warn({ reason }, 'the promotion is given up');
+    this.#context.logger.warn({ reason }, 'the promotion was abandoned');
     return this.#advance(fencing, () => ({ promotion: { stage: 'refused', id: fencing.id, reason } }));
   }
 
@@ -58,10 +58,10 @@ export class Promoter {
     const revision = Math.max(...sealed.map(({ entryRevision }) => entryRevision)) + 1;
     const plan = { generation, mark: promotion.lastRevision, revision };
     const { keys, inexactPartitions } = await this.#undo.run(plan, sealed);
-    logger.info({ keys, mark: plan.mark }, 'the keys with changes above the mark have their value at the mark again');
+    logger.info({ keys, mark: plan.mark }, 'the changes above the watermark were undone');
     const inexact = inexactPartitions.length > 0 && { inexactPartitions };
     if (inexact)
-      logger.error(inexact, 'no replica has the history at the mark, so these partitions may keep later changes');
+      logger.error(inexact, 'no replica has the history at the watermark, so these partitions may keep later changes');
     // The new generation rejects delayed undo requests, which would otherwise revert users' writes.
     await this.#advance(promotion, () => ({
       generation: generation + 1,
@@ -92,7 +92,7 @@ export class Promoter {
         }),
       };
     });
-    logger.warn({ forced: isForced, revision: lastRevision }, 'this cluster is promoted, and takes writes');
+    logger.warn({ forced: isForced, revision: lastRevision }, 'this cluster was promoted, and accepts writes');
   }
 
   async #advance({ id, stage }: Promotion, next: (state: MirrorState) => Partial<MirrorState>): Promise<void> {

@@ -123,7 +123,7 @@ export class StandbyList {
     if (!isDue || this.#moved(listed, heartbeat) === listed) return;
     this.#storedMs.set(name, clock.monotonicMs());
     this.#store(heartbeat).catch((error: unknown) => {
-      logger.debug({ standby: name, reason: errorOrThrow(error).message }, 'the mark of a standby was not stored');
+      logger.debug({ standby: name, reason: errorOrThrow(error).message }, 'the watermark of a standby was not stored');
     });
   }
 
@@ -193,7 +193,7 @@ export class StandbyList {
   }
 
   #consumerOf(name: string): StoredConsumer {
-    const text = 'a standby is far behind, and keeps the old versions of all keys: mend or forget it';
+    const text = 'a standby is far behind, and keeps the old versions of all keys: repair it, or run `cairn mirror forget`';
     return {
       name: `standby ${name}`,
       checkpoint: () => this.all.find((each) => each.name === name)?.heldFrom ?? null,

@@ -66,7 +66,7 @@ interface UndoResponse {
   readonly next: string | null;
 }
 
-const MIRROR_UNDO = jsonRpc<UndoRequest, UndoResponse>(peerWire.Rpc.MIRROR_UNDO, 'rows above the mark', {
+const MIRROR_UNDO = jsonRpc<UndoRequest, UndoResponse>(peerWire.Rpc.MIRROR_UNDO, 'rows above the watermark', {
   undo: ({ partition, index, generation, mark, revision, from }) =>
     [partition, index, generation, mark, revision].every(Number.isSafeInteger) && typeof from === 'string',
 });

@@ -110,7 +110,7 @@ test('a whole export must have nothing without effect', async (t) => {
     ['{"key":"a","key":"b","value":1}', /line 1: expected each member once, found "key" again/],
     ['{"delete":"a","value":1}', /line 1: expected nothing beside "delete", found "value"/],
     ['{"key":"a","keyBase64":"YQ==","value":1}', /line 1: expected one of "key" and "keyBase64"/],
-    ['{"key":"a","value":1,"contentType":"text/plain"}', /line 1: expected "contentType" beside "valueBase64"/],
+    ['{"key":"a","value":1,"contentType":"text/plain"}', /line 1: "contentType" is allowed only with "valueBase64"/],
     ['{"key":"a","value":1,"ttl":0}', /line 1: expected "ttl" in seconds from 0.001 to 1000000000, found 0/],
     ['{"key":"a","value":1,"ttl":5,"expiresAt":"2090-01-31T12:00:00Z"}', /line 1: expected "ttl" or "expiresAt"/],
     ['{"key":"a","value":1,"expiresAt":"tomorrow"}', /line 1: expected "expiresAt" as 2030-.*, found "tomorrow"/],

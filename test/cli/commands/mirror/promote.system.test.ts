@@ -149,7 +149,7 @@ test('a standby that is set up as standby.md says', async (t) => {
   await t.test('is not replaced by the old source without a warning of two sources', async () => {
     const planned = await cairn(eu, admin, 'mirror promote');
     assert.equal(planned.code, 4);
-    assert.match(planned.err, /Another cluster is the source. A forced promotion would make two sources/);
+    assert.match(planned.err, /Another cluster is the source. A forced promotion would create two sources/);
     assert.doesNotMatch(planned.err, /--force/);
     const unasked = await cairn(eu, admin, 'mirror promote --force');
     assert.equal(unasked.code, 2);

@@ -9,7 +9,7 @@ import { assertRefused, PAIR, promoting, stateOf, thirdSite } from './promotion-
 import type { Site } from '../../../../sim/cluster/mirrors/site.js';
 
 const DIVERGES = { catchesUp: false };
-const INVITES_FORCE = /--force` does without the source/;
+const INVITES_FORCE = /--force` works without the source/;
 
 function warnings({ nodes }: Site): (boolean | undefined)[] {
   return nodes.map(({ mirror }) => mirror.status().unfencedSource);
@@ -23,7 +23,7 @@ async function force(world: MirrorWorld): Promise<void> {
 async function assertWarnsOfTwoSources(world: MirrorWorld, site: Site, found: RegExp): Promise<void> {
   const refusal = await world.run(promoting(site));
   assertRefused(refusal, 'mirror_refused', found);
-  assert.match((refusal as CairnError).message, /would make two sources/);
+  assert.match((refusal as CairnError).message, /would create two sources/);
   assert.doesNotMatch((refusal as CairnError).message, INVITES_FORCE);
 }
 

@@ -139,7 +139,7 @@ const nodeMissesFence: Story = async (world) => {
   await world.until('the promotion is stored', () => stateOf(b).promotion !== undefined);
   const behind = a.cluster.hosts.find((host) => host !== a.metaLeader)!;
   a.cluster.kill(behind, 'power-loss');
-  assertRefused(await world.run(answer), 'unavailable', /has begun, and goes on by itself/);
+  assertRefused(await world.run(answer), 'unavailable', /has begun, and continues/);
   assert.equal(b.status().role, 'standby');
   await world.run(a.start());
   await promotedByItself(world, b);
@@ -174,7 +174,7 @@ test('a standby without a copy is not promoted, not even by force', () =>
     async (world) => {
       world.cutLink();
       await world.run(world.b.start());
-      assertRefused(await world.run(promoting(world.b, true)), 'mirror_refused', /no whole copy/);
+      assertRefused(await world.run(promoting(world.b, true)), 'mirror_refused', /no complete copy/);
     },
     { startsMirror: false },
   ));

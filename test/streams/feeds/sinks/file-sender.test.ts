@@ -56,7 +56,7 @@ test('a backup and a feed, or two feeds, never share a folder', async (t) => {
   mkdirSync(join(top, 'backup'));
   await startBackup('backup');
   await claimFolder(sinks, files(top, 'feed'), OWNER);
-  await assert.rejects(startBackup('feed'), { code: 'backup_refused', message: /found the files of a feed/ });
+  await assert.rejects(startBackup('feed'), { code: 'backup_refused', message: /contains the files of a feed/ });
   for (const [name, owner, message] of [
     ['backup', OWNER, /backup has a backup/],
     ['backup/settings/a', OWNER, /is inside .*backup, which has a backup/],
@@ -84,7 +84,7 @@ test('nothing is written to a folder that is not mounted, through a new link, or
   assert.match(await problem(sender), /found a link/);
   rmSync(join(top, 'a/changes'));
   renameSync(spec.address, join(outside, 'a'));
-  assert.match(await problem(sender), /found none; mount it on this node, .* update \S+ --to \//);
+  assert.match(await problem(sender), /is missing; mount it on this node, .* update \S+ --to \//);
   assert.deepEqual(readdirSync(top), []);
   symlinkSync(join(outside, 'a'), spec.address);
   assert.match(await problem(sender), /a symbolic link leads out/);
