@@ -1,9 +1,10 @@
 // `npm run test:upgrade`: today's build against the real code of each release. Arguments such as
-// `0.2.0`, or the start of a commit hash, choose some of the releases.
+// `0.2.0`, or the start of a commit hash, choose some of the releases, and `all` chooses every release.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
+import { LOWEST_VERSION } from '../../src/base/versions.js';
 import { temporaryDirectory } from '../integration/data-directory.js';
 import { NoBuildError } from '../../bench/runner/commit-build.js';
 import { buildOf, hasFeature, TODAY, type Build } from './builds.js';
@@ -25,7 +26,7 @@ setTimeout(() => {
 
 const chosen = process.argv.slice(2);
 const releases = RELEASES.filter(
-  ({ name, commit }) => chosen.length === 0 || chosen.some((word) => word === name || commit.startsWith(word)),
+  ({ name, commit }) => chosen.length === 0 || chosen.includes('all') || chosen.some((word) => word === name || commit.startsWith(word)),
 );
 assert.ok(
   releases.length > 0,
@@ -36,7 +37,10 @@ const builds = await Promise.all(releases.map(buildOrSayWhyNot));
 // Nodes mostly wait, for elections and backups. So clusters run side by side, the longest first.
 describe('releases', { concurrency: 4 }, () => {
   const built = builds.filter((build) => build !== null).reverse();
-  for (const old of built) test(`three nodes of ${old.name}`, (t) => upgradeThree(t, old));
+  for (const old of built) {
+    const skip = chosen.length === 0 && isIntermediate(old) && 'run `npm run test:upgrade -- all`';
+    test(`three nodes of ${old.name}`, { skip }, (t) => upgradeThree(t, old));
+  }
   for (const old of built) test(`one node of ${old.name}`, (t) => upgradeOne(t, old));
   for (const old of built.filter((build) => hasFeature(build, 'mirrors'))) {
     test(`mirrors between ${old.name} and today's build`, (t) => mirrorAcrossBuilds(t, old));
@@ -48,6 +52,11 @@ describe('releases', { concurrency: 4 }, () => {
     test(`${release.name} was NOT BUILT: only its fixture ${name} opens`, (t) => checkFixture(t, name));
   }
 });
+
+/** Rolling upgrades take most of the time, so by default they start only from the lowest and the newest version. */
+function isIntermediate({ name, version }: Build): boolean {
+  return version !== null && version > LOWEST_VERSION && name !== RELEASES.at(-1)!.name;
+}
 
 async function buildOrSayWhyNot(release: Release): Promise<Build | null> {
   try {
