@@ -57,7 +57,10 @@ test('the headline figures of the README are those of the benchmarks page', () =
   const headlines = [...README.matchAll(/\*\*(.+)\*\*, ([\d.]+) times/g)];
   assert.equal(headlines.length, 3);
   for (const [headline, rate, ratio] of headlines) {
-    assert.ok(rows.some((row) => row.includes(`| ${rate} |`) && row.includes(ratio!)), headline);
+    assert.ok(
+      rows.some((row) => row.includes(`| ${rate} |`) && row.includes(ratio!)),
+      headline,
+    );
   }
 });
 

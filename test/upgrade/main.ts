@@ -26,7 +26,8 @@ setTimeout(() => {
 
 const chosen = process.argv.slice(2);
 const releases = RELEASES.filter(
-  ({ name, commit }) => chosen.length === 0 || chosen.includes('all') || chosen.some((word) => word === name || commit.startsWith(word)),
+  ({ name, commit }) =>
+    chosen.length === 0 || chosen.includes('all') || chosen.some((word) => word === name || commit.startsWith(word)),
 );
 assert.ok(
   releases.length > 0,

@@ -5,7 +5,15 @@ import type { TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { until } from '../integration/data-directory.js';
 import { hasFeature, TODAY, type Build } from './builds.js';
-import { checkKeyspace, checkLeaseRevocation, enableWithLease, untilStandbyIsRefused, upgradeAndEnable, writeEtcdKeys, writeOwnKeys } from './etcd.js';
+import {
+  checkKeyspace,
+  checkLeaseRevocation,
+  enableWithLease,
+  untilStandbyIsRefused,
+  upgradeAndEnable,
+  writeEtcdKeys,
+  writeOwnKeys,
+} from './etcd.js';
 import { nodesOf, type Nodes } from './nodes.js';
 
 const NODE = ['n1'];

@@ -212,7 +212,8 @@ export class Watches implements WatchHost {
    */
   async open(options: WatchOptions): Promise<Watch> {
     const { ranges, since, withPrevious } = options;
-    if (this.#count >= MAX_WATCHES) throw new CairnError('overloaded', `this node has reached its limit of ${MAX_WATCHES} watches; use another node`);
+    if (this.#count >= MAX_WATCHES)
+      throw new CairnError('overloaded', `this node has reached its limit of ${MAX_WATCHES} watches; use another node`);
     const own = disjoint(ranges);
     if (own.length === 0) throw invalidRequest('the range to watch is empty; its end must be after its start');
     const filter = options.filter === undefined ? null : this.#filters.join(options.filter, withPrevious);

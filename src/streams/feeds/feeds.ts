@@ -211,7 +211,8 @@ export class Feeds {
       isWithinLimit: (revision) => lagMs({ revision }, host.now()) <= historyMs || graceMs() > 0,
       warnOfLag(behindMs) {
         const lostInSeconds = Math.round(Math.max(historyMs - behindMs, graceMs()) / 1000);
-        const text = 'a feed is far behind, and keeps the old versions of all keys: repair its sink, resume it or delete it';
+        const text =
+          'a feed is far behind, and keeps the old versions of all keys: repair its sink, resume it or delete it';
         logger.warn({ feed: feed.name, lagSeconds: Math.round(behindMs / 1000), lostInSeconds }, text);
       },
     };

@@ -75,7 +75,10 @@ export class Contact {
     }));
     const { error, instant } = await asking.finally(() => this.#permits.release());
     if (error === null && instant !== null) return instant.revision;
-    throw new CairnError('unavailable', `${error ?? 'the source does not answer'}; a stale read works without the source`);
+    throw new CairnError(
+      'unavailable',
+      `${error ?? 'the source does not answer'}; a stale read works without the source`,
+    );
   }
 
   async #ask(call: () => Promise<ContactResponse>): Promise<ContactResponse> {

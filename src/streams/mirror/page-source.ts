@@ -51,7 +51,8 @@ export class PageSource {
     const page = await this.#nextPage();
     if (page === null) return null;
     // A watch survives a promotion. A mirror that stored the later changes under the old lineage would diverge.
-    if (!this.#isOfLineage()) throw new CairnError('unavailable', 'the source has started a new lineage, as it does after a promotion');
+    if (!this.#isOfLineage())
+      throw new CairnError('unavailable', 'the source has started a new lineage, as it does after a promotion');
     return this.convert === null ? page : { ...page, rows: this.convert(page.rows) };
   }
 

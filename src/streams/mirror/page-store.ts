@@ -93,7 +93,10 @@ export class PageStore {
       const pages = await queue.take();
       const { kind, revision } = pages.at(-1)!;
       if (kind === 'changes' || revision < (mark?.revision ?? 0)) {
-        throw new CairnError('protocol_error', `expected a copy above the watermark, found ${kind} at revision ${revision}`);
+        throw new CairnError(
+          'protocol_error',
+          `expected a copy above the watermark, found ${kind} at revision ${revision}`,
+        );
       }
       if (prefixChange !== undefined && revision === mark?.revision) {
         throw new CairnError('not_ready', 'a change of prefixes needs a revision above the watermark; retry');

@@ -99,7 +99,8 @@ export class Source {
       const history = { id: randomHex(random, 16), beganAt: historyBegin.revision, ancestors: [] };
       await role.setting.update((state) => (state === null ? { ...SOURCE, history } : null));
     }
-    if (role.isMirror) throw new CairnError('read_only', 'this cluster is a mirror itself; point --mirror-from at its source');
+    if (role.isMirror)
+      throw new CairnError('read_only', 'this cluster is a mirror itself; point --mirror-from at its source');
     return role.state.history!;
   }
 

@@ -71,6 +71,8 @@ export function whyRewound(state: MirrorState, end: Position, highest: Revision)
     `${REWOUND}, and may lack changes that this mirror has`,
     `This mirror keeps its data, which ${exportCommand(state)} saves`,
     'To follow the source again, start this mirror with an empty data directory',
-    ...(state.isStandby ? ['To continue with the data here, stop the source and run `cairn mirror promote --force`'] : []),
+    ...(state.isStandby
+      ? ['To continue with the data here, stop the source and run `cairn mirror promote --force`']
+      : []),
   ].join('. ');
 }

@@ -67,7 +67,9 @@ test('a revision that the backup does not have is refused with the times that it
       assert.equal(error.code, 'history_gone');
       assert.ok(error.message.includes(spans), error.message);
       const advice =
-        when === 16_384_001 ? '; that time is not backed up yet: try again in a minute, or name one of these times' : '';
+        when === 16_384_001
+          ? '; that time is not backed up yet: try again in a minute, or name one of these times'
+          : '';
       return error.message.endsWith(`revision ${when}${advice}`);
     });
   }

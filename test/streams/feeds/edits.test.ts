@@ -18,7 +18,7 @@ test('a request that is wrong names the member, and makes no feed', async (t) =>
     [{ maxBytes: 0 }, 'invalid_request', /maxBytes/],
     [{ maxBytes: (4 << 20) + 1 }, 'invalid_request', /maxBytes/],
     [{ prev: true, keysOnly: true }, 'invalid_request', /prev and keysOnly/],
-    [{ since: 5, initial: true }, 'invalid_request', /since or initial/],
+    [{ since: 5, initial: true }, 'invalid_request', /since and initial/],
     [{ since: 2 ** 52 }, 'invalid_request', /since: revision \d+ is in the future/],
     [{ since: 5 }, 'history_gone', /before this store began/],
     [{ filter: '{"a":{"$nope":1}}' }, 'invalid_query', /\$nope/],
@@ -48,7 +48,7 @@ test('a second PUT changes only the sink and maxBytes, keeps the cursor, and sho
   const last = await world.write('k2', { 'a b': 1 });
   await world.becomes('f', 'retrying');
   for (const other of [{ prefix: '' }, { prev: true }, { initial: true }, { since: last }, { filter: '{"ab":1}' }]) {
-    const message = new RegExp(`found another ${Object.keys(other)[0]}`);
+    const message = new RegExp(`the request changes ${Object.keys(other)[0]}`);
     await assert.rejects(world.run(feeds.put(null, 'f', { ...request, ...other })), { code: 'feed_refused', message });
   }
 

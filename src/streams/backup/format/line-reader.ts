@@ -95,7 +95,8 @@ function putOf(members: Members): LinePut {
     const contentType = members.text('contentType') ?? 'application/octet-stream';
     return { put, bytes: members.base64('valueBase64'), contentType, ...expiry };
   }
-  if (members.has('contentType')) throw invalidRequest('"contentType" is allowed only with "valueBase64", not with "value"');
+  if (members.has('contentType'))
+    throw invalidRequest('"contentType" is allowed only with "valueBase64", not with "value"');
   return { put, bytes: value, contentType: 'application/json', ...expiry };
 }
 

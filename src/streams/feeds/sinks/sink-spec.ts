@@ -111,7 +111,11 @@ function headersOf(json: unknown, kept: WebhookSpec['headers']): WebhookSpec['he
   }
   const bytes = [...headers].flat().join('').length;
   if (headers.size > MAX_HEADERS || bytes > MAX_HEADER_BYTES)
-    throw wrong('.headers', `at most ${MAX_HEADERS} headers with ${MAX_HEADER_BYTES} bytes`, `${headers.size} with ${bytes}`);
+    throw wrong(
+      '.headers',
+      `at most ${MAX_HEADERS} headers with ${MAX_HEADER_BYTES} bytes`,
+      `${headers.size} with ${bytes}`,
+    );
   return headers.size === 0 ? undefined : Object.fromEntries(headers);
 }
 
@@ -186,7 +190,9 @@ function checkStore(settings: Omit<FilesSpec, 'type' | 'address'>): void {
   const wrongSse = sseProblem(settings);
   if (wrongSse !== null) throw invalidRequest(`sink.${wrongSse}`);
   if (accessKeyId === undefined ? (secretAccessKey ?? sessionToken) !== undefined : secretAccessKey === undefined)
-    throw invalidRequest("sink: give accessKeyId and secretAccessKey together, or omit all credentials to use the node's own");
+    throw invalidRequest(
+      "sink: give accessKeyId and secretAccessKey together, or omit all credentials to use the node's own",
+    );
   // Credentials are sent in headers, and the error for an invalid header would reveal them.
   const odd = S3_KEYS.find((name) => /[^ -~]/.test(settings[name] ?? ''));
   if (odd !== undefined) throw wrong(`.${odd}`, 'ASCII', 'other characters');

@@ -50,7 +50,10 @@ export class Fences {
     if (request.isCheck !== true) await role.setting.update((state) => state && fenced(state, historyId, fence));
     const outcome = outcomeOf(role.state, historyId, successorId);
     if (before === 'ready' && outcome === 'fenced') {
-      logger.warn({ standby: successor, forced: fence.isForced }, 'this source is fenced, because a standby is taking over');
+      logger.warn(
+        { standby: successor, forced: fence.isForced },
+        'this source is fenced, because a standby is taking over',
+      );
     }
     return { fenced: { outcome: FENCE_OUTCOMES[outcome], successor: role.state.fence?.successor ?? '' } };
   }

@@ -193,7 +193,8 @@ export class StandbyList {
   }
 
   #consumerOf(name: string): StoredConsumer {
-    const text = 'a standby is far behind, and keeps the old versions of all keys: repair it, or run `cairn mirror forget`';
+    const text =
+      'a standby is far behind, and keeps the old versions of all keys: repair it, or run `cairn mirror forget`';
     return {
       name: `standby ${name}`,
       checkpoint: () => this.all.find((each) => each.name === name)?.heldFrom ?? null,

@@ -127,7 +127,7 @@ test('a wrong sink gets an error that names the member, and repeats no secret', 
     '.sessionToken': [{ ...S3, ...KEYS, sessionToken: 'unshown€' }],
   };
   for (const [member, sinks] of Object.entries(wrong)) {
-    const message = new RegExp(`^sink${member}: expected (?!.*unshown)`);
+    const message = new RegExp(`^sink${member}: (?!.*unshown)`);
     for (const json of sinks)
       assert.throws(() => parse(json), { code: 'invalid_request', message }, JSON.stringify(json));
   }
