@@ -107,7 +107,7 @@ export interface ErrorDetails {
   readonly cause?: unknown;
 }
 
-/** An expected failure. Its message names what was expected and what was found. */
+/** An expected failure. Its message states the problem and the remedy. */
 export class CairnError extends Error {
   override readonly name: string = 'CairnError';
   readonly code: ErrorCode;

@@ -101,7 +101,7 @@ export function parseAllowed(entry: string): SinkAddress {
     throw new Error('expected commas between the addresses, found a space or a semicolon');
   if (address === null)
     throw wrong('addresses such as https://hooks.example/cairn, nats://bus:4222, s3://lake/cairn or /mnt/feeds');
-  if (address.hasSecrets) throw wrong('addresses without credentials and without a query (the feed has those)');
+  if (address.hasSecrets) throw wrong('addresses without credentials and without a query (set those on the feed)');
   if (address.kind === 's3' && address.segments.some((segment) => /^\.{0,2}$/.test(segment)))
     throw wrong('a prefix without empty parts, "." and ".."');
   return address;

@@ -8,6 +8,7 @@ import { mayNameOptions } from '../server/config/option-names.js';
 import { AuthError } from '../client/errors.js';
 import { checkArguments } from './input/arguments.js';
 import { commandName } from './command-name.js';
+import { groupWithConnectionLast } from './connect/connection-help.js';
 import { exitCodeOf, messageOf, ReportedError, UsageError } from './exit-code.js';
 import { commandInsteadOf, IMPOSSIBLE_SUBCOMMANDS, SUBCOMMAND_INSTEAD } from './foreign-commands.js';
 import { colour, guardTerminal, say, warn, type Terminal } from './terminal/output.js';
@@ -23,18 +24,7 @@ interface CommandEntry {
   readonly load: () => Promise<(command: Command, terminal: Terminal) => void>;
 }
 
-/** `cairn --help` lists the commands in this order. */
-const COMMANDS: readonly CommandEntry[] = [
-  {
-    usage: 'serve',
-    summary: 'run a node',
-    load: async () => (await import('./commands/admin/serve-command.js')).defineServe,
-  },
-  {
-    usage: 'playground [serve-options...]',
-    summary: 'run a whole cluster on this machine until Ctrl-C',
-    load: async () => (await import('./commands/dev/playground-command.js')).definePlayground,
-  },
+const KEY_COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'get <key> [keys...]',
     summary: 'print the values of keys; exit code 3 if a key is missing',
@@ -66,21 +56,6 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/data/key-commands.js')).defineDelete,
   },
   {
-    usage: 'log <key>',
-    summary: 'print the versions of a key, newest first',
-    load: async () => (await import('./commands/data/log-command.js')).defineLog,
-  },
-  {
-    usage: 'diff <key> [from] [to]',
-    summary: 'show what has changed in a value',
-    load: async () => (await import('./commands/data/diff-command.js')).defineDiff,
-  },
-  {
-    usage: 'restore [key-or-backup]',
-    summary: 'take a key or a prefix back to an earlier moment, or restore a backup',
-    load: async () => (await import('./commands/backup/restore-command.js')).defineRestore,
-  },
-  {
     usage: 'range [prefix]',
     summary: 'print keys and values in order, as they are at one point in time',
     load: async () => (await import('./commands/data/range-command.js')).defineRange,
@@ -95,6 +70,24 @@ const COMMANDS: readonly CommandEntry[] = [
     summary: 'print how many keys there are',
     load: async () => (await import('./commands/data/range-command.js')).defineCount,
   },
+  {
+    usage: 'batch [file]',
+    summary: 'put and delete many keys, one JSON object per line',
+    load: async () => (await import('./commands/data/batch-command.js')).defineBatch,
+  },
+  {
+    usage: 'txn [file]',
+    summary: 'compare keys, then change several of them in one atomic step',
+    load: async () => (await import('./commands/data/txn-command.js')).defineTxn,
+  },
+  {
+    usage: 'lock <name> <command...>',
+    summary: 'run a command while it holds a lock; the others wait',
+    load: async () => (await import('./commands/data/lock-command.js')).defineLock,
+  },
+];
+
+const QUERY_COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'query <prefix> [filter]',
     summary: 'print the JSON values that match a filter',
@@ -116,6 +109,11 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/sql/sql-command.js')).defineSql,
   },
   {
+    usage: 'schema',
+    summary: 'check values with JSON Schema; print their TypeScript types',
+    load: async () => (await import('./commands/data/schema-command.js')).defineSchema,
+  },
+  {
     usage: 'watch [prefix...]',
     summary: 'print what happens to keys, as it happens, until Ctrl-C',
     load: async () => (await import('./commands/data/watch-command.js')).defineWatch,
@@ -135,24 +133,27 @@ const COMMANDS: readonly CommandEntry[] = [
     summary: 'store ONNX models, and run them on stored values',
     load: async () => (await import('./commands/models/model-command.js')).defineModel,
   },
+];
+
+const HISTORY_COMMANDS: readonly CommandEntry[] = [
   {
-    usage: 'batch [file]',
-    summary: 'put and delete many keys, one JSON object per line',
-    load: async () => (await import('./commands/data/batch-command.js')).defineBatch,
+    usage: 'log <key>',
+    summary: 'print the versions of a key, newest first',
+    load: async () => (await import('./commands/data/log-command.js')).defineLog,
   },
   {
-    usage: 'export [prefix]',
-    summary: 'write keys and values to a file, one JSON object per line',
-    load: async () => (await import('./commands/transfer/export-command.js')).defineExport,
+    usage: 'diff <key> [from] [to]',
+    summary: 'show what has changed in a value',
+    load: async () => (await import('./commands/data/diff-command.js')).defineDiff,
   },
   {
-    usage: 'import [file]',
-    summary: 'write the keys of a file: an export, JSON, or data from etcd, Consul or MongoDB',
-    load: async () => (await import('./commands/transfer/import/import-command.js')).defineImport,
+    usage: 'restore [key-or-backup]',
+    summary: 'restore a key or a prefix to an earlier time, or restore a backup',
+    load: async () => (await import('./commands/backup/restore-command.js')).defineRestore,
   },
   {
     usage: 'backup',
-    summary: 'keep a backup, list what it has, and test it',
+    summary: 'start, stop, list and verify backups',
     load: async () => (await import('./commands/backup/backup-command.js')).defineBackup,
   },
   {
@@ -161,19 +162,32 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/backup/salvage-command.js')).defineSalvage,
   },
   {
-    usage: 'txn [file]',
-    summary: 'compare keys, then change several of them in one atomic step',
-    load: async () => (await import('./commands/data/txn-command.js')).defineTxn,
+    usage: 'export [prefix]',
+    summary: 'write keys and values to a file, one JSON object per line',
+    load: async () => (await import('./commands/transfer/export-command.js')).defineExport,
   },
   {
-    usage: 'schema',
-    summary: 'check values with JSON Schema; print their TypeScript types',
-    load: async () => (await import('./commands/data/schema-command.js')).defineSchema,
+    usage: 'import [file]',
+    summary: 'import keys from an export, JSON, CSV, etcd, Consul or MongoDB',
+    load: async () => (await import('./commands/transfer/import/import-command.js')).defineImport,
+  },
+];
+
+const CLUSTER_COMMANDS: readonly CommandEntry[] = [
+  {
+    usage: 'serve',
+    summary: 'run a node',
+    load: async () => (await import('./commands/admin/serve-command.js')).defineServe,
   },
   {
-    usage: 'lock <name> <command...>',
-    summary: 'run a command while it holds a lock; the others wait',
-    load: async () => (await import('./commands/data/lock-command.js')).defineLock,
+    usage: 'playground [serve-options...]',
+    summary: 'run a whole cluster on this machine until Ctrl-C',
+    load: async () => (await import('./commands/dev/playground-command.js')).definePlayground,
+  },
+  {
+    usage: 'doctor',
+    summary: 'check that a node can run here: disk, clock, ports, libraries',
+    load: async () => (await import('./commands/admin/doctor-command.js')).defineDoctor,
   },
   {
     usage: 'cluster',
@@ -182,13 +196,8 @@ const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'node',
-    summary: 'list, weigh, drain and remove nodes, and choose leaders',
+    summary: 'list, drain and remove nodes; set weights and leaders',
     load: async () => (await import('./commands/admin/node-command.js')).defineNode,
-  },
-  {
-    usage: 'mirror',
-    summary: 'show the lag of an edge or a standby; promote a standby',
-    load: async () => (await import('./commands/mirror/mirror-command.js')).defineMirror,
   },
   {
     usage: 'etcd',
@@ -196,18 +205,26 @@ const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/etcd/etcd-command.js')).defineEtcd,
   },
   {
-    usage: 'cert',
-    summary: 'make keys and certificates for nodes with TLS',
-    load: async () => (await import('./commands/admin/cert-command.js')).defineCert,
+    usage: 'mirror',
+    summary: 'show the lag of an edge or a standby; promote a standby',
+    load: async () => (await import('./commands/mirror/mirror-command.js')).defineMirror,
   },
   {
-    usage: 'key',
-    summary: 'make keys for encryption at rest, and follow their rotation',
-    load: async () => (await import('./commands/admin/key-command.js')).defineKey,
+    usage: 'bench',
+    summary: 'measure a node under load; writes keys that begin with bench:',
+    load: async () => (await import('./commands/dev/bench-command.js')).defineBench,
   },
+  {
+    usage: 'sim [options...]',
+    summary: 'test Cairn in simulated clusters with faults',
+    load: async () => (await import('./commands/dev/sim-command.js')).defineSim,
+  },
+];
+
+const SETUP_COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'init',
-    summary: 'make the first administrator of a cluster',
+    summary: 'create the first administrator of a cluster',
     load: async () => (await import('./commands/admin/init-command.js')).defineInit,
   },
   {
@@ -222,17 +239,27 @@ const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'role',
-    summary: 'say what the users of a role may do',
+    summary: 'list, set and delete roles, which grant rights to users',
     load: async () => (await import('./commands/admin/role-command.js')).defineRole,
   },
   {
     usage: 'token',
-    summary: 'make, list and revoke tokens for programs',
+    summary: 'create, list and revoke tokens for programs',
     load: async () => (await import('./commands/admin/token-command.js')).defineToken,
   },
   {
+    usage: 'cert',
+    summary: 'create keys and certificates for nodes with TLS',
+    load: async () => (await import('./commands/admin/cert-command.js')).defineCert,
+  },
+  {
+    usage: 'key',
+    summary: 'create keys for encryption at rest, and follow their rotation',
+    load: async () => (await import('./commands/admin/key-command.js')).defineKey,
+  },
+  {
     usage: 'context',
-    summary: 'give clusters names, and choose the one that commands talk to',
+    summary: 'save the connection settings of clusters, and switch between them',
     load: async () => (await import('./commands/admin/context-command.js')).defineContext,
   },
   {
@@ -243,24 +270,20 @@ const COMMANDS: readonly CommandEntry[] = [
       return (command, terminal) => defineCompletion(command, terminal, buildProgram);
     },
   },
-  {
-    usage: 'bench',
-    summary: 'measure a node under load; writes keys that begin with bench:',
-    load: async () => (await import('./commands/dev/bench-command.js')).defineBench,
-  },
-  {
-    usage: 'doctor',
-    summary: 'check that a node can run here: disk, clock, ports, libraries',
-    load: async () => (await import('./commands/admin/doctor-command.js')).defineDoctor,
-  },
-  {
-    usage: 'sim [options...]',
-    summary: 'test Cairn in simulated clusters with faults',
-    load: async () => (await import('./commands/dev/sim-command.js')).defineSim,
-  },
 ];
 
-const NAMES = COMMANDS.map(({ usage }) => usage.split(' ')[0]!);
+/** `cairn --help` lists the commands in this order, under the headings of docs/guides/cli.md. */
+const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> = {
+  'Read and write keys:': KEY_COMMANDS,
+  'Query and process data:': QUERY_COMMANDS,
+  'History, backups and exports:': HISTORY_COMMANDS,
+  'Run a cluster:': CLUSTER_COMMANDS,
+  'Security and setup:': SETUP_COMMANDS,
+};
+
+const NAMES = Object.values(COMMAND_GROUPS)
+  .flat()
+  .map(({ usage }) => usage.split(' ')[0]!);
 
 /** Loads only the commands that are named: loading all of them takes longer than a `get`. */
 export async function buildProgram(commandLine: readonly string[], terminal: Terminal): Promise<Command> {
@@ -269,6 +292,7 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
     .description('Cairn, a distributed JSON key/value store')
     .version(version)
     .showHelpAfterError('(see --help)')
+    .configureHelp({ groupItems: groupWithConnectionLast })
     .exitOverride()
     .hook('preAction', async (_, command) => {
       // `serve` warns in its log.
@@ -290,7 +314,7 @@ keeps several clusters. CAIRN_ENDPOINTS, CAIRN_HTTP and CAIRN_MANAGEMENT name si
 --token-file, or in the context. Data goes to standard output, messages to standard error.
 
 Exit codes: 0 done, 1 error, 2 wrong usage, 3 not found, 4 condition failed, 5 not allowed,
-6 unavailable, 7 data is damaged or lost.
+6 unavailable.
 
 Examples:
   cairn serve                                     a node with its data in ./data
@@ -299,23 +323,28 @@ Examples:
   cairn get user:123
   cairn range user: -o table
   cairn query user: '{"age":{"$gte":18}}'         values that match a filter
-  cairn log user:123                              what the key has been, and when
+  cairn log user:123                              the versions of a key
   cairn watch user:                               what happens to keys, as it happens
-  cairn feed list                                 what delivers changes to other systems
+  cairn feed list                                 feeds that deliver changes to other systems
   cairn schema set user: user.schema.json         refuse values that do not fit
   cairn lock nightly -- ./backup.sh               on one machine at a time
   cairn cluster status                            nodes, leaders, lag
   cairn count --url http://db1:8080               a node on another machine
-  cairn node list                                 who belongs to the cluster
+  cairn node list                                 the members of the cluster
   cairn auth login --user ann                     a token for nodes with authentication
   cairn bench --op put --seconds 5
   cairn sim --seeds 20                            test simulated clusters with faults
   cairn doctor                                    check disk, clock, ports and libraries`,
     );
-  for (const { usage, summary, load } of COMMANDS) {
-    const command = program.command(usage).description(summary);
-    if (commandLine.includes(command.name())) (await load())(command, terminal);
+  for (const [heading, entries] of Object.entries(COMMAND_GROUPS)) {
+    program.commandsGroup(heading);
+    for (const { usage, summary, load } of entries) {
+      const command = program.command(usage).description(summary);
+      if (commandLine.includes(command.name())) (await load())(command, terminal);
+    }
   }
+  // Unless it is declared, the help command gets a heading of its own.
+  program.helpCommand(true);
   trackRepeatedFlags(program);
   return program;
 }

@@ -164,7 +164,7 @@ function reportDuplicate(keys: readonly Uint8Array[], isStrict: boolean): void {
   for (const [i, key] of keys.entries()) {
     seen.add(nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')));
     if (seen.size > i) continue;
-    const problem = `operations[${i}]: expected each key once, found it again`;
+    const problem = `operations[${i}]: this key appears twice in the batch`;
     if (isStrict) throw invalid('invalid_request', problem);
     warnOnce('CAIRN_DUPLICATE_KEY', () => `${problem}; only its first operation is carried out`);
     return;

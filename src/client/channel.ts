@@ -53,7 +53,7 @@ export type ServerHello = NonNullable<ResponseFields['hello']>;
 
 const HELLO_ID = 1;
 /** An HTTP port does not answer a hello: it waits for the rest of the request. */
-const ASK_FOR_PORT = 'is this the client port of a node, 9090 by default, and do both sides use TLS or none?';
+const ASK_FOR_PORT = 'is this the client port of a node, 9090 by default, and do both sides agree on using TLS?';
 const reader = new HotResponseReader();
 
 /** One connection to one endpoint: many calls at a time, answered in any order. */
@@ -115,7 +115,9 @@ export class Channel {
       };
       cancel = fail;
       const timer = clock.setTimer(connectTimeoutMs, () =>
-        fail(new CairnError('unavailable', `expected a hello within ${connectTimeoutMs} ms; ${ASK_FOR_PORT}`)),
+        fail(
+          new CairnError('unavailable', `the handshake did not finish within ${connectTimeoutMs} ms; ${ASK_FOR_PORT}`),
+        ),
       );
       const greet = (connected: Connection): void => {
         if (hasFailed) {
@@ -125,7 +127,7 @@ export class Channel {
         stream = connected;
         const splitter = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
         const closed = (): CairnError =>
-          new CairnError('unavailable', `it closed before the hello was answered; ${ASK_FOR_PORT}`);
+          new CairnError('unavailable', `the connection closed during the handshake; ${ASK_FOR_PORT}`);
         connected.onEnd = () => fail(closed());
         connected.onClose = (error) => fail(error ?? closed());
         connected.onData = (chunk) => {
@@ -281,14 +283,14 @@ function readHello(splitter: FrameSplitter, chunk: Uint8Array, endpoint: string)
     if (!splitter.next()) return null;
     response = decodeResponse(splitter.bytes, splitter.start, splitter.end);
   } catch (cause) {
-    const message = `${endpoint}: expected a node's answer to a hello, found something else; ${ASK_FOR_PORT}`;
+    const message = `${endpoint}: the response is not a Cairn handshake; ${ASK_FOR_PORT}`;
     throw new CairnError('protocol_error', message, { cause });
   }
   if (response.error) throw errorFromWire(response.error);
   if (response.hello?.magic !== PROTOCOL_MAGIC || response.hello.versionMajor !== PROTOCOL_MAJOR) {
     throw new CairnError(
       'protocol_error',
-      `expected the answer to a hello of protocol ${PROTOCOL_MAJOR}.x, found ${response.body ?? 'something else'}`,
+      `expected a handshake of protocol ${PROTOCOL_MAJOR}.x, found ${response.body ?? 'something else'}`,
     );
   }
   return response.hello;

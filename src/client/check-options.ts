@@ -328,7 +328,7 @@ export function isCorrect(given: object, rules: RuleSet, where: string, throws: 
   }
   const { ttlSeconds, expiresAt } = given as PutOptions;
   if (ttlSeconds === undefined || expiresAt === undefined) return true;
-  if (throws) throw new TypeError(`${where}: expected ttlSeconds or expiresAt, found both`);
+  if (throws) throw new TypeError(`${where}: ttlSeconds and expiresAt cannot be combined`);
   return false;
 }
 

@@ -551,8 +551,8 @@ export class BinaryClient {
     checkMembers(options, OPTIONS.watch, 'options');
     if (this.#calls.isClosed) throw closedError();
     const { since = 0, initial = false, previous = false, keysOnly = false, progress = false } = options;
-    if (since > 0 && initial) throw new TypeError('options: expected since or initial, found both');
-    if (previous && keysOnly) throw new TypeError('options: expected previous or keysOnly, found both');
+    if (since > 0 && initial) throw new TypeError('options: since and initial cannot be combined');
+    if (previous && keysOnly) throw new TypeError('options: previous and keysOnly cannot be combined');
     const filter = options.filter === undefined ? null : filterText(options.filter);
     const request = {
       ranges: watchedRanges(options),

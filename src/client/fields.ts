@@ -53,9 +53,9 @@ export function bytesOf(key: Key, where: string, isStrict = true): Uint8Array {
 }
 
 function reportIllFormed(key: string, where: string, isStrict: boolean): void {
-  const problem = `${where}: expected text that UTF-8 can hold, found ${found(key)}`;
+  const problem = `${where}: expected well-formed Unicode text, found ${found(key)}`;
   if (isStrict) throw invalid('invalid_key', problem);
-  warnOnce('CAIRN_ILL_FORMED_KEY', () => `${problem}; half of a surrogate pair counts as U+FFFD`);
+  warnOnce('CAIRN_ILL_FORMED_KEY', () => `${problem}; half of a surrogate pair is replaced by U+FFFD`);
 }
 
 /** The bytes of a value that is binary, else null. */

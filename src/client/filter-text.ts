@@ -28,7 +28,7 @@ export function exactJson(value: unknown, where: string, pointer = '', depth = 0
   const isContainer = Array.isArray(value) || isPlainObject(value);
   if (!isContainer || depth === MAX_JSON_DEPTH) {
     const what = isContainer ? `more than ${MAX_JSON_DEPTH} nested arrays and objects` : described(value);
-    throw new TypeError(`${where}${pointer && ` at ${pointer}`}: expected what JSON can hold, found ${what}`);
+    throw new TypeError(`${where}${pointer && ` at ${pointer}`}: expected a JSON-serializable value, found ${what}`);
   }
   const inner = (each: unknown, name: string | number): string =>
     exactJson(each, where, `${pointer}/${pointerToken(String(name))}`, depth + 1);

@@ -67,6 +67,10 @@ function sendStep(calls: Calls, run: Run, options: DeleteManyOptions, cursor?: s
 
 function requireFilteredWrites({ endpoint, server }: Channel): void {
   if ((server.versionMinor ?? 0) >= MINOR_WITH_FILTERED_WRITES) return;
-  const expected = 'expected a node that can patch and delete by a filter';
-  throw new ClientError('not_implemented', `${endpoint}: ${expected}, found an older release; upgrade it`, 'refused');
+  const expected = 'cannot patch or delete by a filter';
+  throw new ClientError(
+    'not_implemented',
+    `${endpoint}: this node runs an older release, which ${expected}; upgrade it`,
+    'refused',
+  );
 }

@@ -31,7 +31,7 @@ export function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'));
   } catch (cause) {
-    const message = `expected JSON in the answer, found ${bytes.length} bytes that are none: ${(cause as Error).message}`;
+    const message = `the response of ${bytes.length} bytes is not valid JSON: ${(cause as Error).message}`;
     throw new ClientError('protocol_error', message, 'not_executed', { cause });
   }
 }
@@ -56,13 +56,13 @@ function refuseLoss(value: unknown, where: string, isStrict: boolean): void {
   if (!search.hasMetBytes) return;
   warnOnce('CAIRN_NESTED_BYTES', () => {
     const effect = 'they are stored as JSON.stringify writes them, and come back as a plain object';
-    return `${where}: expected what JSON can hold, found bytes inside of it; ${effect}`;
+    return `${where}: expected a JSON-serializable value, found bytes inside of it; ${effect}`;
   });
 }
 
 function notJson(where: string, pointer: string, what: string): TypeError {
   const location = pointer === '' ? where : `${where} at ${pointer}`;
-  return new TypeError(`${location}: expected what JSON can hold, found ${what}`);
+  return new TypeError(`${location}: expected a JSON-serializable value, found ${what}`);
 }
 
 /** True for values that JSON holds unchanged. */

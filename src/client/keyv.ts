@@ -302,5 +302,5 @@ function tombstoneOf({ namespace, key }: Legacy): Uint8Array {
 /** All keys of the namespace, without its tombstones. */
 function keysOf(namespace: string | undefined): { readonly startKey: string; readonly endKey: Uint8Array } {
   if (namespace) return { startKey: namespace + SEPARATOR, endKey: tombstoneOf({ namespace, key: '' }) };
-  throw new Error('expected a namespace, found none: the cluster may have data of other programs');
+  throw new Error('this call requires a namespace, because the cluster may have data of other programs');
 }

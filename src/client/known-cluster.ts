@@ -39,8 +39,7 @@ export class KnownCluster {
 
   describeOther({ endpoint, server }: Channel): string {
     const knownId = this.#server?.clusterId;
-    const found =
-      knownId === server.clusterId ? 'it was built again' : `expected ${knownId}, found ${server.clusterId}`;
+    const found = knownId === server.clusterId ? 'it was recreated' : `expected ${knownId}, found ${server.clusterId}`;
     return `${endpoint} belongs to another cluster than before (${found})`;
   }
 
@@ -52,7 +51,9 @@ export class KnownCluster {
       return;
     }
     const message = this.describeOther(channel);
-    const detail = 'The client goes on there, and its watches and locks end. With `sameCluster: true` it refuses.';
+    const detail =
+      'The client continues with the new cluster, and its watches and locks end. Set `sameCluster: ' +
+      'true` to prevent this.';
     process.emitWarning(message, { type: 'CairnWarning', code: 'CAIRN_OTHER_CLUSTER', detail });
     const left = this.#left;
     this.#server = server;

@@ -63,7 +63,7 @@ class RangeDeletion {
     const page: WireItem[] = [];
     for await (const { revision, items } of this.#read(range, { limit: PAGE_KEYS, pageItems: PAGE_KEYS })) {
       if (this.upTo > revision) {
-        throw invalid('invalid_request', `options.revision: expected one of the past, found ${this.upTo}`);
+        throw invalid('invalid_request', `options.revision: ${this.upTo} is in the future`);
       }
       this.upTo ||= revision;
       page.push(...items);

@@ -193,7 +193,7 @@ class TransactionTime {
     if (this.#isLostToConflicts) return this.#conflict();
     const passed = `the deadline of ${this.#limits.deadlineMs} ms passed before the transaction was complete`;
     const attempts = this.#conflicts === 1 ? 'one earlier attempt' : `${this.#conflicts} earlier attempts`;
-    const problem = this.#conflicts === 0 ? passed : `${passed}; ${attempts} met other writes`;
+    const problem = this.#conflicts === 0 ? passed : `${passed}; ${attempts} conflicted with other writes`;
     return new DeadlineError('deadline_exceeded', problem, 'not_executed');
   }
 }

@@ -139,7 +139,7 @@ export function tolerated<T extends object>(given: T, tolerance: Tolerance, wher
     if (name in members) meant[name] = meaningOf(name, members[name], tolerance, where);
   }
   if (members['ttlSeconds'] !== undefined && meant['expiresAt'] !== undefined) {
-    warnOnce('CAIRN_IGNORED_OPTION', () => `${where}: expected ttlSeconds or expiresAt, found both; ttlSeconds counts`);
+    warnOnce('CAIRN_IGNORED_OPTION', () => `${where}: both ttlSeconds and expiresAt are set; ttlSeconds is used`);
     meant['expiresAt'] = undefined;
   }
   return meant as T;
@@ -177,7 +177,7 @@ function meaningOf(name: string, value: unknown, { rules, readings }: Tolerance,
   if (meaning === null) throw wrongMember(name, value, rule, where);
   if (meaning.warning !== undefined) {
     warnOnce(meaning.warning, () => {
-      const effect = meaning.value === undefined ? 'it is left out' : `it counts as ${found(meaning.value)}`;
+      const effect = meaning.value === undefined ? 'it is left out' : `it is treated as ${found(meaning.value)}`;
       return `${wrongMember(name, value, rule, where).message}; ${effect}`;
     });
   }

@@ -86,7 +86,7 @@ export class TransactionAttempt implements Transaction {
       if (this.#mustRepeat) return null;
       throw error;
     }
-    throw new TypeError('expected each read of the transaction to be awaited, found one still under way at its end');
+    throw new TypeError("the transaction's function returned while a read was still running; await every read");
   }
 
   /** From now on the function can't use the transaction any more. */
@@ -222,7 +222,7 @@ export class TransactionAttempt implements Transaction {
         this.#mustRepeat = true;
         throw new ConflictError(
           'precondition_failed',
-          'what the transaction has read was changed by others',
+          'another client changed a key that the transaction had read',
           'refused',
         );
       }
@@ -280,7 +280,7 @@ function revisionOf(entry: RawEntry | null | undefined): number {
 
 function scanAndWrite(found: string): TypeError {
   const instead = 'Get the keys that it depends on with tx.getMany, or read the range in a transaction of its own';
-  return new TypeError(`expected a transaction that reads ranges or writes, found ${found}. ${instead}`);
+  return new TypeError(`a transaction cannot both read ranges and write, but this one has ${found}. ${instead}`);
 }
 
 function nameOf(key: Uint8Array): string {

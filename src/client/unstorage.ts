@@ -50,7 +50,7 @@ export interface CairnDriver {
 export function cairnDriver(options: CairnDriverOptions): CairnDriver {
   const { base, ttl: usualTtl, driver: _name, ...connection } = options;
   const prefix = `${String(base ?? '').replace(/:+$/, '')}:`;
-  if (prefix === ':') throw new TypeError('options.base: expected the beginning of all keys, found none');
+  if (prefix === ':') throw new TypeError('options.base is required: pass the prefix for all keys of this storage');
   const client = new CairnClient({ strict: true, ...connection });
   const disposed = new AbortController();
   const read = (key: string): Promise<RawEntry | null> => client.getRaw(prefix + key);
@@ -121,7 +121,7 @@ async function watch(
       // After a long time without a node, changes are lost, and the watch begins anew.
       if (error instanceof HistoryGoneError) await follow();
       // unstorage has no way to report this error.
-      else process.emitWarning(`cairn-kv: changes of ${prefix} are not told any more: ${String(error)}`);
+      else process.emitWarning(`cairn-kv: changes of ${prefix} are no longer reported: ${String(error)}`);
     }
   };
   void follow(revision);

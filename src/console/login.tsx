@@ -57,7 +57,7 @@ export function Login(): JSX.Element {
           Log in
         </Button>
         <p class="note">
-          An administrator makes users in the console, or with <code>cairn user set</code>.
+          An administrator creates users in the console, or with <code>cairn user set</code>.
         </p>
         <button type="button" class="link" onClick={() => setToken(token === null ? '' : null)}>
           {token === null ? 'Use a token, as on an edge' : 'Use a password'}

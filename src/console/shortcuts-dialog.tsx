@@ -9,7 +9,7 @@ const GROUPS = {
     ['c', 'Copy as code'],
     ['l', 'Follow changes live'],
     ['p', 'Pause the live changes'],
-    ['r', 'Read the tree again'],
+    ['r', 'Reload the tree'],
   ],
   Query: [
     ['Ctrl Enter', 'Run'],
@@ -41,7 +41,7 @@ interface ShortcutsDialogProps {
 
 export function ShortcutsDialog({ views, onClose }: ShortcutsDialogProps): JSX.Element {
   const everywhere = [
-    ['?', 'Show these keys'],
+    ['?', 'Show these shortcuts'],
     ...views.map(({ shortcut, title }) => [shortcut, title]),
     ['Esc', 'Close, or go back'],
   ];

@@ -7,7 +7,7 @@ import type { BackupTarget, Compressor, TargetSettings } from './backup-target.j
 /** An attempt that the receiver has not confirmed within this time has failed. */
 export const SINK_TIMEOUT_MS = 15_000;
 export const LARGE_BATCH_REMEDY =
-  'or lower maxBytes of the feed. One revision is never split: `cairn feed skip` gives up such a batch';
+  'or lower maxBytes of the feed. One revision is never split: `cairn feed skip` discards such a batch';
 
 export interface WebhookSpec {
   readonly type: 'webhook';

@@ -251,7 +251,7 @@ test('schemas are set after the values, which may not fit them, unless --no-sche
   const unreachable = await node(t);
   const refused = await unreachable.cairn(['restore', place, '--to', '12', '--http', '127.9.9.9:8080']);
   assert.deepEqual([refused.code, await keysOf(unreachable)], [6, {}]);
-  assert.match(refused.err, /nobody listens there; --http names the HTTP port of a node, --no-schemas/);
+  assert.match(refused.err, /nothing is listening there; --http names the HTTP port of a node, --no-schemas/);
 });
 
 test('a restore with --all to a time without schemas removes those of today, which accept everything until then', async (t) => {

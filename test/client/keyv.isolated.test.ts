@@ -48,6 +48,6 @@ test('several keys are written, read and deleted in one call', async () => {
 
 test('without a namespace nothing is cleared, as the cluster may have other data', async () => {
   await client.put('other', 1);
-  await assert.rejects(new KeyvCairn(client).clear(), /expected a namespace/);
+  await assert.rejects(new KeyvCairn(client).clear(), /this call requires a namespace/);
   assert.equal((await client.get('other'))?.value, 1);
 });

@@ -80,8 +80,16 @@ test('a refused hello counts more than endpoints that can’t be reached', async
 
 test('a port that is no client port of a node is asked about', async (t) => {
   const answers: readonly (readonly [string, (socket: net.Socket) => void, RegExp])[] = [
-    ['says nothing', () => undefined, /can't be reached: expected a hello within 200 ms; is this the client port/],
-    ['closes', (socket) => socket.destroy(), /can't be reached: it closed before .*; is this the client port/],
+    [
+      'says nothing',
+      () => undefined,
+      /can't be reached: the handshake did not finish within 200 ms; is this the client port/,
+    ],
+    [
+      'closes',
+      (socket) => socket.destroy(),
+      /can't be reached: the connection closed during .*; is this the client port/,
+    ],
     [
       'speaks HTTP',
       (socket) => socket.write('HTTP/1.1 400 Bad Request\r\n\r\n'),

@@ -264,7 +264,7 @@ test('a deadline that passes after a conflict is a DeadlineError, and the confli
     clock.advance(0.001);
   }
   assert.ok(failed.error instanceof DeadlineError);
-  assert.match(failed.error.message, /one earlier attempt met other writes/);
+  assert.match(failed.error.message, /one earlier attempt conflicted with other writes/);
 });
 
 test('an error of the function reaches the caller as it is, and nothing is written', async (t) => {
@@ -283,7 +283,7 @@ test('an error of the function reaches the caller as it is, and nothing is writt
   };
   assert.equal(await rejection(client.transaction(throwing)), error);
   const wrong = await rejection(client.transaction((tx) => tx.put('a', undefined)));
-  assert.match(String(wrong), /^TypeError: value: expected what JSON can hold, found undefined/);
+  assert.match(String(wrong), /^TypeError: value: expected a JSON-serializable value, found undefined/);
   const refused = await rejection(client.transaction((tx) => [tx.put('a', 1), tx.delete('')]));
   assert.match(String(refused), /^InvalidRequestError: the key "": expected a key of 1 to 4096 bytes, found 0/);
   assert.deepEqual([runs, await client.get('a')], [1, null]);
@@ -359,8 +359,7 @@ test('a transaction that writes can not scan', async (t) => {
     (tx) => [tx.range(), tx.delete('a')],
   ];
   for (const scan of scans) {
-    const message =
-      /^expected a transaction that reads ranges or writes, found .*tx\.range.*\. Get the keys .* tx\.getMany/;
+    const message = /^a transaction cannot both read ranges and write, .*tx\.range.*\. Get the keys .* tx\.getMany/;
     await assert.rejects(client.transaction(scan), { name: 'TypeError', message });
   }
   assert.equal(await client.get('a'), null);
@@ -372,7 +371,7 @@ test('a read that is not awaited is an error, and nothing is written', async (t)
     tx.put('a', 1);
     void tx.get('b');
   };
-  await assert.rejects(client.transaction(forgetful), { name: 'TypeError', message: /expected each read .* awaited/ });
+  await assert.rejects(client.transaction(forgetful), { name: 'TypeError', message: /await every read/ });
   assert.equal(await client.get('a'), null);
 });
 

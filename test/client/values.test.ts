@@ -15,32 +15,34 @@ test('a value that JSON would change without a word is a TypeError that says wha
   const cyclic: { a: { b?: unknown } } = { a: {} };
   cyclic.a.b = cyclic;
   const cases: [unknown, string][] = [
-    [undefined, 'value: expected what JSON can hold, found undefined'],
-    [Number.NaN, 'value: expected what JSON can hold, found NaN'],
-    [new Map([['a', 1]]), 'value: expected what JSON can hold, found a Map'],
-    [{ a: [1, { 'b/c~d': -Infinity }] }, 'value at /a/1/b~1c~0d: expected what JSON can hold, found -Infinity'],
-    [{ total: 10n }, 'value at /total: expected what JSON can hold, found the BigInt 10'],
-    [cyclic, 'value at /a/b: expected what JSON can hold, found an object that contains itself'],
-    [[1, undefined], 'value at /1: expected what JSON can hold, found undefined'],
-    [[null, () => 1], 'value at /1: expected what JSON can hold, found a function'],
-    [{ user: Promise.resolve(1) }, 'value at /user: expected what JSON can hold, found a Promise'],
-    [{ error: new Error('x') }, 'value at /error: expected what JSON can hold, found an Error'],
-    [{ tags: new Set(['a']) }, 'value at /tags: expected what JSON can hold, found a Set'],
-    [{ when: new Date(Number.NaN) }, 'value at /when: expected what JSON can hold, found an invalid Date'],
+    [undefined, 'value: expected a JSON-serializable value, found undefined'],
+    [Number.NaN, 'value: expected a JSON-serializable value, found NaN'],
+    [new Map([['a', 1]]), 'value: expected a JSON-serializable value, found a Map'],
+    [{ a: [1, { 'b/c~d': -Infinity }] }, 'value at /a/1/b~1c~0d: expected a JSON-serializable value, found -Infinity'],
+    [{ total: 10n }, 'value at /total: expected a JSON-serializable value, found the BigInt 10'],
+    [cyclic, 'value at /a/b: expected a JSON-serializable value, found an object that contains itself'],
+    [[1, undefined], 'value at /1: expected a JSON-serializable value, found undefined'],
+    [[null, () => 1], 'value at /1: expected a JSON-serializable value, found a function'],
+    [{ user: Promise.resolve(1) }, 'value at /user: expected a JSON-serializable value, found a Promise'],
+    [{ error: new Error('x') }, 'value at /error: expected a JSON-serializable value, found an Error'],
+    [{ tags: new Set(['a']) }, 'value at /tags: expected a JSON-serializable value, found a Set'],
+    [{ when: new Date(Number.NaN) }, 'value at /when: expected a JSON-serializable value, found an invalid Date'],
     [
       { photo: Buffer.from('a') },
-      'value at /photo: expected what JSON can hold, found a Uint8Array: store bytes under a key of their own, or as text',
+      'value at /photo: expected a JSON-serializable value, found a Uint8Array: ' +
+        'store bytes under a key of their own, or as text',
     ],
     [
       { image: Uint8Array.of(1) },
-      'value at /image: expected what JSON can hold, found a Uint8Array: store bytes under a key of their own, or as text',
+      'value at /image: expected a JSON-serializable value, found a Uint8Array: ' +
+        'store bytes under a key of their own, or as text',
     ],
   ];
   for (const [value, message] of cases) {
     await assert.rejects(client.put('a', value), { name: 'TypeError', message });
   }
   await assert.rejects(client.batch([{ delete: 'b' }, { put: 'a', value: [Number.NaN] }]), {
-    message: 'operations[1].value at /0: expected what JSON can hold, found NaN',
+    message: 'operations[1].value at /0: expected a JSON-serializable value, found NaN',
   });
   assert.equal(await client.get('a'), null);
 });

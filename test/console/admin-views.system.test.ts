@@ -186,7 +186,7 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
 
   await t.test('a role is made, and an empty prefix does not allow all keys', async () => {
     await button('Roles').click();
-    await isBlocked('Delete the role admin', 'Take it from its 1 user first');
+    await isBlocked('Delete the role admin', 'Remove it from its 1 user first');
     await button('New role').click();
     await dialog.getByLabel('Name').fill('clerk');
     await isBlocked('Create', 'Rule 1 needs a prefix, or remove it');
@@ -332,9 +332,9 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
     await confirm('Delete');
     assert.equal((await call('GET', 'auth/roles/clerk')).status, 404);
     await button('Tokens').click();
-    await button('End all tokens').click();
+    await button('Revoke all tokens').click();
     await dialog.getByRole('textbox').fill('all tokens');
-    await confirm('End them all');
+    await confirm('Revoke them all');
     await heading('Log in to Cairn');
     assert.equal((await call('GET', 'auth/users')).status, 401);
   });

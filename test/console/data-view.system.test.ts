@@ -246,7 +246,7 @@ test('a text that is no JSON can not be saved, and the reason is there', { skip:
   const save = page.getByRole('button', { name: 'Save' });
   await until(
     'the reason is shown',
-    async () => (await save.getAttribute('title')) === 'This is no JSON: expected a value, found tru',
+    async () => (await save.getAttribute('title')) === 'This is not valid JSON: expected a value, found tru',
   );
   await save.click({ force: true });
   assert.equal(await stored(cluster, 'a'), '1');

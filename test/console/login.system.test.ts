@@ -33,7 +33,7 @@ test('a user logs in, sees what the roles allow, and logs out', { skip: NO_BROWS
   assert.deepEqual(await accessibilityFindings(), [], 'the login');
   await page.getByLabel('Password').fill('wrong');
   await page.keyboard.press('Enter');
-  await page.getByRole('alert').getByText('another password or no such user').waitFor();
+  await page.getByRole('alert').getByText('name or password').waitFor();
   await page.getByLabel('Password').fill('horse correct');
   await page.keyboard.press('Enter');
 
@@ -41,8 +41,8 @@ test('a user logs in, sees what the roles allow, and logs out', { skip: NO_BROWS
   await names.filter({ hasText: 'orders/' }).waitFor();
   assert.deepEqual(await names.allTextContents(), ['orders/', 'config']);
   const timeBar = page.getByRole('region', { name: 'Time' });
-  await timeBar.getByText('No right to follow this').waitFor();
-  assert.deepEqual(await accessibilityFindings(), [], 'a part of the keys');
+  await timeBar.getByText('No right to watch these keys').waitFor();
+  assert.deepEqual(await accessibilityFindings(), [], 'only some of the keys');
   for (const name of ['Import keys', 'Export these keys'])
     await page.getByRole('button', { name, disabled: true }).waitFor();
   await page.getByRole('button', { name: 'Live', exact: true }).click();

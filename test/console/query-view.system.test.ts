@@ -87,7 +87,7 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
   await t.test('a wrong filter is marked where the node says', async () => {
     await replaceText(filter, '{"status": }');
     await filter.press('Control+Enter');
-    await page.getByRole('alert').getByText('the filter is no JSON: expected a value, found }').waitFor();
+    await page.getByRole('alert').getByText('the filter is not valid JSON: expected a value, found }').waitFor();
     await replaceText(filter, '{"status": "open",\n"total": {"$above": 1}}');
     await filter.press('Control+Enter');
     await page.getByRole('alert').getByText('/filter/total/$above').waitFor();
@@ -210,7 +210,7 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     const suggestedIndex = { prefix: 'order:', fields: ['slow'] };
     let refusal = {
       status: 422,
-      json: { code: 'query_too_slow', detail: 'raise "timeout"', suggestedIndex } as object,
+      json: { code: 'query_too_slow', detail: 'raise "timeout"', timeoutMs: 10_000, suggestedIndex } as object,
     };
     await page.route('**/api/v1/query', (call) => call.fulfill(refusal));
     await button('Run').click();

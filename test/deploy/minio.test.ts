@@ -195,7 +195,10 @@ test('backups in MinIO', { skip }, async (suite) => {
         assert.match(await errorWith(), /if the bucket demands server-side encryption, give --s3-sse AES256/);
         assert.match(await errorWith('--s3-sse-kms-key-id', 'unknown'), /allows .* aws:kms with key unknown/);
         assert.match(await errorWith('--s3-sse-kms-key-id', 'a b'), /sseKmsKeyId: expected/);
-        assert.match(await errorWith('--s3-sse', 'AES256', '--s3-sse-kms-key-id', 'a'), /sse: expected aws:kms/);
+        assert.match(
+          await errorWith('--s3-sse', 'AES256', '--s3-sse-kms-key-id', 'a'),
+          /sse: a KMS key requires aws:kms/,
+        );
         await done(...command, '--s3-sse-kms-key-id', MINIO_KMS_KEY);
       }
       await done('feed', 'update', 'lake', '--s3-sse', 'AES256');

@@ -100,7 +100,7 @@ test('a certificate of the authority of the cluster names the user, and no other
     const refused = await runCli(['put', 'orders/1', '1', ...connection, '--tls-key', file('client-ann.key')]);
     assert.equal(refused.code, 5, refused.err);
     const half = await runCli(['get', 'orders/1', ...connection]);
-    assert.deepEqual([half.code, /expected --tls-key too/.test(half.err)], [2, true], half.err);
+    assert.deepEqual([half.code, /requires --tls-key/.test(half.err)], [2, true], half.err);
     for (const command of [
       ['cluster', 'status'],
       ['node', 'list'],
@@ -108,7 +108,7 @@ test('a certificate of the authority of the cluster names the user, and no other
     ]) {
       const http = await runCli([...command, ...common]);
       assert.notEqual(http.code, 0);
-      assert.match(http.err, /this command uses HTTP, where a token says who you are/);
+      assert.match(http.err, /this command uses HTTP, which authenticates with a token/);
     }
   });
 });

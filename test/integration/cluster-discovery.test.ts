@@ -71,7 +71,7 @@ test('--discover must list this node with its peer port, and replaces --join', a
   for (const [wrong, message] of [
     [['--node-id', 'n5'], /expected this node/],
     [['--peer-port', '0'], /expected --peer-port 0/],
-    [['--join', '127.0.0.1:1'], /expected no --cluster, --join/],
+    [['--join', '127.0.0.1:1'], / cannot be combined with --cluster, --join/],
   ] as const) {
     assert.match(JSON.stringify(await failingServer([...flags, ...wrong])), message);
   }

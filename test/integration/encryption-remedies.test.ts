@@ -29,13 +29,13 @@ test('the advice about a key file leads to a file that is accepted', async (t) =
   fs.chmodSync(inside, 0o644);
   await assert.rejects(read(inside), /Move the file, and give its new path/);
   fs.renameSync(inside, outside);
-  await assert.rejects(read(outside, 'true'), /expected one of them/);
+  await assert.rejects(read(outside, 'true'), /set only one of them/);
   await read(outside);
   assert.match(warnings.pop()!, /give it to this user with chown, and restrict it with chmod 600/);
   fs.chownSync(outside, process.getuid!(), process.getgid!());
   fs.chmodSync(outside, 0o600);
   fs.writeFileSync(outside, '');
-  await assert.rejects(read(outside), /a key of `cairn key new`/);
+  await assert.rejects(read(outside), /a key from `cairn key new`/);
   fs.writeFileSync(outside, (await runCli(['key', 'new'])).out);
   await read(outside);
   assert.deepEqual(warnings, []);
@@ -93,7 +93,10 @@ test('the advice about the keys of a node and its backup works', async (t) => {
   });
 
   await t.test('a key becomes the first one, and the plain backup is replaced', async () => {
-    assertSays(await done('key', 'status', '--key', A, '-o', 'json'), 'Put it into the first line there, and restart');
+    assertSays(
+      await done('key', 'status', '--key', A, '-o', 'json'),
+      'Put it in the first line of their key files, and restart',
+    );
     await restartWith(LINE_A);
     await finished(A);
     assertSays((await cairn('backup', 'status')).err, `start it in another folder or prefix with --key ${A}`);
@@ -110,7 +113,7 @@ test('the advice about the keys of a node and its backup works', async (t) => {
 
   await t.test('a start gets the key that it lacks', async () => {
     await node.stop();
-    assertSays(await refusal(dataDir, withoutKeys), 'give what is missing with --encryption-key-file');
+    assertSays(await refusal(dataDir, withoutKeys), 'pass the missing keys with --encryption-key-file');
     writeKeys(LINE_B);
     assertSays(await refusal(dataDir, withKeys), `append key ${A} to the same key file`);
     writeKeys(LINE_B, LINE_A);

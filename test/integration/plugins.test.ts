@@ -42,7 +42,7 @@ export default function healthy(plugin) {
 
 /** Each plugin gets its faults one after the other. `error` is that of the status after a restart. */
 const FAULTS: Readonly<Record<string, readonly { fault: string; status: number; error?: RegExp }[]>> = {
-  looping: [{ fault: 'loops', status: 504, error: /silent for 10 s/ }],
+  looping: [{ fault: 'loops', status: 504, error: /did not respond for 10 s/ }],
   crashing: [
     { fault: 'throws', status: 500 },
     { fault: 'logs', status: 200 },

@@ -27,7 +27,7 @@ export async function checkReleaseRejectsQueryOptions(nodes: Nodes): Promise<voi
     assert.equal((await nodes.call('http', 'POST', '/query/delete', { body: { prefix, filter } })).status, 404);
     const { code, err } = await nodes.cairn(TODAY, ['del', '--prefix', prefix, '--filter', '{n: 1}', '--yes']);
     assert.notEqual(code, 0);
-    assert.match(err, /found an older release/);
+    assert.match(err, /runs an older release/);
     assert.deepEqual(await storedValues(client), VALUES);
   });
 }

@@ -64,7 +64,7 @@ function isReadable(address: string, { protocol, host }: URL): boolean {
 }
 
 function needsTls(address: string): UsageError {
-  const text = 'expected --tls-ca, as others could read the password or token on the way';
+  const text = 'pass --tls-ca, or others could read the password or token in transit';
   return new UsageError(`${address}: ${text}; for a node without TLS write http://${address}`);
 }
 
@@ -116,7 +116,7 @@ export function reasonOf(error: unknown, port: string, timeoutMs: number): strin
   if (reason.name === 'TimeoutError') return `no answer within ${timeoutMs} ms`;
   const code = typeof reason.code === 'string' ? reason.code : '';
   const text = errorMessage(reason);
-  if (code === 'ECONNREFUSED') return 'nobody listens there';
+  if (code === 'ECONNREFUSED') return 'nothing is listening there';
   if (code.startsWith('HPE_')) return `expected ${port}, found one that does not speak HTTP`;
   if (code === 'UND_ERR_SOCKET') return `${text}; nodes with TLS need --tls-ca`;
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `${text}; --tls-server-name says which name to expect`;

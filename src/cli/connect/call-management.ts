@@ -88,12 +88,12 @@ export function requireRoute<T>(response: Promise<T>, message: string): Promise<
 
 /** Lists, creates or deletes indexes. */
 export function callIndexes<Json>(port: HttpPort, call: Call<Json>): Promise<Json> {
-  const problem = 'expected a node that has indexes, found an earlier release';
+  const problem = 'this node runs an earlier release without indexes';
   return requireRoute(callHttpPort(port, call), `${port.http}: ${problem}; ${UPGRADE_REMEDY}`);
 }
 
 export function fetchFeeds(port: ManagementPort): Promise<Answer<FeedListJson>> {
-  const problem = 'expected a node that has feeds, found an earlier release';
+  const problem = 'this node runs an earlier release without feeds';
   return requireRoute(
     fetchAnswer(managementPort(port), listFeeds),
     `${port.management}: ${problem}; ${UPGRADE_REMEDY}`,

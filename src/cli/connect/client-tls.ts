@@ -1,4 +1,5 @@
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
+import { connectionOption } from './connection-help.js';
 import type { ClientOptions } from '../../client/index.js';
 import { UsageError } from '../exit-code.js';
 import { addTrustOptions, readPem, trustOf, type TlsOptions } from './fetch-node.js';
@@ -12,11 +13,11 @@ export interface ClientTlsOptions extends TlsOptions {
 export function addClientTlsOptions(command: Command): Command {
   return addTrustOptions(command)
     .addOption(
-      new Option('--tls-cert <file>', 'certificate that says which user you are, instead of a token').env(
+      connectionOption('--tls-cert <file>', 'client certificate that identifies your user, instead of a token').env(
         'CAIRN_CLIENT_CERT',
       ),
     )
-    .addOption(new Option('--tls-key <file>', 'its key').env('CAIRN_CLIENT_KEY'));
+    .addOption(connectionOption('--tls-key <file>', 'private key for --tls-cert').env('CAIRN_CLIENT_KEY'));
 }
 
 /** Throws a UsageError. */
@@ -24,7 +25,7 @@ export function clientTls(options: ClientTlsOptions): Pick<ClientOptions, 'tls'>
   const { tlsCa, tlsCert, tlsKey } = options;
   if ((tlsCert === undefined) !== (tlsKey === undefined)) {
     const [given, missing] = tlsCert === undefined ? ['key', 'cert'] : ['cert', 'key'];
-    throw new UsageError(`--tls-${given}: expected --tls-${missing} too, found none`);
+    throw new UsageError(`--tls-${given} requires --tls-${missing}`);
   }
   if (tlsCa === undefined && tlsCert === undefined) return {};
   return {

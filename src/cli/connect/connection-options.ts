@@ -1,4 +1,5 @@
 import { Option, type Command } from 'commander';
+import { connectionOption } from './connection-help.js';
 import { addClientTlsOptions, type ClientTlsOptions } from './client-tls.js';
 import { OUTPUT_FORMATS, type OutputFormat } from '../terminal/output.js';
 import { milliseconds } from '../input/numbers.js';
@@ -16,7 +17,7 @@ export interface OutputOptions {
 export function addConnectionOptions(command: Command): Command {
   return addAccessOptions(command, addClientTlsOptions)
     .addOption(
-      new Option('--endpoints <list>', 'client ports of one or more nodes, as host:port,host:port')
+      connectionOption('--endpoints <list>', 'client ports of one or more nodes, as host:port,host:port')
         .env('CAIRN_ENDPOINTS')
         .default('127.0.0.1:9090'),
     )
@@ -24,11 +25,11 @@ export function addConnectionOptions(command: Command): Command {
 }
 
 export function httpOption(description = 'HTTP port of any node, as host:port'): Option {
-  return new Option('--http <address>', description).env('CAIRN_HTTP').default('127.0.0.1:8080');
+  return connectionOption('--http <address>', description).env('CAIRN_HTTP').default('127.0.0.1:8080');
 }
 
 export function managementOption(description = 'management port of any node, as host:port'): Option {
-  return new Option('--management <address>', description).env('CAIRN_MANAGEMENT').default('127.0.0.1:8081');
+  return connectionOption('--management <address>', description).env('CAIRN_MANAGEMENT').default('127.0.0.1:8081');
 }
 
 export function dataDirOption(description: string): Option {
@@ -40,7 +41,7 @@ export function dataDirOption(description: string): Option {
  * outcome.
  */
 export function timeoutOption(defaultMs = 15_000): Option {
-  return new Option('--timeout-ms <duration>', 'how long to wait for an answer: 500 (ms), 30s, 2m')
+  return connectionOption('--timeout-ms <duration>', 'how long to wait for an answer: 500 (ms), 30s, 2m')
     .default(defaultMs)
     .argParser(milliseconds);
 }

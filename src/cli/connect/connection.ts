@@ -64,7 +64,7 @@ async function connect(client: CairnClient, endpoints: readonly string[], option
     if (!(error instanceof UnavailableError)) throw error;
     const message = messageOf(error);
     const hint = message.includes(OTHER_NAME)
-      ? 'The certificate has another name than --endpoints. --tls-server-name says which name to expect.'
+      ? 'The certificate does not match the name in --endpoints. --tls-server-name says which name to expect.'
       : `Is a node running there? --endpoints takes its client port, 9090 by default${tlsHint}.`;
     throw new NotServingError(`${message}\n${hint}`, { cause: error });
   });

@@ -76,7 +76,7 @@ function parse(text: string): Contexts {
 /** Replaces the file atomically. Only its owner may read it. */
 export function writeContexts(terminal: Terminal, { current, byName }: Contexts): void {
   const file = contextsFile(terminal);
-  if (file === null) throw new UsageError('expected HOME or XDG_CONFIG_HOME for the file of contexts, found neither');
+  if (file === null) throw new UsageError('cannot locate the file of contexts; set HOME or XDG_CONFIG_HOME');
   mkdirSync(path.dirname(file), { recursive: true, mode: 0o700 });
   const text = `${JSON.stringify({ current, contexts: Object.fromEntries(byName) }, null, 2)}\n`;
   replaceFile(file, text);
@@ -86,6 +86,6 @@ export function writeContexts(terminal: Terminal, { current, byName }: Contexts)
 export function contextNamed({ byName }: Contexts, name: string): Context {
   const context = byName.get(name);
   if (context !== undefined) return context;
-  const known = [...byName.keys()].join(', ') || 'there is none; `cairn context set` makes one';
+  const known = [...byName.keys()].join(', ') || 'there is none; `cairn context set` creates one';
   throw new UsageError(`expected the name of a context (${known}), found ${JSON.stringify(name)}`);
 }

@@ -3,6 +3,7 @@ import { request } from 'node:https';
 import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { connectionOption } from './connection-help.js';
 import { decodeAsciiFormat } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
 
@@ -16,20 +17,28 @@ export interface TlsOptions {
 export const PUBLIC_AUTHORITIES = 'system';
 
 /** HTTP ports ignore client certificates. */
-export const NO_CLIENT_CERTIFICATE = 'this command uses HTTP, where a token says who you are, and no certificate can';
+export const NO_CLIENT_CERTIFICATE =
+  'this command uses HTTP, which authenticates with a token, not with a client certificate';
 
 /** Adds the options that locate the nodes (take-target.ts) and verify their certificates. */
 export function addTrustOptions(command: Command): Command {
-  const ca = `for nodes with TLS: certificate of the authority that has signed theirs, or "${PUBLIC_AUTHORITIES}" for a public one`;
-  const name = 'the name in the certificates of the nodes, if the address has another one';
+  const ca = `CA certificate for nodes with TLS, or "${PUBLIC_AUTHORITIES}" for a public CA`;
+  const name = "host name to expect in the nodes' certificates, if it differs from the address";
   return command
-    .option('--url <urls>', 'URL of a node, or several with commas; the other ports are found from it [env: CAIRN_URL]')
     .addOption(
-      new Option('--context <context>', 'a cluster from `cairn context set` [env: CAIRN_CONTEXT]').conflicts('url'),
+      connectionOption(
+        '--url <urls>',
+        'URL of a node, or several with commas; the other ports are found from it [env: CAIRN_URL]',
+      ),
     )
-    .addOption(new Option('--tls-ca <file>', ca).env('CAIRN_TLS_CA'))
     .addOption(
-      new Option('--tls-server-name <name>', name)
+      connectionOption('--context <context>', 'a cluster from `cairn context set` [env: CAIRN_CONTEXT]').conflicts(
+        'url',
+      ),
+    )
+    .addOption(connectionOption('--tls-ca <file>', ca).env('CAIRN_TLS_CA'))
+    .addOption(
+      connectionOption('--tls-server-name <name>', name)
         .env('CAIRN_TLS_SERVER_NAME')
         .argParser(serverNameOf)
         .implies({ tlsCa: PUBLIC_AUTHORITIES }),

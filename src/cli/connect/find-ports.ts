@@ -57,7 +57,7 @@ export async function findNodes(
   const asked = urls.map(async (url, i) => {
     const result = await findNode(url, wanted, search).catch((error: Error) => error);
     results[i] = result;
-    if (result instanceof Error || !result.ready) throw new Error('the node does not serve');
+    if (result instanceof Error || !result.ready) throw new Error('the node is not serving requests');
   });
   const all = Promise.allSettled(asked);
   const grace = Promise.any(asked).then(() => after(GRACE_MS, undefined, { signal }));
@@ -71,7 +71,7 @@ export async function findNodes(
   }
   const clusters = new Set(found.flatMap(({ clusterId }) => clusterId ?? []));
   if (clusters.size > 1) {
-    throw new UsageError(`expected the URLs of one cluster, found those of ${[...clusters].join(' and ')}`);
+    throw new UsageError(`the URLs belong to different clusters: ${[...clusters].join(' and ')}`);
   }
   return found.toSorted((a, b) => Number(b.ready) - Number(a.ready));
 }
@@ -138,9 +138,9 @@ async function findPort(url: URL, name: PortName, reported: ReportedPorts, searc
   }
   const cause =
     reported.clusterId === null
-      ? 'The node runs an earlier release, which does not tell its ports'
+      ? 'The node runs an earlier release, which does not report its ports'
       : `The node listens on port ${own}${name === 'management' ? ', on 127.0.0.1 unless it has --management-host' : ''}`;
-  const remedy = `${FLAGS[name]} names the address that reaches it, also in \`cairn context set\``;
+  const remedy = `pass a reachable address with ${FLAGS[name]}, which \`cairn context set\` also accepts`;
   throw new NotServingError(
     [`${url.origin} answers, but its ${name} port was not found`, ...reasons, `${cause}; ${remedy}`].join('\n  '),
   );
@@ -169,7 +169,7 @@ async function checkClientPort(address: string, reported: ReportedPorts, { tls, 
     // Without TLS an assumed port is trusted with a token only where a command without --url would
     // send it too.
     if (clusterId === undefined && tls.tlsCa === undefined && reported.ports.client !== DEFAULT_PORTS.client) {
-      throw new Error('a node there wants a token, but does not say whose it is');
+      throw new Error('a node there requires a token, but does not identify its cluster');
     }
     return address;
   } finally {

@@ -96,7 +96,7 @@ function targetOf(command: Command, terminal: Terminal, needed: readonly Address
   const main = needed[0]!;
   if (isNamed(command, main)) {
     const isVariable = command.getOptionValueSource(main) === 'env';
-    if (context !== undefined) warn(terminal, `--${main} goes before --context, which is not used`);
+    if (context !== undefined) warn(terminal, `--${main} overrides --context, which is not used`);
     // A URL that is given in another way may well be that of another cluster.
     const beside = isVariable ? CAIRN_URL : url;
     if (!beside || needed.every((name) => isNamed(command, name))) return null;
@@ -109,8 +109,8 @@ function targetOf(command: Command, terminal: Terminal, needed: readonly Address
   if (name === null) return null;
   const stray = needed.find((each) => isNamed(command, each));
   if (stray !== undefined) {
-    const why = `as its token goes to no other address`;
-    throw new UsageError(`expected no --${stray} and no CAIRN_${stray.toUpperCase()} with the context ${name}, ${why}`);
+    const why = 'because its token must not be sent to another address';
+    throw new UsageError(`--${stray} and CAIRN_${stray.toUpperCase()} cannot be used with the context ${name}, ${why}`);
   }
   const source = context === undefined ? (CAIRN_CONTEXT ? 'variable' : 'current') : 'flag';
   return { source, where: `context ${name}`, name, context: contextNamed(contexts, name) };
@@ -131,7 +131,7 @@ function takeContext(command: Command, terminal: Terminal, { source, name, conte
   const hasFlag = ['token', 'tokenFile'].some((option) => command.getOptionValueSource(option) === 'cli');
   if (hasFlag || (variable !== undefined && source === 'variable')) return takeToken(command, terminal);
   if (variable !== undefined && source === 'current') {
-    warn(terminal, `${variable} is not sent to the context ${name}; with CAIRN_CONTEXT=${name} it is`);
+    warn(terminal, `${variable} is not sent to the context ${name}; set CAIRN_CONTEXT=${name} to send it`);
   }
   if (context.token !== undefined)
     command.setOptionValue('token', usableToken(context.token, `context ${name}`, terminal));
@@ -175,7 +175,7 @@ function takeScheme(command: Command, { where }: Target, { protocol }: URL): voi
     return;
   }
   if (TLS_OPTIONS.some((option) => command.getOptionValueSource(option) === 'cli')) {
-    throw new UsageError(`${where}: expected https:// beside the options of TLS, found http://`);
+    throw new UsageError(`${where}: the TLS options require https://, not http://`);
   }
   for (const option of TLS_OPTIONS) command.setOptionValue(option, undefined);
 }

@@ -1,4 +1,5 @@
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
+import { connectionOption } from './connection-help.js';
 import { isToken, noToken, readTokenFile } from '../../platform/secrets/token-file.js';
 import { UsageError } from '../exit-code.js';
 import { addTlsOption, type TlsOptions } from './fetch-node.js';
@@ -18,11 +19,14 @@ const FILE_FLAG = '--token-file';
 export function addAccessOptions(command: Command, addTls = addTlsOption): Command {
   return addTls(command)
     .addOption(
-      new Option(`${FILE_FLAG} <file>`, 'file with your token, if nodes need one; or put it into CAIRN_TOKEN').env(
-        'CAIRN_TOKEN_FILE',
-      ),
+      connectionOption(
+        `${FILE_FLAG} <file>`,
+        'file with your token, if nodes need one; or put it into CAIRN_TOKEN',
+      ).env('CAIRN_TOKEN_FILE'),
     )
-    .option('--token <token>', 'your token; others on this machine can see it, so prefer --token-file');
+    .addOption(
+      connectionOption('--token <token>', 'your token; others on this machine can see it, so prefer --token-file'),
+    );
 }
 
 /**
@@ -57,6 +61,6 @@ export function readToken(file: string, option: string, expected?: string): stri
 /** Nodes without authentication need no token, so a wrong one does not stop the command. */
 export function usableToken(token: string, where: string, terminal: Terminal): string | undefined {
   if (isToken(token)) return token;
-  warn(terminal, `${where}: ${noToken(token)}; going on without one`);
+  warn(terminal, `${where}: ${noToken(token)}; continuing without a token`);
   return undefined;
 }

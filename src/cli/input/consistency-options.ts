@@ -9,7 +9,7 @@ export interface ConsistencyFlags {
 
 export function addConsistencyOptions(command: Command): Command {
   const consistency = 'stale: the node answers from its own data, so a mirror does not ask its source';
-  const minRevision = 'read stale, but show all changes up to this revision';
+  const minRevision = 'allow a stale read that includes all changes up to this revision';
   return command
     .addOption(new Option('--consistency <level>', consistency).choices(['linearizable', 'stale']))
     .addOption(

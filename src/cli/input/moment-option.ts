@@ -41,7 +41,7 @@ export async function readAt(
     return { at: moment.revision };
   } catch (error) {
     if (!(error instanceof HistoryGoneError) || error.extra['storeBegin'] !== error.minRevision) throw error;
-    say(terminal, `The store began at ${timeOf(error.minRevision)}, without keys. It knows nothing of earlier times.`);
+    say(terminal, `The store was created at ${timeOf(error.minRevision)}, and had no keys before then.`);
     return { at: error.minRevision };
   }
 }

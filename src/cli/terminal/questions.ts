@@ -17,7 +17,7 @@ export async function agrees({ stdin, stderr }: Terminal, question: string): Pro
 /** Throws a UsageError if a command would have to ask, and nobody can be asked. */
 export function requireYesOrTerminal({ stdin }: Terminal, { yes }: { readonly yes?: true }): void {
   if (yes === true || stdin.isTTY === true) return;
-  throw new UsageError('expected --yes, because standard input is no terminal, so nobody can be asked');
+  throw new UsageError('cannot ask for confirmation without a terminal; pass --yes');
 }
 
 /** Ends the command with `refusal` unless the user agrees, or has given `--yes`. */
@@ -69,7 +69,10 @@ export async function tryPassword<T>(
   } catch (error) {
     if (withMark === null || !(error instanceof AuthError)) throw error;
     const answer = await call(withMark).catch(() => Promise.reject(error));
-    warn(terminal, 'the password was set with the byte order mark of its file; `cairn user password` sets it without');
+    warn(
+      terminal,
+      'the stored password begins with the byte order mark of its file; set it again with `cairn user password`',
+    );
     return answer;
   }
 }
@@ -77,8 +80,8 @@ export async function tryPassword<T>(
 async function readPassword(terminal: Terminal, file: string | undefined, questions: string[]): Promise<Password> {
   if (file === undefined && terminal.stdin.isTTY === true) {
     const [text = '', again = text] = await askHidden(terminal, questions);
-    if (text === '') throw new UsageError('expected a password, found nothing');
-    if (text !== again) throw new UsageError('expected the same password twice, found two different ones');
+    if (text === '') throw new UsageError('the password is empty');
+    if (text !== again) throw new UsageError('the two passwords do not match');
     return { text, withMark: null };
   }
   const where = sourceName(file ?? '-');

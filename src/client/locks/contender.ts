@@ -285,7 +285,7 @@ export class Contender {
   #held(): LockHeldError {
     const { name } = this.#keys;
     const holder = this.#seen?.holder ?? null;
-    const problem = `expected the lock ${JSON.stringify(name)} to be free, found it held by ${holder ?? 'others'}`;
+    const problem = `the lock ${JSON.stringify(name)} is held by ${holder ?? 'others'}`;
     return new LockHeldError('lock_held', problem, 'refused', holder === null ? {} : { extra: { holder } });
   }
 

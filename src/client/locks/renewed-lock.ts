@@ -120,7 +120,7 @@ export class RenewedLock implements HeldLock {
     this.#clusterLeft.removeEventListener('abort', this.#onClusterLeft);
   }
 
-  readonly #onClusterLeft = (): void => this.#lose('the client has gone on in another cluster');
+  readonly #onClusterLeft = (): void => this.#lose('the client has switched to another cluster');
 
   /** The caller wants the work to stop. The lock is still renewed until the work has stopped. */
   readonly #onAbort = (): void => this.#end.abort(this.#request.signal!.reason);

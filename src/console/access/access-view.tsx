@@ -40,8 +40,8 @@ export function AccessView(): JSX.Element {
   const List = LISTS[tab];
   const title = enabled ? 'Authentication is on' : `Authentication is off${required ? ' in the cluster' : ''}`;
   const whileOff = required
-    ? 'This node wants a user all the same. Other nodes may not.'
-    : 'Whoever reaches a port may read and change all keys.';
+    ? 'This node still requires a login. Other nodes may not.'
+    : 'Anyone who can reach a port may read and change all keys.';
   const text = enabled ? 'Each request needs a user whose roles allow it.' : whileOff;
   return (
     <main class="page admin">
@@ -93,14 +93,14 @@ function Steps({ isInitialized }: { readonly isInitialized: boolean }): JSX.Elem
             'The first administrator exists.'
           ) : (
             <>
-              Make the first administrator, on the machine of this node. A file in the node's data directory proves that
-              you may do this.
+              Create the first administrator, on the machine of this node. A file in the node's data directory proves
+              that you may do this.
               <Code text={initCommand()} />
             </>
           )}
         </li>
         <li>
-          Log in here. Make roles and users, and give each program a token.
+          Log in here. Create roles and users, and give each program a token.
           {isInitialized && (
             <p>
               <Button kind="primary" onClick={() => (isLoginNeeded.value = true)}>
@@ -143,8 +143,8 @@ function SwitchDialog({ isOn, blocked, onClose }: SwitchDialogProps): JSX.Elemen
         <p>All nodes then refuse requests without a token. Give your programs their tokens first.</p>
       ) : (
         <p>
-          Whoever reaches a port may then read and change all keys. Users, roles and tokens stay. A node that other
-          machines can reach still wants a user, unless it runs with <code>--insecure</code>.
+          Anyone who can reach a port may then read and change all keys. Users, roles and tokens stay. A node that other
+          machines can reach still requires a login, unless it runs with <code>--insecure</code>.
         </p>
       )}
     </Confirm>

@@ -6,7 +6,7 @@ import { say } from '../parts/toasts.js';
 
 /** Reports the change, and names the nodes on which it does not hold yet. */
 export function sayChanged(text: string, { pending = [] }: AccessChange): void {
-  say(pending.length === 0 ? text : `${text}. It does not hold on ${pending.join(', ')} yet.`);
+  say(pending.length === 0 ? text : `${text}. The change has not reached ${pending.join(', ')} yet.`);
 }
 
 /**

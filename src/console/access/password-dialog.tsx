@@ -23,8 +23,8 @@ export function PasswordDialog({ name, isOwn, onSaved, onClose }: PasswordDialog
   const save = async (): Promise<void> => {
     const done = await send(calls.setUser(name, { password, ...(isOwn && { currentPassword }) })).catch(
       (error: unknown) => {
-        if (!(error instanceof ApiError) || !error.message.startsWith('currentPassword')) throw error;
-        throw new ApiError(error.status, 'wrong_password', 'the current password is another one');
+        if (!(error instanceof ApiError) || error.details['path'] !== '/currentPassword') throw error;
+        throw new ApiError(error.status, 'wrong_password', 'the current password is wrong');
       },
     );
     sayChanged(`${name} has a new password`, done);
@@ -42,7 +42,7 @@ export function PasswordDialog({ name, isOwn, onSaved, onClose }: PasswordDialog
       onConfirm={save}
     >
       <p>
-        All {isOwn && 'other '}logins of {name} end. Tokens of programs go on.
+        All {isOwn && 'other '}logins of {name} end. Tokens of programs remain valid.
       </p>
       {isOwn && (
         <Field

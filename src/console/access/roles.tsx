@@ -24,7 +24,7 @@ const NEW_ROW: Row = { scope: 'prefix', text: '', rights: ['read'] };
 const KEY_RIGHTS: readonly KeyRight[] = ['read', 'write'];
 const CLUSTER_RIGHTS: readonly (readonly [ClusterRight, string])[] = [
   ['metrics', 'metrics and the status of the cluster'],
-  ['backup', 'start and stop backups, which have all keys'],
+  ['backup', 'start and stop backups, which contain all keys'],
   ['feeds', 'see all feeds, and create feeds of readable keys'],
   ['mirror', 'follow readable keys as an edge'],
   ['standby', 'copy password hashes as a standby, and fence this cluster'],
@@ -56,7 +56,7 @@ export function Roles(): JSX.Element {
         onNew={() => setNew(true)}
         code={() => [
           ['List the roles', listSnippets('roles')],
-          ['Make a role', roleSnippets({ name: 'NAME', allow: [{ prefix: 'orders/', rights: ['read'] }] })],
+          ['Create a role', roleSnippets({ name: 'NAME', allow: [{ prefix: 'orders/', rights: ['read'] }] })],
         ]}
         render={(role) => {
           const owners = users?.filter((user) => user.roles.includes(role.name)).length;
@@ -70,7 +70,7 @@ export function Roles(): JSX.Element {
               <Button
                 icon="trash"
                 label={`Delete the role ${role.name}`}
-                blocked={blocked ?? (owners ? `Take it from its ${count(owners, 'user')} first` : null)}
+                blocked={blocked ?? (owners ? `Remove it from its ${count(owners, 'user')} first` : null)}
                 onClick={() => setRemoved(role.name)}
               />
             </Entry>
@@ -188,7 +188,7 @@ function RoleDialog({ role, blocked, onSaved, onClose }: RoleDialogProps): JSX.E
         label="Rate limit"
         value={rateLimit}
         onInput={setRateLimit}
-        hint="What each user may send to each node, such as 5000/s or 300/m. Empty: the limit of the node."
+        hint="The request rate for each user on each node, such as 5000/s or 300/m. Leave empty for the node's limit."
       />
     </Confirm>
   );

@@ -55,13 +55,13 @@ export function Tokens({ self }: { readonly self: string }): JSX.Element {
         onNew={() => setDialog('new')}
         code={() => [
           ['List the tokens', listSnippets('tokens')],
-          ['Make a token', tokenSnippets({ user: self, note: '', ttl: DEFAULT_TTL_SECONDS })],
+          ['Create a token', tokenSnippets({ user: self, note: '', ttl: DEFAULT_TTL_SECONDS })],
         ]}
         render={(token) => (
           <Entry
             name={visible(token.note) || token.id}
             label={<Expiry leftMs={Date.parse(token.expiresAt) - clusterNow()} />}
-            detail={`${token.user} · ${token.id} · made ${ago(Date.parse(token.createdAt), clusterNow())}`}
+            detail={`${token.user} · ${token.id} · created ${ago(Date.parse(token.createdAt), clusterNow())}`}
           >
             <Button
               icon="trash"
@@ -75,7 +75,7 @@ export function Tokens({ self }: { readonly self: string }): JSX.Element {
       <p class="aside">
         <span class="note">Was a data directory or a copy of one stolen? It has the keys that sign tokens.</span>
         <Button blocked={adminBlocked} onClick={() => setDialog('end-all')}>
-          End all tokens
+          Revoke all tokens
         </Button>
       </p>
       {dialog === 'new' && (
@@ -92,8 +92,8 @@ export function Tokens({ self }: { readonly self: string }): JSX.Element {
         >
           <p>
             Programs with this token of {revoked.user}
-            {revoked.note !== '' && ` (${visible(revoked.note)})`} are refused within a second. Tokens that were made
-            with it go on. This can't be undone.
+            {revoked.note !== '' && ` (${visible(revoked.note)})`} are refused within a second. Tokens that were created
+            with it remain valid. This can't be undone.
           </p>
         </RemoveDialog>
       )}
@@ -110,22 +110,22 @@ function EndAllDialog({ onClose }: { readonly onClose: () => void }): JSX.Elemen
   const [typed, setTyped] = useState('');
   return (
     <Confirm
-      title="End all tokens and logins"
-      action="End them all"
+      title="Revoke all tokens and logins"
+      action="Revoke them all"
       isDangerous
       blocked={typed === END_ALL ? null : `Type "${END_ALL}" first`}
       snippets={replaceKeysSnippets()}
       onClose={onClose}
       onConfirm={async () => {
-        sayChanged('All tokens and logins have ended', await send(calls.replaceSigningKeys));
+        sayChanged('All tokens and logins are revoked', await send(calls.replaceSigningKeys));
         isLoginNeeded.value = true;
       }}
     >
       <p>
         The cluster replaces the keys that sign tokens. Every program is refused until it has a new token, and everybody
-        has to log in again, you too.
+        has to log in again, including you.
       </p>
-      <Field label={`To go on, type "${END_ALL}"`} value={typed} onInput={setTyped} isFirst />
+      <Field label={`To continue, type "${END_ALL}"`} value={typed} onInput={setTyped} isFirst />
     </Confirm>
   );
 }
@@ -202,7 +202,7 @@ function ShownOnce({ created, onClose }: { readonly created: NewToken; readonly 
   return (
     <Notice title={`The new token of ${user}`} onClose={onClose}>
       <p>
-        <strong>Copy it now: it is not shown again.</strong> It counts until {clockTime(Date.parse(expiresAt))}.
+        <strong>Copy it now: it is not shown again.</strong> It is valid until {clockTime(Date.parse(expiresAt))}.
       </p>
       <Code text={token} label="Copy the token" />
       <p class="note">

@@ -59,7 +59,7 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
         onNew={() => setDialog('new')}
         code={() => [
           ['List the users', listSnippets('users')],
-          ['Make a user', userSnippets('NAME', ['ROLE'], true)],
+          ['Create a user', userSnippets('NAME', ['ROLE'], true)],
         ]}
         render={(user) => (
           <Entry
@@ -109,8 +109,8 @@ export function Users({ self }: { readonly self: string }): JSX.Element {
       {action === 'delete' && chosen !== undefined && (
         <RemoveDialog kind="users" name={chosen.name} blocked={blocked} onRemoved={users.again} onClose={close}>
           <p>
-            All logins and tokens of {chosen.name} end within a second{chosen.name === self && ', and that is you'}.
-            Keys stay as they are. This can't be undone.
+            All logins and tokens of {chosen.name} end within a second
+            {chosen.name === self && ', including your current login'}. Keys stay as they are. This can't be undone.
           </p>
         </RemoveDialog>
       )}

@@ -21,11 +21,11 @@ import { planOf, StartDialog } from './start-dialog.js';
 
 const EVERY_MS = 2_000;
 
-const NO_BACKUP = 'A backup copies all keys once a day, and the changes every 5 s. Any second of it can be restored.';
+const NO_BACKUP = 'A backup copies all keys once a day, and the changes every 5 s. You can restore to any second.';
 const HEADLINES = {
   none: ['warning', 'There is no backup'],
   starting: ['moving', 'The backup is starting'],
-  copying: ['moving', 'The backup copies all keys'],
+  copying: ['moving', 'The backup is copying all keys'],
   following: ['good', 'The backup follows every change'],
   trouble: ['bad', 'The backup is in trouble'],
   unknown: ['stale', 'The state of the backup is not known'],
@@ -56,7 +56,7 @@ export function BackupsView(): JSX.Element {
         )}
         <CodeButton
           actions={() => [
-            ['Ask for the state', backupStatusSnippets()],
+            ['Get the status', backupStatusSnippets()],
             ['Start', startBackupSnippets(address === null ? { address: 's3://BUCKET/PREFIX' } : planOf(backup))],
             ['Stop', stopBackupSnippets()],
           ]}

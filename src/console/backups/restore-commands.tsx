@@ -54,7 +54,7 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
             <Select label="What" value={scope} options={SCOPES} onChange={setScope} />
             {scope === 'prefix' && <Field label="Prefix" value={prefix} onInput={setPrefix} placeholder="user:" />}
             <label class="field">
-              <span>As it was at (empty: the newest state)</span>
+              <span>Time to restore (empty for the latest)</span>
               <input
                 type="datetime-local"
                 step={1}
@@ -64,7 +64,7 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
             </label>
           </div>
           <Checkbox isChecked={isDryRun} onChange={setDryRun}>
-            Only tell what would change
+            Only show what would change
           </Checkbox>
           {scope !== 'prefix' && (
             <Checkbox isChecked={hasUsers} onChange={setUsers}>

@@ -17,7 +17,7 @@ interface StartDialogProps {
   readonly onClose: () => void;
 }
 
-const ADDRESSING = { '': 'As the nodes choose', path: 'path', virtual: 'virtual: the host name has the bucket' };
+const ADDRESSING = { '': "The nodes' default", path: 'path', virtual: 'virtual: the host name has the bucket' };
 const UNITS = [
   ['d', 86_400],
   ['h', 3_600],
@@ -58,8 +58,8 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
     >
       {running !== null && (
         <p>
-          This replaces all settings. With another target, nothing more is copied to <code>{running}</code>. With
-          shorter times to keep, older files are deleted.
+          This replaces all settings. With another target, nothing more is copied to <code>{running}</code>. With a
+          shorter retention, older files are deleted.
           {isS3(running) &&
             ' The region, the addressing and the keys are not shown: if you gave some, give them again.'}
         </p>
@@ -80,7 +80,7 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
       <Field
         label="Encryption key"
         {...field('key')}
-        hint="The id of a key that all nodes have (cairn key status shows it), or plain. Encrypted nodes need one of the two. A target keeps its key."
+        hint="The id of a key that all nodes have (cairn key status shows it), or plain. Encrypted nodes need one of the two. The key of a target cannot be changed."
       />
       {isS3(wanted.address) && (
         <S3Fields
@@ -113,5 +113,7 @@ function filledIn({ address, keep, baseEvery, key, ...store }: BackupPlan): Back
 function whyNotStarted({ address, key = 'plain', accessKeyId, secretAccessKey }: BackupPlan): string | null {
   if (!/^(?:\/|s3:\/\/.|file:\/\/\/)/.test(address)) return 'Type a target first: s3://bucket/prefix or /folder';
   if (!/^(?:[0-9a-f]{8}|plain)$/.test(key)) return 'Type the id of the encryption key, 8 hex digits, and not the key';
-  return (accessKeyId === undefined) === (secretAccessKey === undefined) ? null : 'Give both parts of the key, or none';
+  return (accessKeyId === undefined) === (secretAccessKey === undefined)
+    ? null
+    : 'Enter both the access key ID and the secret, or neither';
 }

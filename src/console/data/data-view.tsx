@@ -38,7 +38,7 @@ export function DataView(): JSX.Element {
         <h1 class="hidden">Keys</h1>
         <div class="side-head">
           <Search
-            label="Find keys by their beginning"
+            label="Find keys by prefix"
             placeholder="Find by prefix"
             value={find}
             delayMs={TYPING_MS}

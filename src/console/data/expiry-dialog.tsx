@@ -38,7 +38,7 @@ export function ExpiryDialog({ name, expiresAtMs, onChanged, onClose }: ExpiryDi
     >
       <p>
         {expiresAtMs === null
-          ? 'This key never expires now.'
+          ? 'This key has no expiry.'
           : `Now it expires in ${duration(expiresAtMs - now)}, at ${clockTime(expiresAtMs)}.`}{' '}
         The value stays as it is.
       </p>

@@ -98,7 +98,7 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
     const restored = await restoreKey(name, at);
     void refreshTree();
     change({ at: undefined });
-    sayUndoable(`${name} is as it was at ${clockTime(timeOf(at))}`, restored);
+    sayUndoable(`Restored ${name} to its state at ${clockTime(timeOf(at))}`, restored);
   };
   useEffect(() => shortcuts({ 'mod+s': () => void save().catch(sayError) }), [open]);
 
@@ -226,8 +226,8 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
 
 function whyNotSaved(open: OpenKey): string | null {
   if (open.draft.value === undefined) return 'Nothing has changed';
-  if (open.problem.value !== null) return `This is no JSON: ${open.problem.value.message}`;
-  return open.isConflict.value ? 'Say first what to do with the change of somebody else' : null;
+  if (open.problem.value !== null) return `This is not valid JSON: ${open.problem.value.message}`;
+  return open.isConflict.value ? 'Someone else changed this value. Resolve the conflict before saving.' : null;
 }
 
 function actionsOf(name: string, open: OpenKey, at: number | undefined): Action[] {

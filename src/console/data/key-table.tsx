@@ -101,15 +101,15 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
 
   if (!isMirrored(prefix)) {
     return (
-      <Empty icon="key" title="This edge has a part of the keys">
-        <p>The tree shows it. The console of the source has all keys.</p>
+      <Empty icon="key" title="This edge has only some of the keys">
+        <p>The tree shows them. The console of the source has all keys.</p>
       </Empty>
     );
   }
   if (prefix === '' && readable.value !== null) {
     return (
-      <Empty icon="lock" title="You may read a part of the keys">
-        <p>The tree shows it. An administrator can add more to your roles.</p>
+      <Empty icon="lock" title="You may read only some of the keys">
+        <p>The tree shows them. An administrator can add more to your roles.</p>
       </Empty>
     );
   }
@@ -137,7 +137,7 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
     <>
       {loaded.unreadable > 0 && (
         <p class="note">
-          {loaded.unreadable} keys are no text and can't be shown. <code>cairn range</code> lists them.
+          {loaded.unreadable} keys are not text and can't be shown. <code>cairn range</code> lists them.
         </p>
       )}
       <VirtualList

@@ -208,7 +208,11 @@ export async function restoreKey(key: string, at: number, ifRevision?: number): 
   }
   if (then.expiresAtMs !== null && then.expiresAtMs <= clusterNow()) {
     const command = `cairn restore ${keyWord(key)} --at ${at} --ttl 0`;
-    throw new ApiError(0, 'expired', `It ended at ${clockTime(then.expiresAtMs)}. To write it for ever: ${command}`);
+    throw new ApiError(
+      0,
+      'expired',
+      `It expired at ${clockTime(then.expiresAtMs)}. To restore it without an expiry: ${command}`,
+    );
   }
   const revision = await writeKey(key, then.text ?? (await readBytes(key, at)), {
     contentType: then.contentType,

@@ -191,7 +191,7 @@ function DeleteDialog({ prefix, onClose, onDeleted }: DeleteDialogProps): JSX.El
       <Field
         label={
           <>
-            To go on, type <code>{wanted}</code>
+            To continue, type <code>{wanted}</code>
           </>
         }
         value={typed}

@@ -39,7 +39,7 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
         const rest =
           leftOut.length === 0
             ? ''
-            : `. Left out, as they are no JSON or have expired: ${leftOut.slice(0, 3).join(', ')}`;
+            : `. Left out, as they are not JSON or have expired: ${leftOut.slice(0, 3).join(', ')}`;
         say(`Restored ${count(number - leftOut.length, 'key')}${rest}`);
       }}
     >
@@ -50,8 +50,8 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
       ) : (
         <>
           <p>
-            {count(number, 'key has', 'keys have')} changed since then. All of them become what they were, in one
-            transaction. If somebody changes one of them meanwhile, nothing is written.
+            {count(number, 'key has', 'keys have')} changed since then. All of them are restored in one transaction. If
+            somebody changes one of them meanwhile, nothing is written.
           </p>
           <ul class="differences" tabIndex={0} aria-label="What will happen">
             {found.slice(0, SHOWN).map(({ key, before, current }) => (

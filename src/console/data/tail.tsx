@@ -87,8 +87,8 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
         <span>{rate >= 10 ? `${shortNumber(Math.round(rate))} changes/s` : count(total.current, 'change')}</span>
         {hasGap && <span class="warning">Some changes are missing: the connection was lost for too long.</span>}
         <span class="spacer" />
-        <Button icon={isPaused ? 'play' : 'pause'} title="Pause or go on (p)" onClick={() => setPaused(!isPaused)}>
-          {isPaused ? 'Go on' : 'Pause'}
+        <Button icon={isPaused ? 'play' : 'pause'} title="Pause or resume (p)" onClick={() => setPaused(!isPaused)}>
+          {isPaused ? 'Resume' : 'Pause'}
         </Button>
         <Button onClick={() => setRows([])}>Clear</Button>
       </div>
@@ -97,7 +97,7 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
           <p>Open a group in the tree to follow its changes.</p>
         </Empty>
       ) : state === 'elsewhere' ? (
-        <Empty icon="key" title="This edge has a part of the keys">
+        <Empty icon="key" title="This edge has only some of the keys">
           <p>Open a group in the tree to follow its changes.</p>
         </Empty>
       ) : rows.length === 0 ? (

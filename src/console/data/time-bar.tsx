@@ -52,7 +52,7 @@ export function TimeBar({
         <Button
           icon="next"
           label="After the next change"
-          blocked={at === undefined ? 'You see the present' : null}
+          blocked={at === undefined ? 'You are viewing the current data' : null}
           onClick={() => change({ at: momentAfter(marks, at!) }, 'replace')}
         />
       </div>

@@ -83,8 +83,8 @@ export function TreeView(): JSX.Element {
 
   if (shown.length === 0) {
     return (
-      <Empty icon="search" title={root.value === '' ? 'No keys yet' : 'Nothing begins so'}>
-        {root.value !== '' && <p>Keys are found by their beginning. Upper and lower case differ.</p>}
+      <Empty icon="search" title={root.value === '' ? 'No keys yet' : 'No key has this prefix'}>
+        {root.value !== '' && <p>The search matches key prefixes, and is case-sensitive.</p>}
       </Empty>
     );
   }

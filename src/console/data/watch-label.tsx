@@ -5,7 +5,7 @@ const TEXTS = {
   live: 'Live',
   connecting: 'Connecting…',
   paused: 'Paused',
-  forbidden: 'No right to follow this',
+  forbidden: 'No right to watch these keys',
   elsewhere: 'Not on this edge',
 };
 

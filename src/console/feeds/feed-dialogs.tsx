@@ -45,7 +45,7 @@ export function ReplayDialog({ feed, onChanged, onClose }: FeedDialogProps): JSX
     >
       <p>
         {revision > 0 && `The sink has all changes up to ${clockTime(timeOf(revision))}. `}
-        An earlier begin sends changes again. A later one skips changes for good.
+        An earlier start sends changes again. A later start skips changes permanently.
       </p>
       <StartFields form={form} isFiles={isFiles} onChange={(change) => setForm((last) => ({ ...last, ...change }))} />
     </Confirm>
@@ -69,7 +69,7 @@ export function SkipDialog({ feed: { name, failedBatch }, onChanged, onClose }: 
       }}
     >
       <p>{batchText(batch)}</p>
-      <p>The feed gives up this batch, and goes on with the next change.</p>
+      <p>The feed discards this batch, and continues with the next change.</p>
     </Confirm>
   );
 }
@@ -88,7 +88,9 @@ export function DeleteFeedDialog({ feed: { name }, onChanged, onClose }: FeedDia
         say(`Deleted the feed ${name}`);
       }}
     >
-      <p>Its checkpoint and its secrets are deleted, and nothing more is delivered. What the sink has stays there.</p>
+      <p>
+        Its checkpoint and its secrets are deleted, and nothing more is delivered. Delivered data stays in the sink.
+      </p>
     </Confirm>
   );
 }

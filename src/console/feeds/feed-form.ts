@@ -81,7 +81,8 @@ export function whyNotCreated(form: FeedForm, taken: readonly string[]): string 
     return 'The filter is not valid JSON';
   if (kind === null) return 'Type a sink: https://hooks.example/path, nats://host:4222, s3://bucket/prefix or /folder';
   if (kind === 'nats' && subject.trim() === '') return 'Type a subject first';
-  if (kind === 's3' && (accessKeyId === '') !== (secretAccessKey === '')) return 'Give both parts of the key, or none';
+  if (kind === 's3' && (accessKeyId === '') !== (secretAccessKey === ''))
+    return 'Enter both the access key ID and the secret, or neither';
   return whyNoStart(form);
 }
 

@@ -86,7 +86,7 @@ function FirstSteps({ list }: { readonly list: FeedList }): JSX.Element {
         </Card>
       )}
       {allowed.length === 0 && (
-        <Card name="feed-allow" title="This node may connect to no sink">
+        <Card name="feed-allow" title="This node allows no sinks">
           <div class="card-body">
             <Code text="cairn serve --feed-allow https://hooks.example/cairn,nats://bus:4222,s3://lake/cairn,/mnt/feeds" />
             <p>

@@ -79,7 +79,7 @@ export function NewFeedDialog({ list, onCreated, onClose }: NewFeedDialogProps):
         label="Sink"
         {...field('to')}
         suggestions={list.allowed}
-        hint={visible(`This node allows ${list.allowed.join(', ')}, and what lies below.`)}
+        hint={visible(`This node allows ${list.allowed.join(', ')}, and paths under them.`)}
       />
       <SinkFields kind={kind} field={field} />
       <StartFields form={form} isFiles={isFiles(kind)} onChange={change} />
@@ -115,7 +115,7 @@ function SinkFields({ kind, field }: { readonly kind: SinkKind | null; readonly 
   if (kind === 'nats') {
     return (
       <>
-        <Field label="Subject" {...field('subject')} hint="A JetStream stream must take it." />
+        <Field label="Subject" {...field('subject')} hint="A JetStream stream must capture this subject." />
         <Field label="Token" type="password" {...field('token')} hint={stored} />
       </>
     );
@@ -138,7 +138,7 @@ function ShownOnce({ name, secret, onClose }: ShownOnceProps): JSX.Element {
       </p>
       <Code text={secret} label="Copy the secret" />
       <p class="note">
-        <code>cairn feed update {name} --new-secret</code> makes another one.
+        <code>cairn feed update {name} --new-secret</code> generates a new secret.
       </p>
     </Notice>
   );

@@ -56,7 +56,7 @@ export function NewIndexDialog({ proposal, onClose }: NewIndexDialogProps): JSX.
       />
       <Field label="Name" value={name} onInput={setTypedName} isFirst={proposal !== undefined} />
       <p>
-        The index is built in the background, while reads and writes go on. It makes writes of its keys a bit slower.
+        The index is built in the background, while reads and writes continue. It makes writes of its keys a bit slower.
       </p>
     </Confirm>
   );
@@ -64,7 +64,7 @@ export function NewIndexDialog({ proposal, onClose }: NewIndexDialogProps): JSX.
 
 function whyNoName(name: string): string | null {
   if (name === '') return 'Type a name first';
-  return name === '.' || name === '..' ? "A browser can't send this name in a path" : null;
+  return name === '.' || name === '..' ? 'This name cannot be used in a URL. Choose another name' : null;
 }
 
 interface DeleteIndexDialogProps {

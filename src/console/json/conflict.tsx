@@ -24,7 +24,7 @@ export function Conflict({ noun, theirs, mine, isJson, onDiscard, onKeep }: Conf
           Nothing is overwritten.
         </p>
         <div class="actions">
-          <Button onClick={onDiscard}>{theirs === null && isKey ? 'Drop my text' : 'Take theirs'}</Button>
+          <Button onClick={onDiscard}>{theirs === null && isKey ? 'Discard my changes' : 'Take theirs'}</Button>
           <Button kind="primary" onClick={onKeep}>
             Keep mine
           </Button>

@@ -28,7 +28,7 @@ export function S3Fields({ field, secretHint, children }: S3FieldsProps): JSX.El
       <Field
         label="Endpoint"
         {...field('endpoint')}
-        hint="The URL of the store. Empty: that of the nodes, or Amazon."
+        hint="The URL of the S3 service. Leave empty for the nodes' setting, or Amazon S3."
       />
       <Field label="Region" {...field('region')} />
       {children}
@@ -39,7 +39,7 @@ export function S3Fields({ field, secretHint, children }: S3FieldsProps): JSX.El
       <Field
         label="Access key ID"
         {...field('accessKeyId')}
-        hint="Empty: each node takes its own variables, ~/.aws or role."
+        hint="Leave empty to let each node use its own variables, ~/.aws or role."
       />
       <Field label="Secret access key" type="password" {...field('secretAccessKey')} hint={secretHint} />
     </>

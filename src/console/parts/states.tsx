@@ -46,7 +46,7 @@ const TITLES: Readonly<Record<string, string>> = {
   no_answer: 'No connection',
   no_cookie: 'The login is lost',
   unauthenticated: 'Not logged in',
-  history_gone: 'This moment is gone',
+  history_gone: 'This time is no longer in the history',
   unavailable: 'Not available now',
   schema_violation: 'The value does not fit its schema',
   read_only: 'Read-only mode',

@@ -81,7 +81,7 @@ function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.El
         Keys that are written after this dialog opened are skipped. If you cancel, the changes so far remain.
       </p>
       <Field
-        label={isPatch ? 'Merge patch or JSON patch' : 'To go on, type "delete"'}
+        label={isPatch ? 'Merge patch or JSON patch' : 'To continue, type "delete"'}
         value={typed}
         onInput={setTyped}
       />

@@ -152,7 +152,7 @@ export interface FormProblem {
 /** Why no request can be made of the form. The node checks everything else. */
 export function problemOf({ mode, filter, groupBy, compute, limit }: QueryForm): FormProblem | null {
   const syntax = filter.trim() === '' ? null : syntaxProblem(fromRelaxedJson(filter).json);
-  if (syntax !== null) return { path: '/filter', message: `the filter is no JSON: ${syntax.message}` };
+  if (syntax !== null) return { path: '/filter', message: `the filter is not valid JSON: ${syntax.message}` };
   if (mode === 'find') return null;
   if (!/^(?:[1-9]\d*)?$/.test(limit.trim()))
     return { path: '/limit', message: 'expected a number of groups, such as 10' };

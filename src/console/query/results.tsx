@@ -76,7 +76,7 @@ function NoAnswer({ form, run, isRefused, onAsk }: ResultsProps): JSX.Element {
   if (isRefused) {
     return (
       <Empty icon="warning" title="The query did not run">
-        <p>Correct what the message above names, and run it again.</p>
+        <p>Correct the error above, and run the query again.</p>
       </Empty>
     );
   }
@@ -97,7 +97,7 @@ function NoAnswer({ form, run, isRefused, onAsk }: ResultsProps): JSX.Element {
     <Empty icon="search" title="Find values by their content">
       <p>
         Type a prefix and a filter in the syntax of MongoDB, and press Run. A path such as <code>address.city</code>{' '}
-        leads into a value.
+        selects a nested member.
       </p>
       <p class="mono">{OPERATORS}</p>
     </Empty>
@@ -106,12 +106,12 @@ function NoAnswer({ form, run, isRefused, onAsk }: ResultsProps): JSX.Element {
 
 /** How the next try differs, where the same query would fail again. */
 function remedyOf(error: unknown, { index, timeout, at }: QueryForm): { label: string; fields: Partial<QueryForm> } {
-  const { code, message } = error instanceof ApiError ? error : { code: '', message: '' };
+  const { code, details } = error instanceof ApiError ? error : { code: '', details: {} };
   if (index !== undefined && (code === 'index_refused' || code === 'index_not_found')) {
     return { label: 'Run with the best plan', fields: { index: undefined } };
   }
   // A filter that needs too many steps for one value has this code too, and no time helps it.
-  if (code === 'query_too_slow' && message.includes('timeout') && timeout < MAX_TIMEOUT_SECONDS) {
+  if (code === 'query_too_slow' && 'timeoutMs' in details && timeout < MAX_TIMEOUT_SECONDS) {
     return { label: 'Run with the longest timeout', fields: { timeout: MAX_TIMEOUT_SECONDS } };
   }
   if (code === 'history_gone' && at !== undefined) return { label: 'Query the present', fields: { at: undefined } };

@@ -90,7 +90,7 @@ function summaryOf({ checked, count: misfits, items, unchecked = [] }: SchemaRep
     `${count(checked, 'value')} checked: ${misfits === 0 ? 'all fit' : count(misfits, 'does not fit', 'do not fit')}.`,
   ];
   if (misfits > items.length) sentences.push(`These are the first ${items.length}; “cairn schema check” lists all.`);
-  if (unchecked.length > 0) sentences.push(`Nothing checks these keywords: ${unchecked.join(', ')}.`);
-  if (isOutdated) sentences.push('The schema has changed since.');
+  if (unchecked.length > 0) sentences.push(`These keywords are not validated: ${unchecked.join(', ')}.`);
+  if (isOutdated) sentences.push('The schema has changed since this check.');
   return sentences.join(' ');
 }

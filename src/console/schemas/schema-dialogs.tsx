@@ -90,7 +90,7 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
       <p>
         {above === undefined
           ? 'Any value can then be written under this prefix.'
-          : `The schema of ${visible(above.prefix)} then counts for this prefix.`}{' '}
+          : `The schema of ${visible(above.prefix)} then applies to this prefix.`}{' '}
         Stored values stay as they are.
       </p>
     </Confirm>
@@ -105,12 +105,12 @@ async function mustBeUnchanged(prefix: string, shown: PrefixSchema | undefined):
   const found = (await readSchemas()).find((schema) => schema.prefix === prefix);
   if (found?.text === shown?.text && found?.mode === shown?.mode) return;
   void readSchemasAgain();
-  throw new ApiError(0, 'changed_meanwhile', 'somebody has changed this schema meanwhile. Look at it first');
+  throw new ApiError(0, 'changed_meanwhile', 'someone else changed this schema. Review their change before saving');
 }
 
 function sentenceOf(done: string, { unchecked = [], pending = [] }: SchemaChange): string {
   const sentences = [done];
-  if (pending.length > 0) sentences.push(`It does not hold in ${count(pending.length, 'partition')} yet`);
+  if (pending.length > 0) sentences.push(`It is not in effect in ${count(pending.length, 'partition')} yet`);
   if (unchecked.length > 0) sentences.push(`Nothing checks these keywords: ${unchecked.join(', ')}`);
   return sentences.join('. ');
 }

@@ -72,12 +72,12 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
   const stored = storedSchema(prefix);
   const draft = drafts.value.get(prefix);
   const problem = syntaxProblem(text.value);
-  const noJson = problem === null ? null : `This is no JSON: ${problem.message}`;
+  const noJson = problem === null ? null : `This is not valid JSON: ${problem.message}`;
   const isConflict = draft !== undefined && draft.base?.text !== stored?.text;
   const saveBlocked =
     blocked ??
     noJson ??
-    (isConflict ? 'Say first what to do with the change of somebody else' : null) ??
+    (isConflict ? 'Someone else changed this schema. Resolve the conflict before saving.' : null) ??
     (stored !== undefined && draft === undefined ? 'Nothing has changed' : null);
   const otherMode = stored?.mode === 'warn' ? 'enforce' : 'warn';
   const close = (): void => setDialog(null);

@@ -40,7 +40,7 @@ function SchemaList(): JSX.Element {
     <>
       <PageHead
         title="Schemas"
-        text="A JSON Schema checks each value that is written under its prefix. The longest prefix counts."
+        text="A JSON Schema checks each value that is written under its prefix. The longest prefix applies."
       />
       <EntryList
         noun="schema"
@@ -104,7 +104,7 @@ function NewSchemaDialog({ onClose }: { readonly onClose: () => void }): JSX.Ele
 }
 
 function whyNoPrefix(prefix: string): string | null {
-  if (prefix === '') return 'Type a prefix first. There is no schema for all keys';
-  if (prefix === '.' || prefix === '..') return "A browser can't send this prefix in a path";
+  if (prefix === '') return 'Type a prefix first. A schema cannot apply to all keys';
+  if (prefix === '.' || prefix === '..') return 'This prefix cannot be used in a URL';
   return new Blob([prefix]).size > MAX_PREFIX_BYTES ? `A prefix has at most ${MAX_PREFIX_BYTES} bytes` : null;
 }

@@ -64,7 +64,7 @@ function valueOf(members: Members): Pick<Entry, 'value' | 'contentType'> {
   const value = members.get('value');
   if (members.has('value') === members.has('valueBase64')) throw new Error('expected one of "value" and "valueBase64"');
   if (value !== undefined) {
-    if (members.has('contentType')) throw new Error('expected "contentType" beside "valueBase64", found "value"');
+    if (members.has('contentType')) throw new Error('"contentType" requires "valueBase64" instead of "value"');
     return { value, contentType: '' };
   }
   const bytes = bytesOf(members, 'valueBase64');
@@ -83,7 +83,7 @@ function valueOf(members: Members): Pick<Entry, 'value' | 'contentType'> {
 function expiryOf(members: Members): Pick<Entry, 'ttlSeconds' | 'expiresAtMs'> {
   const ttl = members.get('ttl');
   const time = textOf(members, 'expiresAt');
-  if (ttl !== undefined && time !== null) throw new Error('expected "ttl" or "expiresAt", found both');
+  if (ttl !== undefined && time !== null) throw new Error('"ttl" and "expiresAt" cannot be combined');
   if (ttl !== undefined && !(Number(ttl) > 0)) throw new Error(`expected seconds above 0 in "ttl", found ${clip(ttl)}`);
   if (time !== null && (!TIME.test(time) || Number.isNaN(Date.parse(time)))) {
     throw new Error(`expected "expiresAt" as 2030-01-31T12:00:00.000Z, found "${clip(time)}"`);

@@ -176,7 +176,7 @@ export class Access {
   #mustSupport(change: AccessChange): void {
     this.refuseOnMirror();
     if (change.what === 'user' && hasLongSubject(change.name)) {
-      const what = 'a user name with a space or more than 100 characters behind its "#"';
+      const what = 'a user name with a space or more than 100 characters after its "#"';
       requireFeature(this.#options.features, 'long-subjects', what);
     }
     for (const rule of change.what === 'role' ? change.role.allow : []) {
@@ -199,7 +199,7 @@ export class Access {
     const missing = await this.#pendingNodes(set.epoch);
     if (missing.length === 0) return;
     const nodes = missing.join(', ');
-    const text = `expected every node to confirm that it knows the users; ${nodes} has not, and could admit anonymous clients`;
+    const text = `every node must confirm that it knows the users; ${nodes} has not, and could admit anonymous clients`;
     const advice =
       'try again when it runs and reaches the others, or if it is gone for good, remove it with `cairn node remove`';
     throw new CairnError('access_refused', `${text}; ${advice}`);
@@ -211,9 +211,10 @@ export class Access {
     const timeoutMs = KNOWN_MS + 2 * roundTrips.longestMs;
     const { pending } = await barrier(clock, [nodeId, ...others()], timeoutMs, async (node, leftMs) => {
       const known = await this.#endpoint.call(node, { kind: 'known' }, leftMs);
-      if (known.epoch < epoch) throw new CairnError('not_ready', `node "${node}" has not applied epoch ${epoch} yet`);
+      if (known.epoch < epoch)
+        throw new CairnError('not_ready', `node "${node}" has not applied epoch ${epoch} of the access settings yet`);
       if (needsConfirmation && known.ageMs === null)
-        throw new CairnError('not_ready', `node "${node}" has not confirmed its copy yet`);
+        throw new CairnError('not_ready', `node "${node}" has not confirmed its copy of the access settings yet`);
     });
     return pending;
   }

@@ -169,7 +169,10 @@ export function changed(current: AuthConfig | null, change: AccessChange, nowMs:
     if (found > most) throw new CairnError('too_large', `expected at most ${most} ${name}, found ${found}`);
   }
   if (set.users.length > 0 && !hasAdministrator(next)) {
-    throw new CairnError('access_refused', 'expected an administrator to remain, found none after this change');
+    throw new CairnError(
+      'access_refused',
+      'this change would remove the last administrator; give another user the admin right first',
+    );
   }
   return { ...next, epoch: set.epoch + 1 };
 }
@@ -192,7 +195,7 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
       mustHave('user', set.users, token.user);
       const valid = set.tokens.filter(({ expiresAtMs }) => expiresAtMs > nowMs);
       if (valid.filter(({ user }) => user === token.user).length >= MAX_TOKENS_OF_USER) {
-        const text = `expected at most ${MAX_TOKENS_OF_USER} tokens of user "${token.user}"; revoke some first`;
+        const text = `user "${token.user}" may have at most ${MAX_TOKENS_OF_USER} tokens; revoke some first`;
         throw new CairnError('access_refused', text);
       }
       return { ...set, tokens: [...valid, token] };
@@ -213,7 +216,7 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
       if (owner !== undefined && change.isCascading !== true) {
         throw new CairnError(
           'access_refused',
-          `user "${owner.name}" has the role "${name}"; take it from all users first`,
+          `user "${owner.name}" has the role "${name}"; remove it from all users first`,
         );
       }
       const users = set.users.map((user) => ({ ...user, roles: user.roles.filter((role) => role !== name) }));
@@ -308,7 +311,7 @@ function withoutToken(
   // One user must not fill the list. But dropping a revoked login would make it valid again.
   const known = set.users.find(({ name }) => name === user);
   if (known === undefined || known.password === '') {
-    const text = `expected at most ${MAX_REVOKED_OF_USER} revoked tokens of user "${user}"; ask an administrator`;
+    const text = `user "${user}" may have at most ${MAX_REVOKED_OF_USER} revoked tokens; ask an administrator`;
     throw new CairnError('access_refused', text);
   }
   // This ends all logins of the user, so none of them has to be listed.
@@ -325,7 +328,7 @@ function hasAdministrator(set: AuthConfig): boolean {
 }
 
 export function noAdministrator(): CairnError {
-  return new CairnError('access_refused', 'there is no administrator yet; `cairn init` makes the first one');
+  return new CairnError('access_refused', 'there is no administrator yet; `cairn init` creates the first one');
 }
 
 /** Throws `name_not_found`. */

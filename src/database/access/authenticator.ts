@@ -227,9 +227,7 @@ export class Authenticator implements IdentitySource {
     }
     const signer = signerOf(token, keys, true);
     if (signer === null || tokenId === undefined) {
-      throw refusedToken(
-        'expected a signature of a key of this cluster, found another one; the keys may have been replaced',
-      );
+      throw refusedToken('it is not signed by a key of this cluster; the keys may have been replaced');
     }
     const proof = { tokenId, expiresAtMs: exp * 1000, keyId: signer.id };
     return new Identity(this, sub, since === undefined ? proof : { ...proof, since });
@@ -244,20 +242,21 @@ export class Authenticator implements IdentitySource {
   #tooOld(): CairnError {
     const seconds = Math.round(this.#options.maxAgeMs / 1000);
     if (this.#isDamaged) {
-      const text = 'this node can not read who may do what, as one of its tables is damaged: see its log';
+      const text = 'this node cannot read the users and roles, because one of its tables is damaged: see its log';
       return new CairnError('unavailable', text);
     }
     const text =
       this.#confirmedMs === -Infinity
         ? 'this node has just started and does not know the rights of users yet; retry'
-        : `this node has not heard of changes of rights for more than ${seconds} s (--auth-max-age); ask another node`;
+        : `this node could not refresh its users and roles for more than ${seconds} s (--auth-max-age); ` +
+          'ask another node';
     return new CairnError('unavailable', text);
   }
 
   #noToken(): CairnError {
     const expected = 'expected a token in the header Authorization (Bearer ...), found none';
     if (this.hasUsers) return new CairnError('unauthenticated', expected);
-    const hint = 'there is no administrator yet: `cairn init` on the machine of a node makes the first one';
+    const hint = 'there is no administrator yet: `cairn init` on the machine of a node creates the first one';
     return new CairnError('unauthenticated', `${expected}; ${hint}`);
   }
 
@@ -309,7 +308,8 @@ export class Authenticator implements IdentitySource {
   /** A token for a user, signed with the newest key. Throws `unavailable` if there is none. */
   tokenFor(user: string, tokenId: string, expiresAtMs: number, since?: number): string {
     const keys = this.#keys.at(-1);
-    if (keys === undefined) throw new CairnError('unavailable', 'this node does not know the keys of the cluster yet');
+    if (keys === undefined)
+      throw new CairnError('unavailable', "this node does not know the cluster's signing keys yet");
     return signToken(keys, {
       iss: issuerOf(this.#options.clusterId),
       sub: user,

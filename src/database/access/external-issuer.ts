@@ -70,7 +70,7 @@ function mustBeCurrent({ exp, nbf = 0 }: Claims, nowMs: number): void {
   const seconds = (claim: number): number => Math.round(Math.abs(claim - nowMs / 1000));
   if (exp * 1000 + CLOCK_ERROR_MS <= nowMs) throw refusedToken(`it expired ${seconds(exp)} s ago; get a new one`);
   if (nbf * 1000 - CLOCK_ERROR_MS > nowMs) {
-    throw refusedToken(`it is valid only in ${seconds(nbf)} s ("nbf"); compare the clocks of the issuer and the nodes`);
+    throw refusedToken(`it becomes valid in ${seconds(nbf)} s ("nbf"); compare the clocks of the issuer and the nodes`);
   }
 }
 

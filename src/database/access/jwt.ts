@@ -91,7 +91,7 @@ export function parseToken(text: string): Token {
     throw refusedToken(`expected one of ${Object.keys(ALGORITHMS).join(', ')} in "alg", found ${quoted(alg)}`);
   }
   // `crit` lists extensions that a verifier must understand. Cairn supports none.
-  if ('crit' in header) throw refusedToken('expected no "crit" in its header, found one');
+  if ('crit' in header) throw refusedToken('its header has "crit", which is not supported');
   checkClaimTypes(claims);
   return { algorithm: alg as Token['algorithm'], keyId, claims: claims as unknown as Claims, text };
 }

@@ -183,9 +183,9 @@ export function passwordProblem({ length }: string): string | null {
 }
 
 function manyLogins(): CairnError {
-  return new CairnError('overloaded', 'many others are logging in; retry');
+  return new CairnError('overloaded', 'too many logins are in progress; retry');
 }
 
 function wrongPassword(): CairnError {
-  return new CairnError('unauthenticated', 'expected a user and its password, found another password or no such user');
+  return new CairnError('unauthenticated', 'wrong user name or password');
 }

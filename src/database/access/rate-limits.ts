@@ -49,7 +49,8 @@ export class RateLimit {
   /** Reuses the error object, because creating it costs more than rejecting the request. */
   refusal(retryAfter: number): CairnError {
     if (this.#refusal?.extra?.['retryAfter'] !== retryAfter) {
-      const text = `expected at most ${this.toString()} requests of one user or address, found more; try again in ${retryAfter} s`;
+      const text =
+        `the rate limit of ${this.toString()} for one user or address is exceeded; ` + `try again in ${retryAfter} s`;
       this.#refusal = new CairnError('rate_limited', text, { extra: { retryAfter } });
     }
     return this.#refusal;

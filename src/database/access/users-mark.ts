@@ -26,7 +26,7 @@ export class UsersMark {
       replaceCheckedJson(this.#disk, this.#path, { hasUsers: true });
       this.isSet = true;
     } catch (error) {
-      this.#logger.warn({ error: (error as Error).message }, 'could not write down that the cluster has users');
+      this.#logger.warn({ error: (error as Error).message }, 'could not record on disk that the cluster has users');
     }
   }
 

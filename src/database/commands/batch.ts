@@ -46,7 +46,7 @@ export const BATCH: CommandSpec<Batch> = {
       if (problem !== null) return problem;
     }
     if (repeatedKeys(operations).length === 0) return null;
-    return invalidRequest('expected each key once in a batch, found one twice');
+    return invalidRequest('a key appears twice in the batch');
   },
 
   evaluate({ operations }, state, limits, revision, rows) {

@@ -74,7 +74,7 @@ export function patchedContent(
   const parsed = format === 'merge' ? new MergePatch(patch) : new JsonPatch(patch);
   if (expiry !== null && parsed.isEmpty) {
     if (found !== null) return { ...found, expiry };
-    throw new CairnError('key_not_found', 'expected an existing key to set its expiry, found none');
+    throw new CairnError('key_not_found', 'cannot set the expiry of a key that does not exist');
   }
   const value = patched(parsed, found, maxBytes);
   onWork(value.length + (parsed instanceof JsonPatch ? parsed.readBytes : 0));

@@ -58,7 +58,7 @@ export function pageProblem({ keys, upTo }: DeleteUnchanged, maxKeys: number): C
   if (keys.length > maxKeys) return tooManyKeys(keys.length, maxKeys);
   for (let i = 1; i < keys.length; i++) {
     if (compareBytes(keys[i - 1]!.bytes, keys[i]!.bytes) < 0) continue;
-    return invalidRequest(`keys[${i}]: expected a key behind the one before, found another one`);
+    return invalidRequest(`keys[${i}]: the keys must be unique and in ascending order`);
   }
   return firstProblem(keys, keyProblem);
 }

@@ -45,6 +45,6 @@ export class Effort {
 }
 
 function tooMuch(does: string, maxBytes: number): CairnError {
-  const expected = `expected a transaction that ${does} at most ${maxBytes} bytes of values`;
-  return new CairnError('too_large', `${expected}, found more; use several`);
+  const expected = `the transaction ${does} more than ${maxBytes} bytes of values`;
+  return new CairnError('too_large', `${expected}; split it into several transactions`);
 }

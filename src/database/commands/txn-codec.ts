@@ -54,7 +54,7 @@ function compareOf(key: Key, { operator: number, revision, exists, value, path }
 function operationOf(fields: OperationFields, partitionCount: number, list: string, i: number): TxnOperation {
   const { put, delete: deletion, get, patch, increment } = fields;
   if (put?.condition || deletion?.condition || patch?.condition) {
-    throw invalidRequest(`${list}[${i}]: expected no condition, found one: conditions belong into compare`);
+    throw invalidRequest(`${list}[${i}]: an operation cannot have a condition; put the condition in compare`);
   }
   const key = keyOf((put ?? deletion ?? patch ?? increment ?? get)?.key, partitionCount);
   // Without a condition, as checked above.

@@ -111,7 +111,7 @@ export function isGet({ kind }: TxnOperation): boolean {
  */
 export function lengthProblem(...lengths: readonly number[]): CairnError | null {
   if (Math.max(...lengths) === 0) {
-    return invalidRequest('expected a transaction that names a key, found an empty one');
+    return invalidRequest('the transaction is empty; it must name at least one key');
   }
   return longListProblem(lengths);
 }

@@ -73,8 +73,8 @@ export function firstProblem<T>(list: readonly T[], problemOf: (each: T) => Cair
 /** Returns why an entry of this size can't be written, or null. */
 export function entryProblem(bytes: number, indexRows: number, maxEntryBytes: number): CairnError | null {
   if (indexRows <= MAX_INDEX_ROWS) return bytes <= maxEntryBytes ? null : tooLarge(bytes, maxEntryBytes);
-  const expected = `expected a write that changes at most ${MAX_INDEX_ROWS} index rows in one partition`;
-  return new CairnError('too_large', `${expected}, found more; write fewer keys at once`, {
+  const expected = `a write may change at most ${MAX_INDEX_ROWS} index rows in one partition`;
+  return new CairnError('too_large', `${expected}; write fewer keys at once`, {
     extra: { maxIndexRows: MAX_INDEX_ROWS },
   });
 }

@@ -79,7 +79,8 @@ export class EtcdKeyspace {
   requireUsable(): void {
     const { features, settings } = this.#options;
     requireFeature(features, 'etcd', 'the etcd API');
-    if (!settings.role.isKnown) throw new CairnError('unavailable', 'this node may belong to a mirror; retry');
+    if (!settings.role.isKnown)
+      throw new CairnError('unavailable', 'this node does not know yet whether its cluster is a mirror; retry');
     settings.refuseOnMirror('calls of the etcd API');
   }
 
@@ -119,7 +120,8 @@ export class EtcdKeyspace {
       group.appliedIndex === 0 || this.#options.settings.role.isSourceAt(group, group.appliedRevision);
     if (await isPromoted()) return;
     await this.position();
-    if (!(await isPromoted())) throw new CairnError('unavailable', 'this replica lags behind the promotion; retry');
+    if (!(await isPromoted()))
+      throw new CairnError('unavailable', 'this replica has not caught up since the standby was promoted; retry');
   }
 
   /** The round begins after all reads of this loop turn have arrived, so its position serves them all. */

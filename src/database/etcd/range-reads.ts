@@ -173,11 +173,12 @@ function revisionOf({ revision }: RangeRequest, position: Position): Revision {
 }
 
 function mustBeWanted({ reader }: Snapshot): void {
-  if (reader.caller?.isOpen === false) throw new CairnError('deadline_exceeded', 'the client no longer waits');
+  if (reader.caller?.isOpen === false)
+    throw new CairnError('deadline_exceeded', 'the client has cancelled the request');
 }
 
 function memoryRefusal({ bytes }: Selection): CairnError {
   if (bytes <= MAX_RANGE_RESPONSE_BYTES) return new CairnError('overloaded', 'too many large ranges at once; retry');
-  const expected = `expected a range of at most ${MAX_RANGE_RESPONSE_BYTES} bytes`;
-  return new CairnError('too_large', `${expected}, found more; read it in pages, with a limit`);
+  const expected = `the range exceeds ${MAX_RANGE_RESPONSE_BYTES} bytes`;
+  return new CairnError('too_large', `${expected}; read it in pages, with a limit`);
 }

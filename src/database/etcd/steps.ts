@@ -42,9 +42,12 @@ export class EnableStep extends Step {
 }
 
 function notEmpty(key: Uint8Array): CairnError {
-  const expected = 'expected no key "state{etcd}" and no keys under "{etcd}" or "leases{etcd}"';
+  const expected = 'the etcd API reserves "state{etcd}" and the keys under "{etcd}" and "leases{etcd}"';
   const found = JSON.stringify(Buffer.from(key).toString().slice(0, 200));
-  return new CairnError('precondition_failed', `${expected}, found ${found}; move or delete these keys first`);
+  return new CairnError(
+    'precondition_failed',
+    `${expected}, but the cluster has ${found}; move or delete these keys first`,
+  );
 }
 
 const HEARTBEAT_KEY = systemKey(Buffer.from('etcd-heartbeat'));

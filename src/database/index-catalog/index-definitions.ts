@@ -62,8 +62,8 @@ function parseFields(fields: unknown): readonly string[] {
       const remedy = 'for the skus of a list of items, write "items.sku[]"';
       throw invalidQuery(where, `expected "[]" only once, at the end of a path, found ${shown(field)}; ${remedy}`);
     }
-    if (paths.has(canonical)) throw invalidQuery(where, `expected each path once, found ${shown(field)} again`);
-    if (hasArray && text !== field) throw invalidQuery(where, 'expected "[]" in at most one field, found a second');
+    if (paths.has(canonical)) throw invalidQuery(where, `the path ${shown(field)} appears twice`);
+    if (hasArray && text !== field) throw invalidQuery(where, 'only one field of an index may have "[]"');
     paths.add(canonical);
     hasArray ||= text !== field;
     return field;

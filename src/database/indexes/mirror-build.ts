@@ -100,7 +100,7 @@ export class MirrorBuildStep extends IndexStep {
   }
 
   override refusal(): CairnError | null {
-    if (!this.#page.isValid) return new CairnError('not_ready', 'a flush has overtaken the build of an index');
+    if (!this.#page.isValid) return new CairnError('not_ready', 'a memtable flush has interrupted the index build');
     return super.refusal();
   }
 

@@ -93,7 +93,8 @@ export class BestItems {
   /** Takes the entry of a partial result at `at`, and returns where the next one begins. */
   merge(partial: Uint8Array, at: number): number {
     const end = at + LENGTHS_BYTES > partial.length ? Infinity : at + sizeAt(partial, at);
-    if (end > partial.length) throw new CairnError('protocol_error', 'expected whole items of a query, found a part');
+    if (end > partial.length)
+      throw new CairnError('protocol_error', 'the partial result of a query ends within an item');
     const rank = showRank(this.#merged, partial, at);
     // All remaining entries rank after this entry.
     if (!this.admits(rank)) return partial.length;

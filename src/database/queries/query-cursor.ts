@@ -48,7 +48,7 @@ export function decodeQueryCursor(text: string, request: QueryRequest): QueryCur
   const token = Buffer.from(text, 'base64url');
   if (token.length < ORDER_AT || token[0] !== VERSION || token.toString('base64url') !== text) throw notACursor();
   if (readUint32(token, 1) !== checksumOf(token, request)) {
-    throw invalidCursor('expected the prefix, filter and sort of the page before, found others');
+    throw invalidCursor('the prefix, filter and sort must be the same as for the previous page');
   }
   const revision = readUint53(token, REVISION_AT);
   const fieldsAt = ORDER_AT + readUint32(token, ORDER_AT - 4) + 4;
@@ -59,7 +59,7 @@ export function decodeQueryCursor(text: string, request: QueryRequest): QueryCur
   const order = request.sort.length > 0 ? request.sort : orderOf(token.toString('utf8', ORDER_AT, fieldsAt - 4));
   if (keyAt - fieldsAt > order.length * MAX_ORDER_KEY_BYTES) throw notACursor();
   if (request.at !== null && request.at !== revision) {
-    throw invalidCursor(`expected no "at", or the revision ${revision} of the page before, found ${request.at}`);
+    throw invalidCursor(`expected no "at", or the revision ${revision} of the previous page, found ${request.at}`);
   }
   const after = { fields: new Uint8Array(token.subarray(fieldsAt, keyAt)), key: new Uint8Array(token.subarray(keyAt)) };
   return { revision, order, after };
@@ -89,7 +89,7 @@ function checksumOf(token: Buffer, { prefix, filter, sort }: QueryRequest): numb
 }
 
 function notACursor(): CairnError {
-  return invalidCursor('expected one of an earlier page of a query, found other text');
+  return invalidCursor('not a valid query cursor; pass the cursor of the previous page unchanged');
 }
 
 function invalidCursor(why: string): CairnError {

@@ -102,7 +102,7 @@ export class QueryRun implements PageReader {
 
   check(): void {
     if (this.#ending !== null) throw this.#ending;
-    if (this.#client.caller?.isOpen === false) throw new CairnError('unavailable', 'the client is gone');
+    if (this.#client.caller?.isOpen === false) throw new CairnError('unavailable', 'the client has disconnected');
     const refusal = this.#client.refusal?.() ?? null;
     if (refusal !== null) throw refusal;
   }
@@ -253,7 +253,9 @@ export class QueryRun implements PageReader {
 function tooSlow(timeoutMs: number, suggestedIndex: IndexDefinitionJson | null): CairnError {
   const remedy = suggestedIndex === null ? 'choose a longer prefix' : 'create the suggested index';
   const text = `the query took longer than its timeout of ${timeoutMs / 1000} s; ${remedy}, or raise "timeout"`;
-  return new CairnError('query_too_slow', text, suggestedIndex === null ? {} : { extra: { suggestedIndex } });
+  return new CairnError('query_too_slow', text, {
+    extra: { timeoutMs, ...(suggestedIndex !== null && { suggestedIndex }) },
+  });
 }
 
 /** The rest of an answer behind its last item or group. */

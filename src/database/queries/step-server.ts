@@ -51,7 +51,7 @@ export class StepServer {
     if (!this.#permits.tryAcquire()) {
       throw new CairnError(
         'overloaded',
-        `${MAX_CONCURRENT_STEPS} steps of other nodes' queries are under way here; retry`,
+        `this node is already running ${MAX_CONCURRENT_STEPS} query steps for other nodes; retry`,
       );
     }
     let collector: Collector | undefined;
@@ -99,6 +99,6 @@ function collectorFor({ task, bound }: StepRequest): Collector {
   try {
     return collectorOf(task, bound);
   } catch (error) {
-    throw new CairnError('protocol_error', 'expected a query and its plan, found something else', { cause: error });
+    throw new CairnError('protocol_error', 'another node has sent an invalid query or plan', { cause: error });
   }
 }

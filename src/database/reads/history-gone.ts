@@ -4,9 +4,13 @@ import type { Engine } from '../../storage/engine/engine.js';
 import type { RevisionPin } from '../../storage/engine/tree/history.js';
 
 export function historyGone(revision: Revision, floor: Revision): CairnError {
-  return new CairnError('history_gone', `revision ${revision} is below the history floor ${floor}`, {
-    extra: { minRevision: floor },
-  });
+  return new CairnError(
+    'history_gone',
+    `revision ${revision} is no longer in the history, which begins at revision ${floor}`,
+    {
+      extra: { minRevision: floor },
+    },
+  );
 }
 
 /** Keeps the versions at `revision` from compaction. Throws `history_gone` if it is too late. */

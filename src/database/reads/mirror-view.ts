@@ -94,7 +94,8 @@ export class MirrorView {
         timer.cancel();
         this.#listeners.delete(moved);
         if (revision <= this.revision) return resolve();
-        const text = `expected the mirror to reach revision ${revision} of its source, found it at ${this.revision}; retry`;
+        const text =
+          `the mirror has not reached revision ${revision} of its source yet, and is at ${this.revision}; ` + 'retry';
         reject(new CairnError('unavailable', text));
       };
       const moved = (): void => {
@@ -107,5 +108,5 @@ export class MirrorView {
 }
 
 export function noWatermark(): CairnError {
-  return new CairnError('unavailable', 'this mirror has no whole copy of its source yet; see `cairn mirror status`');
+  return new CairnError('unavailable', 'this mirror has no complete copy of its source yet; see `cairn mirror status`');
 }

@@ -84,6 +84,6 @@ export class LongChecks {
 }
 
 function overloaded(bytes: number): CairnError {
-  const text = `values with ${bytes} bytes wait to be checked with their schemas, and nothing was written; retry`;
+  const text = `${bytes} bytes of values are already queued for schema validation, so nothing was written; retry`;
   return new CairnError('overloaded', text);
 }

@@ -74,7 +74,7 @@ export class SchemaCache {
       this.#adopted[partition] = adopted;
     }
     if (adopted.epoch <= this.epoch) return null;
-    return new CairnError('not_ready', `the schemas of partition ${partition} are being read`);
+    return new CairnError('not_ready', `the schemas of partition ${partition} are still loading`);
   }
 
   isBehind({ partition }: Group): boolean {
@@ -104,7 +104,10 @@ export class SchemaCache {
     if (nowMs - this.#loggedMs < LOG_EVERY_MS) return;
     this.#loggedMs = nowMs;
     const fields = { prefix, ...loggedViolation(first!, schema), warnings: this.warnings };
-    this.#options.logger.warn(fields, 'a value does not fit its schema, which only warns');
+    this.#options.logger.warn(
+      fields,
+      'a value does not fit its schema, and is accepted because the schema is in warn mode',
+    );
   }
 }
 

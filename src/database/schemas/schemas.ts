@@ -155,7 +155,8 @@ export class Schemas {
     if (host.groups[partition] === undefined) {
       throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
     }
-    if (known.epoch < epoch) throw new CairnError('not_ready', `this node has not heard of schemas ${epoch} yet`);
+    if (known.epoch < epoch)
+      throw new CairnError('not_ready', `this node has not received epoch ${epoch} of the schemas yet`);
     return new Promise((resolve, reject) => {
       const refusal = writer.write(partition, new AdoptStep(), (outcome) => {
         if (outcome instanceof CairnError) reject(outcome);

@@ -92,7 +92,7 @@ export class FilteredWriteStep {
     const { items, cursor, revision: readTimestamp } = await this.#readPage();
     const { unchangedSince, isDry, position } = this.#request;
     if ((unchangedSince ?? 0) > readTimestamp) {
-      throw invalidRequest(`ifUnchangedSince: expected a revision of the past, found ${unchangedSince}`);
+      throw invalidRequest(`ifUnchangedSince: revision ${unchangedSince} is in the future`);
     }
     this.#lastRevision = readTimestamp;
     const counts = this.#counts;
@@ -135,7 +135,8 @@ export class FilteredWriteStep {
     if (cause === undefined) return;
     if (counts.changed === 0 && this.#errors.every(({ code }) => code === cause.code)) throw cause;
     // A code such as `unavailable` promises that nothing was written, and clients would repeat the step.
-    const message = `stopped after at least ${counts.changed} writes of this step, by ${cause.code}: ${cause.message}`;
+    const message =
+      `stopped after at least ${counts.changed} writes of this step, because of ${cause.code}: ` + `${cause.message}`;
     throw new CairnError('deadline_exceeded', message, { cause });
   }
 

@@ -81,7 +81,7 @@ export class CommitStep extends Step {
     const { live, others, host } = this.#options;
     const { term } = live.attempt;
     if (!live.isOpen || (raft.term !== term && !bugPlanted('txn-attempt-outlives-term'))) {
-      return new CairnError('not_leader', 'the partition got another leader before the transaction was committed');
+      return new CairnError('not_leader', "the partition's leader changed before the transaction was committed");
     }
     if (this.above > host.latestTrusted) return tooFarAhead();
     const hasExpired = others.some(({ prepared }) => prepared.ends <= revision);

@@ -183,8 +183,8 @@ export class Coordinator {
 
   #admit(bytes: number): CairnError | null {
     if (this.#runningBytes + bytes > MAX_RUNNING_BYTES) {
-      const expected = `expected transactions of at most ${MAX_RUNNING_BYTES} bytes together to wait for their partitions`;
-      return new CairnError('overloaded', `${expected}, found more; retry`);
+      const expected = `the transactions in progress exceed this node's limit of ${MAX_RUNNING_BYTES} bytes`;
+      return new CairnError('overloaded', `${expected}; retry`);
     }
     this.#runningBytes += bytes;
     return null;
@@ -339,6 +339,6 @@ function tooLargeIn(parts: readonly PreparedTxnPart[]): CairnError | null {
 }
 
 function answerOfAnother(): CairnError {
-  const found = 'found the recorded answer of another request';
-  return invalidRequest(`expected a new sequence number for each write of a session, ${found}`);
+  const found = 'but this number was used for another request';
+  return invalidRequest(`each write of a session needs a new sequence number, ${found}`);
 }

@@ -108,7 +108,7 @@ export class OpenRecords {
   /** Returns an error while the intents of the partition are not known here, otherwise null. */
   refusal(partition: number): CairnError | null {
     if (this.unreadCount === 0 || this.isRead(partition)) return null;
-    return new CairnError('not_ready', `the locks of partition ${partition} are being read`);
+    return new CairnError('not_ready', `the locks of partition ${partition} are still loading`);
   }
 
   /** Returns the intent that locks this key, or null. */

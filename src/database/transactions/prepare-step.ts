@@ -109,8 +109,8 @@ export class PrepareStep extends Step {
     const { partition } = this.#options.group;
     const { records } = this.#options;
     if (records.lockedKeyCount(partition) + this.keys.length <= MAX_LOCKED_KEYS) return null;
-    const expected = `expected at most ${MAX_LOCKED_KEYS} locked keys in partition ${partition}`;
-    return new CairnError('overloaded', `${expected}, found more; retry`);
+    const expected = `transactions may lock at most ${MAX_LOCKED_KEYS} keys in partition ${partition}`;
+    return new CairnError('overloaded', `${expected}; retry`);
   }
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {

@@ -207,7 +207,8 @@ function attemptFields(attempt: Attempt): AttemptFields {
 }
 
 function attemptOf(fields: AttemptFields | null | undefined): Attempt {
-  if (!fields) throw new CairnError('protocol_error', 'expected the attempt of a transaction, found none');
+  if (!fields)
+    throw new CairnError('protocol_error', 'the request of another node does not identify its transaction attempt');
   return { primary: fields.home ?? 0, term: fields.term ?? 0, number: fields.number ?? 0 };
 }
 

@@ -92,6 +92,6 @@ export class CheckLatches {
 
 /** After `key_locked` the coordinator tries a transaction again. */
 function tooLate(work: Work, waitedMs: number): CairnError {
-  const why = `earlier writes of the key have been checked with their schema for ${Math.round(waitedMs)} ms`;
+  const why = `the write waited ${Math.round(waitedMs)} ms for schema checks of earlier writes to the key`;
   return work.kind === 'step' ? keyLocked(why) : new CairnError('overloaded', `${why}, and nothing was written; retry`);
 }

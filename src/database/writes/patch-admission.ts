@@ -34,8 +34,11 @@ export class PatchAdmission {
     const nowMs = this.#clock.monotonicMs();
     const waitedMs = Math.round(nowMs - (this.#arrivalsMs.peek() ?? nowMs));
     if (waitedMs >= MAX_WAIT_MS || this.#waitingBytes >= MAX_WAITING_BYTES) {
-      const expected = `expected patches to wait for less than ${MAX_WAIT_MS} ms and to have less than ${MAX_WAITING_BYTES} bytes`;
-      throw new CairnError('overloaded', `${expected}, found ${waitedMs} ms and ${this.#waitingBytes} bytes; retry`);
+      const expected = `the queue of patches is full (its limits are ${MAX_WAIT_MS} ms and ${MAX_WAITING_BYTES} bytes)`;
+      throw new CairnError(
+        'overloaded',
+        `${expected}: the wait is ${waitedMs} ms, with ${this.#waitingBytes} bytes queued; retry`,
+      );
     }
     this.#arrivalsMs.push(nowMs);
     this.#waitingBytes += bytes;

@@ -60,7 +60,7 @@ class Uint53Reader extends protobuf.Reader {
     const end = this.uint32() + this.pos;
     if (end > this.len) throw new RangeError(`expected a list that ends by ${this.len}, found ${end}`);
     while (this.pos < end) values.push(this.fixed64());
-    if (this.pos !== end) throw new RangeError('expected a list of 8-byte integers, found a part of one');
+    if (this.pos !== end) throw new RangeError('a list of 8-byte integers is truncated');
     return values;
   }
 

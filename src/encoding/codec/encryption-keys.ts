@@ -52,18 +52,20 @@ export function parseKeys(text: string, source: string): KeyList {
     if (line === '') continue;
     const key = line === keyName(PLAIN) ? null : keyOfLine(line);
     if (key === undefined) {
-      throw refuse(`line ${index + 1}: expected a key of \`cairn key new\` or the word plain, found ${shapeOf(line)}`);
+      throw refuse(
+        `line ${index + 1}: expected a key from \`cairn key new\` or the word plain, found ${shapeOf(line)}`,
+      );
     }
     writingId ??= key?.id ?? PLAIN;
     if (key === null) continue;
     const same = keys.get(key.id);
     if (key.id === PLAIN || (same !== undefined && Buffer.compare(same.secret, key.secret) !== 0)) {
-      throw refuse(`line ${index + 1}: the id of this key is taken; make another one with \`cairn key new\``);
+      throw refuse(`line ${index + 1}: the id of this key is taken; create another one with \`cairn key new\``);
     }
     keys.set(key.id, key);
     if (keys.size > MAX_KEYS) throw refuse(`expected at most ${MAX_KEYS} keys, found more`);
   }
-  if (writingId === undefined) throw refuse('expected a key of `cairn key new` or the word plain, found neither');
+  if (writingId === undefined) throw refuse('expected a key from `cairn key new` or the word plain, found neither');
   return { writingId, keys: [...keys.values()] };
 }
 

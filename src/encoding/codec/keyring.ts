@@ -55,7 +55,7 @@ export function missingKeys(what: string, needed: readonly KeyId[], { keys }: Ke
   // A node reads one list of keys, so a second file or command would not help.
   const remedy =
     keys.length === 0
-      ? 'give what is missing with --encryption-key-file or --encryption-key-command'
+      ? 'pass the missing keys with --encryption-key-file or --encryption-key-command'
       : `append ${missing} to the same key file, or to the output of the key command`;
   return new CairnError(
     'configuration',

@@ -50,7 +50,8 @@ export function encodeTimestampRequest(request: TimestampRequest): Uint8Array {
 export function decodeTimestampRequest(bytes: Uint8Array): TimestampRequest {
   const fields = decodePeerMessage(peerWire.InstantRequest, bytes);
   const step = STEP_OF.get(fields.step);
-  if (step === undefined) throw new CairnError('protocol_error', `expected a step of a read, found ${fields.step}`);
+  if (step === undefined)
+    throw new CairnError('protocol_error', `unknown step ${fields.step} in a request for a read timestamp`);
   const { revision, hold, holdMs, partitions } = fields;
   return { step, revision, hold, holdMs, partitions };
 }

@@ -103,7 +103,7 @@ export class ChunkDecoder<Bytes extends Uint8Array> {
     const reason =
       this.#encoding === 'UTF-8'
         ? `expected UTF-8, found the byte 0x${byte.toString(16)}`
-        : 'expected UTF-16, as at the start, found half a character';
+        : 'the file begins as UTF-16, but has an incomplete character';
     return this.#options.error(this.#line, reason, isCut);
   }
 }

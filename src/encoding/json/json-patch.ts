@@ -78,7 +78,7 @@ class PatchedDocument {
         return this.#add(path, this.#read(operation.from));
       case 'test':
         if (!equalValues(this.#read(path), operation.value)) {
-          this.#fail(path, 'the value that the test gives, found another one');
+          this.#fail(path, 'the value of the "test" operation, found a different value');
         }
     }
   }

@@ -65,7 +65,7 @@ function parseOperation(text: JsonText, entry: number): Operation {
       const path = parsePointer(string('path'));
       const from = parsePointer(string('from'));
       if (op === 'copy' || !path.text.startsWith(`${from.text}/`)) return { op, path, from };
-      throw refusal('"path"', 'a place outside of the value that is moved, found one inside');
+      throw refusal('"path"', 'a destination outside of the moved value, found one inside it');
     }
     default: {
       const found = JSON.stringify(shortened(op));

@@ -40,7 +40,7 @@ export class FolderCalls {
           this.#waiting.delete(setLimit);
           this.#permits.cancel(start);
           const found = `no answer for ${LIMIT_MS / 1000} s; if it is mounted, its server may be down`;
-          reject(new CairnError('unavailable', `folder ${this.#folder}: expected it to respond, found ${found}`));
+          reject(new CairnError('unavailable', `folder ${this.#folder}: ${found}`));
         });
       };
       const progress = (): void => {

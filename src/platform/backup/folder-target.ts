@@ -180,7 +180,7 @@ export class FolderTarget implements BackupTarget {
     const names = await fs.readdir(root);
     const temporary = names.filter((name) => name.startsWith(TEMPORARY));
     if (this.#folderId !== '' && this.#folderId !== folderId && temporary.length === names.length) {
-      const text = `folder ${this.address}: expected the files that were written before, found another, empty folder; is it still mounted?`;
+      const text = `folder ${this.address} is empty, although files were written to it before; is it still mounted?`;
       throw new CairnError('unavailable', text);
     }
     for (const name of temporary) {

@@ -44,7 +44,8 @@ function folderOf(address: string): string {
 
 function openBucket(address: string, settings: TargetSettings, environment: Environment, clock: Clock): S3Target {
   const [, bucket, rest] = /^s3:\/\/([a-z0-9][a-z0-9._-]{1,61}[a-z0-9])(?:\/([^?#]*))?$/i.exec(address) ?? [];
-  if (bucket === undefined) throw wrongTarget('s3://bucket/prefix, with credentials and options apart', shown(address));
+  if (bucket === undefined)
+    throw wrongTarget('s3://bucket/prefix, without credentials or options in the URL', shown(address));
   const prefix = (rest ?? '').replaceAll(/^\/+|\/+$/g, '');
   // A URL with such parts would name another key, or another bucket.
   if (prefix.split('/').some((part) => part === '.' || part === '..') || /\/\/|\p{Cc}/u.test(prefix))

@@ -46,7 +46,10 @@ export class MessageSplitter {
   next(maxBytes: number): Buffer | CairnError | null {
     if (this.pendingBytes < PREFIX_BYTES) return null;
     if (this.#bytes[this.#start] !== 0) {
-      return new CairnError('not_implemented', 'expected an uncompressed message; turn compression off in the client');
+      return new CairnError(
+        'not_implemented',
+        'compressed messages are not supported; turn compression off in the client',
+      );
     }
     const length = this.#bytes.readUInt32BE(this.#start + 1);
     if (length > maxBytes) {

@@ -87,7 +87,7 @@ export class Http2Call implements GrpcCall {
     const receiver = this.#receiver;
     const quota = receiver.isPublic ? 'maxPublicCalls' : 'maxCalls';
     if (usedQuotas[quota] < limits[quota]) receiver.begin();
-    else receiver.fail(new CairnError('overloaded', `expected at most ${limits[quota]} open calls, found one more`));
+    else receiver.fail(new CairnError('overloaded', `too many open calls; the limit is ${limits[quota]}`));
     this.#quota = this.isOpen ? quota : 'maxRejectedCalls';
     if (++usedQuotas[this.#quota] <= limits[this.#quota]) return;
     // The status is sent first, unless the connection is congested.
@@ -139,7 +139,7 @@ export class Http2Call implements GrpcCall {
     if (!this.isOpen || this.#isPaused || !this.#isEndPending) return;
     this.#isEndPending = false;
     if (splitter.pendingBytes === 0) this.#receiver.requestsEnded();
-    else this.#receiver.fail(new CairnError('protocol_error', 'expected the rest of a message, found the end'));
+    else this.#receiver.fail(new CairnError('protocol_error', 'the stream ended in the middle of a message'));
   }
 
   #holdPendingBytes(): void {
@@ -283,7 +283,7 @@ export class Http2Call implements GrpcCall {
       this.#abort(DEADLINE_EXCEEDED);
     } else if (this.#isMessageDue && !this.#isPaused) {
       if (nowMs - (this.#incompleteSinceMs ??= nowMs) <= limits.messageTimeoutMs) return;
-      const problem = `expected a complete message within ${limits.messageTimeoutMs} ms`;
+      const problem = `the message did not arrive completely within ${limits.messageTimeoutMs} ms`;
       this.#receiver.fail(new CairnError('protocol_error', problem));
     }
   }

@@ -52,7 +52,7 @@ function nodeServer(reason: string): ChosenServer {
 }
 
 function origin({ packageName }: UwsLibrary): string {
-  return packageName === MAKERS_PACKAGE ? "this is the makers' release" : `this build is from ${packageName}`;
+  return packageName === MAKERS_PACKAGE ? 'this is the official release' : `this build is from ${packageName}`;
 }
 
 /** Names this system, for example "linux x64, glibc 2.36". */

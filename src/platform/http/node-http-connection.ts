@@ -82,8 +82,8 @@ export class NodeHttpConnection extends Duplex {
     }
     this.#waiting.push(
       error.code === 'HPE_HEADER_OVERFLOW'
-        ? { status: 431, detail: `expected a head of at most ${MAX_HEAD_BYTES} bytes, found more` }
-        : { status: 400, detail: `expected an HTTP request, found an error: ${error.reason ?? error.message}` },
+        ? { status: 431, detail: `the request line and headers exceed ${MAX_HEAD_BYTES} bytes` }
+        : { status: 400, detail: `invalid HTTP request: ${error.reason ?? error.message}` },
     );
     this.#serveNext();
   }
@@ -219,6 +219,6 @@ function refusalOf({ httpVersion, url = '', rawHeaders, headers }: IncomingMessa
   }
   if (!url.startsWith('/'))
     return { status: 400, detail: 'expected a path that begins with "/", found another target' };
-  if (httpVersion === '1.1' && headers.host === undefined) return { status: 400, detail: 'expected Host, found none' };
+  if (httpVersion === '1.1' && headers.host === undefined) return { status: 400, detail: 'the Host header is missing' };
   return null;
 }

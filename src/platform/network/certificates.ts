@@ -221,7 +221,7 @@ function checked(
   const certificate = parsed(certFlag, certFile, 'a certificate', () => new X509Certificate(cert));
   const privateKey = parsed(keyFlag, keyFile, 'a private key', () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(privateKey)) {
-    throw wrong(keyFlag, `expected the key of ${certFile}, found another one in ${keyFile}`);
+    throw wrong(keyFlag, `the certificate ${certFile} does not match the private key in ${keyFile}`);
   }
   const expiresAtMs = Date.parse(certificate.validTo);
   if (expiresAtMs <= Date.now()) throw wrong(certFlag, `${certFile} has expired on ${certificate.validTo}`);

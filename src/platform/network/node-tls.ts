@@ -163,7 +163,7 @@ export class NodeTls {
     const { nodeId, peerTls } = this.#options;
     if (peerTls === 'off' || this.#canHavePeers(nodes)) return;
     if (nodes.length > 0 && !certifiesNode(nodes, nodeId)) {
-      const found = `found one for ${nodes.join(', ')}; \`cairn cert node ${nodeId}\` makes one`;
+      const found = `found one for ${nodes.join(', ')}; \`cairn cert node ${nodeId}\` creates one`;
       throw new CairnError('configuration', `--tls-cert: expected a certificate for node ${nodeId}, ${found}`);
     }
     if (this.#hasOthers()) throw new CairnError('configuration', this.#needs(nodes));
@@ -173,11 +173,12 @@ export class NodeTls {
   #needs(nodes: readonly string[]): string {
     const { nodeId } = this.#options;
     if (certifiesNode(nodes, nodeId))
-      return '--tls-cert: in a cluster, expected --tls-ca too, by which nodes know each other, found none';
+      return '--tls-cert: a cluster also requires --tls-ca, with which its nodes verify each other';
     return (
-      `--tls-cert: in a cluster, expected a certificate for node ${nodeId}, found one for no node. ` +
-      `Make one with \`cairn cert ca\` and \`cairn cert node ${nodeId}\`, and start the node with it as --tls-cert, --tls-key and --tls-ca. ` +
-      'Clients go on seeing the other certificate if you give it as --tls-server-cert and --tls-server-key'
+      `--tls-cert: in a cluster, expected a certificate for node ${nodeId}, found one that names no node. ` +
+      `Create one with \`cairn cert ca\` and \`cairn cert node ${nodeId}\`, ` +
+      'and start the node with it as --tls-cert, --tls-key and --tls-ca. ' +
+      'Clients still see the other certificate if you give it as --tls-server-cert and --tls-server-key'
     );
   }
 }

@@ -58,7 +58,7 @@ export class AdminToken {
     if (this.#text === '' || !timingSafeEqual(found!, expected!)) return null;
     if (!this.#text.startsWith('reset-')) return 'first';
     if (this.#isEncrypted && Date.now() - this.#writtenAtMs > RESET_LIFETIME_MS) {
-      const problem = 'on a node with encryption, the token of `cairn auth reset` ends after an hour';
+      const problem = 'on a node with encryption, the token of `cairn auth reset` expires after an hour';
       throw new CairnError('unauthenticated', `${problem}: stop the node, and run that command again`);
     }
     return 'reset';

@@ -40,7 +40,7 @@ export async function runKeyCommand(command: string, flag: string, limits: KeyCo
   let errors = '';
   let timer: NodeJS.Timeout | undefined;
   const problem = await new Promise<string | null>((resolve) => {
-    const late = `expected the command to end within ${limits.timeoutMs / 1000} s, found it still running`;
+    const late = `the command did not finish within ${limits.timeoutMs / 1000} s`;
     timer = setTimeout(() => resolve(late), limits.timeoutMs);
     let bytes = 0;
     child.stdout.on('data', (chunk: Buffer) => {
@@ -55,7 +55,7 @@ export async function runKeyCommand(command: string, flag: string, limits: KeyCo
     child.on('close', (code, signal) => {
       if (code !== 0) resolve(`expected exit code 0, found ${code ?? signal}`);
       // A pipeline ends with 0 although its first command has failed.
-      else resolve(bytes === 0 ? 'expected keys, found no output' : null);
+      else resolve(bytes === 0 ? 'the command printed no keys' : null);
     });
   });
   clearTimeout(timer);

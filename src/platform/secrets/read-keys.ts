@@ -43,7 +43,7 @@ const READ_PROBLEMS: Readonly<Record<string, string>> = {
 export async function readNodeKeys(options: NodeKeyOptions, warn: Warn): Promise<KeyList | undefined> {
   const { encryptionKeyFile: file, encryptionKeyCommand: command, dataDir } = options;
   if (file !== '' && isInside(file, dataDir)) {
-    const problem = `expected a file outside the data directory ${dataDir}, found one inside`;
+    const problem = `the key file must be outside the data directory ${dataDir}`;
     throw refusal(
       NODE_FLAGS.file,
       `${problem}: whoever has a copy of the data would have its keys. Move the file, and give its new path`,
@@ -58,7 +58,7 @@ export async function readKeys(
   flags: KeyFlags,
   warn: Warn,
 ): Promise<KeyList | undefined> {
-  if (file && command) throw refusal(`${flags.file} and ${flags.command}`, 'expected one of them, found both');
+  if (file && command) throw refusal(`${flags.file} and ${flags.command}`, 'set only one of them');
   if (file) return await readKeyFile(file, flags.file, warn);
   if (!command) return undefined;
   const limits = { timeoutMs: KEY_COMMAND_TIMEOUT_MS, maxBytes: MAX_KEY_TEXT_BYTES };

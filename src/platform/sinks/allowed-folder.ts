@@ -54,7 +54,7 @@ export class AllowedFolder {
   /** Resolves with the real path of the part that exists, and the names after it. */
   async #find(): Promise<{ existing: string; missing: readonly string[] }> {
     const top = await unlessMissing(fs.realpath(this.top));
-    if (top === null) throw notAllowed(this.address, `${this.top} does not exist on this node; make it or mount it`);
+    if (top === null) throw notAllowed(this.address, `${this.top} does not exist on this node; create it or mount it`);
     let existing = top;
     const missing = [...this.#below];
     for (; missing.length > 0; missing.shift()) {

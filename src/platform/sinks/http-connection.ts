@@ -112,7 +112,8 @@ export class HttpConnection {
     const { head, state } = exchange.reader;
     if (head === null) return state === 'spent' ? this.close('no valid HTTP') : undefined;
     // A receiver may confirm before it reads the body. Then the body must still get there.
-    if (!exchange.isWritten) return isSuccess(head) ? undefined : this.close('an early answer');
+    if (!exchange.isWritten)
+      return isSuccess(head) ? undefined : this.close('an answer before the whole batch was sent');
     if (state === 'spent') return this.close(CLOSED);
     if (state === 'whole') return this.#settle(exchange, null, false);
     if (exchange.isDraining) return;

@@ -177,7 +177,7 @@ export function natsProblem(error: unknown, subject: string): string {
   };
   // This is the library's name for "no responders", whatever the cause is.
   if (name === 'JetStreamNotEnabled') {
-    const wait = 'if the stream exists, it has no leader now, and the feed goes on when it has elected one';
+    const wait = 'if the stream exists, it has no leader now, and the feed continues when it has elected one';
     const create = `enable JetStream and create it: nats stream add --subjects ${subject}`;
     return `a stream for the subject ${subject}, found none that answers; ${wait}. If not, ${create}`;
   }

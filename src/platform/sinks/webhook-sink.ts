@@ -70,8 +70,9 @@ export class WebhookSink implements MessageSink {
     if (status >= 300 && status < 400) advice = '; a feed follows no redirect, so give it the final URL';
     if (UNAUTHORIZED.includes(status))
       advice = '; check that the receiver has the secret of this feed; `cairn feed update --headers-file` sets a token';
-    if (status === GONE) advice = '; the receiver wants no more, so delete the feed, or mend the receiver and resume';
-    if (status === TOO_LARGE) advice = `; let the receiver take larger bodies, ${LARGE_BATCH_REMEDY}`;
+    if (status === GONE)
+      advice = '; the receiver accepts no more batches, so delete the feed, or fix the receiver and resume';
+    if (status === TOO_LARGE) advice = `; let the receiver accept larger bodies, ${LARGE_BATCH_REMEDY}`;
     return new SinkError(`${this.#name}: expected an answer with status 2xx, found ${status}${advice}`, {
       retryAfterMs: retryAfterMs(headers.get('retry-after'), headers.get('date'), this.#clock.wallMs()),
       isGone: status === GONE,

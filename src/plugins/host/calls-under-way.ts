@@ -49,7 +49,7 @@ export class CallsUnderWay {
     if (!isFull && this.#bytes + bytes <= MAX_PLUGIN_CALL_BYTES) return null;
     this.counts.overloaded++;
     const limit = isFull ? `${MAX_PLUGIN_CALLS} calls` : `${MAX_PLUGIN_CALL_BYTES >> 20} MiB of bodies`;
-    return new CairnError('overloaded', `plugin ${this.#name}: expected at most ${limit} under way, found more; retry`);
+    return new CairnError('overloaded', `plugin ${this.#name} is busy: at most ${limit} may be in progress; retry`);
   }
 
   add({ method, path, query, body, bytes, user, token }: PluginCall, done: CallDone): number {
@@ -84,7 +84,7 @@ export class CallsUnderWay {
     this.#timer?.cancel();
     this.#timer = null;
     this.counts.lost += lost.length;
-    const message = `the process of plugin ${this.#name} ended during the call, which may have had its effect`;
+    const message = `the process of plugin ${this.#name} ended during the call, which may have taken effect`;
     for (const { done } of lost) done(new CairnError('deadline_exceeded', message));
   }
 
@@ -97,8 +97,8 @@ export class CallsUnderWay {
         return;
       }
       this.#abandon(id, call, 'timeout');
-      const expected = `expected an answer within ${this.#timeoutMs} ms (--request-timeout)`;
-      const message = `plugin ${this.#name}: ${expected}, found none; the call may still have its effect`;
+      const expected = `no response within ${this.#timeoutMs} ms (--request-timeout)`;
+      const message = `plugin ${this.#name}: ${expected}; the call may still take effect`;
       call.done(new CairnError('deadline_exceeded', message));
     }
   };

@@ -93,7 +93,11 @@ export class Supervisor implements ServedPlugin {
     if (this.#state === 'running' && !this.#isStopping) return this.#calls.refusal(bytes);
     this.#calls.counts.unavailable++;
     // The cause may have paths and secrets, so only an admin gets it.
-    const found = this.#isStopping ? 'stops with its node' : this.#state === 'starting' ? 'is starting' : 'has failed';
+    const found = this.#isStopping
+      ? 'is stopping with its node'
+      : this.#state === 'starting'
+        ? 'is starting'
+        : 'has failed';
     const message = `plugin ${this.#plugin.name} ${found}, so nothing was executed; \`cairn plugin list\` says more`;
     return new CairnError('plugin_unavailable', message);
   }
@@ -146,7 +150,7 @@ export class Supervisor implements ServedPlugin {
       return;
     }
     const seconds = (MAX_UNANSWERED_PINGS * PING_MS) / 1000;
-    this.#fail(`its process was silent for ${seconds} s, as in an endless loop, and was killed`);
+    this.#fail(`its process did not respond for ${seconds} s, as in an endless loop, and was killed`);
     this.#process?.kill();
   };
 
@@ -202,7 +206,10 @@ export class Supervisor implements ServedPlugin {
     this.#runsSinceMs = Infinity;
     const pauseMs = this.#pauseMs;
     this.#pauseMs = Math.min(2 * pauseMs, LAST_PAUSE_MS);
-    logger.error({ plugin: this.#plugin.name, reason: this.#error, pauseMs }, 'a plugin has failed, and starts again');
+    logger.error(
+      { plugin: this.#plugin.name, reason: this.#error, pauseMs },
+      'a plugin has failed, and is being restarted',
+    );
     this.#timer = clock.setTimer(pauseMs, () => {
       this.#restarts++;
       this.start(this.#clientPort, this.#jobHold);

@@ -14,8 +14,9 @@ import type { TensorSpec } from './tensor.js';
 
 const ZIPMAP = 'For a classifier of scikit-learn, export with the option zipmap=False';
 const EXTERNAL_WEIGHTS =
-  'expected a model in one file, found that its weights are in another file. In PyTorch, export with ' +
-  'external_data=False. Or merge the files in Python: onnx.save(onnx.load("model.onnx"), "merged.onnx")';
+  'the model must be a single file, but its weights are in another file. In PyTorch, ' +
+  'export with external_data=False. Or merge the files in Python: onnx.save(onnx.load("model.onnx"), ' +
+  '"merged.onnx")';
 
 /** Files that people push by mistake, by their first bytes. */
 const OTHER_FORMATS: readonly (readonly [start: string, what: string])[] = [

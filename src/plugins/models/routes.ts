@@ -28,7 +28,7 @@ export function addModelRoutes(plugin: Plugin, models: Models, runtime: Runtime)
           if (error instanceof AuthError) return;
           plugin.log.warn(
             { model: name, error: String(error) },
-            'unused parts stay until the next change of the model',
+            'could not delete unused parts of a model; they stay until its next change',
           );
         });
       }

@@ -42,5 +42,5 @@ function isLost(value: unknown): boolean {
 
 function notJson(where: string, value: unknown, name: string): TypeError {
   const location = name === '' ? '' : ` in the member ${found(name)}`;
-  return new TypeError(`${where}: expected what JSON can hold, found ${found(value)}${location}`);
+  return new TypeError(`${where}: expected a JSON-serializable value, found ${found(value)}${location}`);
 }

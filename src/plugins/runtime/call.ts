@@ -28,7 +28,8 @@ export class Call {
 
   get cairn(): CairnClient {
     if (this.#lease === null) {
-      if (this.#hasEnded) throw new Error('the call has ended: use plugin.cairn for work that goes on after an answer');
+      if (this.#hasEnded)
+        throw new Error('the call has ended: use plugin.cairn for work that continues after the response');
       this.#lease = this.#clients.lease(this.#token);
     }
     return this.#lease.client;
@@ -116,10 +117,6 @@ function parseBody(text: string): unknown {
   try {
     return JSON.parse(text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text);
   } catch (error) {
-    throw new RouteError(
-      400,
-      'invalid_json',
-      `expected JSON in the body, found a mistake: ${(error as Error).message}`,
-    );
+    throw new RouteError(400, 'invalid_json', `the body is not valid JSON: ${(error as Error).message}`);
   }
 }

@@ -59,7 +59,7 @@ export class PluginRuntime {
   /** Sends `ready` or `failed`. Never rejects. */
   async start(): Promise<void> {
     const limit = this.#ports.clock.setTimer(MAX_SETUP_MS, () =>
-      this.#end(`expected the setup to end within ${MAX_SETUP_MS / 1000} s, found that it still waits`),
+      this.#end(`the plugin's setup did not finish within ${MAX_SETUP_MS / 1000} s`),
     );
     const setup = await this.#load();
     try {
@@ -137,12 +137,12 @@ export class PluginRuntime {
   #requireSetup(where: string): void {
     if (this.#state === 'setup') return;
     const remedy = 'make the default export async, and await what comes before';
-    throw new Error(`${where}: expected a call during the setup, found one after it; ${remedy}`);
+    throw new Error(`${where} was called after the plugin's setup had ended; ${remedy}`);
   }
 
   #addTrigger(name: string, options: TriggerOptions, handler: TriggerHandler): void {
     if (this.#triggers.has(name)) {
-      throw new TypeError(`plugin.trigger: expected each name once, found ${found(name)} twice`);
+      throw new TypeError(`plugin.trigger: the name ${found(name)} is used twice`);
     }
     if (this.#triggers.size === MAX_TRIGGERS) {
       throw new TypeError(`plugin.trigger: expected at most ${MAX_TRIGGERS} triggers, found one more: ${found(name)}`);

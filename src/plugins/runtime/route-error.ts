@@ -27,7 +27,7 @@ export function checkedRouteError(status: unknown, code: unknown, message: unkno
     throw wrong('a status from 400 to 499', found(status));
   }
   if (typeof code !== 'string' || !CODE.test(code)) {
-    throw wrong('a code of up to 64 small letters, digits and _, such as "out_of_stock"', found(code));
+    throw wrong('a code of up to 64 lowercase letters, digits and _, such as "out_of_stock"', found(code));
   }
   if (typeof message !== 'string') throw wrong('a message', found(message));
   if (typeof extra !== 'object' || extra === null || kindOf(extra) !== 'Object') {

@@ -63,7 +63,7 @@ export class Router {
     }
     const methods = METHODS.filter((each) => routes.some((route) => route.method === each && fits(route, segments)));
     if (methods.length === 0) {
-      throw new RouteError(404, 'route_not_found', `expected a route of the plugin, found ${method} ${path || '/'}`);
+      throw new RouteError(404, 'route_not_found', `the plugin has no route ${method} ${path || '/'}`);
     }
     const allow = methods.map((each) => (each === 'GET' ? 'GET, HEAD' : each)).join(', ');
     throw new RouteError(405, 'method_not_allowed', `expected one of the methods ${allow}, found ${method}`, { allow });

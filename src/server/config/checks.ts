@@ -22,12 +22,12 @@ export function checkConfig(config: Config): void {
 function checkEtcd({ etcdClientCa, etcdPort, tlsCert }: Config): void {
   if (etcdClientCa === '' || (etcdPort !== null && tlsCert !== '')) return;
   const missing = etcdPort === null ? 'etcd-port' : 'tls-cert';
-  throw new CairnError('configuration', `--etcd-client-ca: expected --${missing} too, found none`);
+  throw new CairnError('configuration', `--etcd-client-ca requires --${missing}`);
 }
 
 function checkEncryption({ encryptionKeyFile, encryptionKeyCommand }: Config): void {
   if (encryptionKeyFile === '' || encryptionKeyCommand === '') return;
-  const problem = 'expected one of them, found both (as flags, as variables or in the file of --config)';
+  const problem = 'set only one of them (check the flags, the variables and the file of --config)';
   throw new CairnError('configuration', `--encryption-key-file and --encryption-key-command: ${problem}`);
 }
 
@@ -36,7 +36,7 @@ function checkCluster(config: Config): void {
   if (join.length > 0 && cluster.length > 0) {
     throw new CairnError(
       'configuration',
-      '--join and --cluster: expected one of them: a new cluster begins with --cluster, --join is for a running one',
+      '--join and --cluster cannot be combined: use --cluster to form a new cluster, and --join to join a running one',
     );
   }
   if (cluster.length > 0 && !cluster.some((member) => member.nodeId === nodeId)) {
@@ -53,7 +53,7 @@ function checkDiscover({ discover, cluster, join, advertiseHost, nodeId, peerPor
   if (cluster.length > 0 || join.length > 0 || advertiseHost !== '') {
     throw new CairnError(
       'configuration',
-      '--discover: expected no --cluster, --join or --advertise-host, which it replaces',
+      '--discover cannot be combined with --cluster, --join or --advertise-host, which it replaces',
     );
   }
   const own = discover.find((member) => member.nodeId === nodeId);
@@ -75,13 +75,14 @@ function checkTls(config: Config): void {
   mustBePair('tls', tlsCert, tlsKey);
   mustBePair('tls-server', tlsServerCert, tlsServerKey);
   if (tlsServerCert !== '' && tlsCert === '') {
-    const text = 'expected --tls-cert too, found none; a node with one certificate takes it as --tls-cert';
+    const text = '--tls-cert is also required; if the node has only one certificate, pass it as --tls-cert';
     throw new CairnError('configuration', `--tls-server-cert: ${text}`);
   }
   // --tls-ca without --tls-cert is allowed, because client commands may share the configuration.
   if (tlsCert !== '' && tlsCa === '' && peerTls !== 'off' && hasOthers) {
-    const text = 'expected --tls-ca too, by which the nodes of a cluster know each other, found none';
-    const remedy = '`cairn cert` makes their certificates; one of a public authority goes into --tls-server-cert';
+    const text = 'a cluster also requires --tls-ca, with which its nodes verify each other';
+    const remedy =
+      '`cairn cert` creates their certificates; pass a certificate from a public authority as --tls-server-cert';
     throw new CairnError('configuration', `--tls-cert: ${text}. ${remedy}`);
   }
 }
@@ -89,7 +90,7 @@ function checkTls(config: Config): void {
 function mustBePair(flagStart: string, cert: string, key: string): void {
   if ((cert === '') === (key === '')) return;
   const [given, missing] = cert === '' ? ['key', 'cert'] : ['cert', 'key'];
-  throw new CairnError('configuration', `--${flagStart}-${given}: expected --${flagStart}-${missing} too, found none`);
+  throw new CairnError('configuration', `--${flagStart}-${given} requires --${flagStart}-${missing}`);
 }
 
 /** Whether other machines can reach the ports for clients. */
@@ -121,10 +122,10 @@ function checkAccess(config: Config): void {
   const missing = Object.entries(names).find(([, value]) => value === '');
   const given = Object.entries(names).find(([, value]) => value !== '');
   if (missing !== undefined && given !== undefined) {
-    throw new CairnError('configuration', `--${given[0]}: expected --${missing[0]} too, found none`);
+    throw new CairnError('configuration', `--${given[0]} requires --${missing[0]}`);
   }
   if (config.jwtRolesClaim !== '' && jwtKeys === '') {
-    throw new CairnError('configuration', '--jwt-roles-claim: expected --jwt-keys too, found none');
+    throw new CairnError('configuration', '--jwt-roles-claim requires --jwt-keys');
   }
   const isHere = URL.canParse(jwtKeys) && isLoopback(hostName(new URL(jwtKeys).host));
   const isPlain = /^http:\/\//i.test(jwtKeys) && !isHere;
@@ -135,8 +136,8 @@ function checkAccess(config: Config): void {
   const found = tlsCert === '' ? 'no --tls-cert' : `--peer-tls ${peerTls}`;
   throw new CairnError(
     'configuration',
-    `--${flag} ${address}: other machines can reach this node, so expected TLS, found ${found}. ` +
-      '`cairn cert` makes certificates. Or let everybody who reaches a port use it: --insecure',
+    `--${flag} ${address}: other machines can reach this node, so it requires TLS, but has ${found}. ` +
+      '`cairn cert` creates certificates. To let anyone who can reach a port use it, pass --insecure',
   );
 }
 

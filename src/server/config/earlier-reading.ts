@@ -34,8 +34,8 @@ export function chooseReading(file: ConfigFile, surroundings: Surroundings): Fil
   if (hidden.length === 0) return withEarlierNames(written, earlier, surroundings);
   if (!hasRun || opensAsWritten(written, surroundings)) return written;
   warn(
-    `${path}: ${hidden.join(', ')} are ignored, as an earlier release ignored them when it made ${earlierDir}: ` +
-      'their lines end with \\r alone. Check them against that directory, and save the file with \\n',
+    `${path}: ${hidden.join(', ')} are ignored, as an earlier release ignored them when it created ` +
+      `${earlierDir}: their lines end with \\r alone. Check them against that directory, and save the file with \\n`,
   );
   return earlier;
 }
@@ -49,7 +49,7 @@ function withEarlierNames(written: FileValues, earlier: FileValues, surroundings
     values[flag] = old;
     // Without "./" the advice would name the home directory again.
     const shown = JSON.stringify(old.startsWith('~') ? `./${old}` : old);
-    const found = `going on with ${shown}, as an earlier release read it, and not with ${JSON.stringify(now)}`;
+    const found = `continuing with ${shown}, as an earlier release read it, and not with ${JSON.stringify(now)}`;
     warn(`${path}: ${flag}: ${found}. Write ${flag}: ${shown}${remedy}`);
   };
   for (const { flag, isPath } of options) {

@@ -138,7 +138,7 @@ function foreignValue(option: OptionDefinition, values: ReadEnvironment['values'
     return null;
   } catch {
     // Without the value, which may be a URL with a password.
-    return `${environmentName(option.flag)} is ignored: its value is none that --${option.flag} takes`;
+    return `${environmentName(option.flag)} is ignored: its value is not valid for --${option.flag}`;
   }
 }
 

@@ -51,7 +51,7 @@ export function parseSourceAddresses(text: string): PeerAddress[] {
 export function parseMirrorPrefixes(text: string): string[] {
   const prefixes = [...new Set(commaList(text))].sort((a, b) => (a < b ? -1 : 1));
   // An empty text, as from a variable that is not set, must not copy all keys to an edge.
-  if (prefixes.length === 0) throw new Error('expected a prefix, found none; leave the option out to follow all keys');
+  if (prefixes.length === 0) throw new Error('the prefix is empty; leave the option out to follow all keys');
   if (prefixes.length > MAX_MIRROR_PREFIXES) {
     throw new Error(`expected at most ${MAX_MIRROR_PREFIXES} prefixes, found ${prefixes.length}`);
   }
@@ -75,10 +75,10 @@ export function checkMirror(config: MirrorConfig): void {
   };
   const [flag] = Object.entries(given).find(([, isGiven]) => isGiven) ?? [];
   if (flag !== undefined && config.mirrorFrom.length === 0) {
-    throw new CairnError('configuration', `--${flag}: expected --mirror-from too, found none`);
+    throw new CairnError('configuration', `--${flag} requires --mirror-from`);
   }
   if (given.standby && given['mirror-prefix']) {
-    const problem = 'expected one of them, found both: a standby follows all keys, and an edge some prefixes';
+    const problem = 'set only one of them: a standby follows all keys, and an edge follows some prefixes';
     throw new CairnError('configuration', `--standby and --mirror-prefix: ${problem}`);
   }
 }

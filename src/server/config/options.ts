@@ -148,7 +148,9 @@ export const OPTIONS = {
     flag: 'partitions',
     placeholder: '<count>',
     defaultText: '',
-    help: 'number of partitions of the key space, a power of two up to 256; fixed when the data directory is made (default: 64, on an edge 1)',
+    help:
+      'number of partitions of the key space, a power of two up to 256; ' +
+      'fixed when the data directory is created (default: 64, on an edge 1)',
     parse: parsePartitionCount,
     unset: 0,
   },
@@ -156,7 +158,7 @@ export const OPTIONS = {
     flag: 'replication-factor',
     placeholder: '<count>',
     defaultText: '',
-    help: 'copies of each partition once there are enough nodes; fixed when the data directory is made (default: 3)',
+    help: 'copies of each partition once there are enough nodes; fixed when the data directory is created (default: 3)',
     parse: integer(1, 7),
     unset: 0,
   },

@@ -30,7 +30,7 @@ export function parsePlugins(text: string, settings?: PluginSettings): readonly 
     throw new Error(`${name}: ${expected}, found none; only ${BUILT_IN.join(', ')} comes with Cairn`);
   });
   const twice = plugins.find(({ name }, i) => plugins.findIndex((other) => other.name === name) < i);
-  if (twice !== undefined) throw new Error(`expected each name once, found ${twice.name} twice`);
+  if (twice !== undefined) throw new Error(`the plugin name ${twice.name} is used twice`);
   if (plugins.length > MAX_PLUGINS) throw new Error(`expected at most ${MAX_PLUGINS} plugins, found ${plugins.length}`);
   return plugins;
 }
@@ -109,7 +109,7 @@ function optionsOf(value: unknown): Readonly<Record<string, unknown>> {
     const member = this[name];
     const isOtherObject = typeof member === 'object' && member !== null && !Array.isArray(member) && !isMapping(member);
     if (!isOtherObject && (typeof member !== 'number' || Number.isFinite(member))) return converted;
-    throw new Error(`expected values that JSON can hold, found another one at ${JSON.stringify(name)}`);
+    throw new Error(`expected JSON-serializable values, found another value at ${JSON.stringify(name)}`);
   });
   return value;
 }

@@ -60,7 +60,7 @@ test('of several nodes one may be down; if all are, each is named', async () => 
   await assertAllRun(['--url', `${gone},${urlOf(httpPort)}`]);
   const { code, err } = await runCli(['count', '--url', gone]);
   assert.equal(code, 6);
-  assert.ok(err.startsWith(`error: ${gone}: nobody listens there\n`), err);
+  assert.ok(err.startsWith(`error: ${gone}: nothing is listening there\n`), err);
   assert.match(err, /comes from --url, CAIRN_URL or a context/);
 });
 
@@ -80,7 +80,7 @@ test('a port that belongs to another cluster gets neither the command nor the to
   ]) {
     const { code, err } = await runCli([...command, '--url', node.url], '', { CAIRN_TOKEN: 'secret' });
     assert.equal(code, 6);
-    assert.match(err, new RegExp(`this is a node of another cluster\\n.*; ${flag} names the address`));
+    assert.match(err, new RegExp(`this is a node of another cluster\\n.*; pass a reachable address with ${flag}`));
   }
   assert.deepEqual([other.tokens, node.tokens], [[], []]);
 });
@@ -99,7 +99,7 @@ test('a wrong URL is wrong usage, and a password in it is not shown', async () =
     assert.deepEqual([code, /--url: expected the URL of a node/.test(err), err.includes('secret')], [2, true, false]);
   }
   const plain = await runCli(['count', '--url', urlOf(httpPort), '--tls-ca', 'system']);
-  assert.match(plain.err, /expected https:\/\/ beside the options of TLS/);
+  assert.match(plain.err, /the TLS options require https:\/\//);
 });
 
 test('the address of a single port goes before a URL', async () => {

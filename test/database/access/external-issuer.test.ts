@@ -143,7 +143,7 @@ test('a refused token says why', async (t) => {
     [first.token({ aud: ['account'] }), /expected "cairn" in "aud" \(--jwt-audience\), found \["account"\]/],
     [first.token({ exp: undefined }), /a number in the claim "exp", found none/],
     [first.token({ exp: now - 100 }), /expired 100 s ago/],
-    [first.token({ nbf: now + 100 }), /valid only in 100 s/],
+    [first.token({ nbf: now + 100 }), /valid in 100 s/],
     [first.token({ sub: 's'.repeat(256) }), /255 in "sub", found 21 and 256 characters/],
     [first.token({ sub: 'zoe\nadmin' }), /expected printable ASCII/],
     [first.token({ sub: 'eve', roles: ['clerk'] }), /^there is no user "https:\/\/login.example#eve" in this cluster$/],

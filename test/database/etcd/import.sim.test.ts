@@ -44,7 +44,10 @@ test('Rule etcd-imports-are-exclusive: only the newest run writes, and never to 
   await assert.rejects(write(world, 'a', BEGIN), /keyspace in use/);
   await world.pass(4000);
   await assert.rejects(write(world, '', BEGIN), { code: 'invalid_request' });
-  await assert.rejects(write(world, 'a', { importStep: { source: 'e1', sourceRevision: 2 ** 52 } }), /a source below/);
+  await assert.rejects(
+    write(world, 'a', { importStep: { source: 'e1', sourceRevision: 2 ** 52 } }),
+    /must be below this cluster's revision/,
+  );
   await write(world, 'a', BEGIN);
   await assert.rejects(write(world, 'b', { importStep: { source: 'e2' } }), /expected the etcd cluster e1/);
   await write(world, 'a', changes({ key: '1' }));

@@ -18,7 +18,7 @@ test('until the keyspace is enabled its keys are ordinary keys, and each of them
     let before = 0;
     for (const key of ['{etcd}a', 'leases{etcd}1', 'state{etcd}']) {
       before = (await put(service, key, '{"compactRevision":1}', { ttlSeconds: 100 })).revision;
-      await assert.rejects(world.enable(), ({ message }: Error) => message.includes(`found "${key}"`));
+      await assert.rejects(world.enable(), ({ message }: Error) => message.includes(`the cluster has "${key}"`));
       await assert.rejects(world.range(EVERYTHING), /cairn etcd enable/);
       assert.ok((await remove(service, key)).deleted);
     }

@@ -106,7 +106,7 @@ test('a patch is refused as overloaded while others have waited for a second', a
   const refused = await patch('c');
   assert.ok(refused instanceof CairnError);
   assert.equal(refused.code, 'overloaded');
-  assert.match(refused.message, /expected patches to wait for less than 1000 ms .* found 1000 ms/);
+  assert.match(refused.message, /the queue of patches is full \(its limits are 1000 ms .* the wait is 1000 ms/);
   await node.run(Promise.all(taken));
   assert.equal(await node.run(node.get('key')), '{"a":1,"b":1}');
 });

@@ -109,7 +109,10 @@ test('the service Auth responds as etcd does', { skip: missing('etcd') }, async 
   const cairn = await connect(t, `http://127.0.0.1:${node.running.etcdPort}`);
   const root = await logIn(cairn, 'root');
   await enableKeyspace(`http://127.0.0.1:${node.running.managementPort}`, root.headers!['token']);
-  await assert.rejects(cairn.call('UserRevokeRole', { name: 'root', role: 'admin' }, root), /administrator to remain/);
+  await assert.rejects(
+    cairn.call('UserRevokeRole', { name: 'root', role: 'admin' }, root),
+    /would remove the last administrator/,
+  );
   await cairn.call('UserGrantRole', { user: 'root', role: 'root' }, root);
   await cairn.call('UserRevokeRole', { name: 'root', role: 'admin' }, root);
   assert.ok((await cairn.call('AuthStatus', {}, root)).enabled);

@@ -105,7 +105,7 @@ test('an import survives a kill and a compaction, and ends with the keys and lea
     };
     const put = (): Promise<number> => change(etcd, { compacted: '2' });
     const revoke = (): Promise<unknown> => etcd.call('LeaseRevoke', { ID: 7n });
-    await assert.rejects(finishDuring(put), /found a change of "compacted"/);
+    await assert.rejects(finishDuring(put), /"compacted" has changed/);
     const compact = async (): Promise<unknown> => etcd.call('Compact', { revision: await put().then(put) });
     await assert.rejects(finishDuring(compact), /has compacted.*stays closed/);
     await assert.rejects(finishDuring(revoke), /before the last step/);
@@ -131,7 +131,7 @@ test('an import survives a kill and a compaction, and ends with the keys and lea
     const before = await contents(cairn);
     assertFailed(await target.run(command), 'conflict', /keyspace in use/);
     assertFailed(await target.run([...command, '--finish']), 'conflict', /keyspace in use/);
-    assertFailed(await target.run(['etcd', 'import', '--abort']), 'conflict', /found none/);
+    assertFailed(await target.run(['etcd', 'import', '--abort']), 'conflict', /no unfinished import/);
     assert.deepEqual(await contents(cairn), before);
   });
 });

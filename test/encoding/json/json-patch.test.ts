@@ -69,7 +69,7 @@ test('an operation that fails is named by its index and its pointer', () => {
     [{ op: 'add', path: '/list/01', value: 1 }, '/list/01', 'expected "-" or an index from 0 to 2'],
     [{ op: 'add', path: '/list/3', value: 1 }, '/list/3', 'expected "-" or an index from 0 to 2'],
     [{ op: 'remove', path: '/list/-' }, '/list/-', 'expected a value at "/list/-", found none'],
-    [{ op: 'test', path: '/a', value: 2 }, '/a', 'expected the value that the test gives, found another one'],
+    [{ op: 'test', path: '/a', value: 2 }, '/a', 'expected the value of the "test" operation, found a different value'],
     [{ op: 'test', path: '/twice/x', value: 2 }, '/twice/x', 'expected one member "x" in its object, found several'],
     [{ op: 'add', path: '/twice/x', value: 2 }, '/twice/x', 'expected one member "x" in its object, found several'],
   ];
@@ -94,8 +94,11 @@ test('a patch that can fit no value is an invalid request', () => {
     ['[{"op":"remove","path":"/~2"}]', 'operation 0: expected "~0" for "~" and "~1" for "/"'],
     ['[{"op":"Remove","path":"/a"}]', 'operation 0: "op": expected add, remove, replace, move, copy or test'],
     ['[{"op":"remove","path":""}]', 'DELETE removes a key'],
-    ['[{"op":"move","from":"/a","path":"/a/b"}]', 'operation 0: "path": expected a place outside of the value'],
-    ['[{"op":"move","from":"","path":"/a"}]', 'operation 0: "path": expected a place outside of the value'],
+    [
+      '[{"op":"move","from":"/a","path":"/a/b"}]',
+      'operation 0: "path": expected a destination outside of the moved value',
+    ],
+    ['[{"op":"move","from":"","path":"/a"}]', 'operation 0: "path": expected a destination outside of the moved value'],
   ];
   for (const [patch, message] of cases) {
     const error = refusal(() => patched('{}', patch));

@@ -103,7 +103,7 @@ test('another, empty folder in the same target gets no files, as a mount is miss
     await target.create('marker', Buffer.from('x'));
     await fs.rename(mount, path.join(folder, 'unmounted'));
     await fs.mkdir(mount);
-    const refusal = { code: 'unavailable', message: /found another, empty folder; is it still mounted\?$/ };
+    const refusal = { code: 'unavailable', message: /to it before; is it still mounted\?$/ };
     await assert.rejects(target.write('changes/1', Buffer.from('x')), refusal);
     await assert.rejects(target.create('marker', Buffer.from('x')), refusal);
     assert.deepEqual(await fs.readdir(mount), []);

@@ -31,7 +31,7 @@ const WRONG: readonly (readonly [string, TargetSettings, RegExp])[] = [
   ['/mnt/backup', { region: 'eu-west-1' }, /expected region to be given only with s3:/],
   ['s3://', CREDENTIALS, /expected s3:\/\/bucket\/prefix/],
   ['s3:///a', CREDENTIALS, /expected s3:\/\/bucket\/prefix/],
-  ['s3://bucket?region=x', CREDENTIALS, /options apart/],
+  ['s3://bucket?region=x', CREDENTIALS, /options in the URL/],
   ['s3://bucket/a/../../other', CREDENTIALS, /expected a prefix without/],
   ['s3://bucket/a//b', CREDENTIALS, /expected a prefix without/],
   ['s3://bucket', { ...CREDENTIALS, endpoint: 'localhost:9000' }, /expected an endpoint such as https:/],

@@ -241,6 +241,6 @@ test('Amazon gets a checksum of each object, Cloudflare its own region, and erro
 test('a write fails if the store ignores the request for server-side encryption', () =>
   withStore(async ({ open }) => {
     const target = open({ encryption: { sse: 'AES256' } });
-    await assert.rejects(target.write('a', BYTES), /to confirm server-side encryption/);
-    await assert.rejects(target.create('b', BYTES), /to confirm server-side encryption/);
+    await assert.rejects(target.write('a', BYTES), /ignores the request for server-side encryption/);
+    await assert.rejects(target.create('b', BYTES), /ignores the request for server-side encryption/);
   }));

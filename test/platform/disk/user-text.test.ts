@@ -56,8 +56,8 @@ test('a wrong byte is refused with its line, after the text before it', async ()
     [Buffer.from(`${text}\xfcller\n`, 'latin1'), 'expected UTF-8, found the byte 0xfc'],
     [Buffer.from(`${text}\x80`, 'latin1'), 'expected UTF-8, found the byte 0x80'],
     [Buffer.from(`${text}\xe2\x82`, 'latin1'), 'expected UTF-8, found the byte 0xe2'],
-    [little(`${text}\ud83dx`), 'expected UTF-16, as at the start, found half a character'],
-    [little(`${text}x`).subarray(0, -1), 'expected UTF-16, as at the start, found half a character'],
+    [little(`${text}\ud83dx`), 'the file begins as UTF-16, but has an incomplete character'],
+    [little(`${text}x`).subarray(0, -1), 'the file begins as UTF-16, but has an incomplete character'],
   ];
   for (const [bytes, reason] of cases) {
     const error = `f: line 4: ${reason}. Save the file as UTF-8`;

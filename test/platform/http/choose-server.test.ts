@@ -39,7 +39,7 @@ test("the makers' release goes before a copy of the same name that is nearer", (
   const folders = [installed(t, '@other/uwebsockets.js', '20.99.0'), installed(t, 'uWebSockets.js', '20.66.0')];
   const { description, reason } = chooseServer('auto', false, () => findUws(folders));
   assert.equal(description, 'uWebSockets.js 20.66.0');
-  assert.match(reason, /the makers' release/);
+  assert.match(reason, /the official release/);
 });
 
 test("a release of the makers that can't be used is passed over, with the cause", (t) => {

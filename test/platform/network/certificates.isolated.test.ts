@@ -31,7 +31,10 @@ test('files that do not fit are refused with their option and what is wrong', as
   const wrong: readonly (readonly [Partial<CertificateFiles>, RegExp])[] = [
     [{ certFile: join(directory, 'absent') }, /^--tls-cert: can't read .*absent.*ENOENT/],
     [{ certFile: right.keyFile }, /^--tls-cert: expected a certificate \(PEM\), found something else in .*own\.key/],
-    [{ keyFile: file('other.key', other.key) }, /^--tls-key: expected the key of .*own\.crt, found another one/],
+    [
+      { keyFile: file('other.key', other.key) },
+      /^--tls-key: the certificate .*own\.crt does not match the private key/,
+    ],
     [{ keyFile: file('text.key', 'x') }, /^--tls-key: expected a private key/],
     [{ caFile: file('text.crt', 'x') }, /^--tls-ca: expected a certificate/],
     [{ certFile: file('chain.crt', own.cert + broken) }, /^--tls-cert: expected certificates/],

@@ -36,7 +36,7 @@ async function files(t: TestContext): Promise<Record<'n1' | 'n2' | 'public', Fil
 for (const [what, name, members, problem] of [
   ['a node alone refuses that of another node', 'n2', {}, /for node n1, found one for n2/],
   ['a node of a cluster refuses that of another node', 'n2', CLUSTER, /for node n1, found one for n2/],
-  ['a node of a cluster refuses one for no node', 'public', CLUSTER, /found one for no node.*--tls-server-cert/],
+  ['a node of a cluster refuses one for no node', 'public', CLUSTER, /found one that names no node.*--tls-server-cert/],
   ['a node alone takes one for no node', 'public', {}, null],
 ] as const) {
   test(`${what}, at a start and at a reload`, async (t) => {
@@ -61,7 +61,7 @@ for (const [what, name, members, problem] of [
 test('a node whose data directory knows of other nodes needs its own certificate and the authority', async (t) => {
   const { n1, public: forNoNode } = await files(t);
   for (const [own, message] of [
-    [n1, /expected --tls-ca too/],
+    [n1, /a cluster also requires --tls-ca/],
     [forNoNode, /cairn cert node n1/],
   ] as const) {
     const tls = new NodeTls({ ...NONE, ...own }, new LogLines(), new NodeClock());
@@ -78,7 +78,7 @@ test('the second certificate is for clients only, and is renewed by itself', asy
   const log = new LogLines();
   assert.throws(
     () => new NodeTls({ ...options, tlsServerKey: n2.tlsKey }, log, new NodeClock()),
-    /--tls-server-key: expected the key of/,
+    /--tls-server-key: the certificate .* does not match/,
   );
   const tls = new NodeTls(options, log, new NodeClock());
   afterwards(t, () => tls.close());

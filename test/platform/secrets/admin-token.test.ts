@@ -17,5 +17,5 @@ test('the token of a reset ends after an hour on a node with encryption, and onl
   };
   assert.equal(kindAtAge(30, true), 'reset');
   assert.equal(kindAtAge(61, false), 'reset');
-  assert.throws(() => kindAtAge(61, true), { code: 'unauthenticated', message: /ends after an hour/ });
+  assert.throws(() => kindAtAge(61, true), { code: 'unauthenticated', message: /expires after an hour/ });
 });

@@ -79,7 +79,7 @@ test('a file that is no key file is refused with the cause', async (t) => {
     [keyFile(t, TEXT.padEnd(MAX_KEY_TEXT_BYTES + 1)), /expected at most 65536 bytes/],
     [keyFile(t, ''), /found neither/],
     [keyFile(t, `"${keyLine(NEW)}"`), /keys: line 1: expected a key/],
-    [keyFile(t, Buffer.from(`\ufeff${TEXT}`, 'utf16le').subarray(0, -1)), /half a character/],
+    [keyFile(t, Buffer.from(`\ufeff${TEXT}`, 'utf16le').subarray(0, -1)), /but has an incomplete character/],
     [keyLine(NEW), /expected the path of a file, found a key/],
   ];
   for (const [encryptionKeyFile, pattern] of cases) await refused(read({ encryptionKeyFile }), pattern);
@@ -110,8 +110,8 @@ test('a key file inside the data directory is refused, also through links', asyn
   linkSync(at('data-keys'), at('hard-outside'));
   for (const dataDir of [at('data'), at('alias')]) {
     for (const name of ['data/deep/keys', 'alias/deep/keys', 'deep-alias/keys', 'deep-alias/outward', 'inward'])
-      await refused(read({ encryptionKeyFile: at(name), dataDir }), /expected a file outside the data directory/);
-    await refused(read({ encryptionKeyFile: at('hard'), dataDir }), /expected a file outside the data directory/);
+      await refused(read({ encryptionKeyFile: at(name), dataDir }), /the key file must be outside the data directory/);
+    await refused(read({ encryptionKeyFile: at('hard'), dataDir }), /the key file must be outside the data directory/);
     assert.deepEqual(await read({ encryptionKeyFile: `${dataDir}/../data-keys`, dataDir }), BOTH);
   }
 });
@@ -123,7 +123,7 @@ test('a command runs in a shell, and its output counts only after exit code 0', 
     [`cat '${file}'; exit 3`, /^--encryption-key-command: expected exit code 0, found 3$/],
     ['printf "trying\\naccess denied\\n\\n" >&2; exit 1', /found 1; the command said: access denied$/],
     ['kill -9 $$', /found SIGKILL$/],
-    ['(echo denied >&2; exit 1) | cat', /found no output; the command said: denied$/],
+    ['(echo denied >&2; exit 1) | cat', /the command printed no keys; the command said: denied$/],
     ['echo', /^the output of --encryption-key-command: expected a key .* found neither$/],
     ['yes', /expected at most 65536 bytes of output/],
   ];
@@ -151,5 +151,5 @@ test('no process of a command outlives it', async (t) => {
 
 test('a command that does not end is given up', async () => {
   const running = runKeyCommand('sleep 600', '--flag', { timeoutMs: 10, maxBytes: 1 });
-  await refused(running, /^--flag: expected the command to end within 0.01 s, found it still running$/);
+  await refused(running, /^--flag: the command did not finish within 0.01 s$/);
 });

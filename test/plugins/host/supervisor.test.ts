@@ -65,7 +65,7 @@ test('a process that is silent for 10 s is killed, also if it logs, and one that
   assert.equal(world.log.all.at(-1)!['plugin'], 'bank');
   await world.scheduler.runFor(1000);
   assert.equal(process.hasEnded, true);
-  assert.match(statusOf(world).error!, /silent for 10 s/);
+  assert.match(statusOf(world).error!, /did not respond for 10 s/);
 });
 
 test('the status names the error of a setup rather than the exit, and no trigger of an ended process runs', () => {

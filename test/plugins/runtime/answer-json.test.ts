@@ -28,7 +28,7 @@ test('what JSON would lose is refused, with its member', () => {
     [(async function* () {})(), 'an AsyncGenerator'],
   ];
   for (const [total, found] of losses) {
-    const message = `the result: expected what JSON can hold, found ${found} in the member "total"`;
+    const message = `the result: expected a JSON-serializable value, found ${found} in the member "total"`;
     assert.throws(() => answerJson([{ total }], 'the result'), { name: 'TypeError', message });
   }
   assert.throws(() => answerJson(new Float64Array([1, NaN]), ''), /NaN in the member "1"/);

@@ -78,20 +78,23 @@ test('a setup that never ends answers pings, and fails at its limit', async () =
   clock.advance(MAX_SETUP_MS);
   assert.deepEqual(sent, [
     { type: 'pong', triggers: [] },
-    { type: 'failed', error: 'expected the setup to end within 60 s, found that it still waits' },
+    { type: 'failed', error: "the plugin's setup did not finish within 60 s" },
   ]);
 });
 
 test('routes and triggers are refused after the setup', async () => {
   let late!: Plugin;
   await Process.start((plugin) => void (late = plugin));
-  assert.throws(() => late.route('GET', '/', () => 1), /plugin\.route: expected a call during the setup/);
-  assert.throws(() => late.trigger('t', { prefix: '' }, () => 1), /plugin\.trigger: expected a call during the setup/);
+  assert.throws(() => late.route('GET', '/', () => 1), /plugin\.route was called after the plugin's setup/);
+  assert.throws(
+    () => late.trigger('t', { prefix: '' }, () => 1),
+    /plugin\.trigger was called after the plugin's setup/,
+  );
 });
 
 test('two triggers of one name fail the setup, and so do too many', async () => {
   for (const [names, reason] of [
-    [['a', 'a'], /each name once, found .*a.* twice/],
+    [['a', 'a'], /the name .*a.* is used twice/],
     [Array.from({ length: 33 }, (_, i) => `t${i}`), /at most 32 triggers/],
   ] as const) {
     const { sent, exitCode } = await Process.start((plugin) => {

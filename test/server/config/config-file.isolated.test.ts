@@ -96,8 +96,8 @@ test('the directory, the files and the name that an earlier release used stay, w
   makeFile('~/audit.log');
   const config = read('node-id: 007\ndata-dir: ~/x\naudit-log: ~/audit.log\nallow-host: [a.test]\n');
   assert.deepEqual([config.nodeId, config.dataDir, config.auditLog], ['7', '~/x', '~/audit.log']);
-  assert.match(config.warnings, /data-dir: going on with "\.\/~\/x"/);
-  assert.match(config.warnings, /node-id: going on with "7", .* not with "007"/);
+  assert.match(config.warnings, /data-dir: continuing with "\.\/~\/x"/);
+  assert.match(config.warnings, /node-id: continuing with "7", .* not with "007"/);
   assert.equal(read('node-id: "7"\ndata-dir: "./~/x"\n').warnings, '', 'the advice ends the warning');
 
   makeDataDirectory('2024.1', '1.1');

@@ -101,7 +101,7 @@ test('the members of a cluster are read in any order, and malformed ones are ref
 
 test('a node begins a cluster or joins one', () => {
   assert.match(refusal({ join: 'a' }), /^--join: expected peer addresses as host:9091,host:9091, found "a"/);
-  assert.match(refusal({ join: 'a:9091', cluster: 'n1=a:9091' }), /^--join and --cluster: expected one of them/);
+  assert.match(refusal({ join: 'a:9091', cluster: 'n1=a:9091' }), /^--join and --cluster cannot be combined/);
 });
 
 test('origins and hosts are lists; what a browser would never send is refused', () => {
@@ -134,7 +134,7 @@ test('origins and hosts are lists; what a browser would never send is refused', 
 test('keys come from a file or from a command, and an empty flag does not turn encryption off', () => {
   const environment = { CAIRN_ENCRYPTION_KEY_COMMAND: './fetch-keys' };
   assert.equal(loadConfig({ flags: {}, environment }).encryptionKeyCommand, './fetch-keys');
-  assert.match(refusal({ 'encryption-key-file': 'keys' }, environment), /expected one of them, found both/);
+  assert.match(refusal({ 'encryption-key-file': 'keys' }, environment), /set only one of them /);
   assert.match(refusal({ 'encryption-key-file': '' }), /expected a path, found ""/);
   assert.match(refusal({ 'encryption-key-command': ' ' }), /expected a command, found " "/);
 });

@@ -64,14 +64,14 @@ test('wrong options of a mirror are refused with their cause', () => {
     [{ 'mirror-from': '' }, /^--mirror-from: expected client ports/],
     [{ 'mirror-from': 'https://ann:secret@eu1:9090' }, /found a URL; --mirror-ca turns on TLS$/],
     [{ ...FROM, 'mirror-prefix': many(101) }, /^--mirror-prefix: expected at most 100 prefixes, found 101$/],
-    [{ ...FROM, 'mirror-prefix': '' }, /^--mirror-prefix: expected a prefix, found none/],
+    [{ ...FROM, 'mirror-prefix': '' }, /^--mirror-prefix: the prefix is empty/],
     [{ ...FROM, 'mirror-prefix': 'é'.repeat(2049) }, /at most 4096 bytes, found one of 4098$/],
     [{ ...FROM, 'mirror-ca': '' }, /^--mirror-ca: expected a path/],
     [{ ...FROM, 'mirror-max-staleness': '500ms' }, /^--mirror-max-staleness: expected a duration of at least 2000ms/],
     [{ ...FROM, standby: 'a b' }, /^--standby: expected 1 to 63 letters/],
-    [{ ...FROM, standby: 'us', 'mirror-prefix': 'a/' }, /^--standby and --mirror-prefix: expected one of them/],
+    [{ ...FROM, standby: 'us', 'mirror-prefix': 'a/' }, /^--standby and --mirror-prefix: set only one of them/],
     ...['mirror-token-file', 'mirror-prefix', 'mirror-ca', 'mirror-max-staleness', 'standby'].map(
-      (flag) => [{ [flag]: '5m' }, new RegExp(`^--${flag}: expected --mirror-from too, found none$`)] as const,
+      (flag) => [{ [flag]: '5m' }, new RegExp(`^--${flag} requires --mirror-from$`)] as const,
     ),
   ];
   for (const [flags, message] of refusals) assert.throws(() => load(flags), { code: 'configuration', message });

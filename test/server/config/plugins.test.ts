@@ -70,7 +70,7 @@ test('a wrong flag says what was expected', () => {
     ['./bank.mjs', /^--plugin: expected a name .* as in bank=\.\/bank\.mjs, found "\.\/bank\.mjs"/],
     ['bank', /^--plugin: bank: expected a module/],
     ['models=', /^--plugin: models: expected a module/],
-    ['a=x,a=y', /found a twice/],
+    ['a=x,a=y', /name a is used twice/],
     [Array.from({ length: 33 }, (_, i) => `p${i}=x`).join(), /at most 32 plugins/],
   ] as const) {
     assert.throws(() => loadConfig({ flags: { plugins }, environment: {} }), { code: 'configuration', message });

@@ -60,7 +60,7 @@ test('commands show the empty store for an earlier time and say so; they refuse 
   for (const [command, out] of Object.entries(printed)) {
     const ran = await cairn(command, 'c', '--at', '5m');
     assert.equal(ran.out, out, command);
-    assert.match(ran.err, /^The store began at 20\S+Z, without keys/, command);
+    assert.match(ran.err, /^The store was created at 20\S+Z, and had no keys before then/, command);
     assert.doesNotMatch(ran.err, /history_gone/, command);
     assert.match(
       (await cairn(command, 'c', '--at', String(lost))).err,

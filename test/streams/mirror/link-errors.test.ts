@@ -4,7 +4,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { failureAt, noConnection } from '../../../src/streams/mirror/link-errors.js';
 
 test('an error names each address once', () => {
-  const causes = ['connect ECONNREFUSED eu1:1', "eu1:1: expected a node's answer to a hello", 'it closed'];
+  const causes = ['connect ECONNREFUSED eu1:1', 'eu1:1: the response is not a Cairn handshake', 'it closed'];
   for (const cause of causes) {
     const { message } = noConnection([failureAt('eu1:1', new Error(cause), false)]);
     assert.match(message, /^this mirror can't reach its source: /);

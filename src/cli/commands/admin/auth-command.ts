@@ -41,7 +41,7 @@ export function defineAuth(auth: Command, terminal: Terminal): void {
   auth.addHelpText(
     'after',
     `
-\`cairn init\` makes the first administrator. Commands find a token in CAIRN_TOKEN, or in the file that
+\`cairn init\` creates the first administrator. Commands find a token in CAIRN_TOKEN, or in the file that
 --token-file or CAIRN_TOKEN_FILE names.
 
 Examples:
@@ -51,15 +51,15 @@ Examples:
   cairn auth can-i write orders/7       exit code 5 if not
   cairn auth can-i read --prefix orders/ --as ben
   cairn auth can-i admin
-  cairn auth reset --data-dir ./data    the password of the only administrator is lost`,
+  cairn auth reset --data-dir ./data    if the only administrator's password is lost`,
   );
   const add = (name: string, description: string): Command =>
     addManagementOptions(auth.command(name).description(description));
   add('status', 'show whether requests need a token, and who you are').action(status.bind(null, terminal));
-  add('enable', 'let nobody in without a token').action((options: ManagementOptions) =>
+  add('enable', 'require authentication for every request').action((options: ManagementOptions) =>
     enable(terminal, options, true),
   );
-  add('disable', 'let everybody in who reaches a port').action((options: ManagementOptions) =>
+  add('disable', 'allow requests without authentication').action((options: ManagementOptions) =>
     enable(terminal, options, false),
   );
   defineLogin(auth.command('login'), terminal);
@@ -67,8 +67,8 @@ Examples:
     .option('--as <user>', 'ask about another user, as an administrator')
     .option('--prefix <prefix>', 'ask about all keys with this prefix')
     .action(canI.bind(null, terminal));
-  add('replace-keys', 'end all tokens at once, those of programs too; everybody has to log in again')
-    .option('--yes', 'do not ask')
+  add('replace-keys', 'revoke all tokens, including those of programs; every user must log in again')
+    .option('-y, --yes', 'do not ask for confirmation')
     .action(replaceKeys.bind(null, terminal));
   auth
     .command('reset')
@@ -79,8 +79,8 @@ Examples:
 
 function defineLogin(login: Command, terminal: Terminal): void {
   login
-    .description('print a token that counts for 12 hours')
-    .requiredOption('--user <name>', 'who you are')
+    .description('print a token that is valid for 12 hours')
+    .requiredOption('--user <name>', 'your user name')
     .option('--password-file <file>', 'file with the password; - is standard input')
     .option('--save', 'keep the token in the context, and do not print it')
     .addOption(httpOption())
@@ -95,11 +95,11 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
   const row = [enabled ? 'on' : 'off', initialized ? 'yes' : 'no', user ?? ''];
   await writeRows(terminal, options.output, found, ['AUTHENTICATION', 'ADMINISTRATOR', 'YOU'], [row]);
   const cairn = commandName(terminal.environment);
-  if (!initialized) say(terminal, `\`${cairn} init\` makes the first administrator`);
+  if (!initialized) say(terminal, `\`${cairn} init\` creates the first administrator`);
   else if (!enabled) {
     const now = required
-      ? 'this node needs tokens already, as strangers can reach it'
-      : 'everybody may use all keys, while users, roles and backups need a token';
+      ? 'this node already requires tokens, because other machines can reach it'
+      : 'anyone may read and write all keys, but managing users, roles and backups requires a token';
     say(terminal, `${now}; \`${cairn} auth enable\` turns authentication on for the cluster`);
   }
 }
@@ -112,7 +112,7 @@ async function enable(terminal: Terminal, options: ManagementOptions, isEnabled:
 async function runLogin(terminal: Terminal, options: LoginOptions): Promise<void> {
   const { user, http, timeoutMs, output, save, usedContext } = options;
   if (save === true && usedContext === undefined) {
-    throw new UsageError('--save: expected a context to keep the token in, found none in use; see `cairn context`');
+    throw new UsageError('--save needs a context to store the token in, and none is in use; see `cairn context`');
   }
   const given = await readCurrentPassword(terminal, options.passwordFile, `Password of ${user}`);
   const port = { http, timeoutMs, hasPassword: true, ...tlsOptionsOf(options) } as const;
@@ -152,16 +152,16 @@ async function canI(terminal: Terminal, right: string, key: string | undefined, 
 }
 
 async function replaceKeys(terminal: Terminal, options: ManagementOptions & { readonly yes?: true }): Promise<void> {
-  await confirm(terminal, options, 'End the tokens of all users and programs?');
+  await confirm(terminal, options, 'Revoke the tokens of all users and programs?');
   const answer = await changeAccess(terminal, options, calls.replaceSigningKeys);
   await writeRows(terminal, options.output, answer, ['KEY'], [[answer.key]]);
-  say(terminal, 'All earlier tokens have ended, also the one of this command.');
+  say(terminal, 'All earlier tokens are revoked, including the token that this command used.');
 }
 
 async function reset(terminal: Terminal, dataDir: string): Promise<void> {
   const { IDENTITY_FILE } = await import('../../../replication/cluster/members/node-identity.js');
   if (!existsSync(path.join(dataDir, IDENTITY_FILE))) {
-    throw new UsageError(`--data-dir: expected the data directory of a node, found none in ${dataDir}`);
+    throw new UsageError(`--data-dir: ${dataDir} is not the data directory of a node`);
   }
   const { DataDirectoryLock: Lock } = await import('../../../platform/disk/data-directory-lock.js');
   const { AdminToken } = await import('../../../platform/secrets/admin-token.js');
@@ -184,7 +184,7 @@ async function reset(terminal: Terminal, dataDir: string): Promise<void> {
 Next:
   1. Start the node, and wait until it is ready.
   2. ${cairn} init --user NAME --data-dir ${dataDir}
-     gives this administrator a new password, or makes another one. Other users keep theirs.
+     gives this administrator a new password, or creates another one. Other users keep theirs.
      A node with encryption accepts this for one hour from now.`,
   );
 }

@@ -27,13 +27,13 @@ export function defineCert(cert: Command, terminal: Terminal): void {
     'after',
     `
 Keys and certificates for nodes with TLS, and for users. The authority (ca) signs the certificates of all
-of them. Keep ca.key off the nodes: who has it can make a node of the cluster, and log in as any user.
+of them. Keep ca.key off the nodes: anyone who has it can join the cluster, and log in as any user.
 
 Examples:
   cairn cert ca                                 once: certs/ca.crt and certs/ca.key
   cairn cert node n1 --host db1.example,10.0.0.1
   cairn cert client ann                         for the user ann, instead of a token
-  cairn cert renew node-n1                      a running node takes the new files by itself
+  cairn cert renew node-n1                      a running node reloads the files
 
   cairn serve --node-id n1 --tls-cert certs/node-n1.crt --tls-key certs/node-n1.key --tls-ca certs/ca.crt
   cairn get user:1 --tls-ca certs/ca.crt
@@ -45,15 +45,15 @@ Examples:
       .command(name)
       .description(description)
       .addOption(new Option('--dir <folder>', 'folder of the keys and certificates').default('certs'))
-      .option('--days <duration>', 'how long it is valid; a number is days', parseDays, days);
-  add('ca', 'make the authority of a cluster', 3650).action(makeCa.bind(null, terminal));
-  add('node <node>', 'make the key and the certificate of a node', 365)
+      .option('--days <duration>', 'how long the certificate is valid; a plain number means days', parseDays, days);
+  add('ca', 'create the certificate authority (CA) of a cluster', 3650).action(makeCa.bind(null, terminal));
+  add('node <node>', 'create the key and the certificate of a node', 365)
     .addOption(
       new ListOption('--host <names>', 'names and addresses by which clients call the node, separated by commas'),
     )
     .action(makeNode.bind(null, terminal));
-  add('client <user>', 'make the key and the certificate of a user', 365).action(makeClient.bind(null, terminal));
-  add('renew <name>', 'make a new key and certificate with the same names, for example of node-n1', 365).action(
+  add('client <user>', 'create the key and the certificate of a user', 365).action(makeClient.bind(null, terminal));
+  add('renew <name>', 'replace a key and its certificate, such as node-n1, keeping the same names', 365).action(
     renew.bind(null, terminal),
   );
 }
@@ -70,7 +70,7 @@ async function makeNode(
   { dir, days, host = '' }: Options & { readonly host?: string },
 ): Promise<void> {
   if (!/^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/.test(node)) {
-    throw new UsageError(`expected the name of a node, as --node-id has it, found ${JSON.stringify(node)}`);
+    throw new UsageError(`expected the name of a node, as in --node-id, found ${JSON.stringify(node)}`);
   }
   const hosts = host.split(',').map((name) => name.trim());
   const strange = hosts.find((name) => name !== '' && isIP(name) === 0 && !HOST_NAME.test(name));
@@ -79,7 +79,7 @@ async function makeNode(
   }
   const { makeNodeCertificate } = await import('./make-certificate.js');
   const name = `node-${node}`;
-  const authority = read(dir, CA, '`cairn cert ca` makes one');
+  const authority = read(dir, CA, '`cairn cert ca` creates one');
   refuseExisting(dir, name);
   const names = [...new Set([...LOCAL_HOSTS, ...hosts])].filter((each) => each !== '');
   save(terminal, dir, name, await makeNodeCertificate(authority, node, names, days));
@@ -97,7 +97,7 @@ async function makeClient(terminal: Terminal, user: string, { dir, days }: Optio
   }
   const { makeUserCertificate } = await import('./make-certificate.js');
   const name = `client-${user}`;
-  const authority = read(dir, CA, '`cairn cert ca` makes one');
+  const authority = read(dir, CA, '`cairn cert ca` creates one');
   refuseExisting(dir, name);
   save(terminal, dir, name, await makeUserCertificate(authority, user, days));
 }
@@ -107,7 +107,7 @@ async function renew(terminal: Terminal, given: string, { dir, days }: Options):
   if (name === CA)
     throw new UsageError('a new authority needs new certificates for all nodes and users: use another --dir');
   const { renewCertificate } = await import('./make-certificate.js');
-  const authority = read(dir, CA, 'it has to sign the new certificate');
+  const authority = read(dir, CA, 'it is needed to sign the new certificate');
   if (!existsSync(join(dir, `${name}.crt`))) {
     const found = existsSync(dir)
       ? readdirSync(dir)

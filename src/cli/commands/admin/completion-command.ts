@@ -10,7 +10,7 @@ type Build = (words: readonly string[], terminal: Terminal) => Promise<Command>;
 export function defineCompletion(completion: Command, terminal: Terminal, build: Build): void {
   completion.registeredArguments[0]!.choices(Object.keys(SCRIPTS));
   completion
-    .addOption(new Option('--line <text>', 'for the script: print what can follow this text').hideHelp())
+    .addOption(new Option('--line <text>', 'used by the script: print the completions of this command line').hideHelp())
     .addHelpText(
       'after',
       `

@@ -17,7 +17,7 @@ export function defineContext(context: Command, terminal: Terminal): void {
   context.addHelpText(
     'after',
     `
-A context has the URL of a cluster, whom to trust there, and your token. Commands use the one that
+A context stores the URL of a cluster, its CA certificate and your token. Commands use the one that
 --context names, else the one in CAIRN_CONTEXT, else the current one. Contexts are stored in
 ~/.config/cairn/contexts.json, which only you can read.
 
@@ -30,20 +30,20 @@ Examples:
   );
   context
     .command('set <context>')
-    .description('make a context, or replace all that it has')
+    .description('create or replace a context')
     .requiredOption('--url <urls>', 'HTTP port or management port of one or more nodes, separated by commas')
-    .option('--endpoints <list>', 'client ports, if they are mapped to numbers that the URL does not lead to')
-    .option('--management <address>', 'the same for a management port')
-    .option('--tls-ca <file>', 'certificate of the authority that has signed those of the nodes')
-    .option('--tls-server-name <name>', 'the name in these certificates', serverNameOf)
-    .option('--tls-cert <file>', 'certificate that says which user you are')
-    .option('--tls-key <file>', 'its key')
+    .option('--endpoints <list>', 'client ports, if port mapping prevents finding them from the URL')
+    .option('--management <address>', 'management port, if port mapping prevents finding it from the URL')
+    .option('--tls-ca <file>', "CA certificate that signed the nodes' certificates")
+    .option('--tls-server-name <name>', "host name to expect in the nodes' certificates", serverNameOf)
+    .option('--tls-cert <file>', 'client certificate that identifies your user')
+    .option('--tls-key <file>', 'private key for --tls-cert')
     .option('--token-file <file>', 'file with your token; each command reads it again')
     .action(set.bind(null, terminal));
   context.command('use <context>').description('make a context the current one').action(use.bind(null, terminal));
   context
     .command('unset')
-    .description('have no current context')
+    .description('stop using the current context')
     .action(() => writeContexts(terminal, { ...readContexts(terminal), current: null }));
   addOutputOption(context.command('list').description('show the contexts, without their tokens'), 'table').action(
     list.bind(null, terminal),
@@ -62,7 +62,7 @@ function set(terminal: Terminal, name: string, given: Context): void {
   const hasTls = (tlsCa ?? tlsServerName ?? tlsCert) !== undefined;
   const urls = parseUrls(given.url, '--url', hasTls);
   if (hasTls && urls[0]!.protocol !== 'https:') {
-    throw new UsageError('--url: expected https:// beside the options of TLS, found http://');
+    throw new UsageError('--url: the TLS options require https://, not http://');
   }
   // Both throw for a file that can't be used.
   clientTls(given);
@@ -76,7 +76,7 @@ function set(terminal: Terminal, name: string, given: Context): void {
   const url = urls.map(({ origin }) => origin).join(',');
   contexts.byName.set(name, { ...given, ...Object.fromEntries(absolute), url });
   writeContexts(terminal, contexts);
-  if (hadToken) say(terminal, 'Its saved token is deleted; `cairn auth login --save` gets another one.');
+  if (hadToken) say(terminal, "The context's saved token is deleted; `cairn auth login --save` gets another one.");
   if (contexts.current !== name)
     say(terminal, `Use it with --context ${name}, or after \`cairn context use ${name}\`.`);
 }
@@ -87,7 +87,7 @@ function use(terminal: Terminal, name: string): void {
   writeContexts(terminal, { ...contexts, current: name });
   say(terminal, `Commands talk to ${url}.`);
   const stronger = VARIABLES.filter((variable) => terminal.environment[variable]);
-  if (stronger.length > 0) warn(terminal, `this shell has variables that go before it: ${stronger.join(', ')}`);
+  if (stronger.length > 0) warn(terminal, `these variables of your shell override the context: ${stronger.join(', ')}`);
 }
 
 async function list(terminal: Terminal, { output }: OutputOptions): Promise<void> {

@@ -81,7 +81,8 @@ async function backupFindings(call: ManagementPort): Promise<Finding[]> {
     const { address, key, warning } = await callManagement(call, calls.getBackup);
     if (address === null) return [];
     if (warning !== undefined) return [{ check, status: 'warn', detail: warning }];
-    if (key !== undefined) return [{ check, status: 'ok', detail: key === 'plain' ? 'plain, as chosen' : key }];
+    if (key !== undefined)
+      return [{ check, status: 'ok', detail: key === 'plain' ? 'unencrypted, as configured' : key }];
     // The node that has answered knows only that it is not encrypted itself.
     const { nodes } = await fetchOverview(call);
     const encrypted = nodes.find(({ encryption }) => (encryption?.key ?? 'plain') !== 'plain');
@@ -100,7 +101,7 @@ async function feedFindings(call: ManagementPort): Promise<Finding[]> {
     return findingsOf((await fetchFeeds(call)).json.items);
   } catch (error) {
     if (error instanceof AuthError && error.code === 'forbidden')
-      return [{ check: 'feeds', status: 'ok', detail: 'not checked: this user lacks the right feeds' }];
+      return [{ check: 'feeds', status: 'ok', detail: 'not checked: this user lacks the feeds right' }];
     // The check of the cluster version reports a node that is old, is unreachable or requires a token.
     if ([UnsupportedError, NotServingError, AuthError, UsageError].some((kind) => error instanceof kind)) return [];
     return [{ check: 'feeds', status: 'warn', detail: messageOf(error) }];

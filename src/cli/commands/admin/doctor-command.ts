@@ -50,20 +50,24 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
         '8080,8081,9090,9091',
       ),
     )
-    .option('--syncs <count>', 'synced writes to measure', wholeNumber(1), 200)
+    .option('--syncs <count>', 'number of synced writes to measure', wholeNumber(1), 200)
     .addOption(
-      new Option('--http-server <server>', 'as for the node [env: CAIRN_HTTP_SERVER]')
+      new Option('--http-server <server>', 'HTTP server that the node will use [env: CAIRN_HTTP_SERVER]')
         .choices(HTTP_SERVERS)
         .default(HTTP_SERVERS.find((name) => name === terminal.environment['CAIRN_HTTP_SERVER']) ?? 'auto'),
     )
-    .addOption(new Option('--tls-cert <file>', 'as for the node: TLS can change its HTTP server').env('CAIRN_TLS_CERT'))
+    .addOption(
+      new Option('--tls-cert <file>', 'TLS certificate that the node will use, which can change its HTTP server').env(
+        'CAIRN_TLS_CERT',
+      ),
+    )
     .option('--management <address>', 'also check upgrade, zones, feeds and encryption of a running cluster; host:port')
     .addOption(timeoutOption(5000))
     .addHelpText(
       'after',
       `
 The exit code is 1 when something would keep a node from running. A port that is taken is a warning
-only: the node may be running already. So is all that --management finds: an upgrade that is not
+only: the node may be running already. --management also only warns, about an upgrade that is not
 finished, a zone that must not fail, too few or unequal zones, round trips above 150 ms, a feed
 that is lost, failing or more than 5 minutes behind, a cluster that is only partly encrypted, a plain
 backup of encrypted nodes, and a node that lacks the key of the backup.
@@ -99,7 +103,7 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     // The table cuts long details; this error has them in full.
     throw new Error(failed.map(({ check, detail }) => `${check}: ${detail}`).join('; '));
   const http = findings.find(({ check }) => check === HTTP_CHECK)!;
-  if (options.output === 'table') say(terminal, `The HTTP port gets ${http.detail}.`);
+  if (options.output === 'table') say(terminal, `The HTTP port will use ${http.detail}.`);
   for (const { status, detail } of cluster) if (options.output === 'table' && status === 'warn') warn(terminal, detail);
   say(terminal, colour(terminal, 'green', 'A node can run here.'));
 }
@@ -234,7 +238,10 @@ export function format1Warning(dataDir: string): string | null {
   const dataBytes = bytesOf(path.join(dataDir, 'tables'), '.sst') + bytesOf(path.join(dataDir, 'log'), '.log');
   const { bsize, bavail } = statfsSync(dataDir);
   const [needed, free] = [Math.ceil(dataBytes / MIB), Math.floor((bsize * bavail) / MIB)];
-  return `1: the next start upgrades it for good, and needs about ${needed} MiB, more for ttls; ${free} MiB are free`;
+  return (
+    `1: the next start upgrades the format irreversibly, and needs about ${needed} MiB, more for ttls; ` +
+    `${free} MiB are free`
+  );
 }
 
 function bytesOf(directory: string, extension: string): number {

@@ -29,10 +29,10 @@ export function defineInit(init: Command, terminal: Terminal): void {
       'after',
       `
 Run it on the machine of a node: the file admin-token in its data directory proves that you may do
-this. --management has to name the same node. The file is gone when there is an administrator, who
+this. --management has to name the same node. The file is deleted once there is an administrator, who
 adds the other users.
 
-The command asks for the password, or reads it from standard input if that is no terminal.
+The command asks for the password, or reads it from standard input if that is not a terminal.
 
 Examples:
   cairn init
@@ -61,7 +61,7 @@ async function runInit(terminal: Terminal, options: Options): Promise<void> {
     `
 Next:
   export CAIRN_TOKEN=$(${cairn} auth login --user ${user})
-  ${cairn} auth enable        every request needs a token, if that is not so yet
+  ${cairn} auth enable        require a token for every request
   ${cairn} user --help        how to add other users`,
   );
 }

@@ -80,10 +80,10 @@ function defineKeyStatus(key: Command, terminal: Terminal): void {
     .addOption(
       new Option(
         '--wait [duration]',
-        'return when all nodes have finished; give up after 90 (seconds), 10m or 2h',
+        'wait until all nodes have finished; optionally give up after 90 (seconds), 10m or 2h',
       ).argParser(positiveSeconds),
     )
-    .option('--key <id>', 'finished means that all nodes write with this key, or with plain')
+    .option('--key <id>', 'report as finished only when all nodes write with this key id, or plain')
     .addHelpText(
       'after',
       `
@@ -138,7 +138,7 @@ async function ask(options: Options): Promise<KeyStatus> {
   // A node whose key file was overwritten serves only until its restart, so the advice names what must stay.
   const keep =
     needed.size === 0 ? '' : ` keep ${[...needed].join(', ')} below it (\`cairn key list FILE\` checks that),`;
-  const remedy = `Put it into the first line there,${keep} and restart.`;
+  const remedy = `Put it in the first line of their key files,${keep} and restart.`;
   const message = `${options.key!} is not the first key on ${ids}. ${remedy}`;
   return { state: progress.state, isFinished: false, message, nodes };
 }

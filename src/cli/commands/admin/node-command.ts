@@ -23,7 +23,7 @@ Examples:
   cairn serve --node-id n4 --host 10.0.0.4 --join 10.0.0.1:9091
   cairn node list
   cairn node weight n4 2              twice the data of a node of weight 1
-  cairn node drain n2                 moves its data to other nodes; undrain takes it back
+  cairn node drain n2                 moves its data to other nodes; undrain reverses this
   cairn node remove n2                the same, then removes n2; also for a node that is lost
   cairn node lead n2 17               node n2 leads partition 17, and keeps it for 10 minutes`,
   );
@@ -80,7 +80,7 @@ async function remove(terminal: Terminal, options: Options, given: readonly stri
   // A misspelled name comes first, so that it fails before any node begins to leave.
   const ids = [...new Set([...given.filter((id) => !isMember(id)), ...given])];
   if (ids.length > 1 && ids.includes(nodeId)) {
-    throw new UsageError(`to remove several nodes, expected --management of a node that stays, found ${nodeId}`);
+    throw new UsageError(`${nodeId} is among the nodes to remove; pass --management with a node that stays`);
   }
   for (const id of ids) ({ nodes } = await callManagement(options, calls.removeNode(id)));
   if (options.wait !== false) {

@@ -45,8 +45,8 @@ Examples:
     addManagementOptions(role.command(name).description(description));
   add('list', 'show all roles and what they allow').action(list.bind(null, terminal));
   add('get <name>', 'print what a role allows, as JSON').action(get.bind(null, terminal));
-  add('set <name> [file]', 'make or replace a role; - is standard input')
-    .option('--allow <json>', 'what it allows, as JSON')
+  add('set <name> [file]', 'create or replace a role; - is standard input')
+    .option('--allow <json>', 'the rules of the role, as JSON')
     .option('--read <prefix>', 'read and watch keys with this prefix; may be repeated', prefix)
     .option('--write <prefix>', 'write keys with this prefix; may be repeated', prefix)
     .option('--read-key <key>', 'read and watch one key; may be repeated', repeated(String))
@@ -54,7 +54,7 @@ Examples:
     .option('--cluster <rights>', `${CLUSTER_RIGHTS.join(', ')}; separated by commas`, clusterRights)
     .option(
       '--rate-limit <requests>',
-      'what each user may send to each node: 5000/s or 300/m (default: the limit of the node)',
+      'request rate for each user on each node: 5000/s or 300/m (default: the limit of the node)',
     )
     .action(set.bind(null, terminal));
   add('delete <name>', 'delete a role that no user has').action((name: string, options: ManagementOptions) =>
@@ -66,7 +66,7 @@ Examples:
 function prefix(text: string, before: readonly string[] = []): string[] {
   if (text !== '') return [...before, text];
   const all = `--allow '[{"prefix":"","rights":["read"]}]'`;
-  throw new InvalidArgumentError(`expected a prefix, found nothing; for all keys: ${all}`);
+  throw new InvalidArgumentError(`the prefix is empty; for all keys: ${all}`);
 }
 
 function clusterRights(text: string, before: readonly ClusterRight[] = []): ClusterRight[] {

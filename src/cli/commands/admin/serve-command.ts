@@ -99,7 +99,7 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
     process.exit(EXIT_CODES.error);
   };
   const end = (error: unknown): void => {
-    logger.fatal({ err: error }, 'the node ends after this error: it could lose data if it went on');
+    logger.fatal({ err: error }, 'the node stops after this error, because continuing could lose data');
     endAtOnce();
   };
   process.on('uncaughtException', end);

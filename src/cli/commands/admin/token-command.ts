@@ -15,8 +15,8 @@ export function defineToken(token: Command, terminal: Terminal): void {
   token.addHelpText(
     'after',
     `
-Tokens for programs. Each has the rights of its user, and ends when it expires, when it is revoked, or
-with its user. A new password does not end it.
+Tokens for programs. Each has the rights of its user, and is valid until it expires, is revoked, or
+its user is deleted. A new password does not revoke it.
 
 Examples:
   cairn token create --user backup --note 'nightly job' --ttl 30d > backup.token
@@ -26,10 +26,10 @@ Examples:
   );
   const add = (command: string, description: string): Command => token.command(command).description(description);
   addManagementOptions(add('create', 'print a new token'), { output: 'raw' })
-    .option('--user <name>', 'whose rights it has; by default yours')
-    .option('--note <text>', 'what it is for')
+    .option('--user <name>', 'user whose rights the token has; by default you')
+    .option('--note <text>', 'note on the purpose of the token')
     .addOption(
-      new Option('--ttl <time>', 'how long it counts, at most 366d')
+      new Option('--ttl <time>', 'how long the token is valid, at most 366d')
         .default(DEFAULT_DAYS * 24 * 3600, `${DEFAULT_DAYS}d`)
         .argParser(seconds),
     )
@@ -37,7 +37,7 @@ Examples:
   addManagementOptions(add('list', 'show your tokens; administrators see those of all users')).action(
     list.bind(null, terminal),
   );
-  addManagementOptions(add('revoke <id>', 'end a token')).action(revoke.bind(null, terminal));
+  addManagementOptions(add('revoke <id>', 'revoke a token')).action(revoke.bind(null, terminal));
 }
 
 async function create(terminal: Terminal, options: CreateOptions): Promise<void> {

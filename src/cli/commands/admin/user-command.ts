@@ -25,22 +25,22 @@ export function defineUser(user: Command, terminal: Terminal): void {
 Roles say what a user may do (\`cairn role\`). A user has the rights of all its roles.
 
 Examples:
-  cairn user set ann --roles clerk,auditor     makes ann, or replaces her roles
+  cairn user set ann --roles clerk,auditor     creates ann, or replaces her roles
   cairn user password ann                      asks for a new password
   cairn user password                          your own
   cairn user set 'https://login.example#ann' --roles clerk    a user of another issuer
-  cairn user delete ann                        ends her tokens too`,
+  cairn user delete ann                        revokes her tokens too`,
   );
   const add = (name: string, description: string): Command =>
     addManagementOptions(user.command(name).description(description));
   add('list', 'show all users and their roles').action(list.bind(null, terminal));
-  add('set <name>', 'make a user, or change the roles of one')
+  add('set <name>', "create a user, or change a user's roles")
     .addOption(new ListOption('--roles <names>', 'all roles of the user, separated by commas', commaList))
     .option('--password-file <file>', 'file with a new password; - is standard input')
     .action(set.bind(null, terminal));
   add('password [name]', 'change a password, by default your own; its user has to log in again')
     .option('--password-file <file>', 'file with the new password; - is standard input')
-    .option('--current-password-file <file>', 'file with the old one, which only administrators do not need')
+    .option('--current-password-file <file>', 'file with the current password; administrators do not need it')
     .action(password.bind(null, terminal));
   add('delete <name>', 'delete a user and its tokens').action((name: string, options: ManagementOptions) =>
     deleteNamed(terminal, 'users', name, options),
@@ -60,7 +60,7 @@ async function list(terminal: Terminal, options: ManagementOptions): Promise<voi
 async function set(terminal: Terminal, name: string, options: SetOptions): Promise<void> {
   const { roles, passwordFile } = options;
   if (roles === undefined && passwordFile === undefined) {
-    throw new UsageError(`expected --roles with what "${name}" may do; --roles '' for nothing`);
+    throw new UsageError(`the new user "${name}" needs --roles; pass --roles '' for no rights`);
   }
   const text = passwordFile === undefined ? undefined : await readNewPassword(terminal, passwordFile, name);
   const isNew = await callManagement(options, calls.getAccess('users', name)).then(
@@ -97,7 +97,9 @@ async function password(terminal: Terminal, given: string | undefined, options: 
   if (isOwn && hadPassword) {
     const { currentPasswordFile: file } = options;
     if (file === undefined && terminal.stdin.isTTY !== true) {
-      throw new UsageError('expected --current-password-file: standard input has the new password');
+      throw new UsageError(
+        'standard input holds the new password; pass the current password with --current-password-file',
+      );
     }
     current = await readCurrentPassword(terminal, file, 'Current password');
   }

@@ -28,8 +28,12 @@ export function defineAggregate(aggregate: Command, terminal: Terminal): void {
   // The options share this object, so that the columns have the order of the command line.
   const compute: Record<string, Compute> = {};
   aggregate
-    .option('--filter <json>', 'only values that match, as the argument does; - is standard input')
-    .option('--group-by <path>', 'a group for each value; also PATH:chars=7 and PATH:step=10', repeated(groupByOf));
+    .option('--filter <json>', 'filter that values must match, instead of the argument; - is standard input')
+    .option(
+      '--group-by <path>',
+      'group by the value at this path; also PATH:chars=7 and PATH:step=10',
+      repeated(groupByOf),
+    );
   for (const [name, description] of Object.entries(FIGURES)) {
     aggregate.option(
       `--${name} <path>`,
@@ -48,7 +52,7 @@ export function defineAggregate(aggregate: Command, terminal: Terminal): void {
   );
   aggregate
     .option('--sort <column>', 'order by this column; --sort=-count is descending; may be repeated', repeated(String))
-    .option('--limit <count>', 'print only the first groups', wholeNumber(1, MAX_LIMIT));
+    .option('--limit <count>', 'print at most this many groups', wholeNumber(1, MAX_LIMIT));
   addSelectionOptions(aggregate)
     .addHelpText(
       'after',
@@ -65,7 +69,7 @@ Examples:
     )
     .action((prefix: string, filter: string | undefined, options: Options) => {
       if (filter !== undefined && options.filter !== undefined)
-        throw new UsageError('expected one filter, found an argument and --filter');
+        throw new UsageError('pass the filter either as an argument or with --filter, not both');
       return run(terminal, prefix, compute, { ...options, ...(filter !== undefined && { filter }) });
     });
   addOutputOption(addConnectionOptions(aggregate), 'table');

@@ -62,11 +62,11 @@ Examples:
 export function addSenderOptions(command: Command): Command {
   return command
     .addOption(
-      new Option('--batch-size <count>', 'operations in one request; more than 10,000 count as 10,000')
+      new Option('--batch-size <count>', 'operations in one request; capped at 10,000')
         .default(500)
         .argParser((text) => Math.min(wholeNumber(1)(text), MAX_BATCH_SIZE)),
     )
-    .option('--parallel <count>', 'requests at the same time', wholeNumber(1), 8);
+    .option('--parallel <count>', 'number of concurrent requests', wholeNumber(1), 8);
 }
 
 function runPlainBatch(terminal: Terminal, file: string, options: Options): Promise<void> {
@@ -89,7 +89,7 @@ async function runAtomicBatch(terminal: Terminal, file: string, options: Options
   const lines: Line[] = [];
   for await (const line of readOperations(file, terminal, options.wholeExport === true)) {
     if (lines.length === MAX_ATOMIC_LINES) {
-      throw new UsageError(`line ${line.number}: expected at most ${MAX_ATOMIC_LINES} lines with --atomic, found more`);
+      throw new UsageError(`line ${line.number}: --atomic allows at most ${MAX_ATOMIC_LINES} lines`);
     }
     lines.push(line);
   }
@@ -139,7 +139,7 @@ async function* readOperations(
     yield { number, operation: parsed.operation, bytes: line.length };
   }
   if (isWholeExport && !hasEnded) {
-    throw new UsageError(`expected {"done":true,...} in the last line, found the end: the export was cut off`);
+    throw new UsageError('the last line is not {"done":true,...}: the export was cut off');
   }
 }
 

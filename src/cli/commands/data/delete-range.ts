@@ -25,7 +25,7 @@ export async function deleteRange(
     } catch (error) {
       progress.stop();
       if (error instanceof AuthError && deleted === 0) say(terminal, 'Nothing was deleted.');
-      else say(terminal, `${deleted} of ${count} keys are deleted. Run the command again to go on.`);
+      else say(terminal, `${deleted} of ${count} keys are deleted. Run the command again to continue.`);
       throw error;
     }
     progress.stop();

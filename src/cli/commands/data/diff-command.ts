@@ -31,8 +31,8 @@ export function defineDiff(diff: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Without <from> it shows what the last write has changed. With <from> it compares the value of then
-with the one of now, or of <to>. Both are a revision, a time such as 2026-11-22T19:45:17Z, or how
+Without <from> it shows what the last write has changed. With <from> it compares the value at that time
+with the current value, or that at <to>. Both are a revision, a time such as 2026-11-22T19:45:17Z, or how
 long ago, such as 10m.
 Members of objects are compared by their names, so their order does not matter.
 
@@ -83,7 +83,9 @@ async function lastChange(client: CairnClient, key: Uint8Array, text: string): P
   if (newest === undefined) throw new NotFoundError(nothingSince(text, minRevision));
   if (!newest.deleted && newest.expired) return [stateOf(newest), absent(`expired ${newest.expiresAt!.toISOString()}`)];
   if (previous === undefined && newest.revision <= minRevision) {
-    throw new NotFoundError(`not_found: the value before that of ${timeOf(newest.revision)} is gone`);
+    throw new NotFoundError(
+      `not_found: the value before the write of ${timeOf(newest.revision)} is no longer in the history`,
+    );
   }
   const isNew = previous === undefined || previous.deleted || previous.expired;
   return [

@@ -25,7 +25,7 @@ export async function writeByFilter(
   patch: Buffer | null,
   flags: Flags,
 ): Promise<void> {
-  if (flags.keyBase64) throw new UsageError('expected a prefix as text with --filter, found --key-base64');
+  if (flags.keyBase64) throw new UsageError('--filter cannot be combined with --key-base64; give the prefix as text');
   if (!flags.dryRun) requireYesOrTerminal(terminal, flags);
   await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
     const send = senderOf(client, { prefix, filter: filter! }, patch, flags);
@@ -46,7 +46,10 @@ export async function writeByFilter(
     }
     if (patch?.toString('utf8').trimStart().startsWith('[') && flags.ifUnchangedSince === undefined) {
       // This is printed first, because a killed command could not print it.
-      say(terminal, `If this run is cut off, repeat it with --if-unchanged-since ${revision} to patch no key twice.`);
+      say(
+        terminal,
+        `If this run is interrupted, repeat it with --if-unchanged-since ${revision} so that no key is patched twice.`,
+      );
     }
     const progress = startProgress(terminal, patch === null ? 'deleting' : 'patching', matched);
     let changed = 0;

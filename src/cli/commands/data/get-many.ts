@@ -14,9 +14,7 @@ const MAX_NAMED_KEYS = 10;
 
 export async function runGetMany(terminal: Terminal, texts: readonly string[], options: GetOptions): Promise<void> {
   if (options.ttl === true) {
-    throw new UsageError(
-      `expected one key with --ttl, found ${texts.length}. Without --ttl, the output has each expiry`,
-    );
+    throw new UsageError(`--ttl takes one key, not ${texts.length}. Without --ttl, the output has each expiry`);
   }
   const keys = texts.map((text) => keyOf(text, options));
   const entries = await withClient(options, async (client) =>

@@ -79,7 +79,11 @@ async function add(client: CairnClient, counter: Counter): Promise<{ value: numb
     if (creation === null) return { value: results[0]!.value as number, revision };
     if (succeeded) return { value: counter.by, revision };
   }
-  throw new ConflictError('precondition_failed', `the key changed during ${MAX_ATTEMPTS} attempts`, 'refused');
+  throw new ConflictError(
+    'precondition_failed',
+    `other clients changed the key during each of ${MAX_ATTEMPTS} attempts; try again`,
+    'refused',
+  );
 }
 
 /** Returns the transaction that creates the counter with its parents, or null if there is no object to create. */

@@ -25,9 +25,9 @@ export function defineIndex(index: Command, terminal: Terminal): void {
   index.addHelpText(
     'after',
     `
-An index makes queries of a prefix faster, and never changes which keys match. Name first the fields
-that queries fix, then the one of a range or a sort. The nodes build it while they serve, and go on
-if this command is stopped.
+An index makes queries of a prefix faster, and never changes which keys match. First list the fields
+that queries test for equality, then the field of a range or a sort. The nodes build the index in the
+background, and continue if this command is stopped.
 
 Examples:
   cairn index create by-status order: status createdAt
@@ -38,7 +38,7 @@ Examples:
   const add = (name: string, description: string): Command =>
     addHttpOptions(index.command(name).description(description));
   add('create <name> <prefix> <field...>', 'create an index of 1 to 4 fields, and wait until it is ready')
-    .option('--no-wait', 'return while the nodes build it')
+    .option('--no-wait', 'return without waiting for the build')
     .action(async (name: string, prefix: string, fields: string[], options: Options & { readonly wait: boolean }) => {
       warnOfOddPaths(terminal, fields);
       const paths = fields.map((field) => field.replace(/\[\]$/, ''));
@@ -47,7 +47,7 @@ Examples:
       const last = options.wait ? await whenReady(terminal, created, options) : created;
       await print(terminal, options, last, [last]);
     });
-  add('list', 'list the indexes, and how far each is built').action(async (options: Options) => {
+  add('list', 'list the indexes and their build progress').action(async (options: Options) => {
     const answer = await callIndexes(options, calls.listIndexes);
     if (answer.needsUpgrade === true) say(terminal, `this cluster can't have indexes yet: ${UPGRADE_REMEDY}`);
     await print(terminal, options, answer, answer.items);

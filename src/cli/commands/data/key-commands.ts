@@ -45,7 +45,7 @@ type PatchCommandOptions = ManyKeysOptions & Pick<PutOptions, 'file' | 'ttl'>;
 
 export function defineGet(get: Command, terminal: Terminal): void {
   get
-    .addOption(momentOption('--at', 'read the value as it was then'))
+    .addOption(momentOption('--at', 'read the value at an earlier time'))
     .addOption(
       new Option('--ttl', 'print the seconds until the key expires instead of its value; 0: never').conflicts('at'),
     )
@@ -95,8 +95,8 @@ Examples:
 export function definePatch(patch: Command, terminal: Terminal): void {
   patch.option('--file <path>', 'read the patch from a file; - is standard input').addOption(ttlOption());
   patch
-    .option('--prefix <prefix>', 'patch the keys that begin with this and match --filter, after a question')
-    .option('--all', 'patch all keys of the store that match --filter, after a question');
+    .option('--prefix <prefix>', 'patch the keys with this prefix that match --filter; asks for confirmation')
+    .option('--all', 'patch all keys that match --filter; asks for confirmation');
   addConditions(addFilterOptions(patch))
     .addHelpText(
       'after',
@@ -119,7 +119,8 @@ transaction. Exit code 1 when some keys were rejected, for example by a schema.`
       const hasKey = (options.prefix ?? options.all) === undefined || second !== undefined;
       checkSelection('patch', hasKey ? first : undefined, options);
       if (hasKey) return runPatch(terminal, first!, second, options);
-      if (options.filter === undefined) throw new UsageError("expected --filter; give '{}' to patch all JSON values");
+      if (options.filter === undefined)
+        throw new UsageError("--filter is required; give '{}' to patch all JSON values");
       const bytes = await patchBytes(terminal, first, options);
       const { writeByFilter } = await import('./filtered-write.js');
       const { filterArgument } = await import('../../input/filter-argument.js');
@@ -156,8 +157,8 @@ async function runTouch(terminal: Terminal, text: string, options: TouchOptions)
 
 export function defineDelete(del: Command, terminal: Terminal): void {
   del
-    .option('--prefix <prefix>', 'delete all keys that begin with this, after a question')
-    .option('--all', 'delete all keys of the store, after a question');
+    .option('--prefix <prefix>', 'delete all keys with this prefix; asks for confirmation')
+    .option('--all', 'delete all keys of the store; asks for confirmation');
   addConditions(addFilterOptions(del))
     .addHelpText(
       'after',
@@ -171,7 +172,7 @@ Examples:
 
 --prefix deletes what is there when the command begins. Keys that are written meanwhile stay.
 With --filter, a key is deleted if it matches when its turn comes. Neither is a transaction.
-After an error, run the command again: it goes on with the rest.
+After an error, run the command again: it continues with the rest.
 To undo it, give the revision that it printed to \`cairn restore --prefix tmp: --at REVISION\`.
 Nodes keep old versions for 10 minutes, or as long as their --history-window says.`,
     )
@@ -196,12 +197,12 @@ function addFilterOptions(command: Command): Command {
     .option('--dry-run', 'with --prefix or --all: count the keys, and change nothing')
     .option('--if-unchanged-since <revision>', 'with --filter: skip keys written after this revision', wholeNumber(1))
     .option('--timeout <duration>', 'with --filter: how long one search may take; 10s by default', positiveSeconds)
-    .option('--yes', 'do not ask');
+    .option('-y, --yes', 'do not ask for confirmation');
 }
 
 /** Dropping the first of two filters would select more keys than the user meant. */
 function onlyFilter(text: string, earlier: string | undefined): string {
-  if (earlier !== undefined) throw new UsageError('expected one --filter, found two; put all conditions into one');
+  if (earlier !== undefined) throw new UsageError('--filter is given twice; put all conditions into one filter');
   return text;
 }
 
@@ -260,7 +261,7 @@ async function writeTtl(
 async function runPut(terminal: Terminal, text: string, value: string | undefined, options: PutOptions): Promise<void> {
   const key = keyOf(text, options);
   if (options.string && options.contentType !== undefined)
-    throw new UsageError('expected --string or --content-type, found both');
+    throw new UsageError('--string and --content-type cannot be combined');
   if (options.contentType === '') warn(terminal, '--content-type is empty, so the value is stored as JSON');
   const given = Buffer.from(await givenBytes(terminal, 'value', value, options.file));
   const contentType = options.contentType || JSON_TYPE;
@@ -321,10 +322,10 @@ async function givenBytes(
   text: string | undefined,
   file: string | undefined,
 ): Promise<Uint8Array> {
-  if (text !== undefined && file !== undefined) throw new UsageError(`expected a ${what} or --file, found both`);
+  if (text !== undefined && file !== undefined) throw new UsageError(`pass either a ${what} or --file, not both`);
   if (text === undefined && file === undefined && terminal.stdin.isTTY) {
     const help = `see \`cairn ${what === 'value' ? 'put' : 'patch'} --help\``;
-    throw new UsageError(`expected a ${what}, --file, or something on standard input; ${help}`);
+    throw new UsageError(`the ${what} is missing: pass it as an argument, with --file or on standard input; ${help}`);
   }
   return text === undefined ? await readAll(file ?? '-', terminal) : Buffer.from(text, 'utf8');
 }
@@ -333,21 +334,21 @@ async function givenBytes(
 function checkSelection(command: 'patch' | 'del', key: string | undefined, options: ManyKeysOptions): void {
   const { prefix, all, filter, dryRun, ifRevision, ifExists, ifAbsent, ifUnchangedSince, timeout } = options;
   if ([key, prefix, all].filter((each) => each !== undefined).length !== 1) {
-    throw new UsageError(`expected one of a key, --prefix and --all; see \`cairn ${command} --help\``);
+    throw new UsageError(`pass exactly one of a key, --prefix and --all; see \`cairn ${command} --help\``);
   }
   if (key === undefined && (ifRevision ?? ifExists ?? ifAbsent) !== undefined) {
-    throw new UsageError('expected a condition with a key only, found one for many keys');
+    throw new UsageError('a condition such as --if-revision applies to a single key, not to --prefix or --all');
   }
   if (key !== undefined && (filter ?? dryRun) !== undefined) {
-    throw new UsageError('expected --filter and --dry-run with --prefix or --all only, found a key');
+    throw new UsageError('--filter and --dry-run require --prefix or --all instead of a key');
   }
   if (filter === undefined && (ifUnchangedSince ?? timeout) !== undefined) {
-    throw new UsageError('expected --if-unchanged-since and --timeout with --filter only, found no filter');
+    throw new UsageError('--if-unchanged-since and --timeout require --filter');
   }
   // An empty variable in a script must not select everything.
   if (prefix === '') {
     const verb = command === 'del' ? 'delete' : 'patch';
-    throw new UsageError(`expected a prefix, found an empty one. To ${verb} all keys, use --all`);
+    throw new UsageError(`the prefix is empty. To ${verb} all keys, use --all`);
   }
 }
 

@@ -39,13 +39,13 @@ export function defineLock(lock: Command, terminal: Terminal): void {
     )
     .option('--wait <time>', 'give up if the lock is not free within this time', seconds)
     .option('--no-wait', 'give up at once if the lock is not free')
-    .option('--stop-leftovers', 'stop what the command leaves running in the background, before the lock is free')
+    .option('--stop-leftovers', "stop the command's background processes before releasing the lock")
     .addHelpText(
       'after',
       `
 At most one command runs at a time for each name, in the whole cluster. The others wait, and run in
 their order. The lock ends with the command, whose exit code is that of cairn lock.
-Processes that the command leaves in the background go on without the lock. They are stopped before
+Processes that the command leaves in the background continue without the lock. They are stopped before
 the lock is free if a signal has ended the command, or with --stop-leftovers.
 
 If the lock is lost, for example because no node can be reached, cairn lock sends SIGTERM to all
@@ -100,7 +100,7 @@ async function runLock(terminal: Terminal, name: string, words: readonly string[
           // The holder's name omits the arguments of the command, which may be secret.
           holder: `${basename(words[0]!)}, process ${process.pid} on ${hostname()}`,
           onWait: (holder) => {
-            const reason = holder === null ? 'others are next' : `it is held by ${holder}`;
+            const reason = holder === null ? 'others are ahead in the queue' : `it is held by ${holder}`;
             say(terminal, `waiting for the lock ${JSON.stringify(name)}: ${reason}`);
           },
           ...(options.wait === undefined ? {} : { waitSeconds: options.wait === false ? 0 : options.wait }),
@@ -134,7 +134,7 @@ async function supervise(
     if (options.stopLeftovers === true || child.isInterrupted) {
       warn(terminal, `${left}; stopping ${pids.join(', ')}`);
       await child.stop(LEFTOVER_GRACE_MS);
-    } else warn(terminal, `${left}, which go on without the lock: ${pids.join(', ')}. --stop-leftovers stops them`);
+    } else warn(terminal, `${left}, which continue without the lock: ${pids.join(', ')}. --stop-leftovers stops them`);
     return code;
   });
   const end = await Promise.race([whole, lost]);

@@ -37,7 +37,7 @@ Examples:
   cairn query order: '{total: {$gt: 100}, address.city: "Oslo"}' -o table
   cairn query user: --fields name,address.city
   cairn query user: '{"tags":"admin"}' --keys-only -o raw
-  cairn query order: '{"status":"open"}' --explain -o table     which index it takes, or would need`,
+  cairn query order: '{"status":"open"}' --explain -o table     which index it uses, or would need`,
     )
     .action(run.bind(null, terminal));
   addOutputOption(addConnectionOptions(query));

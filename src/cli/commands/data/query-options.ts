@@ -29,10 +29,10 @@ const LOOKS_LIKE_FILTER = /^\s*\{\s*(?:["'}]|[\w$.]+\s*:[\s"'{[]|[^:}]+:.*\}\s*$
 
 export function addSelectionOptions(command: Command): Command {
   return addConsistencyOptions(command)
-    .addOption(momentOption('--at', 'read the values as they were then'))
+    .addOption(momentOption('--at', 'read the values at an earlier time'))
     .option('--index <name>', 'use this index, or fail')
-    .addOption(new Option('--any-index', 'use some index, or fail').conflicts('index'))
-    .option('--no-index', 'scan the prefix')
+    .addOption(new Option('--any-index', 'fail if no index can serve the query').conflicts('index'))
+    .option('--no-index', 'scan the prefix without using an index')
     .option('--explain', 'print the plan, and run nothing')
     .option(
       '--timeout <duration>',
@@ -88,7 +88,7 @@ export function printExplanation(terminal: Terminal, output: OutputFormat, answe
 
 function describeAccess({ index, indexes }: Explanation['plan']): string {
   if (indexes !== undefined) return `read an index for each branch of the $or (${indexes.join(', ')})`;
-  return index === null ? 'scan the prefix' : `read the index ${index}`;
+  return index === null ? 'scan the prefix without using an index' : `read the index ${index}`;
 }
 
 /** The command line that creates an index, under a name that is made of its prefix and fields. */

@@ -91,15 +91,15 @@ Examples:
 
 export function defineList(ls: Command, terminal: Terminal): void {
   addConsistencyOptions(ls)
-    .option('-d, --delimiter <text>', 'ends the name of a group', '/')
+    .option('-d, --delimiter <text>', 'group keys up to this delimiter, like folders', '/')
     .option('--also <text>', 'a further delimiter; may be repeated', repeated(String))
     .option('--limit <count>', 'print at most this many lines', wholeNumber(1))
     .option('--reverse', 'print the list backward')
-    .addOption(momentOption('--at', 'list the keys as they were then'))
+    .addOption(momentOption('--at', 'list the keys at an earlier time'))
     .addHelpText(
       'after',
       `
-Keys that are the same up to the first / behind the prefix are one line, as a folder is among files.
+Keys that are the same up to the first / after the prefix are one line, as a folder is among files.
 
 Examples:
   cairn ls                           photos/
@@ -153,7 +153,7 @@ export function addKeysOptions(command: Command): Command {
   return addConsistencyOptions(command)
     .option('--start-key <key>', 'first key of the range')
     .option('--end-key <key>', 'end of the range; this key is not part of it')
-    .addOption(momentOption('--at', 'read the range as it was then'));
+    .addOption(momentOption('--at', 'read the range at an earlier time'));
 }
 
 export async function keysOf(

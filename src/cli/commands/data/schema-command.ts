@@ -24,7 +24,7 @@ export function defineSchema(schema: Command, terminal: Terminal): void {
     'after',
     `
 A JSON Schema (2020-12) for a prefix checks every value that is written under it. The longest prefix
-of a key counts. A value that does not fit is refused, and the error names each violation.
+of a key applies. A value that does not fit is refused, and the error names each violation.
 
 Examples:
   cairn schema check user: user.schema.json      which stored values would not fit; exit code 1 if some
@@ -51,7 +51,7 @@ Examples:
     check.bind(null, terminal),
   );
   add('types <prefix>', 'print TypeScript types for the values under a prefix')
-    .option('--name <name>', 'name of the type; by default made of the prefix')
+    .option('--name <name>', 'name of the type; by default derived from the prefix')
     .action(types.bind(null, terminal));
   add('del <prefix>', 'delete the schema of a prefix').action(remove.bind(null, terminal));
 }
@@ -83,7 +83,7 @@ function sayUnchecked(terminal: Terminal, pointers: readonly string[] = []): voi
 function sayPending(terminal: Terminal, pending: readonly number[] | undefined): void {
   if (pending === undefined) return;
   const text = `${pending.length} partitions do not answer (${pending.slice(0, 10).join(', ')}...)`;
-  say(terminal, `stored, but ${text}: they follow when they do. Repeat the command to find out`);
+  say(terminal, `stored, but ${text}: they apply the change when they are available. Repeat the command to check`);
 }
 
 async function list(terminal: Terminal, options: Options): Promise<void> {
@@ -147,10 +147,15 @@ async function check(terminal: Terminal, prefix: string, file: string | undefine
       else await write(terminal, options.output === 'json' ? `${line}\n` : invalidValueLines(found));
     }
   }
-  if (last.done !== true) throw new Error(last.error?.detail ?? 'the connection was lost before the end');
+  if (last.done !== true)
+    throw new Error(last.error?.detail ?? 'the connection was lost before the check had finished');
   sayUnchecked(terminal, last.unchecked);
   const { checked = 0, count = 0 } = last;
-  if (checked === 0) say(terminal, `no stored value is under ${JSON.stringify(prefix)}, or longer prefixes count`);
+  if (checked === 0)
+    say(
+      terminal,
+      `no stored value is under ${JSON.stringify(prefix)}, or schemas of longer prefixes apply to all of them`,
+    );
   else say(terminal, `${count} of ${checked} values do not fit`);
   if (count > 0) throw new ReportedError(EXIT_CODES.error);
 }

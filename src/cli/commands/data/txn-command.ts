@@ -68,7 +68,7 @@ async function runTxn(terminal: Terminal, file: string, options: Options): Promi
   else if (options.output === 'table') await write(terminal, answerTable(operations, answer));
   else await write(terminal, Buffer.concat(answer.results.flatMap((result) => [rawLine(terminal, result), LINE_FEED])));
   if (answer.succeeded) return;
-  say(terminal, 'a comparison does not hold, so "failure" was carried out');
+  say(terminal, 'a comparison was false, so the "failure" operations were executed');
   throw new ReportedError(EXIT_CODES.conflict);
 }
 

@@ -62,20 +62,27 @@ const POLL_INTERVAL_MS = 1000;
 export function defineWatch(watch: Command, terminal: Terminal): void {
   addConsistencyOptions(watch)
     .option('--key <key>', 'watch this key only, instead of a prefix')
-    .option('--filter <json>', 'only values that match, as in cairn query; leave tells that one no longer does')
-    .addOption(momentOption('--since', 'begin in the past'))
-    .option('--until <when>', 'end when all changes up to then are printed: now, or as --since', pastRevision)
-    .addOption(new Option('--initial', 'print first what the keys have now').conflicts('since'))
-    .addOption(new Option('--previous', 'print also what each key had before').conflicts('keysOnly'))
+    .option(
+      '--filter <json>',
+      'only values that match, as in cairn query; prints a leave event when a value stops matching',
+    )
+    .addOption(momentOption('--since', 'start from an earlier time'))
+    .option(
+      '--until <when>',
+      'exit after printing all changes up to this time: now, or any form of --since',
+      pastRevision,
+    )
+    .addOption(new Option('--initial', 'print the current values first').conflicts('since'))
+    .addOption(new Option('--prev, --previous', 'also print the previous value of each key').conflicts('keysOnly'))
     .option('--keys-only', 'print no values')
     .option('--limit <count>', 'end after this many events', wholeNumber(1))
     .addHelpText(
       'after',
       `
 Without a prefix it prints the changes of all keys. Each event is one line, and the events of all
-keys come in the order in which they happened. The watch goes on when a node restarts.
+keys come in the order in which they happened. The watch continues when a node restarts.
 
-Nodes keep the past for 10 minutes, or for their --history-window. If the history does not reach
+Nodes keep old versions for 10 minutes, or for their --history-window. If the history does not reach
 back to a time in --since, the watch begins where the history does, and says so. If it does not
 reach back to a revision, the exit code is 1.
 
@@ -83,8 +90,8 @@ Examples:
   cairn watch user:                          what happens to keys that begin with user:
   cairn watch user: --since 1h               also what happened in the last hour
   cairn watch user: --since 1h --until now   only that
-  cairn watch --key user:123 --previous      one key, with the values before
-  cairn watch user: --initial -o json        what there is, then its changes, as JSON
+  cairn watch --key user:123 --previous      one key, with its previous values
+  cairn watch user: --initial -o json        current values, then changes, as JSON
   cairn watch job: --filter '{"ok":false}'   only the jobs that have failed
   cairn watch --key job:7 --limit 1          waits for the next change`,
     )
@@ -94,11 +101,11 @@ Examples:
 
 async function runWatch(terminal: Terminal, prefixes: readonly string[], options: Options): Promise<void> {
   const { key, limit = Infinity, until = Infinity } = options;
-  if (key !== undefined && prefixes.length > 0) throw new UsageError('expected a prefix or --key, found both');
+  if (key !== undefined && prefixes.length > 0) throw new UsageError('pass either a prefix or --key, not both');
   if (options.since === undefined && options.initial !== true && until <= readTimestampAtMs(Date.now())) {
     throw new UsageError(
-      'expected --since with an --until that has passed, found none. ' +
-        'Without it a watch begins now, and would print nothing. Try --since 10m',
+      '--until is not in the future, so --since is required. Without it a watch begins now, ' +
+        'and would print nothing. Try --since 10m',
     );
   }
   const prefix = prefixes.length === 0 ? '' : prefixes.map((each) => keyOf(each, options));
@@ -216,7 +223,7 @@ class StallNotice {
 
   advanced(): void {
     this.#advancedMs = performance.now();
-    if (this.#isTold) say(this.#terminal, 'The watch goes on. Nothing was missed.');
+    if (this.#isTold) say(this.#terminal, 'The watch has resumed. Nothing was missed.');
     this.#isTold = false;
   }
 
@@ -227,6 +234,6 @@ class StallNotice {
   #check(): void {
     if (this.isPrinting || this.#isTold || performance.now() - this.#advancedMs < STALL_MS) return;
     this.#isTold = true;
-    warn(this.#terminal, 'the watch stands still: no node answers, or a partition has no leader');
+    warn(this.#terminal, 'the watch is stalled: no node answers, or a partition has no leader');
   }
 }

@@ -43,7 +43,7 @@ export function defineBench(bench: Command, terminal: Terminal): void {
     .option('--rate <per second>', 'send requests at this rate, without waiting for answers', positiveNumber)
     .option('--keys <count>', 'how many keys to use', wholeNumber(1), 100_000)
     .option('--value-bytes <bytes>', 'size of a value', wholeNumber(16, MAX_VALUE_BYTES), 100)
-    .option('--prefix <prefix>', 'what the keys begin with', 'bench:')
+    .option('--prefix <prefix>', 'prefix of the keys', 'bench:')
     .addHelpText(
       'after',
       `

@@ -37,11 +37,11 @@ export function definePlayground(playground: Command, terminal: Terminal): void 
       ),
     )
     .addOption(
-      new ListOption('--zones <list>', 'zones that the nodes get in turn, such as a,b,c', (text) =>
+      new ListOption('--zones <list>', 'zones to assign to the nodes in turn, such as a,b,c', (text) =>
         zoneList(text, MAX_NODES),
       ),
     )
-    .option('--port <first>', 'first of the ports, four for each node; 0: any free ones', wholeNumber(0))
+    .option('--port <first>', 'first port to use, four for each node; 0 picks free ports', wholeNumber(0))
     .option('--dir <path>', 'keep data and logs here (default: a temporary directory, removed at the end)')
     .option('--keep', 'keep the temporary directory')
     .option('--secure', 'with TLS, authentication and an administrator')
@@ -57,7 +57,7 @@ Each node writes its log to a file beside its data. A node that ends is reported
 Three nodes survive the loss of one, five the loss of two. Nodes have 16 MiB memtables and a 64 MiB
 block cache. Options after -- go to every node.
 
-Ctrl-C or SIGTERM stops the nodes one after the other. Again, a second later or more, kills them.
+Ctrl-C or SIGTERM stops the nodes one after the other. Another signal, at least 1 s later, kills them.
 
 Examples:
   cairn playground
@@ -95,7 +95,7 @@ async function runPlayground(terminal: Terminal, serveFlags: readonly string[], 
   // A stopped terminal must keep the playground neither from reading the logs of its nodes nor from
   // ending them.
   const output = openLineOutput(process.stderr, (lostLines) =>
-    say(`${lostLines} lines were dropped; the log files have those of the nodes`),
+    say(`${lostLines} lines were dropped; see the log files of the nodes`),
   );
   const say = (text: string): void => output.write(asWrittenTo(terminal.stderr, `${text}\n`));
   neverBlock(process.stdout);
@@ -213,10 +213,10 @@ function failureExample(nodes: readonly PlaygroundNode[]): string[] {
   const zones = [...new Set(nodes.map(({ zone }) => zone))];
   if (zones.length >= 3) {
     const pids = nodes.filter(({ zone }) => zone === zones.at(-1)).map(({ pid }) => pid);
-    return [`kill -9 ${pids.join(' ')}    # zone ${zones.at(-1)!} dies, the others go on`];
+    return [`kill -9 ${pids.join(' ')}    # zone ${zones.at(-1)!} dies, the others continue`];
   }
   const last = nodes.at(-1)!;
-  return nodes.length < 3 ? [] : [`kill -9 ${last.pid}    # ${last.id} dies, the others go on`];
+  return nodes.length < 3 ? [] : [`kill -9 ${last.pid}    # ${last.id} dies, the others continue`];
 }
 
 export function consoleLogin(
@@ -226,6 +226,6 @@ export function consoleLogin(
 ): string {
   return `The console is ${management}. Log in as ${user} with the password ${passwordIn(passwordFile)}
 Your browser warns until it trusts ${caFile}.
-The token counts for 12 hours. \`${cairn} auth login --user ${user}\` prints another one.
+The token is valid for 12 hours. \`${cairn} auth login --user ${user}\` prints another one.
 `;
 }

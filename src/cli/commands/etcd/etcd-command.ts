@@ -40,7 +40,7 @@ async function callAndPrint(
   options: ManagementOptions,
   call: calls.Call<EtcdStatusJson>,
 ): Promise<void> {
-  const problem = `expected a node that has the etcd API, found an earlier release; ${UPGRADE_REMEDY}`;
+  const problem = `this node runs an earlier release without the etcd API; ${UPGRADE_REMEDY}`;
   const status = await requireRoute(callManagement(options, call), `${options.management}: ${problem}`);
   const state = status.enabled ? ['yes', status.revision, status.compactRevision] : ['no', '-', '-'];
   const endpoints = status.enabled ? status.endpoints.join(',') : '';

@@ -32,7 +32,7 @@ const PUT_MS = 30_000;
 
 const CREATE_HELP = `
 For a webhook, standard output has the secret that signs the batches, and nothing else. It is not
-shown again. The exit code is 4 if the feed exists, or if --feed-allow of the nodes lacks the sink.
+shown again. The exit code is 4 if the feed exists, or if the nodes' --feed-allow excludes the sink.
 A webhook or NATS is first contacted with the first batch: \`cairn feed show\` then has any error.
 
 Examples:
@@ -42,7 +42,7 @@ Examples:
   cairn feed create lake --prefix '' --since 5m --to s3://lake/cairn`;
 
 const UPDATE_HELP = `
-The feed keeps its checkpoint, and what the options do not name. After a change of the secret, the
+The feed keeps its checkpoint, and all settings that you omit. After a change of the secret, the
 old and the new one both sign each batch for a day.
 
 Examples:
@@ -55,13 +55,13 @@ const RESUME_HELP = `
 changes. A lost feed needs one of them. Without them, a feed that is retrying tries again at once.
 
 Examples:
-  cairn feed resume orders                   go on at the checkpoint
+  cairn feed resume orders                   continue from the checkpoint
   cairn feed resume orders --since 5m        send the last 5 minutes again
   cairn feed resume orders --since now       skip what was not delivered
   cairn feed resume orders --initial         send all keys as they are, then their changes`;
 
 const SKIP_HELP = `
-The feed gives up all changes of that batch. \`cairn feed show\` has its id, revisions and keys.
+The feed discards all changes of that batch. \`cairn feed show\` has its id, revisions and keys.
 To skip only one revision, first run \`cairn feed update NAME --max-bytes 1\`.
 
 Examples:
@@ -93,16 +93,16 @@ Examples:
     show.bind(null, terminal),
   );
   addSinkOptions(add('update <name>', 'change the sink, its secret or the size of batches', PUT_MS))
-    .addOption(new Option('--new-secret', 'make and print a new secret for a webhook').conflicts('secretFile'))
+    .addOption(new Option('--new-secret', 'generate and print a new secret for a webhook').conflicts('secretFile'))
     .addOption(new Option('--remove-headers', 'remove the headers of a webhook').conflicts('headersFile'))
     .addOption(maxBytesOption())
     .addHelpText('after', UPDATE_HELP)
     .action(update.bind(null, terminal));
   add('pause <name>', 'deliver nothing until the feed is resumed').action(pause.bind(null, terminal));
-  addStartOptions(add('resume <name>', 'go on after a pause; replay or skip changes'))
+  addStartOptions(add('resume <name>', 'continue after a pause; replay or skip changes'))
     .addHelpText('after', RESUME_HELP)
     .action(resume.bind(null, terminal));
-  add('skip <name>', 'give up the batch that the feed retries; exit code 4 if there is none')
+  add('skip <name>', 'discard the batch that the feed retries; exit code 4 if there is none')
     .option('--batch <id>', 'skip only if the batch has this id')
     .addHelpText('after', SKIP_HELP)
     .action(skip.bind(null, terminal));
@@ -116,9 +116,9 @@ Examples:
 
 function defineCreate(command: Command, terminal: Terminal): void {
   command
-    .requiredOption('--prefix <prefix>', "the keys; '' for all")
+    .requiredOption('--prefix <prefix>', "deliver the changes of keys with this prefix; '' for all keys")
     .option('--filter <json>', 'only values that match this filter, as in a query')
-    .option('--prev', 'also send what each key had before')
+    .option('--previous, --prev', 'also send the previous value of each key')
     .addOption(new Option('--keys-only', 'send no values').conflicts('prev'))
     .addOption(maxBytesOption());
   addSinkOptions(addStartOptions(command)).addHelpText('after', CREATE_HELP).action(create.bind(null, terminal));
@@ -126,12 +126,12 @@ function defineCreate(command: Command, terminal: Terminal): void {
 
 function addStartOptions(command: Command): Command {
   return command
-    .addOption(momentOption('--since', 'begin after'))
-    .addOption(new Option('--initial', 'first send what the keys have now').conflicts('since'));
+    .addOption(momentOption('--since', 'deliver the changes after this time'))
+    .addOption(new Option('--initial', 'send the current values first').conflicts('since'));
 }
 
 function maxBytesOption(): Option {
-  const description = 'size at which a batch ends; a larger transaction stays whole';
+  const description = 'maximum size of a batch; a larger transaction is not split';
   return new Option('--max-bytes <bytes>', description).argParser(wholeNumber(1));
 }
 
@@ -153,7 +153,7 @@ async function create(terminal: Terminal, name: string, options: CreateOptions):
 
 async function update(terminal: Terminal, name: string, options: UpdateOptions): Promise<void> {
   if (!changesSink(options) && options.maxBytes === undefined) {
-    throw new UsageError('expected something to change, such as --to, --new-secret or --max-bytes');
+    throw new UsageError('nothing to change; pass an option such as --to, --new-secret or --max-bytes');
   }
   const stored = await callFeed(options, name, calls.getFeed(name));
   const sink = changesSink(options) ? sinkOf(terminal, options, stored.json.sink) : undefined;
@@ -204,14 +204,14 @@ async function pause(terminal: Terminal, name: string, options: ManagementOption
 async function resume(terminal: Terminal, name: string, options: StartOptions): Promise<void> {
   const answer = await callFeed(options, name, calls.resumeFeed(name, startOf(options)));
   const { run, revision } = answer.json;
-  const begin = options.initial || revision === 0 ? 'with the state of its keys' : `after ${timeOf(revision)}`;
-  await writeOutcome(terminal, options.output, answer.text, `the feed ${name} goes on ${begin}, in run ${run}`);
+  const begin = options.initial || revision === 0 ? 'with the current values of its keys' : `after ${timeOf(revision)}`;
+  await writeOutcome(terminal, options.output, answer.text, `the feed ${name} continues ${begin}, in run ${run}`);
 }
 
 async function skip(terminal: Terminal, name: string, options: SkipOptions): Promise<void> {
   const { state, failedBatch } = (await callFeed(options, name, calls.getFeed(name))).json;
   if (failedBatch === undefined) {
-    const text = `expected the feed ${name} to be retrying a batch, found it ${state} without a failed batch`;
+    const text = `the feed ${name} has no failed batch to skip; it is ${state}`;
     throw new ConflictError('feed_refused', text, 'refused');
   }
   const answer = await callFeed(options, name, calls.skipBatch(name, options.batch ?? failedBatch.id));

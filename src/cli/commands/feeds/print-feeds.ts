@@ -37,7 +37,7 @@ export async function printList(terminal: Terminal, output: OutputFormat, list: 
   await write(terminal, output === 'raw' ? tabbed(rows) : table(HEADER, rows));
   // A cell of the table would cut an error short.
   for (const feed of items) if (feed.error !== undefined) warn(terminal, troubleText(feed));
-  if (allowed.length === 0) say(terminal, 'this node may connect to no sink: start the nodes with --feed-allow');
+  if (allowed.length === 0) say(terminal, 'this node allows no sinks: start the nodes with --feed-allow');
 }
 
 export function printFeed(terminal: Terminal, output: OutputFormat, answer: FeedAnswer): Promise<void> {
@@ -50,7 +50,7 @@ export function printFeed(terminal: Terminal, output: OutputFormat, answer: Feed
     error,
     'failed batch': failedBatch && batchText(failedBatch),
     'failed keys': failedBatch && batchKeysText(failedBatch),
-    checkpoint: revision === 0 ? 'none until the sink has the first state' : `${revision} (${timeOf(revision)})`,
+    checkpoint: revision === 0 ? 'none until the initial snapshot is delivered' : `${revision} (${timeOf(revision)})`,
     lag: lagText(lagSeconds),
     run: String(run),
     prefix: JSON.stringify(prefix),

@@ -59,16 +59,18 @@ const SECRET_BYTES = 32;
 export function addSinkOptions(command: Command): Command {
   command
     .option('--to <target>', `the sink: ${FORMS}`)
-    .addOption(new Option('--to-file <file>', 'file with the URL of the sink, if that has a secret').conflicts('to'))
+    .addOption(
+      new Option('--to-file <file>', 'file with the URL of the sink, for a URL that contains a secret').conflicts('to'),
+    )
     .option('--secret-file <file>', 'file with your own secret for a webhook; or put it into CAIRN_FEED_SECRET')
     .option('--headers-file <file>', 'file with headers for a webhook, in lines such as "Authorization: Bearer TOKEN"')
-    .option('--subject <subject>', 'for NATS: the subject, which a JetStream stream must take')
+    .option('--subject <subject>', 'for NATS: the subject, which a JetStream stream must capture')
     .option('--nats-token-file <file>', 'file with the token of the NATS server; or put it into CAIRN_NATS_TOKEN');
   return addSseOptions(addTargetOptions(command))
-    .option('--access-key-id <id>', 'for S3; without it, each node takes its own variables, ~/.aws or role')
+    .option('--access-key-id <id>', 'S3 access key id; by default each node uses its own variables, ~/.aws or role')
     .option(
       '--secret-key-file <file>',
-      'file with the secret of that key; all nodes store it, in plain unless they encrypt their data',
+      'file with the S3 secret key; all nodes store it, unencrypted unless they encrypt their data',
     );
 }
 
@@ -84,7 +86,7 @@ export function changesSink(options: SinkOptions): boolean {
 export function sinkOf(terminal: Terminal, options: SinkOptions, stored?: ShownSinkJson): SinkJson {
   const named = namedAddress(terminal, options);
   const address = named ?? (stored && addressOf(stored));
-  if (address === undefined) throw new UsageError(`expected --to with the sink: ${FORMS}`);
+  if (address === undefined) throw new UsageError(`--to is required: ${FORMS}`);
   const kind = kindOf(address);
   refuseOptionsOfOthers(options, kind);
   const variables = named === undefined ? {} : terminal.environment;
@@ -97,7 +99,7 @@ export function sinkOf(terminal: Terminal, options: SinkOptions, stored?: ShownS
   }
   if (kind === 'nats') {
     const subject = options.subject ?? (stored?.type === 'nats' ? stored.subject : undefined);
-    if (subject === undefined) throw new UsageError('expected --subject for NATS, such as --subject cairn.orders');
+    if (subject === undefined) throw new UsageError('a NATS sink requires --subject, such as --subject cairn.orders');
     const token = secretOf(options.natsTokenFile, '--nats-token-file', variables['CAIRN_NATS_TOKEN']);
     return { type: 'nats', url: address, subject, ...(token !== undefined && { token }) };
   }
@@ -166,7 +168,7 @@ function readHeaders(file: string): HeadersJson {
     if (/^\s*(?:#|$)/.test(line)) continue;
     const [, name, value] = /^([^\s:]+)\s*:\s*(.+)$/.exec(line.trim()) ?? [];
     if (name === undefined) throw wrong(`expected "Name: value" in line ${index + 1}, found other text`);
-    if (headers.has(name)) throw wrong(`expected each header once, found a repeat in line ${index + 1}`);
+    if (headers.has(name)) throw wrong(`line ${index + 1} repeats an earlier header`);
     headers.set(name, value!);
   }
   if (headers.size === 0) throw wrong('expected lines of "Name: value", found none');

@@ -33,18 +33,18 @@ type ForgetOptions = ManagementOptions & { readonly formerSource?: true };
 const PROMOTE_MS = 120_000;
 
 const PROMOTE_HELP = `
-Run it at the standby. It fences the source, takes its last changes and loses no write. The way back
-is the same command at the other cluster. The exit code is 4 if nothing was changed. After 6 the
-promotion may go on by itself: repeat the command.
+Run it at the standby. It fences the source, copies its last changes and loses no write. The way back
+is the same command at the other cluster. The exit code is 4 if nothing was changed. After code 6 the
+promotion may continue by itself: repeat the command.
 
 --force does not wait for the source. The writes that the standby lacks are lost, and both clusters
-may take writes until the old source is fenced.
+may accept writes until the old source is fenced.
 
 Examples:
   cairn mirror promote --url https://us1.example:8080
   cairn mirror promote --force               when the source is lost`;
 
-const UNFENCED = 'the old source is not fenced yet, and may take writes: keep clients away from it';
+const UNFENCED = 'the old source is not fenced yet, and may accept writes: keep clients away from it';
 
 export function defineMirror(mirror: Command, terminal: Terminal): void {
   mirror.addHelpText(
@@ -67,11 +67,11 @@ Examples:
   );
   add('promote', 'make this standby the source', PROMOTE_MS)
     .option('--force', 'do not wait for the source, and lose the writes that the standby lacks')
-    .option('--yes', 'with --force: do not ask')
+    .option('-y, --yes', 'with --force: do not ask for confirmation')
     .addHelpText('after', PROMOTE_HELP)
     .action(promote.bind(null, terminal));
   add('forget [name]', 'make the source forget a standby; exit code 3 if it knows none')
-    .option('--former-source', 'instead, stop trying to fence the source that `promote --force` has left behind')
+    .option('--former-source', 'stop trying to fence the old source after `promote --force`')
     .action((name: string | undefined, options: ForgetOptions) => {
       if ((name === undefined) !== (options.formerSource === true))
         throw new UsageError('expected either the name of a standby or --former-source');
@@ -83,7 +83,7 @@ async function status(terminal: Terminal, options: ManagementOptions): Promise<v
   const found = await readStatus(options);
   await printStatus(terminal, options.output, found);
   if (found.role === 'source' && found.standbys === undefined)
-    say(terminal, 'to see standbys needs the right "metrics"');
+    say(terminal, 'listing standbys requires the right "metrics"');
   if (found.state === 'offline') throw new ReportedError(EXIT_CODES.unavailable);
   if (found.state === 'diverged') throw new ReportedError(EXIT_CODES.error);
 }
@@ -93,25 +93,36 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
   // A cluster that is not a standby rejects the call or repeats its earlier response, so no confirmation is needed.
   const force = options.force === true && role === 'standby';
   if (force && cause?.startsWith(REWOUND) === true) {
-    say(terminal, `The source was put back to an older copy. This standby keeps its data up to ${timeOf(revision)}.`);
-    say(terminal, 'Writes that the source has taken since it was put back are lost.');
+    say(
+      terminal,
+      `The source was rolled back to an older copy. This standby keeps its data up to ${timeOf(revision)}.`,
+    );
+    say(terminal, 'Writes that the source has accepted since it was rolled back are lost.');
     await confirm(terminal, options, 'Is the source stopped?');
   } else if (force && state === 'diverged') {
-    say(terminal, `This cluster has diverged: another one is the source. It has the data up to ${timeOf(revision)}.`);
-    say(terminal, 'A forced promotion makes a second source, which lacks the writes of that cluster and may fence it.');
+    say(
+      terminal,
+      `This cluster has diverged: another cluster is the source. This cluster has the data up to ${timeOf(revision)}.`,
+    );
+    say(
+      terminal,
+      'A forced promotion creates a second source, which lacks the writes of that cluster and may fence it.',
+    );
     await confirm(terminal, options, 'Is the other cluster lost or stopped for good?');
   } else if (force) {
     if (revision > 0)
       say(terminal, `This standby has the data up to ${timeOf(revision)}. Later writes of the source are lost.`);
     say(
       terminal,
-      'Both clusters may take writes until the old source is fenced: stop it, or keep clients away from it.',
+      'Both clusters may accept writes until the old source is fenced: stop it, or keep clients away from it.',
     );
     await confirm(terminal, options, 'Promote this standby without its source?');
   }
   const answer = await callManagement(options, calls.promote(force)).catch((error: unknown) => {
     if (!(error instanceof NotServingError)) throw error;
-    throw new NotServingError(`${error.message}\nThe promotion may have begun. The same command waits for its end.`);
+    throw new NotServingError(
+      `${error.message}\nThe promotion may have begun. Run the same command again to wait for it.`,
+    );
   });
   if (options.output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
   if (options.output === 'raw') await write(terminal, `${answer.revision}\n`);
@@ -132,12 +143,12 @@ async function forgetFormerSource(terminal: Terminal, options: ManagementOptions
 
 async function forget(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
   const answer = await callManagement(options, calls.forgetStandby(checkedName(name, 'a standby')));
-  const message = `the source keeps no history for ${printable(name)}; a standby that still runs comes back`;
+  const message = `the source keeps no history for ${printable(name)}; a standby that is still running registers again`;
   await writeOutcome(terminal, options.output, JSON.stringify(answer), message);
 }
 
 function readStatus(options: ManagementOptions): Promise<MirrorStatusJson> {
-  const problem = 'expected the management port of a node that has mirrors, found another port or an earlier release';
+  const problem = 'this address is not a management port, or the node runs an earlier release without mirrors';
   return requireRoute(callManagement(options, calls.getMirror), `${options.management}: ${problem}; ${UPGRADE_REMEDY}`);
 }
 
@@ -181,7 +192,7 @@ function rawText({ prefixes = [], standbys = [], warnings = [], ...members }: Mi
 }
 
 function watermarkText(revision: number): string {
-  return revision === 0 ? 'none until the first copy is whole' : `${revision} (${timeOf(revision)})`;
+  return revision === 0 ? 'none until the first copy is complete' : `${revision} (${timeOf(revision)})`;
 }
 
 function stalenessText(ms: number | undefined): string {

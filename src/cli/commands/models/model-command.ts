@@ -107,7 +107,7 @@ async function push(terminal: Terminal, name: string, file: string, options: Pus
 }
 
 async function readModel(terminal: Terminal, file: string): Promise<Buffer> {
-  if (isTyped(terminal, file)) throw new UsageError('expected an ONNX file on standard input, found a terminal');
+  if (isTyped(terminal, file)) throw new UsageError('no ONNX file is piped to standard input; pass the name of a file');
   const bytes = await readAll(file, terminal, MAX_MODEL_BYTES);
   if (bytes.length === 0) throw new UsageError(`${sourceName(file)}: expected an ONNX file, found no bytes`);
   return bytes;
@@ -184,7 +184,7 @@ async function callModels<Json>(
   } catch (error) {
     if (!(error instanceof NotFoundError) || error.code !== 'route_not_found') throw error;
     const remedy = 'start it with `cairn serve --plugin models`, or with CAIRN_PLUGINS=models';
-    throw new Error(`${port.http}: expected a node with the plugin models, found one without; ${remedy}`, {
+    throw new Error(`${port.http}: this node does not run the models plugin; ${remedy}`, {
       cause: error,
     });
   }

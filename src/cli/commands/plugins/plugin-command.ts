@@ -36,7 +36,7 @@ Examples:
 }
 
 function listPlugins(options: ManagementOptions): Promise<PluginsJson> {
-  const problem = 'expected a node that can run plugins, found an earlier release';
+  const problem = 'this node runs an earlier release without plugins';
   return requireRoute(callManagement(options, calls.listPlugins), `${options.management}: ${problem}`);
 }
 

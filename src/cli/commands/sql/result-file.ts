@@ -32,7 +32,7 @@ export async function writeResultFile(
   { file, folder }: { readonly file: string; readonly folder: string },
   load: () => Promise<void>,
 ): Promise<void> {
-  if (!script.endsInQuery) throw new UsageError('--to: expected a query such as SELECT as the last statement');
+  if (!script.endsInQuery) throw new UsageError('--to requires a query such as SELECT as the last statement');
   const target = await FileTarget.open(file);
   const forgetSignals = beforeEndBySignal(() => target.removeAtOnce());
   try {

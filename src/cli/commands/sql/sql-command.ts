@@ -38,9 +38,12 @@ export function defineSql(command: Command, terminal: Terminal): void {
   const output = new Option('-o, --output <format>', 'how to print rows; by default a table on a terminal, else json');
   command
     .option('--table <name=prefix>', 'read the keys with this prefix as a table; may be repeated', addTable)
-    .addOption(momentOption('--at', 'read the tables as they were then'))
+    .addOption(momentOption('--at', 'read the tables at an earlier time'))
     .option('--json', 'infer no types: the column value is JSON')
-    .option('--to <file>', 'write the result to a .parquet or .csv file, which is replaced when it is whole')
+    .option(
+      '--to <file>',
+      'write the result to a .parquet or .csv file, which is replaced only when the result is complete',
+    )
     .addOption(output.choices(OUTPUT_FORMATS).conflicts('to'))
     .addHelpText(
       'after',
@@ -64,7 +67,7 @@ function addTable(text: string, earlier: readonly Table[] = []): Table[] {
   if (equals < 1) throw new InvalidArgumentError('expected NAME=PREFIX, such as orders=order: or all= for all keys');
   const name = text.slice(0, equals);
   if (earlier.some((table) => table.name.toLowerCase() === name.toLowerCase())) {
-    throw new InvalidArgumentError('expected each name once; SQL ignores the case of names');
+    throw new InvalidArgumentError('this table name is given twice; SQL ignores the case of names');
   }
   if (earlier.length === MAX_TABLES) throw new InvalidArgumentError(`expected at most ${MAX_TABLES} tables`);
   return [...earlier, { name, prefix: text.slice(equals + 1) }];
@@ -74,7 +77,7 @@ async function runSql(terminal: Terminal, argument: string, options: SqlOptions)
   const { to: file, output = terminal.stdout.isTTY === true ? 'table' : 'json' } = options;
   if (file !== undefined) checkResultFile(file);
   if (options.table === undefined && (options.at !== undefined || options.json === true)) {
-    throw new UsageError('--at and --json say how tables are read: expected --table NAME=PREFIX, found none');
+    throw new UsageError('--at and --json require --table NAME=PREFIX');
   }
   if (/^\S+\.sql$/i.test(argument)) throw new UsageError(`expected SQL, found the name of a file. Write < ${argument}`);
   await withDatabase(async (database) => {

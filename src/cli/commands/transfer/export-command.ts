@@ -22,7 +22,7 @@ type ExportOptions = KeysOptions & {
 
 export function defineExport(command: Command, terminal: Terminal): void {
   addKeysOptions(command)
-    .option('-o, --output <file>', 'write to this file, which is replaced when the export is whole')
+    .option('-o, --output <file>', 'write to this file, which is replaced only when the export is complete')
     .addOption(
       new Option('--format <name>', 'JSON lines, the default, or a table for a spreadsheet').choices(['lines', 'csv']),
     )

@@ -33,7 +33,7 @@ export function parseLooseLine(line: Buffer, onMistake: OnMistake): OperationLin
 
 function parseMended(line: Buffer, onMistake: OnMistake): OperationLine | ExportEnd {
   const found = membersOf(line, (name) =>
-    onMistake('twice', `${JSON.stringify(name.slice(0, 100))} comes twice; the last one counts`),
+    onMistake('twice', `${JSON.stringify(name.slice(0, 100))} appears twice; the last one is used`),
   );
   const members = new Map([...found].map(([name, json]) => [name, json.toString()]));
   const used = usedNames(members);
@@ -65,7 +65,7 @@ function mendDuration(members: Map<string, string>): void {
 function refuseConditions(members: ReadonlyMap<string, string>): void {
   for (const [name, json] of members) {
     if (!isConditionName(name) || json === 'false') continue;
-    const problem = `expected no condition, found ${JSON.stringify(name.slice(0, 100))}`;
+    const problem = `${JSON.stringify(name.slice(0, 100))} is a condition`;
     throw invalidRequest(`${problem}; a batch can't honour it, so use \`cairn put\` or \`cairn txn\``);
   }
 }

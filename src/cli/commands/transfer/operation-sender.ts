@@ -157,7 +157,8 @@ export class OperationSender {
   async #send(lines: readonly Line[]): Promise<void> {
     let left = await this.#try(lines);
     while (left.length > 0) {
-      if (!this.#hasSaidThatItWaits) this.#say('the nodes take no more writes for now; waiting until they do');
+      if (!this.#hasSaidThatItWaits)
+        this.#say('the nodes are not accepting writes at the moment; waiting until they do');
       this.#hasSaidThatItWaits = true;
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
       left = await this.#try(left);

@@ -56,7 +56,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
       progress.stop();
       const line = Math.min(number, sender.firstUnanswered);
       // Typed input can't be resumed.
-      if (!isTyped(terminal, input.file)) say(terminal, `stopped before the end. Go on with ${goOn(line)}`);
+      if (!isTyped(terminal, input.file)) say(terminal, `stopped before the end. Continue with ${goOn(line)}`);
     });
     const add = async (lines: readonly Line[]): Promise<void> => {
       for (const line of lines) {
@@ -100,7 +100,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
     if (sender.isStopped) {
       throw new NotServingError(
         `stopped at line ${number}. Run the same command again: it writes every line once more. ` +
-          `Or go on with ${goOn(sender.firstLeft)}`,
+          `Or continue with ${goOn(sender.firstLeft)}`,
       );
     }
     if (failed > 0) throw new Error(`${failed} of ${written + failed} operations failed`);

@@ -39,7 +39,7 @@ export function evaluateImportStep(
   const refusal = opens ? runRefusal(run, stored) : newRunRefusal(step, stored, state);
   if (refusal !== null) return refusal;
   if (step.sourceRevision >= revision) {
-    return conflict(`expected a source below this cluster's revision ${revision}, found ${step.sourceRevision}`);
+    return conflict(`the revision of etcd, ${step.sourceRevision}, must be below this cluster's revision ${revision}`);
   }
   const value = stateValue(revision, opens ? undefined : { source: importOf(stored)?.source ?? step.source, run });
   return writeEtcdChanges([reservedChange(STATE_KEY, value)], evaluation) ?? { revision };
@@ -47,7 +47,7 @@ export function evaluateImportStep(
 
 function newRunRefusal({ action, source }: ImportStep, stored: Version, state: State): CairnError | NeedsFetch | null {
   const unfinished = importOf(stored);
-  if (action === IMPORT_ACTION.abort) return unfinished ? null : conflict('expected an unfinished import, found none');
+  if (action === IMPORT_ACTION.abort) return unfinished ? null : conflict('there is no unfinished import');
   if (unfinished !== null) {
     if (unfinished.source === source) return null;
     const problem = `expected the etcd cluster ${unfinished.source} of the unfinished import, found ${source}`;
@@ -55,7 +55,7 @@ function newRunRefusal({ action, source }: ImportStep, stored: Version, state: S
   }
   const key = firstKeyOrLease(state);
   if (key === null || key === 'needs-fetch') return key;
-  return conflict('expected an empty etcd keyspace, found keys or leases; an import never changes a keyspace in use');
+  return conflict('the etcd keyspace already has keys or leases; an import never changes a keyspace in use');
 }
 
 /** Returns a user key, or null if the keyspace is empty. */

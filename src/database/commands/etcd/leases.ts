@@ -33,7 +33,7 @@ export function grantLease({ ID, TTL }: LeaseGrantRequest, evaluation: EtcdEvalu
   if (stored !== null) return etcdError('lease_exists');
   if ((evaluation.limits.leaseCount?.() ?? 0) >= MAX_LEASES) {
     const advice = 'revoke some leases, or attach several keys to one lease';
-    return new CairnError('too_large', `expected at most ${MAX_LEASES} leases, found more; ${advice}`);
+    return new CairnError('too_large', `the keyspace may have at most ${MAX_LEASES} leases; ${advice}`);
   }
   return writeEtcdChanges([reservedChange(key, leaseValue(TTL))], evaluation) ?? { revision: evaluation.revision };
 }

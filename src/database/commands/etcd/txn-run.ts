@@ -203,14 +203,14 @@ export class TxnRun {
   #respondWith(bytes: number): void {
     this.#responseBytes += bytes;
     if (this.#responseBytes <= MAX_TXN_RESPONSE_BYTES) return;
-    const expected = `expected a Txn or DeleteRange that returns at most ${MAX_TXN_RESPONSE_BYTES} bytes`;
-    throw new CairnError('too_large', `${expected}, found more; use smaller ranges`);
+    const expected = `a Txn or DeleteRange may return at most ${MAX_TXN_RESPONSE_BYTES} bytes`;
+    throw new CairnError('too_large', `${expected}; use smaller ranges`);
   }
 }
 
 function rangesTooLarge(): CairnError {
-  const expected = `expected at most ${MAX_RANGE_ROWS} keys with ${MAX_RANGE_BYTES} bytes in a Txn or DeleteRange`;
-  return new CairnError('too_large', `${expected}, found more; use smaller ranges`);
+  const expected = `a Txn or DeleteRange may cover at most ${MAX_RANGE_ROWS} keys with ${MAX_RANGE_BYTES} bytes`;
+  return new CairnError('too_large', `${expected}; use smaller ranges`);
 }
 
 function holds(compare: Compare, found: KeyValue): boolean {

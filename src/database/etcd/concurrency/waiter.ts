@@ -10,7 +10,7 @@ import type { ResponseStream } from '../streams.js';
 import { PERMISSION_DENIED } from '../watch/watch-stream.js';
 
 const RETRY_PAUSE_MS = 250;
-const CANCELLED = new CairnError('deadline_exceeded', 'the client no longer waits');
+const CANCELLED = new CairnError('deadline_exceeded', 'the client has cancelled the request');
 
 type Client = Pick<ResponseStream<object>, 'isOpen' | 'whenWritable'>;
 

@@ -86,8 +86,10 @@ export class LeaseTerm {
       keys.push(key.toString('base64'));
       bytes += key.length;
       if (keys.length <= MAX_RANGE_ROWS && bytes <= MAX_LISTED_KEY_BYTES) return;
-      const expected = `expected a lease with at most ${MAX_RANGE_ROWS} keys of ${MAX_LISTED_KEY_BYTES} bytes together`;
-      throw new CairnError('too_large', `${expected}, found more; ask for its ttl without the keys`);
+      const expected =
+        'the lease is too large to list: ' +
+        `the limit is ${MAX_RANGE_ROWS} keys with ${MAX_LISTED_KEY_BYTES} bytes in total`;
+      throw new CairnError('too_large', `${expected}; ask for its ttl without the keys`);
     });
     return keys;
   }

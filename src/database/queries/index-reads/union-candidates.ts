@@ -33,7 +33,10 @@ export class UnionCandidates implements Candidates {
     this.#branches = branchesOf(read.request.filter, plan.conjunct);
     this.#branch = read.position[0] ?? 0;
     if (this.#branch >= this.#branches.length || plan.indexes.length !== this.#branches.length) {
-      throw new CairnError('protocol_error', 'expected a plan and a position that fit the $or, found others');
+      throw new CairnError(
+        'protocol_error',
+        'the plan or position that another node sent does not match the $or of the query',
+      );
     }
     this.#current = this.#openBranch(read.position.subarray(1));
   }

@@ -130,7 +130,8 @@ export class IndexPlanner implements Planner {
     const contest = contestOf(paths, planning, demand === null);
     const ideal = idealPath(contest);
     if (ideal !== undefined) {
-      const reason = (): string => `index "${ideal.index.name}" has the order, and reads only keys that match`;
+      const reason = (): string =>
+        `index "${ideal.index.name}" provides the sort order, and reads only keys that match`;
       for (const path of paths) if (path !== ideal) rejected.set(path.index, reason);
       return { path: ideal, rejected };
     }
@@ -227,7 +228,10 @@ function whyCostlier(loser: PricedPlan, winner: PricedPlan): string {
   const other = describePlan(winner);
   if (loser.cost === winner.cost) return `${other} costs no more, and fits the query at least as well`;
   const costs = `${loser.isExact ? 'about' : 'at least'} ${Math.ceil(loser.cost)} against ${Math.floor(winner.cost)}`;
-  return `it would read too many keys: ${other} is cheaper (a cost of ${costs}, where a scanned key is 1 and a key by an index 3)`;
+  return (
+    `it would read too many keys: ${other} is cheaper (a cost of ${costs}, ` +
+    'where a scanned key costs 1 and an index lookup 3)'
+  );
 }
 
 function refusal(name: string, known: readonly Index[], { rejected }: Choice, { maySee }: Planning): CairnError {
@@ -242,7 +246,7 @@ function refusal(name: string, known: readonly Index[], { rejected }: Choice, { 
 
 function noneFits({ rejected }: Choice): CairnError {
   const reasons = Array.from(rejected, ([{ name }, reason]) => `"${name}": ${reason()}`);
-  const why = reasons.length === 0 ? 'no index has the keys of its prefix' : reasons.join('; ');
+  const why = reasons.length === 0 ? 'no index covers its prefix' : reasons.join('; ');
   return new CairnError(
     'index_refused',
     `no index can serve this request: ${why}. "explain" without "index" may suggest one`,

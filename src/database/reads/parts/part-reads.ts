@@ -104,7 +104,7 @@ export class PartReads {
       const final = errors.find(({ code }) => FINAL.has(code));
       if (final !== undefined) throw final;
       if (clock.monotonicMs() + PAUSE_MS >= deadlineMs) {
-        const why = errors.at(-1)?.message ?? 'nobody is known to have one';
+        const why = errors.at(-1)?.message ?? 'no node is known to have a replica';
         throw new CairnError('unavailable', `no replica of partition ${choice} could be read: ${why}`);
       }
       failures.clear();

@@ -60,7 +60,10 @@ export class PartServer {
    */
   async handle(request: PartRequest): Promise<PartResponse> {
     if (!this.#permits.tryAcquire()) {
-      throw new CairnError('overloaded', `${MAX_CONCURRENT_READS} reads of other nodes are under way here; retry`);
+      throw new CairnError(
+        'overloaded',
+        `this node is already running ${MAX_CONCURRENT_READS} reads for other nodes; retry`,
+      );
     }
     const { read, partitions } = request;
     const own = bugPlanted('server-part-before-applied') ? { ...request, indexes: partitions.map(() => 0) } : request;

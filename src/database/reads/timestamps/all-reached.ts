@@ -54,5 +54,5 @@ export function allReached(
 }
 
 export function overtaken(): CairnError {
-  return new CairnError('unavailable', 'a snapshot from another node replaces the data of this read');
+  return new CairnError('unavailable', 'a snapshot from another node is replacing the data of this read');
 }

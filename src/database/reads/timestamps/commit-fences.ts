@@ -120,7 +120,7 @@ export class CommitFences {
     const groups = this.#led(partitions);
     this.#checkTrusted(revision);
     if (this.#fences.size >= MAX_FENCES) {
-      throw new CairnError('overloaded', `${this.#fences.size} scans have commit fences on this node already; retry`);
+      throw new CairnError('overloaded', `this node is already preparing ${this.#fences.size} scans; retry`);
     }
     // A node that led nothing since its start may be far behind, and its scans would show keys that
     // have expired.
@@ -302,5 +302,5 @@ function isUnbroken({ groups, terms }: Fence): boolean {
 }
 
 function ended(): CairnError {
-  return new CairnError(FENCE_ENDED, 'the commit fence of a scan ended before all leaders had confirmed it');
+  return new CairnError(FENCE_ENDED, "the scan's snapshot was released before all partition leaders had confirmed it");
 }

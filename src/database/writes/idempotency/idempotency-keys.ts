@@ -118,7 +118,7 @@ export function hasFingerprint({ bytes, recordStart, recordLength }: Version, fi
 }
 
 export function keyReused(): CairnError {
-  const text = 'expected a new Idempotency-Key for a new request, found one of another request';
+  const text = 'this Idempotency-Key was used for another request; use a new key for each request';
   return new CairnError('idempotency_key_reused', text);
 }
 
@@ -171,7 +171,7 @@ export class IdempotencyKeys {
       rows.clear();
       const what = isClaim ? 'claims of' : 'writes with';
       const found = `${total} ${what} an Idempotency-Key in partition ${group.partition} within a day`;
-      return new CairnError('overloaded', `${found} are as many as it remembers; send the request without a key`);
+      return new CairnError('overloaded', `${found} have reached the limit; send the request without a key`);
     }
     const answer = answerBytes(command, outcome, rows.count > 0 || isClaim);
     if (answer.length > MAX_ANSWER_BYTES) {

@@ -74,7 +74,7 @@ export class Sessions {
     if (sequence < call.sequence) return null;
     if (sequence > call.sequence) {
       if (bugPlanted('session-late-write-taken')) return null;
-      return new CairnError('deadline_exceeded', 'the client has given up this write');
+      return new CairnError('deadline_exceeded', 'the client has abandoned this write');
     }
     failpoint('store-write-repeated');
     return recordedAnswer(payload.subarray(SEQUENCE_BYTES), version.revision);

@@ -242,12 +242,12 @@ export function withKey(error: unknown, key: Uint8Array, revision: number): Erro
 }
 
 function tooManyComparisons(): CairnError {
-  const expected = `expected a filter to need at most ${MAX_COMPARISONS} comparisons for one value, found more`;
+  const expected = `the filter needs more than ${MAX_COMPARISONS} comparisons for one value`;
   return new CairnError('query_too_slow', `${expected}. Put fewer conditions on its long arrays`);
 }
 
 function tooManySteps(pattern: string): CairnError {
-  const expected = `expected at most ${MAX_REGEX_STEPS} steps for one value, found a value that needs more`;
+  const expected = `matching one value needs more than ${MAX_REGEX_STEPS} steps`;
   const remedy = 'Use fewer patterns, or * in place of a count such as {50}. A pattern of plain text takes no steps';
   return new CairnError('query_too_slow', `$regex ${shortened(pattern)}: ${expected}. ${remedy}`);
 }

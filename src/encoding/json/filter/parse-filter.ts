@@ -24,7 +24,7 @@ const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['$mod', 'Use `cairn sql` to compute with values'],
   ['$expr', 'Use `cairn sql` to compute with values'],
   ['$where', 'Use `cairn sql` to compute with values'],
-  ['$date', 'Write a date as the values have it, such as "2026-11-01T00:00:00Z"'],
+  ['$date', 'Write a date in the format of the stored values, such as "2026-11-01T00:00:00Z"'],
 ]);
 
 interface Member {
@@ -202,7 +202,7 @@ class FilterParser {
       if (members.length > MAX_CONDITIONS) throw tooManyConditions(member.where);
       if (members.some((other) => other.name === name)) {
         const remedy = 'Put all operators of a path into one object, or use $and';
-        throw invalidQuery(member.where, `expected each name once, found ${shortened(name)} twice. ${remedy}`);
+        throw invalidQuery(member.where, `the name ${shortened(name)} appears twice. ${remedy}`);
       }
       members.push(member);
     }
@@ -223,8 +223,9 @@ class FilterParser {
   #countPath({ text }: Path, where: string, conditions = 1): void {
     this.#pathBytes += conditions * Buffer.byteLength(text);
     if (this.#pathBytes <= MAX_QUERY_BYTES) return;
-    const expected = `expected at most ${MAX_QUERY_BYTES} bytes of paths, counted once for each of their conditions`;
-    throw queryTooLarge(where, `${expected}, found more. Put fewer conditions on long paths`);
+    const expected =
+      `the paths of the filter exceed ${MAX_QUERY_BYTES} bytes, ` + 'counted once for each of their conditions';
+    throw queryTooLarge(where, `${expected}. Put fewer conditions on long paths`);
   }
 
   #unexpected(value: number, where: string, expected: string, remedy = ''): Error {
@@ -249,7 +250,7 @@ function otherRemedy(name: string, path: Path): string {
 
 function tooManyConditions(where: string): Error {
   const remedy = 'Use $in for many values of one path';
-  return queryTooLarge(where, `expected a filter of at most ${MAX_CONDITIONS} conditions, found more. ${remedy}`);
+  return queryTooLarge(where, `a filter may have at most ${MAX_CONDITIONS} conditions. ${remedy}`);
 }
 
 /** What to write in place of an operand that is an object with these members. */

@@ -44,8 +44,8 @@ export function compileRegex(source: string, where: string): Regex {
 function compilePattern(source: string, where: string): Regex {
   // Estimate the size first, because compiling a pattern such as 1,000 times `a{1000}` would block the thread.
   if (expandedLength(source) > MAX_REGEX_INSTRUCTIONS) {
-    const expected = `expected a pattern of at most ${MAX_REGEX_INSTRUCTIONS} characters with its repetitions written out`;
-    throw queryTooLarge(where, `${expected}, found more. Use + or * in place of a large count`);
+    const expected = `the pattern exceeds ${MAX_REGEX_INSTRUCTIONS} characters when its repetitions are expanded`;
+    throw queryTooLarge(where, `${expected}. Use + or * in place of a large count`);
   }
   try {
     const ignoresCase = source.startsWith(IGNORE_CASE);

@@ -201,8 +201,8 @@ export class Accumulator {
     if (this.#bytes <= MAX_GROUPS_BYTES) return;
     throw new CairnError(
       'too_large',
-      `expected at most ${MAX_GROUPS_BYTES >> 20} MiB of groups, found more. Ask for fewer groups or results: ` +
-        'quantiles and long strings take the most room',
+      `the groups exceed ${MAX_GROUPS_BYTES >> 20} MiB. Ask for fewer groups or results: ` +
+        'quantiles and long strings take the most memory',
     );
   }
 }

@@ -26,13 +26,13 @@ export const AGGREGATE_HINTS = hints(
   ...SELECTION,
   ['pipeline group $group id', 'Use "filter", "groupBy" and "compute", as in {"groupBy":["status"]}'],
   ['sum avg min max quantile', 'Use "compute", as in {"compute":{"revenue":{"$sum":"total"}}}'],
-  ['count', 'Each group has a "count" without being asked'],
+  ['count', 'Each group always has a "count"'],
   ['orderby order top $sort $limit', 'Use "sort" and "limit", as in {"sort":["-count"],"limit":10}'],
   ['skip offset cursor having', 'An aggregate returns all its groups, or the first groups with "sort" and "limit"'],
 );
 
 export const COMPUTE_HINTS = hints(
-  ['$count count', 'Each group has a "count" without being asked'],
+  ['$count count', 'Each group always has a "count"'],
   ['$median $percentile $p', 'Use {"$quantile":"total","q":0.5}'],
   ['$mean $average', 'Use "$avg"'],
 );

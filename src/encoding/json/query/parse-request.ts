@@ -53,11 +53,11 @@ export function queryOf(members: Members): QueryRequest {
     limit: members.get('limit')?.wholeNumber(1, MAX_LIMIT) ?? DEFAULT_LIMIT,
     keysOnly: members.get('keysOnly')?.flag() ?? false,
     // Accept null, because paging loops in many languages start with a null cursor.
-    cursor: cursor === undefined || cursor.isNull ? null : cursor.string('the "cursor" of the page before'),
+    cursor: cursor === undefined || cursor.isNull ? null : cursor.string('the "cursor" of the previous page'),
   };
   const fields = members.get('fields');
   if (fields === undefined) return query;
-  if (query.keysOnly) throw fields.refusal('expected either "fields" or "keysOnly", found both');
+  if (query.keysOnly) throw fields.refusal('"fields" and "keysOnly" cannot be combined');
   return { ...query, fields: parseFields(fields) };
 }
 
@@ -82,7 +82,7 @@ export function parseAggregate(body: Uint8Array): AggregateRequest {
 function parseSelection(members: Members): Selection {
   const [filter, index, timeout] = [members.get('filter'), members.get('index'), members.get('timeout')];
   return {
-    prefix: members.required('prefix', 'Give the start of the keys, as in "order:", or "" for all keys').prefix(),
+    prefix: members.required('prefix', 'Give a key prefix, as in "order:", or "" for all keys').prefix(),
     filter: filter === undefined ? MATCH_ALL : parseFilter(filter.text, filter.value, filter.where),
     at: members.get('at')?.wholeNumber(1, Number.MAX_SAFE_INTEGER, 'a revision: a whole number from 1') ?? null,
     index: index === undefined ? null : parseIndex(index),
@@ -212,12 +212,12 @@ function parseResult(name: string, member: Member): Compute {
   if (other !== undefined) throw member.wrong(expected, 'Give each result a name of its own');
   const operand = members.get(op)!;
   if (op === '$sum' && operand.text.isNumber(operand.value)) {
-    throw operand.wrong('a path', 'Each group has a "count" without being asked');
+    throw operand.wrong('a path', 'Each group always has a "count"');
   }
   const path = operand.path();
   if (op === '$quantile') return { name, path, op, q: parseQ(members.required('q', 'Add "q":0.5 for the median')) };
   const q = members.get('q');
-  if (q !== undefined) throw q.refusal(`expected "q" only beside $quantile, found it beside ${op}`);
+  if (q !== undefined) throw q.refusal(`"q" applies only to $quantile, not to ${op}`);
   return { name, path, op };
 }
 

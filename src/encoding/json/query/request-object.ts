@@ -72,7 +72,7 @@ export class Member {
   }
 
   prefix(): string {
-    const prefix = this.string('the start of the keys as a string, or "" for all keys');
+    const prefix = this.string('a key prefix as a string, or "" for all keys');
     // UTF-8 would replace a lone surrogate with U+FFFD, and the prefix could then match other keys.
     if (!prefix.isWellFormed()) throw this.refusal('expected Unicode text, found half of a surrogate pair');
     const bytes = Buffer.byteLength(prefix);
@@ -100,7 +100,7 @@ export class Member {
     return Array.from(this.text.children(this.value), (child) => {
       const name = this.text.string(child);
       const member = new Member(this.text, child + 1, this.where + pointerTo([name]));
-      if (seen.has(nameKey(name))) throw member.refusal('expected this member once, found it twice');
+      if (seen.has(nameKey(name))) throw member.refusal('this member appears twice');
       seen.add(nameKey(name));
       return [name, member];
     });

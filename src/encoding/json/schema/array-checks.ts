@@ -76,7 +76,7 @@ function checkUnique(run: CheckRun, value: number): boolean {
   let fits = true;
   for (let item = value + 1, i = 0; item < end; item = text.next(item), i++) {
     const canonical = nameKey(canonicalText(text, item));
-    if (seen.has(canonical)) fits = run.failChild(String(i), 'an item that is there once', item);
+    if (seen.has(canonical)) fits = run.failChild(String(i), 'a unique item', item);
     if (!fits && !run.isListing) break;
     seen.add(canonical);
   }

@@ -129,7 +129,7 @@ class Compiler {
     if (outer !== null && id === undefined) return outer;
     const reference = id === undefined ? '' : document.text.string(id);
     const [uri] = resolve(reference, outer?.uri ?? NO_ADDRESS, [...steps, '$id']);
-    if (this.#resources.has(uri)) throw invalid([...steps, '$id'], `an address that no other schema has, found ${uri}`);
+    if (this.#resources.has(uri)) throw invalid([...steps, '$id'], `a unique $id, found ${uri}`);
     const resource = { uri, root, anchors: new Map<string, number>(), dynamicAnchors: new Map<string, Subschema>() };
     this.#resources.set(uri, [document, resource]);
     return resource;
@@ -215,7 +215,7 @@ function refuseEndless(schemas: readonly Subschema[]): void {
       const each = schema.inPlace[last.next];
       if (each === undefined) {
         const length = last.longest + 1;
-        if (length > MAX_IN_PLACE) throw invalid([], `at most ${MAX_IN_PLACE} schemas that lead from one to the next`);
+        if (length > MAX_IN_PLACE) throw invalid([], `a chain of at most ${MAX_IN_PLACE} nested or referenced schemas`);
         lengths.set(schema, length);
         open.pop();
         continue;

@@ -22,7 +22,7 @@ export class Runtime {
   constructor(timeoutMs: number, log: PluginLogger) {
     this.#log = log;
     this.#fast = new Lane({ limitMs: Math.min(MAX_FAST_RUN_MS, timeoutMs), onOverrun: (job) => this.#demote(job) });
-    const message = `expected the model to end within ${timeoutMs} ms (the option timeoutMs), found it still running`;
+    const message = `the model did not finish within ${timeoutMs} ms (the option timeoutMs)`;
     this.#slow = new Lane({
       limitMs: timeoutMs,
       idleMs: SLOW_LANE_IDLE_MS,

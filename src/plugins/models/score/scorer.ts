@@ -48,7 +48,10 @@ export class Scorer {
 
   #hasRoom({ key, keyBytes }: Change): boolean {
     if (this.#into.length + keyBytes.length <= MAX_KEY_BYTES) return true;
-    this.#plugin.log.warn({ key: key.slice(0, 100) }, 'a key gets no score, because the key of that would be too long');
+    this.#plugin.log.warn(
+      { key: key.slice(0, 100) },
+      'a key gets no score, because the key for its score would be too long',
+    );
     return false;
   }
 

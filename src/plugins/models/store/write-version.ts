@@ -59,7 +59,7 @@ function commit(cairn: CairnClient, name: string, rest: Omit<StoredVersion, 'ver
   return cairn.transaction(async (tx) => {
     const [current, lease] = await tx.getMany([currentKey(name), uploadKey(name, rest.upload)]);
     if (!lease) {
-      throw new Refusal('push_expired', `expected the push to end within ${UPLOAD_TTL_SECONDS} seconds. Push again`);
+      throw new Refusal('push_expired', `the push did not finish within ${UPLOAD_TTL_SECONDS} seconds. Push again`);
     }
     // Another push changes `current`, so the count holds until the commit.
     const { count } = await cairn.count({ prefix: versionsPrefix(name) });

@@ -40,7 +40,9 @@ export function checkpointOf(key: string, entry: { readonly value?: unknown } | 
     state === undefined ||
     (isRevision(state?.began) && typeof state.from === 'string' && typeof state.reset === 'boolean');
   if (isRevision(revision) && typeof selection === 'string' && hasGoodState) return entry.value as Checkpoint;
-  throw new Error(`expected a checkpoint in the key ${key}, found another value; delete it to start from the state`);
+  throw new Error(
+    `the key ${key} does not hold a valid checkpoint; delete it to restart the trigger from the current values`,
+  );
 }
 
 function isRevision(value: unknown): value is number {

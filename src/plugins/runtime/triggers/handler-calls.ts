@@ -127,7 +127,7 @@ export function messageOf(error: unknown): string {
     const text = errorMessage(error);
     return text.length > MAX_ERROR_CHARACTERS ? `${text.slice(0, MAX_ERROR_CHARACTERS).toWellFormed()}...` : text;
   } catch {
-    return 'a value that is no Error';
+    return 'a value that is not an Error';
   }
 }
 

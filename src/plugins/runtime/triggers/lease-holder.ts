@@ -48,7 +48,11 @@ export class LeaseHolder {
       } catch (error) {
         signal.throwIfAborted();
         isHistoryGone = error instanceof HistoryGoneError;
-        if (isHistoryGone) log.warn({}, 'the history behind a trigger is gone, so it gets a reset and the state');
+        if (isHistoryGone)
+          log.warn(
+            {},
+            "the history after a trigger's checkpoint is gone, so the trigger gets a reset and the current values",
+          );
         else if (error instanceof CheckpointChanged) log.info({}, 'the checkpoint of a trigger was deleted or changed');
         else throw error;
       }
@@ -65,7 +69,8 @@ export class LeaseHolder {
     const { signal } = this.#lock;
     const stored = await this.#key.load(signal);
     const isOther = stored !== null && stored.selection !== definition.selection;
-    if (isOther) log.warn({}, 'the prefix or the filter of a trigger has changed, so it gets a reset and the state');
+    if (isOther)
+      log.warn({}, 'the prefix or the filter of a trigger has changed, so it gets a reset and the current values');
     let position: Position;
     if (stored === null || isOther || isHistoryGone) {
       const revision = await presentRevision(this.#context, signal);

@@ -153,12 +153,12 @@ class Members {
   expectOnly(known: readonly string[]): void {
     const other = [...this.#json.keys()].find((name) => !known.includes(name));
     if (other === undefined) return;
-    const isKnown = PUT_MEMBERS.includes(other);
-    throw invalidRequest(
-      isKnown
-        ? `expected nothing beside "${this.has('done') ? 'done' : 'delete'}", found ${JSON.stringify(other)}`
-        : `unknown member ${JSON.stringify(other)}; a put has ${PUT_MEMBERS.join(', ')}; a delete has delete or deleteBase64`,
-    );
+    const name = JSON.stringify(other);
+    if (PUT_MEMBERS.includes(other)) {
+      throw invalidRequest(`expected nothing beside "${this.has('done') ? 'done' : 'delete'}", found ${name}`);
+    }
+    const text = `unknown member ${name}; a put has ${PUT_MEMBERS.join(', ')}; a delete has delete or deleteBase64`;
+    throw new CairnError('invalid_request', text, { extra: { unknownMember: other } });
   }
 
   has(name: string): boolean {

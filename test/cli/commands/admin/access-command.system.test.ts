@@ -80,7 +80,7 @@ test('users, roles and tokens from the first administrator to a lost password, a
   const firstSecret = readFileSync(join(dataDir, 'admin-token'), 'utf8').trim();
   await stranger.done('put orders/1 {"n":1}');
   await stranger.fails('auth enable', 4, /no administrator yet/);
-  await stranger.fails('auth login --user admin', 5, /expected a user and its password/, PASSWORD);
+  await stranger.fails('auth login --user admin', 5, /wrong user name or password/, PASSWORD);
 
   // The first administrator.
   await stranger.fails('init --data-dir /nowhere', 3, /there is no file \/nowhere\/admin-token/, PASSWORD);
@@ -175,7 +175,7 @@ test('users, roles and tokens from the first administrator to a lost password, a
   assert.match(await admin.done('user list -o raw'), /^admin\tadmin\tyes\nann\tclerk\tyes\n$/);
   await admin.done('user delete ann');
   await admin.fails('user delete ann', 3, /there is no user "ann"/);
-  await admin.fails('user delete admin', 4, /expected an administrator to remain/);
+  await admin.fails('user delete admin', 4, /would remove the last administrator/);
 
   // All processes, while one has a token and another one has got half of a password.
   const watching = admin.start(['watch', 'orders/', '--initial']);
@@ -190,7 +190,7 @@ test('users, roles and tokens from the first administrator to a lost password, a
   // The password is lost.
   await stranger.fails('auth reset', 2, /is in use by process \d+; the node must be stopped/);
   await server.stop('SIGTERM');
-  await stranger.fails('auth reset --data-dir /tmp', 2, /expected the data directory of a node/);
+  await stranger.fails('auth reset --data-dir /tmp', 2, /is not the data directory of a node/);
   const reset = await stranger.run(['auth', 'reset']);
   assert.match(reset.err, /1\. Start the node.*\n +2\. cairn init/);
   const secretFile = join(dataDir, 'admin-token');
@@ -199,11 +199,11 @@ test('users, roles and tokens from the first administrator to a lost password, a
   const again = await startNode(t, dataDir);
   const operator = new Shell(again, dataDir);
   await operator.done('init', `${PASSWORD} 2`);
-  await operator.fails('auth login --user admin', 5, /expected a user and its password/, PASSWORD);
+  await operator.fails('auth login --user admin', 5, /wrong user name or password/, PASSWORD);
   const newToken = (await operator.done('auth login --user admin', `${PASSWORD} 2`)).trim();
   const newAdmin = new Shell(again, dataDir, newToken);
   assert.equal(await newAdmin.done('get orders/1 -o raw'), '{"n":3}\n');
-  await newAdmin.fails('auth replace-keys', 2, /expected --yes/);
+  await newAdmin.fails('auth replace-keys', 2, /pass --yes/);
   await newAdmin.done('auth replace-keys --yes');
   await newAdmin.fails('get orders/1', 5, /revoked/);
 
@@ -266,7 +266,7 @@ test('a token on the command line is sent with a warning, and a broken one is le
   const node = await fakeNode(t, () => [200, {}, { items: [] }]);
   for (const [words, CAIRN_TOKEN, warning] of [
     [['--token', 'secret-3'], 'secret-1', /^warning: --token: .*CAIRN_TOKEN, or into a file for --token-file\n$/],
-    [[], 'secret-1 secret-2', /^warning: CAIRN_TOKEN: expected a token, .*going on without one\n$/],
+    [[], 'secret-1 secret-2', /^warning: CAIRN_TOKEN: expected a token, .*continuing without a token\n$/],
   ] as const) {
     const { code, out, err } = await runCli(['user', 'list', '--management', node.address, ...words], '', {
       CAIRN_TOKEN,
@@ -306,9 +306,9 @@ test('a password or token is not sent where others could read it', async (t) => 
   const login = ['auth', 'login', '--user', 'ann', '--password-file', file, '--http'];
   const refused = await runCli([...login, '10.0.0.1:8080']);
   assert.equal(refused.code, 2, refused.err);
-  assert.match(refused.err, /10\.0\.0\.1:8080: expected --tls-ca, .* write http:\/\/10\.0\.0\.1:8080/);
+  assert.match(refused.err, /10\.0\.0\.1:8080: pass --tls-ca, .* write http:\/\/10\.0\.0\.1:8080/);
   const withToken = await runCli(['auth', 'status', '--management', 'db.example:8081'], '', { CAIRN_TOKEN: 'secret' });
-  assert.deepEqual([withToken.code, /expected --tls-ca/.test(withToken.err)], [2, true], withToken.err);
+  assert.deepEqual([withToken.code, /pass --tls-ca/.test(withToken.err)], [2, true], withToken.err);
 });
 
 test('cairn node goes without a token that others could read, and asks for TLS if the node needs one', async (t) => {
@@ -319,7 +319,7 @@ test('cairn node goes without a token that others could read, and asks for TLS i
   assert.equal((await runCli(words, '', { CAIRN_TOKEN: 'secret' })).code, 0);
   status = 401;
   const { code, err } = await runCli(words, '', { CAIRN_TOKEN: 'secret' });
-  assert.deepEqual([code, /expected --tls-ca/.test(err)], [2, true], err);
+  assert.deepEqual([code, /pass --tls-ca/.test(err)], [2, true], err);
   assert.deepEqual(node.tokens, [undefined, undefined]);
 });
 

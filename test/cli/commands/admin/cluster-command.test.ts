@@ -173,11 +173,11 @@ test('a node that does not answer is named; none that answers is exit code 6', a
   const gone = `127.0.0.1:${await localPort()}`;
   const some = await status([n1, gone], '--partitions');
   assert.equal(some.code, 0);
-  assert.ok(some.out.includes(`no answer from ${gone}: nobody listens there`));
+  assert.ok(some.out.includes(`no answer from ${gone}: nothing is listening there`));
   assert.match(some.out, /^0 +n1 /m);
   const none = await status([gone]);
   assert.deepEqual([none.code, none.out], [6, '']);
-  assert.ok(none.err.includes(`no node answered; ${gone}: nobody listens there`));
+  assert.ok(none.err.includes(`no node answered; ${gone}: nothing is listening there`));
 });
 
 test('a node of release 0.1.0 is named as the probable cause, with the remedy', async (t) => {

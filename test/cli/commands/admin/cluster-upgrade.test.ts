@@ -97,7 +97,7 @@ test('a script needs --yes', async (t) => {
   const { cairn, upgrades } = await cluster(t, 5, [6, 6]);
   const refused = await cairn('cluster', 'upgrade');
   assert.deepEqual([refused.code, upgrades()], [2, 0]);
-  assert.match(refused.err, /expected --yes/);
+  assert.match(refused.err, /pass --yes/);
   const { code, out } = await cairn('cluster', 'upgrade', '--yes', '-o', 'json');
   assert.deepEqual([code, out, upgrades()], [0, '{"version":6}\n', 1]);
 });

@@ -129,9 +129,9 @@ test('key status says when only the backup needs a key', async (t) => {
 test('key status --key names the keys that a restart still needs', async (t) => {
   const said = async (key: string, node: Reported): Promise<string> =>
     (await runCli(['key', 'status', '--key', key, '--management', await cluster(t, [node])])).err;
-  assert.match(await said(NEW, BEFORE), /first line there, keep 0a0a0a0a below it .*, and restart\./);
-  assert.match(await said('plain', DONE), /first line there, keep 3fa94c21 below it/);
-  assert.match(await said(NEW, PLAIN), /first line there, and restart\./);
+  assert.match(await said(NEW, BEFORE), /first line of their key files, keep 0a0a0a0a below it .*, and restart\./);
+  assert.match(await said('plain', DONE), /first line of their key files, keep 3fa94c21 below it/);
+  assert.match(await said(NEW, PLAIN), /first line of their key files, and restart\./);
 });
 
 test('key status --wait ends with exit code 6 when its time is over', async (t) => {

@@ -75,7 +75,7 @@ test('the playground refuses zones that it could not give its nodes', async (t) 
   const used = temporaryDirectory(t);
   writeFileSync(join(used, 'playground.json'), '{"nodes":[{"http":0,"management":0,"client":0,"peer":0}]}');
   assert.throws(() => zoneList('a,,b', 9), /expected names with commas/);
-  assert.throws(() => zoneList('a,b,a', 9), /expected each zone once, found "a" again/);
+  assert.throws(() => zoneList('a,b,a', 9), /the zone "a" is listed twice/);
   assert.throws(() => zoneList('a b', 9), /letters, digits/);
   assert.throws(() => zoneList('a,b,c', 2), /expected at most 2 zones/);
   const home = {

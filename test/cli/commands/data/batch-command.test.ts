@@ -64,8 +64,8 @@ test('a wrong line is refused with its number and what is wrong; the lines befor
     ['{"key":"\\ud800","value":1}', /line 3: expected a string of Unicode characters in "key"/],
     ['{"key":"a","valueBase64":"a*b"}', /line 3: expected base64 in "valueBase64", found "a\*b"/],
     ['{"key":"a","value":1,"ttl":"x"}', /line 3: expected "ttl" in seconds .* found "x"/],
-    ['{"key":"a","value":1,"ifRevision":5}', /line 3: expected no condition, found "ifRevision"/],
-    ['{"delete":"a","if_match":"5"}', /line 3: expected no condition, found "if_match"/],
+    ['{"key":"a","value":1,"ifRevision":5}', /line 3: "ifRevision" is a condition/],
+    ['{"delete":"a","if_match":"5"}', /line 3: "if_match" is a condition/],
     ['[1]', /line 3: not a JSON object: offset 0: expected an object/],
   ] as const) {
     const { code, out, err } = await cairn(
@@ -188,7 +188,7 @@ test('with --atomic a wrong line is named and nothing is written', async (t) => 
   for (const [input, message] of [
     ['{"key":"a","value":1}\n\n{"key":"","value":1}\n', /^error: invalid_key: line 3: expected a key of 1 to 4096/],
     ['{"key":"a","value":1}\n{"key":"b"}\n', /^error: line 2: expected one of "value"/],
-    [many, /^error: line 1001: expected at most 1000 lines with --atomic, found more/],
+    [many, /^error: line 1001: --atomic allows at most 1000 lines/],
   ] as const) {
     const { code, out, err } = await cairn(['batch', '--atomic'], input);
     assert.deepEqual([code, out], [2, ''], err);
@@ -270,7 +270,7 @@ test('a node that has too much to do gets the same lines again, and nothing coun
   const patient = new OperationSender(client, { batchSize: 3, parallel: 1 }, (text) => said.push(text));
   await add(patient);
   assert.deepEqual([patient.isStopped, patient.written, patient.failed, asked], [false, 3, 0, [3, 3, 1]]);
-  assert.deepEqual(said, ['the nodes take no more writes for now; waiting until they do']);
+  assert.deepEqual(said, ['the nodes are not accepting writes at the moment; waiting until they do']);
 
   // An input that came late has used up none of the timeout.
   asked.length = 0;

@@ -44,7 +44,7 @@ test('lock runs a command that knows its token, passes its exit code on, and fre
 test('lock says who has the lock, and does not run the command if it should not wait', async (t) => {
   const { client, endpoint, lock, file } = await bench(t);
   await client.lock('job', { holder: 'ann' }, async () => {
-    const busy = /expected the lock "job" to be free, found it held by ann/;
+    const busy = /the lock "job" is held by ann/;
     const atOnce = await lock(['--no-wait'], 'touch $1');
     assert.equal(atOnce.code, 4);
     assert.match(atOnce.err, busy);
@@ -154,7 +154,7 @@ test('a daemon goes on when its command has ended by itself, and cairn lock name
   const pids = pidsIn(file).filter(isAlive);
   t.after(() => pids.forEach((pid) => process.kill(pid, 'SIGKILL')));
   assert.deepEqual([code, pids.length], [0, 1]);
-  assert.match(err, new RegExp(`go on without the lock: ${pids[0]}\\.`));
+  assert.match(err, new RegExp(`continue without the lock: ${pids[0]}\\.`));
 });
 
 test('a command reads from the terminal, and gets Ctrl-C', async (t) => {

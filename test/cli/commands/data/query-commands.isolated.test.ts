@@ -168,6 +168,6 @@ test('index says that a node of an earlier release has no indexes', async (t) =>
       `127.0.0.1:${(old.address() as AddressInfo).port}`,
     ]);
     assert.equal(code, 1);
-    assert.match(err, /found an earlier release; .*cairn cluster upgrade/);
+    assert.match(err, /runs an earlier release without \w+; .*cairn cluster upgrade/);
   }
 });

@@ -63,7 +63,7 @@ test('a wrong schema and a wrong address are told in one line', async (t) => {
   const nowhere = await cairn(['get', '--http', '127.9.9.9:8080']);
   assert.deepEqual(
     [nowhere.code, nowhere.err],
-    [6, 'error: 127.9.9.9:8080: nobody listens there; name the HTTP port of a node with --http or CAIRN_HTTP\n'],
+    [6, 'error: 127.9.9.9:8080: nothing is listening there; name the HTTP port of a node with --http or CAIRN_HTTP\n'],
   );
   assert.match((await cairn(['get', '--http', 'a b'])).err, /expected host:port of an HTTP port, found "a b"/);
 });

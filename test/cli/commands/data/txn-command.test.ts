@@ -51,7 +51,7 @@ test('when a comparison does not hold, txn prints what "failure" gave and ends w
   const { code, out, err } = await cairn(['txn'], `{"compare":${compare},"failure":[{"op":"get","key":"a"}]}`);
   assert.equal(code, 4);
   assert.match(out, /^\{"succeeded":false,"revision":\d+,"results":\[\{"value":5,"revision":\d+\}\]\}\n$/);
-  assert.equal(err, 'a comparison does not hold, so "failure" was carried out\n');
+  assert.equal(err, 'a comparison was false, so the "failure" operations were executed\n');
 });
 
 test('txn -o raw prints a line for each operation, -o table a row', async (t) => {

@@ -68,7 +68,7 @@ test('--until with a time that has passed needs --since or --initial', async (t)
   await node.client(t).put('u:1', 1);
   const { code, out, err } = await cairnWatch('u:', '--until', 'now');
   assert.deepEqual([code, out], [2, '']);
-  assert.match(err, /^error: expected --since with an --until that has passed, found none\./);
+  assert.match(err, /^error: --until is not in the future, so --since is required\./);
   assert.equal((await cairnWatch('u:', '--initial', '--until', 'now')).code, 0);
 });
 
@@ -118,7 +118,7 @@ test('a watch says on stderr that it stands still, and goes on without a gap', a
   setTimeout(() => (isUp = true), 5500);
   const { code, out, err } = await watching;
   assert.deepEqual([code, plain(out)], [0, ['TIME  put     g:1  1', 'TIME  put     g:2  2']]);
-  assert.match(err, /^warning: the watch stands still: .*\nThe watch goes on. Nothing was missed.\n$/);
+  assert.match(err, /^warning: the watch is stalled: .*\nThe watch has resumed. Nothing was missed.\n$/);
 });
 
 test('a history that is too short: a time begins later and says so, a revision is an error', async (t) => {

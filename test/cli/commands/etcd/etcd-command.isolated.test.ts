@@ -20,7 +20,7 @@ test('the keyspace is enabled once no key is in the way, and its status says so'
   await client.put('{etcd}mine', 1);
   const refused = await run(['etcd', 'enable']);
   assert.equal(refused.code, 2);
-  assert.match(refused.err, /found "\{etcd\}mine"; move or delete/);
+  assert.match(refused.err, /the cluster has "\{etcd\}mine"; move or delete/);
   await client.delete('{etcd}mine');
   assert.match((await cairn('etcd', 'enable')).err, /this node has no etcd port.*--etcd-port/);
   assert.match((await run(['etcd', 'disable'])).err, /cannot be disabled/);
@@ -135,7 +135,7 @@ test('an import of a whole store enables the keyspace, or says why it cannot', a
   await target.run(['import'], '{"key":"state{etcd}","value":"mine"}\n');
   const blocked = await target.run(['import'], out.replaceAll('":', '": '));
   assert.deepEqual([blocked.code, blocked.out], [0, '{"written":2,"failed":0}\n']);
-  assert.match(blocked.err, /cannot be enabled here.*found "state\{etcd\}".*`cairn etcd enable` fails until/);
+  assert.match(blocked.err, /cannot be enabled here.*the cluster has "state\{etcd\}".*`cairn etcd enable` fails until/);
   await target.cairn('del', '--all', '--yes');
 
   const table = join(temporaryDirectory(t), 'all.csv');

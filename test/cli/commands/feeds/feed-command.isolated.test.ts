@@ -168,7 +168,7 @@ test('list, show, doctor and the metrics tell of a sink that fails', async () =>
 
 test('show names a refused batch, and skip gives it up', async () => {
   await done(`create refused --prefix refused/ --to ${hook}/413`);
-  await fails('skip refused', 4, /found it running without a failed batch/);
+  await fails('skip refused', 4, /no failed batch to skip; it is running/);
   const revision = await put('refused/1');
   await until('the feed retries', async () => (await statusOf('refused')).state === 'retrying');
   const { out } = await feed('show refused');
@@ -194,7 +194,7 @@ test('the headers of a webhook come from a file, go only to their URL, and their
   for (const [text, reason] of [
     ['', /found none/],
     ['Bearer unshown', /"Name: value" in line 1/],
-    ['A: unshown\nA: unshown', /a repeat in line 2/],
+    ['A: unshown\nA: unshown', /line 2 repeats an earlier header/],
     ['A: unshown\na: unshown', /a twice/],
     ['Content-Length: unshown', /found content-length/],
     ['unshown/: 1', /expected names/],
@@ -266,15 +266,15 @@ test('each mistake has its exit code and names its cause', async () => {
   await done(`create files --prefix files/ --to ${lake}/files`);
   await fails(`create files --prefix files/ --to ${hook}`, 4, /exists; `cairn feed update`.*--new-secret/);
   await fails(`create a --prefix a --to ${folder}/elsewhere`, 4, /--feed-allow/);
-  await fails('create a --prefix a', 2, /expected --to/);
+  await fails('create a --prefix a', 2, /--to is required/);
   await fails('create a --prefix a --to hooks/cairn', 2, /found no scheme/);
-  await fails(`create a --prefix a --to ${nats}`, 2, /expected --subject/);
+  await fails(`create a --prefix a --to ${nats}`, 2, /a NATS sink requires --subject/);
   await fails(`create a --prefix a --to ${hook} --subject a`, 2, /--subject is for NATS, and this sink is a webhook/);
   await fails(`create a --prefix a --to ${hook} --filter {"a":{"$near":1}}`, 2, /\$near/);
   await fails(`create a --prefix a --to ${hook} --since 1m --initial`, 2, /--initial/);
   await fails(`create a --prefix a --to ${lake}/a --initial`, 2, /initial/);
   await fails(`create a/b --prefix a --to ${hook}`, 2, /name/);
-  await fails('update files', 2, /expected something to change/);
+  await fails('update files', 2, /nothing to change/);
   await fails('update files --new-secret', 2, /is for a webhook/);
   for (const word of ['show', 'pause', 'resume', 'delete']) await fails(`${word} none`, 3, /none/);
 });
@@ -304,7 +304,7 @@ test('a node of an earlier release is not taken for one that lacks the feed', as
     `127.0.0.1:${(old.address() as AddressInfo).port}`,
   ]);
   assert.equal(code, 1);
-  assert.match(err, /found an earlier release; .*cairn cluster upgrade/);
+  assert.match(err, /runs an earlier release without \w+; .*cairn cluster upgrade/);
 });
 
 // This test is the last one, as changes of feeds need a token from here on.

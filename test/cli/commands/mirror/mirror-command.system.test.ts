@@ -105,6 +105,6 @@ test('a forced promotion after a rewind of the source says which writes it keeps
   await until('the standby has diverged', async () => (await statusOf(standby, '')).state === 'diverged');
   const forced = await cairn(standby, '', 'mirror promote --force --yes');
   assert.equal(forced.code, 0, forced.err);
-  assert.match(forced.err, /^The source was put back to an older copy. This standby keeps its data/);
+  assert.match(forced.err, /^The source was rolled back to an older copy. This standby keeps its data/);
   await done(standby, '', 'get lost');
 });

@@ -114,12 +114,12 @@ test('a standby that is set up as standby.md says', async (t) => {
     assert.equal((await cairn(us, admin, 'mirror promote')).code, 4);
     const unasked = await cairn(us, admin, 'mirror promote --force');
     assert.equal(unasked.code, 2);
-    assert.match(unasked.err, /has the data up to 20.*\nBoth clusters may take writes.*\n.*expected --yes/);
+    assert.match(unasked.err, /has the data up to 20.*\nBoth clusters may accept writes.*\n.*pass --yes/);
     assert.match((await cairn(us, admin, 'mirror status')).out, /^role +standby/);
     const forced = await cairn(us, admin, 'mirror promote --force --yes -o raw');
     assert.equal(forced.code, 0, forced.err);
     promotedAt = forced.out.trim();
-    assert.match(forced.err, new RegExp(`It has the data up to 20.*Z, revision ${promotedAt}\\.\\n$`));
+    assert.match(forced.err, new RegExp(`This cluster has the data up to 20.*Z, revision ${promotedAt}\\.\\n$`));
   });
 
   const unfencedMetric = async (): Promise<string | undefined> => {
@@ -153,6 +153,9 @@ test('a standby that is set up as standby.md says', async (t) => {
     assert.doesNotMatch(planned.err, /--force/);
     const unasked = await cairn(eu, admin, 'mirror promote --force');
     assert.equal(unasked.code, 2);
-    assert.match(unasked.err, /has diverged: another one is the source.*\nA forced promotion makes a second source/);
+    assert.match(
+      unasked.err,
+      /has diverged: another cluster is the source.*\nA forced promotion creates a second source/,
+    );
   });
 });

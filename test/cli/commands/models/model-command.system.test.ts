@@ -142,7 +142,7 @@ test('a node without the plugin is named, with the option that it needs', async 
   for (const words of ['list', 'push m -', 'use m 1', 'del m', 'predict m k']) {
     const http = `${plain.host}:${plain.httpPort}`;
     const { code, err } = await runCli(['model', ...words.split(' '), '--http', http], scaleModel(2));
-    assert.match(err, /expected a node with the plugin models, found one without; .*--plugin models/);
+    assert.match(err, /this node does not run the models plugin; .*--plugin models/);
     assert.equal(code, 1);
   }
 });

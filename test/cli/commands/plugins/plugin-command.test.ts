@@ -79,5 +79,5 @@ test('plugin list says how to add a plugin to a node without any', async () => {
 test('plugin list names an earlier release as the cause of a 404', async () => {
   const { code, err } = await list({ code: 'route_not_found' }, [], 404);
   assert.equal(code, 1);
-  assert.match(err, /found an earlier release/);
+  assert.match(err, /runs an earlier release without plugins/);
 });

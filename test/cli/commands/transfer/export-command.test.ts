@@ -102,7 +102,7 @@ test('an import that has stopped names the line to go on from', async (t) => {
   const stopped = await cairn(words, input);
   service.write = write;
   assert.equal(stopped.code, 6, stopped.err);
-  assert.match(stopped.err, /Or go on with `cairn import --from-line 7`/);
+  assert.match(stopped.err, /Or continue with `cairn import --from-line 7`/);
   const rest = await cairn([...words, '--from-line', '7'], input);
   assert.deepEqual([rest.code, rest.out], [0, '{"written":4,"failed":0}\n']);
   assert.equal((await cairn(['count'])).out, '10\n');
@@ -137,7 +137,7 @@ test('an import that is ended by a signal names the first line that was not answ
   await isStuck;
   child.kill('SIGINT');
   assert.deepEqual(await once(child, 'exit'), [null, 'SIGINT']);
-  assert.equal(await said, 'stopped before the end. Go on with `cairn import --partial --from-line 7`\n');
+  assert.equal(await said, 'stopped before the end. Continue with `cairn import --partial --from-line 7`\n');
 });
 
 test('an export that fails leaves the last file', async (t) => {

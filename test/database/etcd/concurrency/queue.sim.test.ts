@@ -57,7 +57,7 @@ test('Rule locks-have-one-owner: waiters get the lock one at a time and in order
     await world.run(unlock({ key: bytes(keyOf(queue.shift()!.lease)) }, world.etcd().kv(null)));
     world.cluster.network.healAll();
     await world.until('the lock has moved', () => leaving.outcome !== 'waiting' && queue[0]?.outcome !== 'waiting');
-    assert.match(leaving.outcome, round % 2 === 0 ? /no longer waits/ : /session is expired/);
+    assert.match(leaving.outcome, round % 2 === 0 ? /has cancelled the request/ : /session is expired/);
     assert.deepEqual(await world.keys(hosts[0]), queue.map(({ lease }) => keyOf(lease)).sort());
     await world.pass(1000);
   }
@@ -76,7 +76,7 @@ test('Rule locks-have-one-owner: a cancelled call does not release the lock of a
   const waiter = waiterOn(world.leader);
   const reentrant = lock({ name, lease: second }, waiter);
   waiter.cancel();
-  await world.run(assert.rejects(reentrant, /no longer waits/));
+  await world.run(assert.rejects(reentrant, /has cancelled the request/));
   assert.deepEqual(await world.keys(), [keyOf(second)]);
 });
 
@@ -123,6 +123,6 @@ test('an observer gets the values of each leader in order, also across a change 
   await world.until('the observer knows the successor', () => values.includes('d'));
   assert.deepEqual(values, ['a', 'b', 'c', 'd']);
   observer.cancel();
-  await world.run(assert.rejects(observing, /no longer waits/));
+  await world.run(assert.rejects(observing, /has cancelled the request/));
   assert.equal(watchCount(world), 0);
 });

@@ -142,6 +142,6 @@ test('a query that passes its timeout names the index that it lacks', async () =
   await world.fill(valuesOf(300, (n) => ({ tags: [n] })));
   await assert.rejects(world.run(query(world.service, { prefix, filter: { tags: 7 }, timeout: 0.001 })), {
     code: 'query_too_slow',
-    extra: { suggestedIndex: { prefix, fields: ['tags[]'] } },
+    extra: { timeoutMs: 1, suggestedIndex: { prefix, fields: ['tags[]'] } },
   });
 });

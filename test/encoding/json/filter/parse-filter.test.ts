@@ -81,7 +81,7 @@ test('a pattern that would grow huge is refused before it is compiled', () => {
   for (const pattern of ['a{1000}'.repeat(5000), '((ab){30,}c){1,90}', `${'('.repeat(9000)}a${')'.repeat(9000)}`]) {
     assert.throws(() => parseFilterText(`{"a":{"$regex":"${pattern}"}}`), {
       code: 'too_large',
-      message: /written out/,
+      message: /are expanded/,
     });
   }
 });

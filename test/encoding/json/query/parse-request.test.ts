@@ -88,7 +88,7 @@ test('a mistake in a query is answered with its place and its remedy', () => {
     ['"fields":[]', '/fields', /at least one path/],
     [`"fields":[${'"a",'.repeat(100)}"a"]`, '/fields', /at most 100/],
     ['"fields":["a","-b"]', '/fields/1', /cannot be excluded/],
-    ['"fields":["a"],"keysOnly":true', '/fields', /found both/],
+    ['"fields":["a"],"keysOnly":true', '/fields', /cannot be combined/],
     ['"keys_only":true', '/keys_only', /Write "keysOnly"/],
     ['"status":"open"', '/status', /expected one of "prefix", "filter"/],
     ['"groupBy":["a"]', '/groupBy', /aggregate/],
@@ -130,7 +130,7 @@ test('a mistake in an aggregate is answered with its place and its remedy', () =
     ['"compute":{"x":{"$sum":1}}', '/compute/x/$sum', /has a "count"/],
     ['"compute":{"x":{"$median":"a"}}', '/compute/x/$median', /"q":0.5/],
     ['"compute":{"x":{"$min":"a","$max":"a"}}', '/compute/x', /a name of its own/],
-    ['"compute":{"x":{"$sum":"a","q":1}}', '/compute/x/q', /only beside \$quantile/],
+    ['"compute":{"x":{"$sum":"a","q":1}}', '/compute/x/q', /only to \$quantile/],
     ['"compute":{"x":{"$quantile":"a"}}', '/compute/x/q', /median/],
     ['"compute":{"x":{"$quantile":"a","q":99}}', '/compute/x/q', /0\.99 for the 99th/],
   ]);

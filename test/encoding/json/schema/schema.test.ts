@@ -28,7 +28,7 @@ test('every place that does not fit is listed, with what was expected and found'
   assert.deepEqual(violations(schema, value), [
     '/tags/1: expected a string, found 5',
     '/tags/2: expected a string of at most 3 characters, found "abcd"',
-    '/tags/3: expected an item that is there once, found "abc"',
+    '/tags/3: expected a unique item, found "abc"',
     '/size: expected one of "S", "M", found "L"',
     '/home: expected an object or null, found []',
     '/x: expected no member with this name, found 1',
@@ -65,7 +65,7 @@ test('schemas that never end, or need a deep stack, are refused', () => {
     '{"$dynamicAnchor":"x","$dynamicRef":"#x"}',
     '{"properties":{"a":{"anyOf":[true,{"$ref":"#/properties/a"}]}}}',
   ]) {
-    assert.throws(() => compileSchema(Buffer.from(schema)), /in a circle|at most 200 schemas/, schema.slice(0, 60));
+    assert.throws(() => compileSchema(Buffer.from(schema)), /in a circle|at most 200 nested/, schema.slice(0, 60));
   }
 });
 

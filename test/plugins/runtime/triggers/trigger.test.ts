@@ -132,7 +132,7 @@ test('a handler may throw anything', async (t) => {
   await world.run(world.write(['k']));
   const thrown: [unknown, RegExp][] = [
     [undefined, /: undefined$/],
-    [Object.create(null), /: a value that is no Error$/],
+    [Object.create(null), /: a value that is not an Error$/],
     [new Error('x'.repeat(100_000)), /: x{500}\.\.\.$/],
   ];
   for (const [value, pattern] of thrown) {
@@ -181,7 +181,7 @@ test('another value in the key of the checkpoint stays, and the status says what
   const world = await worldOf(t);
   await put(world, CHECKPOINT_KEY, { revision: 'mine' });
   world.startsPlugins = true;
-  await untilError(world, /expected a checkpoint in the key triggers\/plugin\/trigger.*delete it/);
+  await untilError(world, /the key triggers\/plugin\/trigger.* a valid checkpoint; delete it/);
   assert.deepEqual((await world.run(world.writer.get(CHECKPOINT_KEY)))?.value, { revision: 'mine' });
   await world.run(world.writer.delete(CHECKPOINT_KEY));
   await world.startPlugins();

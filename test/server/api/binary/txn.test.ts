@@ -64,7 +64,7 @@ test('a comparison that does not hold leads to the other list', async (t) => {
 const many = <T>(entry: T): T[] => Array.from({ length: 1001 }, () => entry);
 
 const REFUSED: readonly (readonly [what: string, txn: TxnFields, message: RegExp])[] = [
-  ['without an entry', {}, /^invalid_request: expected a transaction that names a key/],
+  ['without an entry', {}, /^invalid_request: the transaction is empty; it must name at least/],
   ['with 1,001 comparisons', { compare: many({ key: a, exists: true }) }, /^too_large: expected at most 1000 entries/],
   ['with an empty key', { failure: [{ delete: {} }] }, /^invalid_key: failure\[0\]: expected a key of 1 to 4096/],
   [

@@ -94,9 +94,9 @@ test('the etcd port of a node', async (t) => {
   await t.test('rejects a malformed call, and keeps its connection', async () => {
     for (const [bytes, code, message] of [
       [Buffer.alloc(0), CODES.internal, /found none/],
-      [Buffer.of(0, 0, 0), CODES.internal, /the rest of a message/],
+      [Buffer.of(0, 0, 0), CODES.internal, /the middle of a message/],
       [withPrefix(Buffer.of(10, 99)), CODES.internal, /expected a PutRequest/],
-      [Buffer.of(1, 0, 0, 0, 0), CODES.unimplemented, /uncompressed/],
+      [Buffer.of(1, 0, 0, 0, 0), CODES.unimplemented, /turn compression off/],
     ] as const) {
       const call = client.stream('Put');
       call.raw.end(bytes);
@@ -176,5 +176,5 @@ test('the options of the etcd port are checked against the other options', () =>
   assert.deepEqual([...warnings({ 'etcd-port': '0' }), ...warnings({ 'history-window': '9m' })], []);
   assert.match(warnings({ 'etcd-port': '0', 'history-window': '9m' })[0]!, /below the 10 minutes/);
   assert.throws(() => warnings({ 'etcd-port': '9090' }), /--client-port has the same port/);
-  assert.throws(() => warnings({ 'etcd-port': '0', 'etcd-client-ca': 'ca.crt' }), /expected --tls-cert too/);
+  assert.throws(() => warnings({ 'etcd-port': '0', 'etcd-client-ca': 'ca.crt' }), /requires --tls-cert/);
 });

@@ -46,7 +46,7 @@ test('large bodies that are held back leave room for small ones, and further lar
   assert.equal(refused.headers.get('retry-after'), '1');
   const { status, code, detail } = await problemOf(refused);
   assert.deepEqual([status, code], [503, 'overloaded']);
-  assert.match(String(detail), /expected .* at most 2752512 bytes, found more/);
+  assert.match(String(detail), /exceed .* limit of 2752512 bytes/);
 
   // In two pieces, so that it has to be collected too.
   const request = 'PUT /api/v1/kv/small HTTP/1.1\r\nHost: localhost\r\nContent-Length: 11\r\n\r\n{"value"';

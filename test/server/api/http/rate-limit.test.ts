@@ -17,7 +17,7 @@ test('whoever sends too much gets 429 with the headers that say when to come aga
   const refused = await api.fetch('/api/v1/kv/a');
   const { status, code, detail } = await problemOf(refused);
   assert.deepEqual([status, code], [429, 'rate_limited']);
-  assert.match(String(detail), /at most 12\/s requests of one user or address, found more; try again in 1 s/);
+  assert.match(String(detail), /rate limit of 12\/s for one user or address is exceeded; try again in 1 s/);
   assert.equal(refused.headers.get('retry-after'), '1');
   assert.equal(refused.headers.get('ratelimit-policy'), policy);
   assert.equal(refused.headers.get('ratelimit'), '"default";r=0;t=1');

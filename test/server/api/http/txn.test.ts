@@ -168,8 +168,8 @@ const compared = (compare: string): string => `{"compare":[${compare}],"success"
 const REFUSED: readonly (readonly [string, RegExp])[] = [
   ['', /^expected \{"compare": \[\.\.\.\], "success": .*; offset 0: expected an object, found the end/],
   ['[]', /^expected \{"compare".*expected an object, found '\['/],
-  ['{}', /^expected a transaction that names a key, found an empty one/],
-  ['{"compare":[],"success":[],"failure":[]}', /found an empty one/],
+  ['{}', /^the transaction is empty; it must name at least one key/],
+  ['{"compare":[],"success":[],"failure":[]}', /the transaction is empty/],
   ['{"success":{}}', /^expected \{"compare".*; offset 11: expected an array, found '\{'/],
   ['{"then":[]}', /^expected \{"compare".*, found a member "then"/],
   ['{"success":[],"success":[{"op":"delete","key":"a"}]}', /^the member "success" appears twice/],

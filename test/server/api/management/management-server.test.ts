@@ -280,7 +280,7 @@ test('unknown routes are 404 problems and wrong methods 405 with Allow', async (
   assert.equal(unknown.status, 404);
   const { code, detail } = (await unknown.json()) as { code: string; detail: string };
   assert.equal(code, 'route_not_found');
-  assert.match(detail, /there are .*\/readyz/);
+  assert.match(detail, /this port serves .*\/readyz/);
   const wrong = await fetch('/metrics', { method: 'POST', body: 'x' });
   assert.equal(wrong.status, 405);
   assert.equal(wrong.headers.get('allow'), 'GET, HEAD, OPTIONS');

@@ -22,7 +22,7 @@ function directoryWith(t: TestContext, fields: object): string {
 
 test('a directory of format 1 serves the network with its old flags, and warns at each start', async (t) => {
   const dataDir = directoryWith(t, { format: 1, bornOn: 'the ring' });
-  assert.match(format1Warning(dataDir) ?? '', /the next start upgrades it/);
+  assert.match(format1Warning(dataDir) ?? '', /the next start upgrades the format irreversibly/);
   for (let start = 0; start < 2; start++) {
     const warnings: string[] = [];
     const logger: Logger = { ...SILENT_LOGGER, warn: (_fields, message) => warnings.push(message) };
@@ -48,9 +48,9 @@ test('only a directory from format 1 is open without --insecure, and only while 
   for (const flags of [tls, { insecure: 'true' }, { host: '127.0.0.1' }]) {
     assert.ok(!isOpenSinceFormat1(configOf(upgraded, flags)));
   }
-  assert.throws(() => configOf(upgraded, { ...tls, 'peer-tls': 'off' }), /expected TLS/);
-  assert.throws(() => configOf(directoryWith(t, { format: 2 })), /expected TLS/);
-  assert.throws(() => configOf(temporaryDirectory(t)), /expected TLS/);
+  assert.throws(() => configOf(upgraded, { ...tls, 'peer-tls': 'off' }), /it requires TLS/);
+  assert.throws(() => configOf(directoryWith(t, { format: 2 })), /it requires TLS/);
+  assert.throws(() => configOf(temporaryDirectory(t)), /it requires TLS/);
 });
 
 test('a directory from format 1 that has run with TLS does not fall open when it loses its TLS options', async (t) => {
@@ -60,5 +60,5 @@ test('a directory from format 1 that has run with TLS does not fall open when it
   const tls = ['--tls-cert', `${dir}/node-n1.crt`, '--tls-key', `${dir}/node-n1.key`, '--tls-ca', `${dir}/ca.crt`];
   await (await startInProcess(dataDir, tls)).stop();
   const flags = { 'data-dir': dataDir, host: '0.0.0.0' };
-  assert.throws(() => loadConfig({ flags, environment: {} }), /expected TLS/);
+  assert.throws(() => loadConfig({ flags, environment: {} }), /it requires TLS/);
 });

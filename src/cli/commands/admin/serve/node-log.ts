@@ -18,7 +18,7 @@ export async function openNodeLog(level: LogLevel): Promise<NodeLog> {
   const { pino } = await import('pino');
   const format = process.stdout.isTTY ? await textFormat() : (line: string): string => line;
   const output = openLineOutput(process.stdout, (lostLines) => {
-    logger.warn({ lostLines }, 'log lines were dropped: standard output did not take them');
+    logger.warn({ lostLines }, 'log lines were dropped: standard output did not accept them fast enough');
   });
   // Node.js writes its warnings there.
   neverBlock(process.stderr);

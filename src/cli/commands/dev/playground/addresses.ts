@@ -21,7 +21,7 @@ export async function choosePorts(nodes: number, first: number | undefined): Pro
   const perNode = PORT_NAMES.length;
   if (first !== undefined && first > 0 && first + nodes * perNode - 1 > HIGHEST_PORT) {
     throw new UsageError(
-      `--port ${first}: ${nodes * perNode} ports from there go beyond ${HIGHEST_PORT}; expected a lower one`,
+      `--port ${first}: ${nodes * perNode} ports from there go beyond ${HIGHEST_PORT}; choose a lower port`,
     );
   }
   const wanted = Array.from({ length: nodes }, (_, node) =>

@@ -56,7 +56,7 @@ export async function openHome(options: HomeOptions): Promise<Home> {
   const isSecure = plan === null ? options.secure === true : plan.secure === true;
   if (options.secure === true && !isSecure) {
     throw new UsageError(
-      `--secure: ${given} has a playground without it; leave --secure out, or take another directory`,
+      `--secure: ${given} has a playground without TLS; leave --secure out, or use another directory`,
     );
   }
   const zones = (plan === null ? options.zones : plan.zones) ?? [];
@@ -99,7 +99,8 @@ export async function openHome(options: HomeOptions): Promise<Home> {
       if (staysBehind) return null;
       for (const [i] of ports.entries()) {
         const data = dataDirectory(`n${i + 1}`);
-        if (existsSync(data) && isInUse(data)) return `${data} is in use by a node that was started apart`;
+        if (existsSync(data) && isInUse(data))
+          return `${data} is in use by a node that was started outside the playground`;
       }
       removeAtOnce();
       return null;
@@ -125,7 +126,7 @@ function refuseOther<T extends number | string>(
 ): void {
   if (wanted === undefined || wanted === known) return;
   throw new UsageError(
-    `${flag} ${wanted}: ${directory} has a playground with ${known}; leave ${flag} out, or take another directory`,
+    `${flag} ${wanted}: ${directory} has a playground with ${known}; leave ${flag} out, or use another directory`,
   );
 }
 

@@ -12,7 +12,7 @@ export function zoneList(text: string, maxZones: number): string[] {
   if (zones.includes('')) throw new InvalidArgumentError('expected names with commas between them, such as a,b,c');
   if (zones.length > maxZones) throw new InvalidArgumentError(`expected at most ${maxZones} zones`);
   for (const [i, zone] of zones.entries()) {
-    if (zones.indexOf(zone) < i) throw new InvalidArgumentError(`expected each zone once, found "${zone}" again`);
+    if (zones.indexOf(zone) < i) throw new InvalidArgumentError(`the zone "${zone}" is listed twice`);
     try {
       OPTIONS.zone.parse(zone);
     } catch (error) {

@@ -48,7 +48,8 @@ export async function copyKeys(
     await inBatches(page, async (found) => {
       if (!(await target.put(found))) return;
       counts.written++;
-      if (verifies && (await target.put(found))) throw new Error(`the key ${quoted(found.key)} differs after its copy`);
+      if (verifies && (await target.put(found)))
+        throw new Error(`the key ${quoted(found.key)} differs from etcd after it was copied`);
     });
     counts.compared += page.length;
     onPage?.(counts.compared);

@@ -119,7 +119,7 @@ export class ImportRun {
     try {
       for await (const changes of this.#source.watch(after, { prevKv: true, timeoutMs: CATCH_UP_TIMEOUT_MS })) {
         const write = changes.events.find((event) => !mayBeExpiry(event));
-        if (write) throw conflict(`expected no more writes to etcd, found a change of ${quoted(write.kv.key)}`);
+        if (write) throw conflict(`etcd is still receiving writes: ${quoted(write.kv.key)} has changed`);
         const counted = changes.events.filter(({ kv }) => kv.modRevision <= upTo);
         await applyEvents(counted, this.#target);
         if (changes.revision >= upTo) return;

@@ -28,21 +28,21 @@ export function addSourceOptions(command: Command): Command {
     .option('--from <urls>', "client URL of an etcd member, or several members' URLs with commas")
     .option('--from-ca <file>', "certificate of the authority that has signed etcd's certificates")
     .option('--from-cert <file>', 'client certificate for etcd')
-    .option('--from-key <file>', 'key of that certificate')
+    .option('--from-key <file>', 'private key for --from-cert')
     .option('--from-user <name>', 'etcd user who may read all keys')
-    .option('--from-password-file <file>', "file with that user's password; the default is a prompt, or stdin");
+    .option('--from-password-file <file>', 'file with the password of --from-user; the default is a prompt, or stdin');
 }
 
 /** Reads the files that the flags name. Rejects with a UsageError. */
 export async function readSourceAccess(terminal: Terminal, flags: SourceFlags): Promise<SourceAccess> {
   const { from, fromCa, fromCert, fromUser: name, fromPasswordFile } = flags;
-  if (from === undefined) throw new UsageError('expected --from with the URL of etcd, or --abort');
+  if (from === undefined) throw new UsageError('pass --from with the URL of etcd, or --abort');
   // A password may contain a comma, so this check precedes any error that quotes a part of the list.
   if (from.includes('@')) throw new UsageError(`--from: expected a URL without a login; ${NO_PASSWORD}`);
   const urls = from.split(',').map((text) => parseUrl(text.trim(), (fromCa ?? fromCert) !== undefined));
   const tls = readTls(flags);
   if (name === undefined) {
-    if (fromPasswordFile !== undefined) throw new UsageError('--from-password-file: expected --from-user too');
+    if (fromPasswordFile !== undefined) throw new UsageError('--from-password-file requires --from-user');
     return { urls, tls, login: null };
   }
   if (name.includes(':')) throw new UsageError(`--from-user: expected a name without a password; ${NO_PASSWORD}`);
@@ -56,13 +56,13 @@ function parseUrl(text: string, hasTls: boolean): string {
   if (!/^https?:\/\/[^/?#]+\/?$/.test(url) || !URL.canParse(url)) {
     throw new UsageError(`--from: expected a URL such as https://10.0.0.1:2379, found ${JSON.stringify(text)}`);
   }
-  if (hasTls && url.startsWith('http:')) throw new UsageError(`--from: expected https with certificates, found ${url}`);
+  if (hasTls && url.startsWith('http:')) throw new UsageError(`--from: certificates require an https URL, not ${url}`);
   return url;
 }
 
 function readTls({ fromCa, fromCert, fromKey }: SourceFlags): ConnectionOptions {
   if ((fromCert === undefined) !== (fromKey === undefined)) {
-    throw new UsageError('expected both --from-cert and --from-key, found only one of them');
+    throw new UsageError('--from-cert and --from-key must be given together');
   }
   const files = {
     ...(fromCa !== undefined && { ca: readPemBlocks('from-ca', fromCa) }),

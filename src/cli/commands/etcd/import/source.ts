@@ -179,7 +179,7 @@ export class Source {
     const text = `etcd at ${this.#url}: ${error.message.trim()}`;
     if (DENIED.test(error.message)) {
       return new CredentialsError(
-        `${text}; expected --from-user with the right password, or --from-cert, of a user who may read all keys`,
+        `${text}; pass --from-user with the right password, or --from-cert, for a user who may read all keys`,
       );
     }
     if (!isTransient(error)) return new Error(text);

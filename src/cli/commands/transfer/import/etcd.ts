@@ -35,7 +35,8 @@ export async function* readEtcd(source: Source, options: ReadOptions): AsyncGene
   } while ((await json.peek()) !== END);
   if (hasMore && options.partial !== true) {
     throw new UsageError(
-      'expected all keys of the range, found "more":true. Run etcdctl without --limit, or accept a part with --partial',
+      'the file has only a part of the range ("more":true). Run etcdctl without --limit, ' +
+        'or accept a part with --partial',
     );
   }
 }
@@ -46,8 +47,8 @@ function entryReader({ leased }: ReadOptions): ReadEntry {
     const hasLease = !/^"?0"?$/.test(members.get('lease')?.toString() ?? '0');
     if (hasLease && leased === 'skip') return null;
     if (hasLease && leased === undefined) {
-      const remedy = '--leased skip leaves such keys out, and --leased keep ends this warning';
-      warn('lease', `a key with a lease never expires here, as the file lacks its time. ${remedy}`);
+      const remedy = '--leased skip leaves such keys out, and --leased keep silences this warning';
+      warn('lease', `a key with a lease never expires here, as the file lacks the lease's TTL. ${remedy}`);
     }
     if (members.has('value')) return [key, base64Member(members, 'value')];
     warn('empty', 'a key without a value gets 0 bytes. With --keys-only, etcdctl prints no values');

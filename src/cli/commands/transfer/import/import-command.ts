@@ -29,17 +29,22 @@ const MAX_VALUE_BYTES = 16 << 20;
 export function defineImport(command: Command, terminal: Terminal): void {
   command
     .addOption(
-      new Option('--format <name>', 'what the file is; by default its content tells').choices(Object.keys(FORMATS)),
+      new Option('--format <name>', 'format of the file; detected from its content by default').choices(
+        Object.keys(FORMATS),
+      ),
     )
-    .option('--key <template>', "make the key of each plain record from its members, as in 'user:{id}'")
+    .option('--key <template>', "build the key of each plain record from its members, as in 'user:{id}'")
     .addOption(
-      new Option('--duplicates <rule>', 'for a key that comes twice; by default error with --key, else last').choices([
-        'error',
-        'last',
+      new Option(
+        '--duplicates <rule>',
+        'how to handle a duplicate key; by default error with --key, else last',
+      ).choices(['error', 'last']),
+    )
+    .addOption(
+      new Option('--leased <rule>', 'how to handle keys with an etcd lease; kept keys never expire').choices([
+        'keep',
+        'skip',
       ]),
-    )
-    .addOption(
-      new Option('--leased <rule>', 'for keys with a lease in etcd; kept ones never expire').choices(['keep', 'skip']),
     )
     .addOption(
       new Option(
@@ -49,31 +54,31 @@ export function defineImport(command: Command, terminal: Terminal): void {
     )
     .option(
       '--delimiter <character>',
-      'of a table: what stands between cells, or tab; by default its header tells',
+      'for tables: the character between cells, or tab; detected from the header by default',
       delimiterOf,
     )
     .addOption(
-      new Option('--decimal <sign>', 'of a table: the decimal sign; the other one separates thousands').choices([
+      new Option('--decimal <sign>', 'for tables: the decimal separator; the other sign separates thousands').choices([
         'point',
         'comma',
       ]),
     )
-    .option('--text <columns>', 'of a table: these columns stay text, as in zip,phone', repeated(String))
+    .option('--text <columns>', 'for tables: these columns stay text, as in zip,phone', repeated(String))
     .option(
       '--json <columns>',
-      'of a table: these columns hold booleans or other JSON, as in active,tags',
+      'for tables: these columns hold booleans or other JSON, as in active,tags',
       repeated(String),
     )
-    .option('--columns <names>', 'of a table without a header: the names of its columns, as in id,name')
-    .option('--literal-quotes', 'of a table: a quote is a character like any other')
+    .option('--columns <names>', 'for a table without a header: the names of its columns, as in id,name')
+    .option('--literal-quotes', 'for tables: treat quotes as ordinary characters')
     .option('--dry-run', 'check the file and show its first keys; write nothing')
-    .option('--from-line <number>', 'leave out the lines before this one', wholeNumber(1), 1)
+    .option('--from-line <number>', 'start at this line number', wholeNumber(1), 1)
     .option('--partial', 'accept a part of an export, and ignore unknown members beside "key" and "value"');
   addSenderOptions(command)
     .addHelpText(
       'after',
       `
-The file may be compressed with gzip. Its content tells the format:
+The file may be compressed with gzip. The format is detected from the content:
   lines    {"key": ..., "value": ...} one after the other, as \`cairn export\` writes them
   array    [{"key": ..., "value": ...}, ...]
   object   {"a key": its value, ...}
@@ -93,7 +98,7 @@ Examples:
   cairn import users.csv --key 'user:{id}' --json active,tags
   mongoexport -d shop -c orders | cairn import --key 'order:{_id}' --extended-json unwrap
   consul kv export app/ | cairn import
-  cairn import all.ndjson.gz --from-line 120001  go on where an import has stopped
+  cairn import all.ndjson.gz --from-line 120001  continue where an import has stopped
   head -100 all.ndjson | cairn import --partial`,
     )
     .action((file: string | undefined, options: ImportOptions) => runImport(terminal, command, file ?? '-', options));
@@ -103,7 +108,7 @@ Examples:
 function delimiterOf(text: string): string {
   if (text === 'tab' || text === String.raw`\t`) return '\t';
   if (/^[^"\r\n]$/u.test(text)) return text;
-  throw new InvalidArgumentError('expected tab, or one character that is no quote and no line end');
+  throw new InvalidArgumentError('expected tab, or one character other than a quote or a line break');
 }
 
 async function runImport(terminal: Terminal, command: Command, file: string, options: ImportOptions): Promise<void> {

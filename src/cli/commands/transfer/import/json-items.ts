@@ -29,7 +29,7 @@ export function itemParser(source: Source, { key, partial }: ReadOptions): Parse
     try {
       return parse(piece);
     } catch (error) {
-      const isRecord = error instanceof CairnError && error.message.startsWith('unknown member');
+      const isRecord = error instanceof CairnError && error.extra?.['unknownMember'] !== undefined;
       throw mistakeIn(piece, error, isRecord ? unknownMemberAdvice(piece) : '');
     }
   };

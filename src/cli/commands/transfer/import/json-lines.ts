@@ -134,7 +134,7 @@ class ExportCheck {
   }
 
   finish(): void {
-    const expected = 'expected {"done":true,...} in the last line, found the end: the export was cut off';
+    const expected = 'the last line is not {"done":true,...}: the export was cut off';
     if (this.#needsEnd) throw new UsageError(`${expected}. --partial accepts a part of an export`);
     // An export that fails at once leaves nothing in its pipe.
     if (this.isEmpty) {

@@ -121,11 +121,15 @@ function refuseDuplicate(seen: SeenKeys, item: Item, source: Source): void {
   const earlier = seen.add(key, item.number);
   if (earlier !== null) {
     throw new UsageError(
-      `${positionOf(item)}: expected each key once, found ${JSON.stringify(keyCell(key))} of line ${earlier} again. ` +
-        'Make the keys differ, as with another member in --key, or let the later one count with --duplicates last',
+      `${positionOf(item)}: the key ${JSON.stringify(keyCell(key))} already appears in line ${earlier}. ` +
+        'Make the keys unique, for example with another member in --key, ' +
+        'or keep the last value with --duplicates last',
     );
   }
   if (seen.isFull && !wasFull) {
-    source.warn('seen', `${positionOf(item)}: further keys are compared only with the first ${MAX_SEEN_KEYS}`);
+    source.warn(
+      'seen',
+      `${positionOf(item)}: further keys are checked for duplicates only against the first ${MAX_SEEN_KEYS}`,
+    );
   }
 }

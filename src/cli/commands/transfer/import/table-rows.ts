@@ -118,7 +118,7 @@ export function exportReader(names: Cells, decimal: Decimal | undefined, templat
     check(cells) {
       // The revision is the last cell of a row, so the cells before it are whole.
       if (cells.length > columns.get('revision')!) return putOf(cells);
-      throw new UsageError('expected a cell for the revision, found the end of the row: the export was cut off');
+      throw new UsageError('the row ends before its revision cell: the export was cut off');
     },
     with: () => putOf,
   };
@@ -129,7 +129,7 @@ function jsonPut(put: Put['put'], json: string): Put {
 }
 
 function expiryOf(ttl: string, expiresAt: string): Expiry {
-  if (ttl !== '' && expiresAt !== '') throw new UsageError('expected ttl or expiresAt, found both');
+  if (ttl !== '' && expiresAt !== '') throw new UsageError('a row cannot have both ttl and expiresAt');
   if (ttl !== '') {
     const ttlSeconds = parseDuration(ttl, 's');
     if (ttlSeconds >= MIN_TTL_SECONDS && ttlSeconds <= MAX_TTL_SECONDS) return { ttlSeconds };

@@ -58,7 +58,7 @@ async function headOf(text: Text): Promise<Buffer> {
 
 function layoutOptions(template: KeyTemplate | null, options: ReadOptions): LayoutOptions {
   const wanted = template?.members.map(({ name }) => name);
-  const remedy = '--columns names those of a table without a header, and --delimiter what stands between them';
+  const remedy = '--columns names the columns of a table without a header, and --delimiter sets the delimiter';
   const exportRemedy = '--key takes only whole columns of an export, not members inside a cell';
   return {
     delimiter: options.delimiter ?? (options.format === 'tsv' ? '\t' : undefined),
@@ -153,7 +153,8 @@ async function checkRows(
     }
   }
   const unused = reader.unused.map((column) => header[column]!).filter((name) => name !== '');
-  if (unused.length > 0) source.warn('unused', `left out: ${listOf(unused)}. --key '{key}' stores whole rows`);
+  if (unused.length > 0)
+    source.warn('unused', `these columns are left out: ${listOf(unused)}. --key '{key}' stores whole rows`);
   const types = new Map<number, ToJson>();
   for (const { column, type } of columns) {
     // Spreadsheets write such columns behind the last one.
@@ -180,8 +181,7 @@ function givenTypes(layout: Layout, reader: RowReader, options: ReadOptions): Ma
   const types = new Map(columnsOf('text').map((column) => [column, asText]));
   for (const column of columnsOf('json')) {
     const name = layout.names[column]!;
-    if (types.get(column) === asText)
-      throw new UsageError(`expected ${listOf([name])} in --text or --json, found it in both`);
+    if (types.get(column) === asText) throw new UsageError(`${listOf([name])} cannot be in both --text and --json`);
     types.set(column, asJson(name));
   }
   return types;
@@ -190,7 +190,7 @@ function givenTypes(layout: Layout, reader: RowReader, options: ReadOptions): Ma
 function typedColumn(name: string, flag: string, { names }: Layout, { typed }: RowReader): number {
   const column = columnOf(names, name);
   if (typed.includes(column)) return column;
-  if (typed.length === 0) throw new UsageError(`--${flag} has no effect on an export, whose cells tell their types`);
+  if (typed.length === 0) throw new UsageError(`--${flag} has no effect on an export, whose cells already have types`);
   const expected = listOf(typed.map((each) => names[each]!));
   throw new UsageError(`expected one of ${expected} for --${flag}, found ${JSON.stringify(name)}`);
 }
@@ -218,7 +218,7 @@ function warnOfQuotes({ line, cells, hasStrayQuote }: Row, { typed }: RowReader,
   if (typed.some((column) => hasApostrophe(cells[column] ?? ''))) {
     warn(
       'apostrophe',
-      `line ${line}: the apostrophe in front of a cell is stored, as this table is no export. ${ONLY_ONCE}`,
+      `line ${line}: the apostrophe in front of a cell is stored, as this table is not an export. ${ONLY_ONCE}`,
     );
   }
 }
@@ -234,7 +234,7 @@ function checkWidth({ line, cells }: Row, { header, delimiter }: Layout, { warn 
     const risk = `A ${JSON.stringify(delimiter)} outside of quotes may have moved text into the next column`;
     warn('long', `${counts}. ${risk}. ${ONLY_ONCE}`);
   } else if (cells.length <= header.findLastIndex((name) => name !== '')) {
-    warn('short', `${counts}. The others count as empty. ${ONLY_ONCE}`);
+    warn('short', `${counts}. The missing cells are treated as empty. ${ONLY_ONCE}`);
   }
 }
 

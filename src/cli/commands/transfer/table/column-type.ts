@@ -136,7 +136,7 @@ export class ColumnType {
     const misfit = this.#misfits[notation];
     if (misfit === undefined) return (cell) => (cell.trim() === '' ? 'null' : this.#number(cell.trim(), notation));
     if (this.#numbers * 2 >= this.#cells)
-      warn(`${this.#positionOf(misfit)} can't become a number, so the column stays text`);
+      warn(`${this.#positionOf(misfit)} can't be stored as a number, so the column stays text`);
     return asText;
   }
 

@@ -98,5 +98,5 @@ export async function* readRows(
 }
 
 function unclosedQuote(line: number): UsageError {
-  return new UsageError(`line ${line}: expected a quote at the end of a cell that begins with one. ${QUOTES_REMEDY}`);
+  return new UsageError(`line ${line}: a quoted cell does not end with a quote. ${QUOTES_REMEDY}`);
 }

@@ -117,7 +117,9 @@ async function setUser(
       .catch((error: unknown) => {
         // 401 would tell the client that its token is not valid.
         const isWrong = error instanceof CairnError && error.code === 'unauthenticated';
-        throw isWrong ? new CairnError('forbidden', WRONG_CURRENT_PASSWORD) : error;
+        throw isWrong
+          ? new CairnError('forbidden', WRONG_CURRENT_PASSWORD, { extra: { path: '/currentPassword' } })
+          : error;
       });
     known = { knownSince: since };
   }

@@ -24,5 +24,5 @@ test('a write to etcd while the target is being counted keeps the keyspace close
     open: () => assert.fail('the keyspace was opened'),
   };
   const run = new ImportRun({ stderr: new PassThrough(), env: {} } as never, source as never, target as never);
-  await assert.rejects(run.finish(), /found a change of "late"/);
+  await assert.rejects(run.finish(), /"late" has changed/);
 });

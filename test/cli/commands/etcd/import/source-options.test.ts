@@ -21,13 +21,13 @@ test('--from takes several addresses, and the password comes from standard input
 test('a wrong option of the source is named, and a password in an argument is not repeated', async () => {
   const noPem = fileURLToPath(import.meta.url);
   const mistakes: readonly (readonly [SourceFlags, RegExp])[] = [
-    [{}, /expected --from/],
+    [{}, /pass --from/],
     [{ from: 'snapshots/etcd.db' }, /expected a URL/],
     [{ from: 'http://root:secret@a:1' }, /without a login(?!.*secret)/],
     [{ from: 'a:1', fromUser: 'root:secret' }, /without a password(?!.*secret)/],
     [{ from: 'a:1', fromPasswordFile: '-' }, /--from-user/],
-    [{ from: 'http://a:1', fromCa: noPem }, /expected https/],
-    [{ from: 'a:1', fromCert: noPem }, /expected both/],
+    [{ from: 'http://a:1', fromCa: noPem }, /require an https URL/],
+    [{ from: 'a:1', fromCert: noPem }, /must be given together/],
     [{ from: 'a:1', fromCert: noPem, fromKey: noPem }, /PEM format/],
     [{ from: 'root:secret,1@a:1' }, /without a login(?!.*secret)/],
     [{ from: 'a:1', fromCa: '/dev/null' }, /no PEM block/],

@@ -54,7 +54,7 @@ test('keys from etcd may be binary, empty or leased', async (t) => {
 
 test('a range that etcdctl has limited is a part, unless its next page follows', async () => {
   const limited = ETCD.replace('"count"', '"more":true,"count"');
-  assert.match((await dryRun(limited)).err, /found "more":true/);
+  assert.match((await dryRun(limited)).err, / \("more":true/);
   assert.equal((await dryRun(limited, '--partial')).code, 0);
   assert.match((await dryRun(limited + ETCD)).err, /would write 6 keys/);
 });
@@ -96,7 +96,7 @@ test('a mistake is named with its place and its remedy', async () => {
     [`{"items":[${one}],"revision":7}`, [], /`jq .items`.* --format object/],
     ['{"Key":"a","Value":1}', [], /line 1: unknown member "Key"/],
     ['{"kye":"a","value":1}', [], /line 1: unknown member "kye"/],
-    ['{"id":1.0}\n{"id":{"$numberDouble":"1.0"}}', key, /found "u:1" of line 1 again/],
+    ['{"id":1.0}\n{"id":{"$numberDouble":"1.0"}}', key, /"u:1" already appears in line 1/],
     ['', [], /the input is empty/],
     ['{"key":"a","value":1,"note":2}', [], /--partial ignores unknown members/],
     ['{"key":"a","note":2}', [], /--format object$/m],
@@ -117,8 +117,8 @@ test('a mistake is named with its place and its remedy', async () => {
     ['{"id":1}\n{"ID":2,"a":3}', key, /line 2: expected "id" for --key, found only "ID", "a"/],
     ['{"id":null}', key, /line 1: expected a string, a number or a boolean in "id" for --key, found null/],
     ['{"id":{"$date":"2024-01-31T12:00:00"}}', key, /line 1: expected a string/],
-    ['{"id":1}\n\n{"id":"1"}', key, /line 3: expected each key once, found "u:1" of line 1 again.* --duplicates last/],
-    [`${one}\n${one}`, ['--duplicates', 'error'], /line 2: expected each key once/],
+    ['{"id":1}\n\n{"id":"1"}', key, /line 3: the key "u:1" already appears in line 1.* --duplicates last/],
+    [`${one}\n${one}`, ['--duplicates', 'error'], /line 2: the key .* already appears/],
     [one, ['--leased', 'skip'], /--leased has no effect on JSON lines/],
     ['{"id":1}', [...key, '--format', 'object'], /--key has no effect on a JSON object/],
     [`${one.slice(0, -1)},"revision":7}\n`, ['--from-line', '2'], /the export was cut off/],
@@ -171,7 +171,7 @@ test('the command that goes on with an array has its options, and loses no item 
   const words = ['import', '--key', 'u:{id}', '--batch-size', '2', '--parallel', '1', '--timeout-ms', '1000'];
   const stopped = await cairn(words, input);
   service.write = write;
-  assert.match(stopped.err, /go on with `cairn import --key 'u:\{id\}' --from-line [12]`/);
+  assert.match(stopped.err, /continue with `cairn import --key 'u:\{id\}' --from-line [12]`/);
   const line = /--from-line (\d)/.exec(stopped.err)![1]!;
   assert.equal((await cairn(['import', '--key', 'u:{id}', '--from-line', line], input)).code, 0);
   assert.equal((await content()).length, 4);

@@ -101,9 +101,9 @@ test('a mistake is named with its line, before any key comes', async () => {
   const head = 'Title\r\n\r\nid,name\r\n1,"two\r\nlines"\r\n';
   assert.match(await refusalOf(`${head}2,Lee, Ann\r\n`, ...KEY), /line 6: expected 2 cells, as in the header, found 3/);
   assert.match(await refusalOf(`${head},Ann\r\n`, ...KEY), /line 6: expected "id" for --key/);
-  assert.match(await refusalOf(`${head}2,"Ann\r\n3,Bob\r\n`, ...KEY), /line 6: expected a quote at the end/);
-  assert.match(await refusalOf(`${head}2,"Ann\r\n3,"Bob"\r\n`, ...KEY), /line 6: expected a quote at the end/);
-  assert.match(await refusalOf('"id,name\n1,Ann\n', ...KEY), /line 1: expected a quote at the end/);
+  assert.match(await refusalOf(`${head}2,"Ann\r\n3,Bob\r\n`, ...KEY), /line 6: a quoted cell does not end/);
+  assert.match(await refusalOf(`${head}2,"Ann\r\n3,"Bob"\r\n`, ...KEY), /line 6: a quoted cell does not end/);
+  assert.match(await refusalOf('"id,name\n1,Ann\n', ...KEY), /line 1: a quoted cell does not end/);
   assert.equal(await columnOf(['5" disk', '"Al" Lee']), String.raw`"5\" disk" "\"Al\" Lee"`);
   assert.equal(await columnOf(['"a'], '--literal-quotes'), String.raw`"\"a"`);
 });
@@ -231,6 +231,6 @@ test('--json reads booleans and JSON cells, which otherwise stay text with a war
   assert.deepEqual(pairsOf(plain), ['u:1 {"id":1,"on":"true","tags":"[]"}']);
   assert.match(plain.err, /--json "on" stores it as booleans\n.*--json "tags" stores it as JSON/);
   assert.match(await refusalOf(`${table}2,yes,[]\n`, ...KEY, '--json', 'on,tags'), /line 3: .*"on", found "yes"/);
-  assert.match(await refusalOf(table, ...KEY, '--json', 'on', '--text', 'on'), /found it in both/);
+  assert.match(await refusalOf(table, ...KEY, '--json', 'on', '--text', 'on'), /cannot be in both/);
   assert.match(await refusalOf(table, ...KEY, '--json', 'off'), /for --json, found "off"/);
 });
