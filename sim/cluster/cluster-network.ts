@@ -131,7 +131,9 @@ export class ClusterNetwork {
   isPlain(from: string, to: string): boolean {
     const { lossProbability, longestDelayMs } = this.#weather;
     if (lossProbability > 0 || longestDelayMs > FINE_WEATHER.longestDelayMs) return false;
-    const { bytesPerMs, corruptionProbability } = this.streams.link(from, to).profile;
+    const { profile } = this.streams.link(from, to);
+    if (profile.lossProbability > 0) return false;
+    const { bytesPerMs, corruptionProbability } = profile;
     return !this.streams.isCut(from, to) && bytesPerMs === Infinity && corruptionProbability === 0;
   }
 

@@ -78,6 +78,7 @@ const OF_ORDINARY_RUNS = [
   'fault packet-loss',
   'fault slow-link',
   'fault slow-log',
+  'fault slow-node',
   'fault clock-jump',
   'fault clock-drift',
   'fault disk-full',

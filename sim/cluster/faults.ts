@@ -10,9 +10,10 @@ import { loseTail, setDiskBack } from './faults/forgetful-disk.js';
 import { hangLog } from './faults/hanging-log.js';
 import { beginOutage, flipBesideDeadNode } from './faults/outage.js';
 import { pauseForLong } from './faults/outlasting-pause.js';
+import { slowDownLog, slowDownNode } from './faults/slow-node.js';
 import { readSlowly } from './faults/slow-reader.js';
 import { FlippedRecord } from './flipped-record.js';
-import { DEFAULT_LOG_WRITE_MS, type Host } from './host.js';
+import type { Host } from './host.js';
 import type { Reached } from './reached.js';
 import { FINE_WEATHER } from './cluster-network.js';
 import type { SimCluster } from './sim-cluster.js';
@@ -134,11 +135,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     host.machine.disk.inject({ operation, code: 'EIO', path: /\/log\//, nth: prng.between(1, 20) });
     return () => host.machine.disk.heal();
   },
-  'slow-log': (cluster, prng) => {
-    const host = prng.pick([...cluster.hosts]);
-    host.logWriteMs = prng.pick([50, 300, 1000]);
-    return () => void (host.logWriteMs = DEFAULT_LOG_WRITE_MS);
-  },
+  'slow-log': (cluster, prng) => slowDownLog(prng.pick([...cluster.hosts]), prng.pick([50, 300, 1000])),
   'flipped-disk-byte': (cluster, prng) => {
     // Only one node's disk may lose data, as data that two of three disks have lost are gone. After
     // a node has left there may be only two voters.
@@ -188,6 +185,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     return () => joinAnew(cluster, host);
   },
   'hanging-log': hangLog,
+  'slow-node': slowDownNode,
   outage: beginOutage,
   'lost-log-tail': loseTail,
   'disk-set-back': setDiskBack,

@@ -23,6 +23,8 @@ export class Host {
   endOfLife: () => void = () => {};
   /** The longest that a write to the log takes. */
   logWriteMs = DEFAULT_LOG_WRITE_MS;
+  /** Its process runs only for a tenth of the time. */
+  isStarved = false;
   /** Something is wrong with the disk, so that the process may end by itself. */
   mayFail = false;
   /** The damage to its log since it last stopped. */

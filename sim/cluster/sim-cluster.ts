@@ -366,7 +366,7 @@ export class SimCluster {
       memtableSizeBytes: limits.memtableSizeBytes,
       compactionThreads: 3,
       blockCacheSizeBytes: (hasBlockReader ? 32 : 1024) * 1024,
-      ...(hasBlockReader && { blockReaderThread: new SimBlockReader(disk.blocking, clock) }),
+      ...(hasBlockReader && { blockReaderThread: new SimBlockReader(disk.blocking, clock, () => disk.readDelayMs) }),
       logSegmentSizeBytes: this.segmentBytes,
       historyWindowMs: limits.historyWindowMs,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,

@@ -33,6 +33,7 @@ export const FAULTS = [
   'flipped-table-byte',
   'slow-reader',
   'long-pause',
+  'slow-node',
 ] as const;
 
 export type Fault = (typeof FAULTS)[number];

@@ -12,10 +12,12 @@ export class SimBlockReader implements BlockReaderThread {
   onEnd: () => void = () => undefined;
   readonly #disk: SyncDisk;
   readonly #clock: Clock;
+  readonly #delayMs: () => number;
   #loop: ReadLoop | null = null;
   #isBusy = false;
 
-  constructor(disk: SyncDisk, clock: Clock) {
+  constructor(disk: SyncDisk, clock: Clock, delayMs: () => number = () => 0) {
+    this.#delayMs = delayMs;
     this.#disk = disk;
     this.#clock = clock;
   }
@@ -30,7 +32,7 @@ export class SimBlockReader implements BlockReaderThread {
   wake(): void {
     if (this.#isBusy) return;
     this.#isBusy = true;
-    this.#clock.setTimer(READ_MS, () => {
+    this.#clock.setTimer(READ_MS + this.#delayMs(), () => {
       this.#isBusy = false;
       if (this.#loop?.step() === true) this.wake();
     });

@@ -105,6 +105,8 @@ export class SimDisk implements Disk {
   /** Is shown the bytes of each write. */
   onWrite: ((path: string, offset: number, bytes: Uint8Array) => void) | undefined;
   capacityBytes: number;
+  /** Is added to the time of each asynchronous read. */
+  readDelayMs = 0;
   shortTransferProbability: number;
   readonly #core: Core;
 
@@ -254,8 +256,12 @@ class Core {
     this.#prng = options.prng.fork();
   }
 
+  get readDelayMs(): number {
+    return this.#disk.readDelayMs;
+  }
+
   /** Runs the operation at a time that the seed gives. */
-  later<T>(operation: () => T): Promise<T> {
+  later<T>(operation: () => T, delayMs = 0): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const complete = (): void => {
         try {
@@ -266,7 +272,7 @@ class Core {
       };
       const { scheduler, longestLatencyMs = 2 } = this.options;
       if (scheduler === undefined) queueMicrotask(complete);
-      else scheduler.schedule(this.#prng.unit() * longestLatencyMs, complete);
+      else scheduler.schedule(delayMs + this.#prng.unit() * longestLatencyMs, complete);
     });
   }
 
@@ -536,7 +542,7 @@ class SimDiskFile implements DiskFile {
   }
 
   read(target: Uint8Array, offset: number): Promise<number> {
-    return this.#core.later(() => this.#core.read(this.#handle, target, offset));
+    return this.#core.later(() => this.#core.read(this.#handle, target, offset), this.#core.readDelayMs);
   }
 
   write(source: Uint8Array, offset: number): Promise<number> {

@@ -4,6 +4,8 @@ export interface Clock {
   wallMs(): number;
   /** Milliseconds from an arbitrary start, fractional. Never goes back. */
   monotonicMs(): number;
+  /** The CPU time that all threads of the process have used. Absent in the simulator, where code takes no time. */
+  cpuMs?(): number;
   /**
    * Calls back once, `delayMs` from now in monotonic time. The timer does not keep the process
    * alive.

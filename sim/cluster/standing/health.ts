@@ -71,10 +71,11 @@ export class Health {
   }
 }
 
-function isWorking({ running, machine, logWriteMs, damagedTables }: Host): boolean {
+function isWorking({ running, machine, logWriteMs, isStarved, damagedTables }: Host): boolean {
   if (running === null || machine.events.isPaused || machine.clock.isLate || damagedTables?.isRepairable === false)
     return false;
   if (logWriteMs > DEFAULT_LOG_WRITE_MS || machine.disk.capacityBytes < Infinity) return false;
+  if (isStarved || machine.disk.readDelayMs > 0) return false;
   return running.node.host.missingMembers.length === 0;
 }
 

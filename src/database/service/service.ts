@@ -8,6 +8,7 @@
 
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { CairnError } from '../../base/errors.js';
+import type { Slowness } from '../../base/slowness.js';
 import type { Revision } from '../../base/times.js';
 import type { StoredVersion, VersionView } from '../../encoding/codec/versions.js';
 import type { Command, Done } from '../commands/command.js';
@@ -144,10 +145,14 @@ export interface NodeStatus {
     /** How far the disks of the followers are behind the leader's log. Only the leader knows. */
     readonly followers: readonly { readonly nodeId: string; readonly state: string; readonly lagEntries: number }[];
   }[];
+  /** Absent while this node is healthy. */
+  readonly slow?: Slowness;
   /** The other nodes of the cluster. */
   readonly peers: readonly {
     readonly nodeId: string;
     readonly isUp: boolean;
+    /** What the node reported last. Absent if it was healthy. */
+    readonly slow?: Slowness;
     /** This is absent while the node is not connected. */
     readonly highestVersion?: number;
     /** Present only for a node that is known to have no keys. Any other node has to be asked. */

@@ -2,8 +2,8 @@
 // and not every node may be able to do the work: each has its own mounts, credentials and network.
 //
 // A *singleton job* runs on its *owner*. The owner is the leader of the meta group, unless the
-// job's setting names another node. The leader supervises the owner. If the job is failing there,
-// and another node could run it, the leader hands it over: it writes that node into the setting.
+// job's setting names another node. The leader supervises the owner. If the job is failing there or the
+// owner is slow, and another node could run the job, the leader hands it over: it writes that node into the setting.
 // If a named owner is silent, the leader removes the name, and so runs the job itself. Each job has
 // its own setting, so two jobs can settle on different nodes (rule one-owner-for-a-job).
 //
@@ -207,13 +207,14 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
       return logger.warn({ peer: namedOwner, reason: error.message }, text);
     }
     this.#silence = null;
-    if (!this.#spec.isFailing(status) || askedMs < this.#nextProbeMs) return;
+    const isOwnerSlow = namedOwner !== null && !host.health.isHealthy(namedOwner);
+    if (!(isOwnerSlow || this.#spec.isFailing(status)) || askedMs < this.#nextProbeMs) return;
     await this.#handOver(namedOwner ?? nodeId, epoch, plan).finally(() => {
       this.#nextProbeMs = clock.monotonicMs() + this.#spec.probeIntervalMs;
     });
   }
 
-  /** Moves the job to a node that can run it, if its owner can't. */
+  /** Moves the job to a node that can run it, if its owner can't or is slow. A slow node is the last resort. */
   async #handOver(owner: string, epoch: number, plan: Plan): Promise<void> {
     const { host, features, clock, random, logger } = this.#context;
     // Below cluster version 6 every job runs on the leader, so the leadership has to move.
@@ -224,16 +225,21 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
       .map(({ nodeId }) => nodeId);
     const canRun = (nodeId: string): Promise<boolean> =>
       succeedsWithin(clock, this.#spec.call(nodeId, { kind: 'find', plan }, CALL_TIMEOUT_MS), CALL_TIMEOUT_MS);
-    if (others.length === 0 || (await canRun(owner))) return;
+    const isOwnerSlow = !host.health.isHealthy(owner);
+    if (others.length === 0 || (!isOwnerSlow && (await canRun(owner)))) return;
     const answers = await Promise.all(others.map(canRun));
     const able = others.filter((_, i) => answers[i]);
+    const healthy = able.filter((nodeId) => host.health.isHealthy(nodeId));
+    const leavesSlowOwner = isOwnerSlow && healthy.length > 0;
     // Check the owner again, because the missing resource may have just become available to all nodes.
-    if (able.length === 0 || (await canRun(owner)) || !host.meta.isServing) return;
+    if (able.length === 0 || (!leavesSlowOwner && (await canRun(owner))) || !host.meta.isServing) return;
+    const candidates = healthy.length > 0 ? healthy : able;
     // Choose randomly, so that the job does not keep returning to a node that passes the check and then fails.
-    const peer = able[random.uint32() % able.length]!;
+    const peer = candidates[random.uint32() % candidates.length]!;
     if (movesLeader) host.leadership.give(host.meta, peer);
     else await this.#assign(epoch, peer);
-    const text = `node ${owner} can not run the ${this.#spec.name}, so node ${peer} takes over`;
+    const problem = leavesSlowOwner ? 'is too slow for' : 'can not run';
+    const text = `node ${owner} ${problem} the ${this.#spec.name}, so node ${peer} takes over`;
     logger.warn({ peer, ...this.#spec.logFields?.(plan) }, text);
   }
 

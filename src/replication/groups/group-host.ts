@@ -18,6 +18,8 @@ import type { AppendMessage, Message, TailMessage } from '../raft/message.js';
 import type { ConfigProposal, ConfigRefusal } from '../raft/ready.js';
 import type { Group } from './group.js';
 import type { RevisionClock } from './revision-clock.js';
+import { ClusterHealth, type HealthLinks } from './health/cluster-health.js';
+import { LatencySampler } from './health/latency-sampler.js';
 import { FencedCommits } from './host/fenced-commits.js';
 import { ClusterClocks } from './host/cluster-clocks.js';
 import { enforceDeadlines } from './host/deadlines.js';
@@ -49,6 +51,7 @@ export interface GroupHostOptions extends Omit<TurnLoopOptions, 'groups'>, Pick<
   readonly groups: readonly Group[];
   readonly logWatch: LogMonitor;
   readonly features: Features;
+  readonly links: HealthLinks;
   readonly requestTimeoutMs: number;
   /** How often Raft's cores get a tick. */
   readonly tickMs: number;
@@ -68,6 +71,7 @@ export class GroupHost {
   readonly writeOrigins: WriteOrigins;
   readonly proposing: Proposing;
   readonly leadership: Leadership;
+  readonly health: ClusterHealth;
   readonly changes: ReplicaChanges;
   readonly tableRepairs: TableRepairs;
   /** What this node knows of the clocks of the others. */
@@ -105,7 +109,8 @@ export class GroupHost {
     this.changes = new ReplicaChanges({ engine, loop, newCore: options.newCore, onFatal });
     this.#fences = new FencedCommits(clock, loop.turns);
     this.writeOrigins = new WriteOrigins(options.groups.length, options.nodeId);
-    this.leadership = new Leadership(groups, clock, loop.turns, this.writeOrigins);
+    this.health = new ClusterHealth(options);
+    this.leadership = new Leadership(groups, clock, loop.turns, this.writeOrigins, this.health);
     this.#deadlines = enforceDeadlines(groups, clock, loop, options.requestTimeoutMs);
     this.#missingMembers = options.missingMembers ?? (() => NOBODY);
     this.#logWatch = options.logWatch;
@@ -118,6 +123,9 @@ export class GroupHost {
       logWatch: this.#logWatch,
       leadership: this.leadership,
       tableRepairs: this.tableRepairs,
+      health: this.health,
+      sampler: new LatencySampler({ ...options, networkJitterMs: () => options.links.jitterMs }),
+      hasPeers: () => !this.isAlone,
       tickMs: options.tickMs,
       takesPart: () => this.missingMembers.length === 0,
     });
@@ -178,7 +186,7 @@ export class GroupHost {
       if (!isDirectoryOf(group.raft.configuration.member(sender) ?? from, from)) continue;
       const { type } = message;
       if (type === 'append' && this.#isBehind(group)) continue;
-      if (type === 'timeout_now' && !this.#mayLead) continue;
+      if (type === 'timeout_now' && !(this.#mayLead && this.health.acceptsGroupFrom(from.nodeId))) continue;
       if (type === 'append' || type === 'commit' || type === 'heartbeat') {
         if (message.commit > group.heardCommit) group.heardCommit = message.commit;
       } else if (type === 'append_reply' || type === 'heartbeat_reply' || type === 'append_reject') {

@@ -93,6 +93,8 @@ export class Group {
   appliedRevision: Revision;
   /** The highest commit index that a leader has sent. */
   heardCommit = 0;
+  /** See `ClusterHealth.hasBadDisk`. */
+  isOnBadDisk = false;
   /** Whether the host will call `ready()` at the end of the turn. */
   isScheduled = false;
   /** The rows that waiting writes have read from disk. */
@@ -153,13 +155,14 @@ export class Group {
 
   /**
    * Whether reads should wait for this replica to catch up. Other nodes serve the reads if the replica is far behind,
-   * which could take minutes, if it is being removed and will receive no more entries, or if it is damaged.
+   * which could take minutes, if it is being removed and will receive no more entries, if it is damaged, or if its
+   * disk is slow.
    */
   get isCurrent(): boolean {
     const isBehind = this.heardCommit - this.appliedIndex > MAX_BEHIND;
     if (!this.isPresent || isBehind) return false;
     const { configuration, id, role } = this.raft;
-    return role === 'leader' || (configuration.keeps(id) && !this.awaitsRepair);
+    return role === 'leader' || (configuration.keeps(id) && !this.awaitsRepair && !this.isOnBadDisk);
   }
 
   /** Whether reads avoid this replica because it is damaged. A damaged leader is read until it has handed over. */

@@ -1,3 +1,4 @@
+import type { HealthReport } from '../../base/slowness.js';
 import type { Revision } from '../../base/times.js';
 import type { DataDirectory } from '../raft/configuration.js';
 import type { Message } from '../raft/message.js';
@@ -30,6 +31,10 @@ export interface LinkListeners {
   readonly onPeerDown: (nodeId: string, reason: string) => void;
   /** Reports the wall clock of a connected node, twice a second. */
   readonly onClock?: (nodeId: string, clock: Revision) => void;
+  /** Returns the report that accompanies this node's pings. */
+  readonly health?: () => HealthReport;
+  /** Called for each ping. `report` is null if the peer's release sends none. */
+  readonly onHealth?: (nodeId: string, report: HealthReport | null) => void;
 }
 
 /** What the connections of one transport share. */

@@ -1,3 +1,4 @@
+import type { HealthReport } from '../../base/slowness.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { TAG, decodePeerFrame, peerWire } from '../../encoding/codec/peer-protocol.js';
 import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
@@ -7,6 +8,7 @@ import { FrameBuilder } from './frame-builder.js';
 import { FrameParts } from './frame-parts.js';
 import { FrameReader, type ReceivedRequest } from './frame-reader.js';
 import { checkHello, helloFields, type PeerIdentity } from './handshake.js';
+import { decodeHealth } from './health-codec.js';
 import type { Flushable, PeerHost } from './host.js';
 import { writeBytes, writeNumber } from './message-writer.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
@@ -106,6 +108,7 @@ export class IncomingLink implements SocketOwner, Flushable {
     const reader = this.#reader;
     const { counters } = this.#host;
     const nodeId = this.#peer.nodeId;
+    let health: HealthReport | null = null;
     let fault: Refusal | null = null;
     try {
       while (frames.next()) {
@@ -114,12 +117,14 @@ export class IncomingLink implements SocketOwner, Flushable {
         if (whole !== null) reader.read(whole, 0, whole.length);
         counters.receivedFrames++;
         counters.receivedBytes += frames.end - frames.start;
+        if (reader.rare?.health) health = decodeHealth(reader.rare.health);
         const refusal = reader.rare?.refusal;
         if (refusal) this.#socket.destroy(refusal.text ?? 'refused');
       }
     } catch (error) {
       fault = refusalOf(error);
     }
+    if (health !== null || reader.ping > 0) this.#host.listeners.onHealth?.(nodeId, health);
     // Messages that were fully decoded before an error are still delivered.
     const messages = reader.takeMessages();
     if (messages.length > 0) {

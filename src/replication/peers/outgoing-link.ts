@@ -2,7 +2,7 @@ import { CairnError } from '../../base/errors.js';
 import { detour, failpoint } from '../../base/failpoints.js';
 import { FEATURE_VERSIONS } from '../../base/versions.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
-import { MAX_FRAME_ITEMS, TAG } from '../../encoding/codec/peer-protocol.js';
+import { MAX_FRAME_ITEMS, TAG, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
 import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
 import type { Message } from '../raft/message.js';
 import { backOffMs } from '../../ports/backoff.js';
@@ -13,8 +13,10 @@ import { FrameBuilder } from './frame-builder.js';
 import { FrameQueue } from './frame-queue.js';
 import { FrameReader } from './frame-reader.js';
 import type { PeerIdentity, PeerAddress } from './handshake.js';
+import { encodeHealth } from './health-codec.js';
 import { HeartbeatPacker, MAX_ROW_BYTES } from './heartbeat-packer.js';
 import type { Flushable, PeerHost } from './host.js';
+import { Jitter } from './jitter.js';
 import { writeBytes, writeMessage, writeNumber, type SingleMessage } from './message-writer.js';
 import type { PeerSocket, SocketOwner } from './peer-socket.js';
 import { PendingRequests, notDelivered } from './pending-requests.js';
@@ -35,6 +37,7 @@ const SUSPECT_AFTER_PINGS = 1.4;
 export class OutgoingLink implements SocketOwner, Flushable {
   readonly nodeId: string;
   readonly address: PeerAddress;
+  readonly jitter: Jitter = new Jitter();
   readonly #host: PeerHost;
   /** Where the peer was when it last connected to this node. */
   #announcedAddresses: readonly PeerAddress[] = [];
@@ -209,6 +212,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
   /** Gives up the requests whose deadline has passed at `expiredMs`. */
   sweep(expiredMs: number): void {
     this.#requests.expire(expiredMs);
+    if (this.#isPingUnderWay) this.jitter.waited(this.#host.clock.monotonicMs() - this.#pingSentMs, false);
     if (this.#socket?.sweep() === true) this.#ping();
   }
 
@@ -216,9 +220,19 @@ export class OutgoingLink implements SocketOwner, Flushable {
     if (!this.#isPingUnderWay) {
       this.#isPingUnderWay = true;
       this.#pingId++;
+      this.jitter.pinged(!this.#queue.isEmpty);
       this.#pingSentMs = this.#host.clock.monotonicMs();
     }
-    this.#socket!.writeFields({ ping: { id: this.#pingId } });
+    this.#socket!.writeFields({ ping: { id: this.#pingId }, ...this.#healthFields() });
+  }
+
+  announceHealth(): void {
+    this.#socket?.writeFields(this.#healthFields());
+  }
+
+  #healthFields(): PeerFrameFields {
+    const report = this.#host.listeners.health?.();
+    return report === undefined ? {} : { health: encodeHealth(report) };
   }
 
   // --- Output ---
@@ -434,7 +448,9 @@ export class OutgoingLink implements SocketOwner, Flushable {
   #ponged(): void {
     this.#isPingUnderWay = false;
     if (this.#reader.pongClock > 0) this.#host.listeners.onClock?.(this.nodeId, this.#reader.pongClock);
-    this.#roundTrips.add(this.#host.clock.monotonicMs() - this.#pingSentMs);
+    const tookMs = this.#host.clock.monotonicMs() - this.#pingSentMs;
+    this.#roundTrips.add(tookMs);
+    this.jitter.waited(tookMs, true);
   }
 
   #warn(code: string, text: string): void {

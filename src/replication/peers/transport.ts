@@ -261,6 +261,16 @@ export class PeerTransport implements IncomingHost {
     return this.#outgoing.get(nodeId)?.isSuspected ?? false;
   }
 
+  /** The jitter that most of this node's links reach. The bad network of one peer does not raise it. */
+  get jitterMs(): number {
+    const jitters = [...this.#outgoing.values()].map(({ jitter }) => jitter.ms);
+    return jitters.length < 2 ? 0 : jitters.sort((a, b) => a - b)[(jitters.length - 1) >> 1]!;
+  }
+
+  announceHealth(): void {
+    for (const link of this.#outgoing.values()) link.announceHealth();
+  }
+
   /** The highest cluster version that the node can run; null while there is no connection to it. */
   highestVersionOf(nodeId: string): number | null {
     return this.#outgoing.get(nodeId)?.peer?.highestVersion ?? null;

@@ -84,7 +84,8 @@ export class Candidate implements Role {
   }
 
   tick(): void {
-    if (++this.#core.electionElapsed >= this.#core.electionTimeout) this.#transitions.becomeCandidate(true, false);
+    this.#core.electionElapsed++;
+    if (this.#core.isElectionDue) this.#transitions.becomeCandidate(true, false);
   }
 
   readIndex(): boolean {

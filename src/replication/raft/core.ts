@@ -133,6 +133,17 @@ export class Core {
     return this.leader !== NO_MEMBER && this.electionElapsed < this.options.electionTicks;
   }
 
+  isSlow(id: MemberId): boolean {
+    const member = this.configuration.member(id);
+    return member !== undefined && this.environment.isSlow?.(member.nodeId) === true;
+  }
+
+  /** A slow member campaigns only after the healthy members have had their turn. It may have the only complete log. */
+  get isElectionDue(): boolean {
+    const overdueTicks = this.electionElapsed - this.electionTimeout;
+    return overdueTicks >= 0 && (overdueTicks >= this.options.electionTicks || !this.isSlow(this.id));
+  }
+
   resetElectionTimer(): void {
     const ticks = this.isNew ? this.options.firstElectionTicks : this.options.electionTicks;
     this.electionElapsed = 0;

@@ -256,7 +256,8 @@ export class Follower implements Role {
 
   tick(): void {
     const core = this.#core;
-    if (++core.electionElapsed >= core.electionTimeout) {
+    core.electionElapsed++;
+    if (core.isElectionDue) {
       // A damaged member lets intact members campaign first. It may be the only member that can win.
       this.#hasYielded = core.isDamaged && (core.leader !== NO_MEMBER || !this.#hasYielded);
       core.leader = NO_MEMBER;

@@ -14,6 +14,7 @@
 import { assert } from '../../base/assert.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
+import { preferring } from '../../base/preferring.js';
 import { encodeConfiguration } from './configuration-codec.js';
 import { changedConfiguration, leftConfiguration, type ConfigChange, type Configuration } from './configuration.js';
 import type { Core, Role, Transitions } from './core.js';
@@ -105,7 +106,7 @@ export class Leader implements Role {
         this.replicator.heartbeatAnswered(progress, message.index);
         if (bugPlanted('raft-read-any-ack')) progress.readToken = this.#reads.newest;
         if (message.token > progress.readToken) progress.readToken = message.token;
-        if (this.#readPartner === NO_MEMBER && this.#isQuorumWith(message.from)) this.#readPartner = message.from;
+        if (this.#readPartner === NO_MEMBER && this.#suitsAsReadPartner(message.from)) this.#readPartner = message.from;
         if (this.#reads.waiting) this.#serveReads();
         break;
       case 'read':
@@ -200,7 +201,8 @@ export class Leader implements Role {
   /** A removed leader transfers leadership to the most up-to-date voter. It keeps leading until a voter can. */
   #handOver(): void {
     if (this.#transferee !== NO_MEMBER) return;
-    const successors = this.#core.configuration.voters.filter((id) => this.#couldDecide(id) && !this.refusesToLead(id));
+    const able = this.#core.configuration.voters.filter((id) => this.#couldDecide(id) && !this.refusesToLead(id));
+    const successors = preferring(able, (id) => !this.#core.isSlow(id));
     if (successors.length > 0)
       this.transfer(successors.reduce((a, b) => (this.#matchOf(b) > this.#matchOf(a) ? b : a)));
   }
@@ -323,8 +325,9 @@ export class Leader implements Role {
   #handOverDamaged(): void {
     const { members } = this.replicator;
     const successors = members.filter((progress) => this.#isIntactVoter(progress) && this.#couldDecide(progress.id));
+    const healthy = preferring(successors, ({ id }) => !this.#core.isSlow(id));
     // In an idle group, a member that has just failed still has the whole log.
-    const [successor] = successors.sort((a, b) => b.match - a.match || a.silentTicks - b.silentTicks);
+    const [successor] = healthy.toSorted((a, b) => b.match - a.match || a.silentTicks - b.silentTicks);
     if (successor !== undefined) this.transfer(successor.id);
     else if (this.#heartbeatDue && this.lacksIntactVoter) for (const { id } of members) this.#core.sendDamaged(id);
   }
@@ -369,6 +372,11 @@ export class Leader implements Role {
     const { id, configuration } = this.#core;
     if (from === id) return false;
     return bugPlanted('raft-read-any-asker') || isQuorum(configuration, (voter) => voter === id || voter === from);
+  }
+
+  /** A member with a slow disk replies to a plain heartbeat at once, but a round waits for its clock bound. */
+  #suitsAsReadPartner(id: MemberId): boolean {
+    return this.#isQuorumWith(id) && !this.#core.isSlow(id);
   }
 
   #serveReads(): void {

@@ -33,6 +33,8 @@ export interface RaftEnvironment {
   readToken(): number;
   /** Whether a peer is so distant that saving a round trip matters more than saving a message. Default: false. */
   hasSlowLinks?(): boolean;
+  /** Whether a node, which may be this node, should neither lead nor be waited for. Default: false. */
+  isSlow?(nodeId: string): boolean;
   /** Shared by all cores of a node. */
   readonly uncommitted: UncommittedBytes;
   /** If absent, a leader never defers messages. */

@@ -37,6 +37,7 @@ import { initialReplicas } from '../../replication/cluster/members/bootstrap.js'
 import type { Leaders } from '../../replication/groups/leaders.js';
 import { GroupHost } from '../../replication/groups/group-host.js';
 import { groupIds, partitionOfGroup } from '../../replication/groups/group-ids.js';
+import type { HealthLinks } from '../../replication/groups/health/cluster-health.js';
 import { LogMonitor } from '../../replication/groups/host/log-monitor.js';
 import { LogRelease } from '../../replication/groups/log-release.js';
 import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
@@ -95,6 +96,7 @@ export interface LocalNodeOptions {
   readonly transport: RaftTransport;
   readonly roundTrips: RoundTrips;
   readonly features: Features;
+  readonly links: HealthLinks;
   /** Knows the leaders of partitions that other nodes hold. */
   readonly directory: Leaders;
   /** The initial members that a new node has not connected to yet. */
@@ -422,6 +424,7 @@ function coreFactory(
     nextRevision: (above, group) => parts.host!.nextRevisionAbove(partitionOfGroup(group), above),
     readToken: () => parts.host!.readToken,
     hasSlowLinks: () => roundTrips.longestMs > 0,
+    isSlow: (nodeId) => parts.host?.health.isHealthy(nodeId) === false,
     uncommitted,
     pacing,
   };

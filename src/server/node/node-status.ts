@@ -3,6 +3,7 @@ import type { ClusterVersion } from '../../replication/cluster/members/cluster-v
 import type { LeaderCache, HeardReport } from '../../replication/cluster/members/leader-cache.js';
 import type { PeerTransport } from '../../replication/peers/transport.js';
 import type { LocalNode } from './local-node.js';
+import type { ClusterHealth } from '../../replication/groups/health/cluster-health.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { NodeStatus } from '../../database/service/service.js';
 
@@ -46,6 +47,7 @@ export function nodeStatus(options: StatusSources): NodeStatus {
       })),
     })),
     peers: options.peers,
+    ...slowMember(host.health, identity.nodeId),
     storage: {
       memtableBytes: stats.memtableBytes,
       frozenMemtables: stats.frozenMemtables,
@@ -57,15 +59,21 @@ export function nodeStatus(options: StatusSources): NodeStatus {
   };
 }
 
-export function peerStatus(peers: PeerTransport, nodeId: string): NodeStatus['peers'][number] {
+export function peerStatus(peers: PeerTransport, health: ClusterHealth, nodeId: string): NodeStatus['peers'][number] {
   const highestVersion = peers.highestVersionOf(nodeId);
   return {
     nodeId,
     isUp: peers.isUp(nodeId),
     roundTripMs: peers.roundTripMs(nodeId),
+    ...slowMember(health, nodeId),
     ...(highestVersion !== null && { highestVersion }),
     ...(reportsEncryption(highestVersion) && !peers.hasKeys(nodeId) && { encryption: WITHOUT_KEYS }),
   };
+}
+
+function slowMember(health: ClusterHealth, nodeId: string): Pick<NodeStatus, 'slow'> {
+  const slow = health.slownessOf(nodeId);
+  return slow === null ? {} : { slow };
 }
 
 /** For a group without a replica here, this is what its leader reported last. */

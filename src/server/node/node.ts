@@ -114,6 +114,7 @@ export async function openNode(given: NodeOptions): Promise<Node> {
     identity,
     ...(encryptionKeys && { keys: { ...encryptionKeys, incarnation: identity.incarnation } }),
     transport: tuning?.carry?.(peers) ?? peers,
+    links: peers,
     roundTrips: peers.roundTrips,
     directory,
     features: links.version,
@@ -202,7 +203,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
         dataDir,
         advertiseHost: links.address().host,
         clusterVersion: version,
-        peers: known.others.map((other) => peerStatus(peers, other)),
+        peers: known.others.map((other) => peerStatus(peers, host.health, other)),
         directory,
       }),
   });

@@ -83,6 +83,8 @@ export async function listen(
     },
     wallClock: () => host.wallClock,
     onClock: (peer, wallClock) => host.clusterClocks.heard(peer, wallClock),
+    health: () => host.health.report,
+    onHealth: (peer, report) => host.health.heard(peer, report),
     onRemoved: () => membership.leaveCluster(),
     onFatal,
   });

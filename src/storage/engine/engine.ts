@@ -686,6 +686,11 @@ export class Engine {
     await this.#versions.idle();
   }
 
+  /** See `TableStore.probe`. */
+  probeTables(): Promise<void> {
+    return this.#store.probe();
+  }
+
   stats(): EngineStats {
     return collectStats(this.#memtables, this.#versions, this.#cache, this.#flushes, this.#compactor);
   }

@@ -105,7 +105,9 @@ export class PairRounds<Read> {
   }
 
   #rankOf({ nodeId }: Member): number {
-    const { clock, roundTrips } = this.#options;
+    const { clock, roundTrips, host } = this.#options;
+    // A slow node is asked only if the other follower has failed.
+    if (!host.health.isHealthy(nodeId)) return Math.max(CONFIRM_TIMEOUT_MS, this.#ranks.get(nodeId) ?? 0);
     if (roundTrips.longestMs === 0 || bugPlanted('latency-pair-read-stays-far')) return this.#ranks.get(nodeId) ?? 0;
     const isRecent = clock.monotonicMs() - (this.#rankedMs.get(nodeId) ?? -Infinity) < RANK_MS;
     return isRecent ? this.#ranks.get(nodeId)! : roundTrips.toMs(nodeId);

@@ -1,9 +1,11 @@
 import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
+import { preferring } from '../../../base/preferring.js';
 import type { Clock } from '../../../ports/clock.js';
 import { NO_MEMBER, type MemberId } from '../../raft/entry.js';
 import type { MemberProgress, Raft } from '../../raft/raft.js';
 import type { Group } from '../group.js';
+import { HEALTHY, SLOW, type ClusterHealth } from '../health/cluster-health.js';
 import { sleep } from '../../../ports/backoff.js';
 import type { TurnSchedule } from './turn-schedule.js';
 import type { WriteOrigins } from './write-origins.js';
@@ -36,13 +38,14 @@ const NO_ZONES: LeaderZones = { leaders: [], distant: [] };
 
 /**
  * Transfers leadership of groups: into the leader zone, to the node that receives the writes, to spread leaders evenly,
- * or because this node is shutting down or cannot write.
+ * or because this node is shutting down, is slow or cannot write.
  */
 export class Leadership {
   readonly #groups: readonly Group[];
   readonly #clock: Clock;
   readonly #turns: TurnSchedule;
   readonly #origins: WriteOrigins;
+  readonly #health: ClusterHealth;
   /** Hand-overs in progress. */
   #offered: { readonly group: Group; readonly nodeId: string; readonly term: number }[] = [];
   /** For each node whose last transfer failed, the tick until which it is offered no group. */
@@ -57,7 +60,14 @@ export class Leadership {
   /** This node shuts down: it hands its groups over and takes none. */
   isLeaving = false;
 
-  constructor(groups: readonly Group[], clock: Clock, turns: TurnSchedule, origins: WriteOrigins) {
+  constructor(
+    groups: readonly Group[],
+    clock: Clock,
+    turns: TurnSchedule,
+    origins: WriteOrigins,
+    health: ClusterHealth,
+  ) {
+    this.#health = health;
     this.#groups = groups;
     this.#clock = clock;
     this.#turns = turns;
@@ -97,8 +107,8 @@ export class Leadership {
   }
 
   /**
-   * When this node leads the group, `balance` leaves it here for KEPT_MS. A node that shuts down or
-   * can't write still hands it over.
+   * When this node leads the group, `balance` leaves it here for KEPT_MS. A node that shuts down, is
+   * slow or can't write still hands it over.
    */
   keep(group: Group): void {
     this.#kept.set(group, this.#clock.monotonicMs() + KEPT_MS);
@@ -132,6 +142,9 @@ export class Leadership {
     }
     if (raft.transferee !== NO_MEMBER) {
       throw new CairnError('not_ready', `partition ${partition} is being handed over; retry`);
+    }
+    if (this.#health.rankOf(nodeId) === SLOW) {
+      throw refusal(`node "${nodeId}" is slow, so it must not lead: \`cairn cluster status\` shows the cause`);
     }
     const successor = raft.progress.find(({ id }) => id === voter.id);
     if (successor === undefined || !canLeadSoon(successor) || raft.transferLeadership(voter.id) !== null) {
@@ -191,7 +204,13 @@ export class Leadership {
   #canTake({ raft }: Group, successor: MemberProgress): boolean {
     const isDistant = this.#zones.distant.includes(successor.nodeId);
     const keepsUp = isDistant || successor.match + successor.deferredEntries >= raft.commitIndex;
-    return canLeadSoon(successor) && keepsUp && (this.#backoffUntilTick.get(successor.nodeId) ?? 0) <= this.#tick;
+    return (
+      canLeadSoon(successor) && keepsUp && !this.#hasRefused(successor) && this.#health.deservesGroups(successor.nodeId)
+    );
+  }
+
+  #hasRefused({ nodeId }: MemberProgress): boolean {
+    return (this.#backoffUntilTick.get(nodeId) ?? 0) > this.#tick;
   }
 
   #offer(group: Group, { id, nodeId }: MemberProgress): void {
@@ -209,7 +228,7 @@ export class Leadership {
       if (nodeId === null || goal?.nodes.includes(nodeId) === false) return undefined;
       return members.find((member) => member.nodeId === nodeId && voters.includes(member.id))?.id;
     };
-    const isFollowed = origin !== null && this.#mayLead(origin);
+    const isFollowed = origin !== null && this.#mayLead(origin) && this.#health.isHealthy(origin);
     return voterOn(isFollowed ? origin : null) ?? voterOn(goal?.leader ?? null) ?? raft.id;
   }
 
@@ -237,6 +256,34 @@ export class Leadership {
   }
 
   /**
+   * Unless this node is healthy, hands each group to a healthier voter (rule slow-node-leads-nothing). This overrides
+   * pins and the leader zone. A transfer needs only the disks of the other voters.
+   */
+  evacuate(tick: number): void {
+    const { ownRank } = this.#health;
+    if (ownRank === HEALTHY) return;
+    this.#tick = tick;
+    this.#noteRefusals();
+    // A recovering node serves well, so it does not block writes with a transfer that has failed before.
+    const isUrgent = ownRank === SLOW;
+    for (const group of this.#groups) {
+      if (group.raft.transferee !== NO_MEMBER || (!isUrgent && this.#keeps(group))) continue;
+      const successors = successorsOf(group.raft).filter(
+        (member) => this.#health.rankOf(member.nodeId) < ownRank && (isUrgent || !this.#hasRefused(member)),
+      );
+      if (successors.length === 0) continue;
+      const willing = preferring(successors, (member) => !this.#hasRefused(member));
+      const best = preferring(this.#healthiest(willing), ({ nodeId }) => this.#mayLead(nodeId));
+      this.#offer(group, best[group.groupId % best.length]!);
+    }
+  }
+
+  #healthiest(members: readonly MemberProgress[]): readonly MemberProgress[] {
+    const lowest = Math.min(...members.map(({ nodeId }) => this.#health.rankOf(nodeId)));
+    return members.filter(({ nodeId }) => this.#health.rankOf(nodeId) === lowest);
+  }
+
+  /**
    * Called when the local disk hangs. Transfers a group only to a member that has persisted more entries than this
    * node. On an overloaded machine all disks are slow, and a transfer would not help.
    */
@@ -250,10 +297,7 @@ export class Leadership {
     for (const group of this.#groups) {
       const { raft } = group;
       if (raft.role !== 'leader') continue;
-      const { configuration } = raft;
-      const successors = raft.progress.filter(
-        (member) => canLeadSoon(member) && configuration.voters.includes(member.id) && isWanted(raft, member),
-      );
+      const successors = this.#healthiest(successorsOf(raft).filter((member) => isWanted(raft, member)));
       if (successors.length === 0) continue;
       led++;
       const successor = successors.reduce((best, other) => (other.match > best.match ? other : best));
@@ -269,6 +313,11 @@ export class Leadership {
     const until = this.#clock.monotonicMs() + timeoutMs;
     while (this.offerAll() > 0 && this.#clock.monotonicMs() < until) await sleep(this.#clock, HAND_OVER_CHECK_MS);
   }
+}
+
+/** The voters to which a leader could hand over. Empty on other members. */
+function successorsOf({ progress, configuration }: Raft): MemberProgress[] {
+  return progress.filter((member) => canLeadSoon(member) && configuration.voters.includes(member.id));
 }
 
 function refusal(message: string): CairnError {

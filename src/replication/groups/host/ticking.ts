@@ -3,6 +3,8 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Group } from '../group.js';
 import type { TableRepairs } from '../recovery/table-repairs.js';
+import { HEALTHY, type ClusterHealth } from '../health/cluster-health.js';
+import type { LatencySampler } from '../health/latency-sampler.js';
 import type { Leadership } from './leadership.js';
 import type { LogMonitor } from './log-monitor.js';
 import type { Proposing } from './proposing.js';
@@ -21,6 +23,9 @@ export interface TickingOptions {
   readonly logWatch: LogMonitor;
   readonly leadership: Leadership;
   readonly tableRepairs: TableRepairs;
+  readonly health: ClusterHealth;
+  readonly sampler: LatencySampler;
+  readonly hasPeers: () => boolean;
   readonly tickMs: number;
   readonly takesPart: () => boolean;
 }
@@ -59,16 +64,31 @@ export class Ticking {
     });
   }
 
+  #checkHealth(): void {
+    const { groups, health, sampler, hasPeers } = this.#options;
+    // A node whose last peer has left must still be able to recover.
+    if (!hasPeers() && health.ownRank === HEALTHY) return;
+    const measurement = sampler.tick();
+    if (measurement === null) return;
+    health.measured(measurement);
+    for (const group of groups) group.isOnBadDisk = health.hasBadDisk;
+  }
+
+  #moveLeaders(): void {
+    const { proposing, logWatch, leadership } = this.#options;
+    leadership.evacuate(this.#ticks);
+    // A node that can't write hands its groups over (rule unable-leader-steps-down).
+    if (proposing.isUnable) leadership.offerAll();
+    else if (logWatch.isHanging) leadership.offerStuck();
+    else if (!leadership.isLeaving) leadership.balance(this.#ticks);
+  }
+
   #tick(): void {
-    const { groups, loop, proposing, logWatch, leadership, takesPart } = this.#options;
+    const { groups, loop, proposing, takesPart } = this.#options;
     if (!takesPart()) return;
+    this.#checkHealth();
     // Once the node accepts no more writes, leadership stays where it is.
-    if (++this.#ticks % TICKS_PER_BALANCE === 0 && !proposing.isClosed) {
-      // A node that can't write hands its groups over (rule unable-leader-steps-down).
-      if (proposing.isUnable) leadership.offerAll();
-      else if (logWatch.isHanging) leadership.offerStuck();
-      else if (!leadership.isLeaving) leadership.balance(this.#ticks);
-    }
+    if (++this.#ticks % TICKS_PER_BALANCE === 0 && !proposing.isClosed) this.#moveLeaders();
     if (this.#ticks % TICKS_PER_RECORD === 0) loop.persisting.recordCommits(groups);
     this.#options.tableRepairs.tick();
     for (const group of groups) {

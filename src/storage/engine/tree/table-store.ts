@@ -22,6 +22,8 @@ export interface OpenTable {
 
 /** A readahead takes at most this share of the cache, or the blocks would be evicted before they are used. */
 const READAHEAD_CACHE_SHARE = 1 / 8;
+/** A prime number of blocks, which takes the next probe beyond the kernel's readahead. */
+const PROBE_STRIDE = 7919;
 
 /** The open tables of the main thread. Reads their blocks and adds them to the cache. */
 export class TableStore implements BlockSource {
@@ -35,6 +37,7 @@ export class TableStore implements BlockSource {
   readonly #reader: BlockReader | null;
   readonly #handles = new Map<number, LoadableTable>();
   readonly #lost = new Map<number, CorruptionError>();
+  #probes = 0;
 
   /** `reader`: the block reader's thread, if there is one. */
   constructor(
@@ -155,6 +158,15 @@ export class TableStore implements BlockSource {
     const { loads } = this.#tableOf(reader);
     if ((loads.size > 0 && loads.has(block)) || this.#cache.wants(reader.fileNumber, block)) return false;
     return this.#reader.search(reader, reader.meta.index.handle(block), row, revision, waiter);
+  }
+
+  /** Reads one byte past the block cache, so that the caller can time the disk. Each call chooses another block. */
+  async probe(): Promise<void> {
+    const tables = [...this.#handles.values()];
+    const table = tables[this.#probes++ % tables.length];
+    if (table === undefined || table.reader.blockCount === 0) return;
+    const { offset } = table.reader.meta.index.handle((this.#probes * PROBE_STRIDE) % table.reader.blockCount);
+    await readRange(table.file, { offset, sizeBytes: 1 });
   }
 
   /** Closes a table that nobody reads any more. */

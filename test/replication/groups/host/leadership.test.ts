@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SILENT_LOGGER } from '../../../../src/base/logger.js';
+import { ClusterHealth } from '../../../../src/replication/groups/health/cluster-health.js';
 import { Leadership } from '../../../../src/replication/groups/host/leadership.js';
 import type { TurnSchedule } from '../../../../src/replication/groups/host/turn-schedule.js';
 import { WriteOrigins } from '../../../../src/replication/groups/host/write-origins.js';
@@ -44,7 +46,9 @@ function cluster(): {
   const origins = new WriteOrigins(2, 'n1');
   const time = { ms: 0 };
   const clock = { monotonicMs: () => time.ms } as Partial<Clock> as Clock;
-  const leadership = new Leadership([group], clock, turns, origins);
+  const links = { jitterMs: 0, announceHealth: () => undefined };
+  const health = new ClusterHealth({ nodeId: 'n1', clock, logger: SILENT_LOGGER, links });
+  const leadership = new Leadership([group], clock, turns, origins, health);
   leadership.want([0, 1].map(() => ({ nodes: ['n1', 'n2', 'n3'], leader: 'n2' })));
   return { hosts, leadership, origins, group, time };
 }

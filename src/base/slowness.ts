@@ -1,0 +1,23 @@
+/** The resources whose latencies the nodes compare. */
+export const RESOURCES = ['cpu', 'log', 'tables', 'network'] as const;
+export type Resource = (typeof RESOURCES)[number];
+
+/** In milliseconds. */
+export type Latencies = Readonly<Record<Resource, number>>;
+
+export const SLOW_CAUSES: readonly SlowCause[] = [...RESOURCES, 'disk_full'];
+export type SlowCause = Resource | 'disk_full';
+
+/** Why a node should lead no group and run no job. */
+export interface Slowness {
+  readonly cause: SlowCause;
+  /** The fault is over, but the node has not been healthy for long enough. */
+  readonly isRecovering: boolean;
+}
+
+/** What a node tells its peers with each ping. */
+export interface HealthReport {
+  /** The highest latencies of the last seconds. */
+  readonly peaks: Latencies;
+  readonly slowness: Slowness | null;
+}

@@ -1,0 +1,140 @@
+// Raft replaces a leader that is dead, but not a leader that is slow (a gray failure). Such a node still sends
+// heartbeats, and every request for its partitions waits for it. A range read needs all leaders, so one slow node
+// stalls the range reads of the whole cluster.
+//
+// Each node therefore measures its own latencies, and sends them to its peers with each ping. A node that is much slower
+// than its peers declares itself slow. It then hands over its groups, and the others avoid it (rule
+// slow-node-leads-nothing). None of this needs the slow node's disk. Health is only a preference: a slow node still
+// votes and replicates, and it leads a group that no other member can lead.
+
+import type { Logger } from '../../../base/logger.js';
+import type { HealthReport, Latencies, SlowCause, Slowness } from '../../../base/slowness.js';
+import type { Clock } from '../../../ports/clock.js';
+import { isMuchSlower, Verdict, type Measurement } from './verdict.js';
+
+/** The lower rank makes the better leader. */
+export const HEALTHY = 0;
+const RECOVERING = 1;
+export const SLOW = 2;
+
+/** This node compares itself with the peers that it has heard within this time. */
+const MAX_SILENCE_MS = 5000;
+const NO_LATENCIES: Latencies = { cpu: 0, log: 0, tables: 0, network: 0 };
+
+const SYMPTOMS: Readonly<Record<SlowCause, string>> = {
+  log: 'its disk syncs the log much more slowly than the disks of its peers',
+  tables: 'its disk reads tables much more slowly than the disks of its peers',
+  cpu: 'it gets too little CPU time',
+  network: 'its network loses or delays packets',
+  disk_full: 'its disk is full',
+};
+
+/** What health needs of the connections to other nodes. */
+export interface HealthLinks {
+  readonly jitterMs: number;
+  /** Sends this node's report at once, ahead of all later messages. */
+  announceHealth(): void;
+}
+
+export interface ClusterHealthOptions {
+  readonly nodeId: string;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly logger: Logger;
+  readonly links: HealthLinks;
+}
+
+/** What this node knows of its own health, and of the health of its peers. */
+export class ClusterHealth {
+  readonly #options: ClusterHealthOptions;
+  readonly #verdict = new Verdict();
+  /** The last report of each peer. It outlasts the connection, which a slow peer may lose often. */
+  readonly #reports = new Map<string, HealthReport>();
+  readonly #heardMs = new Map<string, number>();
+  #peaks = NO_LATENCIES;
+
+  constructor(options: ClusterHealthOptions) {
+    this.#options = options;
+  }
+
+  get report(): HealthReport {
+    return { peaks: this.#peaks, slowness: this.#verdict.slowness };
+  }
+
+  get ownRank(): number {
+    return this.rankOf(this.#options.nodeId);
+  }
+
+  /** Whether this node's disk is too slow or too full to keep its replicas readable. */
+  get hasBadDisk(): boolean {
+    const { slowness } = this.#verdict;
+    return slowness?.isRecovering === false && slowness.cause !== 'cpu' && slowness.cause !== 'network';
+  }
+
+  /** Null if the node is healthy, as far as this node knows. */
+  slownessOf(nodeId: string): Slowness | null {
+    return nodeId === this.#options.nodeId ? this.#verdict.slowness : (this.#reports.get(nodeId)?.slowness ?? null);
+  }
+
+  isHealthy(nodeId: string): boolean {
+    return this.slownessOf(nodeId) === null;
+  }
+
+  rankOf(nodeId: string): number {
+    const slowness = this.slownessOf(nodeId);
+    if (slowness === null) return HEALTHY;
+    return slowness.isRecovering ? RECOVERING : SLOW;
+  }
+
+  /**
+   * Whether balancing may give the peer a group. One slow disk operation postpones that, because a node that has
+   * restarted on a slow disk needs some seconds for its verdict.
+   */
+  deservesGroups(nodeId: string): boolean {
+    const { log, tables } = this.#peaksOf(nodeId);
+    const isDoubtful = isMuchSlower('log', log, this.#peaks) || isMuchSlower('tables', tables, this.#peaks);
+    return this.isHealthy(nodeId) && !isDoubtful;
+  }
+
+  /** A peer that sends reports knows if this node is slow, and then offers a group only for lack of a better node. */
+  acceptsGroupFrom(nodeId: string): boolean {
+    return this.ownRank === HEALTHY || this.#reports.has(nodeId);
+  }
+
+  /** `report` is null if the peer's release sends none. Such a peer counts as fast and healthy. */
+  heard(nodeId: string, report: HealthReport | null): void {
+    const { clock, logger } = this.#options;
+    this.#heardMs.set(nodeId, clock.monotonicMs());
+    const wasHealthy = this.isHealthy(nodeId);
+    if (report === null) this.#reports.delete(nodeId);
+    else this.#reports.set(nodeId, report);
+    if (wasHealthy === this.isHealthy(nodeId)) return;
+    // The peer's own log may be on the disk that hangs.
+    if (wasHealthy) logger.warn({ peer: nodeId, cause: report?.slowness?.cause }, 'peer is slow');
+    else logger.info({ peer: nodeId }, 'peer is no longer slow');
+  }
+
+  measured(measurement: Measurement): void {
+    const { clock, links, logger } = this.#options;
+    const rankBefore = this.ownRank;
+    const nowMs = clock.monotonicMs();
+    for (const [nodeId, heardMs] of this.#heardMs) if (nowMs - heardMs > MAX_SILENCE_MS) this.#heardMs.delete(nodeId);
+    const peers = [...this.#heardMs.keys()].map((nodeId) => this.#peaksOf(nodeId));
+    this.#peaks = measurement.peaks;
+    this.#verdict.update(measurement, peers, nowMs);
+    if (this.ownRank === rankBefore) return;
+    // Otherwise a peer could hand a group straight back.
+    links.announceHealth();
+    const { slowness, recoveryMs } = this.#verdict;
+    if (slowness === null) logger.info({}, 'this node is no longer slow, and may lead again');
+    else if (rankBefore === HEALTHY) {
+      const { cause } = slowness;
+      const latency = cause === 'disk_full' ? {} : { latencyMs: Math.round(measurement.peaks[cause]) };
+      const text = `this node is slow, and hands over its leaderships and jobs: ${SYMPTOMS[cause]}`;
+      logger.warn({ cause, ...latency, recoveryMs }, text);
+    }
+  }
+
+  #peaksOf(nodeId: string): Latencies {
+    return this.#reports.get(nodeId)?.peaks ?? NO_LATENCIES;
+  }
+}

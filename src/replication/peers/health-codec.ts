@@ -1,0 +1,24 @@
+import { SLOW_CAUSES, type HealthReport } from '../../base/slowness.js';
+import type { PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
+
+type HealthFields = NonNullable<PeerFrameFields['health']>;
+
+export function encodeHealth({ peaks, slowness }: HealthReport): HealthFields {
+  return {
+    cpuMs: Math.round(peaks.cpu),
+    logMs: Math.round(peaks.log),
+    tablesMs: Math.round(peaks.tables),
+    networkMs: Math.round(peaks.network),
+    ...slowness,
+  };
+}
+
+/** Ignores a cause that this release does not know. */
+export function decodeHealth(fields: HealthFields): HealthReport {
+  const { cpuMs, logMs, tablesMs, networkMs } = fields;
+  const cause = SLOW_CAUSES.find((known) => known === fields.cause);
+  return {
+    peaks: { cpu: cpuMs ?? 0, log: logMs ?? 0, tables: tablesMs ?? 0, network: networkMs ?? 0 },
+    slowness: cause === undefined ? null : { cause, isRecovering: fields.isRecovering === true },
+  };
+}
