@@ -83,7 +83,13 @@ interface Damage {
   readonly base?: 'killed' | 'stopped';
   /** Damages the directory; returns what names the file in errors. */
   readonly apply: (directory: string) => RegExp;
-  readonly outcome: 'refused' | 'all there' | 'some reads fail' | 'last write may be gone' | 'no wrong answer';
+  readonly outcome:
+    | 'refused'
+    | 'all there'
+    | 'some reads fail'
+    | 'most reads fail'
+    | 'last write may be gone'
+    | 'no wrong answer';
 }
 
 function flip(path: string, offset: number): void {
@@ -187,16 +193,16 @@ const damages: Damage[] = [
   },
   {
     name: 'table, index',
-    outcome: 'refused',
+    outcome: 'most reads fail',
     apply: (d) => onTable(d, (p, b) => flip(p, footerOf(p, b).index.offset + 9)),
   },
   {
     name: 'table, properties',
-    outcome: 'refused',
+    outcome: 'most reads fail',
     apply: (d) => onTable(d, (p, b) => flip(p, footerOf(p, b).properties.offset + 3)),
   },
-  { name: 'table, footer', outcome: 'refused', apply: (d) => onTable(d, (p) => flip(p, -40)) },
-  { name: 'table, a cut tail', outcome: 'refused', apply: (d) => onTable(d, (p) => cut(p, 1)) },
+  { name: 'table, footer', outcome: 'most reads fail', apply: (d) => onTable(d, (p) => flip(p, -40)) },
+  { name: 'table, a cut tail', outcome: 'most reads fail', apply: (d) => onTable(d, (p) => cut(p, 1)) },
   {
     name: 'log, header of the last segment',
     outcome: 'refused',
@@ -359,6 +365,8 @@ async function check(damage: Damage, directory: string): Promise<void> {
     const { failed, rangeIsComplete } = await readAll(node.httpPort, mayBeGone);
     if (damage.outcome === 'some reads fail') {
       assert.ok(failed.length > 0 && failed.length < expected.size / 2, `${failed.length} keys fail`);
+    } else if (damage.outcome === 'most reads fail') {
+      assert.ok(failed.length > expected.size / 2 && !failed.includes(lastKey), `${failed.length} keys fail`);
     } else if (damage.outcome !== 'no wrong answer') {
       assert.deepEqual(failed, []);
       assert.ok(rangeIsComplete, 'a range fails');

@@ -192,7 +192,7 @@ test('a taken port, a wrong option, another node, other partitions, another form
   assert.equal(member(kept.body, 'value'), 'value');
 });
 
-test('a directory that lacks its log, CURRENT, MANIFEST, a table or identity.json is refused and can be repaired', async (t) => {
+test('a directory that lacks its log, CURRENT, MANIFEST or identity.json is refused, a missing table fails its reads, and all can be repaired', async (t) => {
   const directory = temporaryDirectory(t);
   const node = await startInProcess(directory, SMALL);
   const agent = keepAliveAgent();
@@ -209,13 +209,13 @@ test('a directory that lacks its log, CURRENT, MANIFEST, a table or identity.jso
     assert.ok(name !== undefined, `${pattern} in ${folder}`);
     return join(folder, name);
   };
-  const missing = ['log', 'CURRENT', named('', /^MANIFEST/), named('tables', /\.sst$/), 'tables', 'identity.json'];
+  const missing = ['log', 'CURRENT', named('', /^MANIFEST/), 'identity.json'];
   for (const name of missing) {
     const aside = join(temporaryDirectory(t), 'aside');
     renameSync(join(directory, name), aside);
     const files = (): string[] => contents(directory).filter((line) => !line.startsWith('LOCK'));
     const before = files();
-    const what = name === 'tables' ? /\.sst/ : name === 'CURRENT' ? /CURRENT/ : new RegExp(name);
+    const what = new RegExp(name);
     // The second time it must not take the empty directory that it made for a new one.
     for (const round of [1, 2]) {
       assert.match(await refusal(directory, SMALL), what, `start ${round}`);
@@ -225,6 +225,15 @@ test('a directory that lacks its log, CURRENT, MANIFEST, a table or identity.jso
     rmSync(join(directory, name), { recursive: true, force: true });
     renameSync(aside, join(directory, name));
   }
+
+  // Without a table the node starts, and the table's keys fail instead of being absent.
+  const table = join(directory, named('tables', /\.sst$/));
+  renameSync(table, `${table}.aside`);
+  const damaged = await startInProcess(directory, SMALL);
+  const failed = await call(agent, damaged.httpPort, 'GET', `/api/v1/kv/${keys[0]}`);
+  await damaged.stop();
+  assert.match(failed.body, /"corruption"/);
+  renameSync(`${table}.aside`, table);
 
   const restarted = await startInProcess(directory, SMALL);
   afterwards(t, () => restarted.stop());

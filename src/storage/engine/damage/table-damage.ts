@@ -160,7 +160,10 @@ export class TableDamage {
     // Without the pin, a table that a compaction has removed would count as missing.
     const view = versions.pin();
     try {
+      const known = this.#findings.get(fileNumber);
       const finding = await this.#inspect(table);
+      // A read may have found a hole in a block that the worker had already passed.
+      if (this.#findings.get(fileNumber) !== known) return await this.#verifyPinned(fileNumber);
       if (this.#currentTable(fileNumber) === undefined) return 'gone';
       if (finding !== null) this.#record(finding);
       else this.#clear(fileNumber);

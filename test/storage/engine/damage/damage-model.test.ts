@@ -16,7 +16,8 @@ function damageTable(world: DamageWorld, shortened: Set<string>): void {
   const path = pathOf(fileNumber);
   if (shortened.has(path)) return;
   if (prng.chance(0.75)) {
-    for (let left = prng.between(1, 3); left > 0; left--) harness.disk.flipBit(path, prng.below(sizeBytes), prng.below(8));
+    for (let left = prng.between(1, 3); left > 0; left--)
+      harness.disk.flipBit(path, prng.below(sizeBytes), prng.below(8));
     return;
   }
   shortened.add(path);

@@ -10,7 +10,17 @@ import { tableName } from '../../../../src/storage/engine/tree/table-name.js';
 import type { Cursor } from '../../../../src/storage/lsm/cursor.js';
 import { TOMBSTONE_RECORD } from '../../../../src/storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
-import { bytesOf, DIRECTORY, newDisk, openHarness, putRecord, readAt, StandingClock, write, type Harness } from '../engine-harness.js';
+import {
+  bytesOf,
+  DIRECTORY,
+  newDisk,
+  openHarness,
+  putRecord,
+  readAt,
+  StandingClock,
+  write,
+  type Harness,
+} from '../engine-harness.js';
 import { addChunks, readChunks, stateOf } from '../snapshot/transfer-harness.js';
 
 export const GROUPS: readonly number[] = [0, 1, 2, 3, 4];
@@ -68,7 +78,8 @@ export class DamageWorld {
         else this.#model.set(key, `value of ${revision}`);
         const value = this.#model.get(key);
         const record = value === undefined ? TOMBSTONE_RECORD : putRecord(value);
-        for (const engine of [this.engine, this.#peer]) write(engine, replicaOf(engine, group), bytesOf(key), revision, record);
+        for (const engine of [this.engine, this.#peer])
+          write(engine, replicaOf(engine, group), bytesOf(key), revision, record);
       }
     }
     this.harness.now = this.#revision;
@@ -119,7 +130,15 @@ export class DamageWorld {
       return true;
     } catch (error) {
       if (!isCorruption(error)) throw error;
-      assert.ok(this.damagedGroups.some((group) => groups.includes(group)), `groups ${groups.join()}: ${error.message}`);
+      // A compaction that read the table before it was damaged may have replaced it during the read.
+      const isLive = this.engine.damage
+        .liveTables()
+        .some(({ fileNumber }) => error.message.includes(pathOf(fileNumber)));
+      if (!isLive && error.message.includes('.sst')) return false;
+      assert.ok(
+        this.damagedGroups.some((group) => groups.includes(group)),
+        `groups ${groups.join()}: ${error.message}`,
+      );
       return false;
     }
   }
@@ -173,11 +192,18 @@ export class DamageWorld {
 
   /** Also checks the rows that come before a failure. */
   async #checkCursor(cursor: Cursor, groups: readonly number[], isReverse: boolean): Promise<void> {
-    const keys = groups.flatMap(keysOf).filter((key) => this.#model.has(key)).sort();
+    const keys = groups
+      .flatMap(keysOf)
+      .filter((key) => this.#model.has(key))
+      .sort();
     try {
       while (!(isReverse ? cursor.seekToLast() : cursor.seekToFirst())) await cursor.load();
       for (const key of isReverse ? keys.toReversed() : keys) {
-        assert.equal(cursor.valid && textOf(cursor.key, cursor.keyStart, cursor.keyLength), key, 'wrong result of a scan');
+        assert.equal(
+          cursor.valid && textOf(cursor.key, cursor.keyStart, cursor.keyLength),
+          key,
+          'wrong result of a scan',
+        );
         const value = textOf(cursor.value, cursor.valueStart + 1, cursor.valueLength - 1);
         assert.equal(value, this.#model.get(key), `wrong result for ${key}`);
         while (!(isReverse ? cursor.previous() : cursor.next())) await cursor.load();

@@ -73,7 +73,10 @@ test('a flipped bit anywhere in a table is found, affects at most two replicas, 
       disk.flipBit(path, offset, offset % 8);
       assert.equal(await engine.damage.verify(fileNumber), 'damaged', `offset ${offset}`);
       assert.ok(world.damagedGroups.length <= 2);
-      await world.scanOnWorker(GROUPS.filter((group) => !world.damagedGroups.includes(group)), 'shareScan');
+      await world.scanOnWorker(
+        GROUPS.filter((group) => !world.damagedGroups.includes(group)),
+        'shareScan',
+      );
       disk.flipBit(path, offset, offset % 8);
     }
     assert.equal(await engine.damage.verify(fileNumber), 'intact');
@@ -83,7 +86,6 @@ test('a flipped bit anywhere in a table is found, affects at most two replicas, 
 
 test('an open table whose footer is damaged on disk is rewritten without replacing a replica', async () => {
   const { world, fileNumber, sizeBytes, path } = await withOneTable();
-  await world.failedGets();
   world.harness.disk.flipBit(path, sizeBytes - 40, 1);
   assert.equal(await world.engine.damage.verify(fileNumber), 'damaged');
   await world.engine.settled();
@@ -95,7 +97,8 @@ const FAULTS: Record<string, (table: OneTable) => void> = {
   corrupt: ({ world, path, sizeBytes }) => world.harness.disk.flipBit(path, sizeBytes - 40, 1),
   missing: ({ world, path }) => world.remove(path),
   truncated: ({ world, path }) => world.truncate(path, 500),
-  unreadable: ({ world }) => world.harness.disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: Infinity }),
+  unreadable: ({ world }) =>
+    world.harness.disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: Infinity }),
 };
 
 for (const [cause, inflict] of Object.entries(FAULTS)) {
@@ -114,7 +117,10 @@ for (const [cause, inflict] of Object.entries(FAULTS)) {
         await assert.rejects(world.scan([2]), { code: 'corruption' });
       } else await world.verifyAll();
       const { damage } = world.engine;
-      assert.deepEqual(damage.tables.map((each) => [each.path, each.cause]), [[path, cause]]);
+      assert.deepEqual(
+        damage.tables.map((each) => [each.path, each.cause]),
+        [[path, cause]],
+      );
       disk.heal();
       if (disk.blocking.exists(path)) world.remove(path);
       writeNewFileSync(disk.blocking, path, copy);
@@ -127,6 +133,22 @@ for (const [cause, inflict] of Object.entries(FAULTS)) {
     });
   }
 }
+
+test('a verification does not clear damage that a read finds meanwhile', async () => {
+  const { world, fileNumber, path } = await withOneTable();
+  const { engine, executor, disk } = world.harness;
+  const run = executor.run.bind(executor);
+  executor.run = async (name, input, priority) => {
+    executor.run = run;
+    const output = await run(name, input, priority);
+    disk.flipBit(path, 20, 3);
+    await world.failedGets([0]);
+    return output;
+  };
+  assert.equal(await engine.damage.verify(fileNumber), 'damaged');
+  assert.deepEqual(world.damagedGroups, [0]);
+  await world.repairAndClose();
+});
 
 test('a lack of file descriptors, memory or permission is not damage', async () => {
   for (const code of ['EMFILE', 'ENOMEM', 'EACCES']) {
@@ -146,7 +168,8 @@ test('Rule write-stalls-end: writes continue beside two damaged tables that are 
   const { world } = await withOneTable();
   for (let flushes = 1; flushes <= 50; flushes++) {
     await world.flushWrites(0.3);
-    if (flushes === 5 || flushes === 14) world.harness.disk.flipBit(pathOf(world.engine.damage.liveTables()[0]!.fileNumber), 20, 3);
+    if (flushes === 5 || flushes === 14)
+      world.harness.disk.flipBit(pathOf(world.engine.damage.liveTables()[0]!.fileNumber), 20, 3);
     await world.engine.settled();
     assert.equal(world.engine.pressure, 'none');
   }
