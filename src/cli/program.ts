@@ -314,7 +314,7 @@ keeps several clusters. CAIRN_ENDPOINTS, CAIRN_HTTP and CAIRN_MANAGEMENT name si
 --token-file, or in the context. Data goes to standard output, messages to standard error.
 
 Exit codes: 0 done, 1 error, 2 wrong usage, 3 not found, 4 condition failed, 5 not allowed,
-6 unavailable.
+6 unavailable, 7 data is damaged or lost.
 
 Examples:
   cairn serve                                     a node with its data in ./data

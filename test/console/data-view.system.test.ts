@@ -268,7 +268,7 @@ test('the slider shows a key and a group as they were, and restores them', { ski
   await page.locator('.diff .added', { hasText: '"n": 2' }).waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'the past');
   await page.getByRole('button', { name: 'Restore' }).click();
-  await page.getByText('past/a is as it was').waitFor();
+  await page.getByText('Restored past/a to its state').waitFor();
   assert.equal(await stored(cluster, 'past/a'), '{"n":1}');
 
   const newest = await put(cluster, 'past/a', '{"n":3}');

@@ -120,7 +120,9 @@ export class PartitionWork implements StepOwner {
   }
 
   refusal(): CairnError | null {
-    return this.isCurrent ? null : new CairnError('not_ready', 'the leader or the indexes have changed');
+    return this.isCurrent
+      ? null
+      : new CairnError('not_ready', 'the leader or the index definitions changed during the index build');
   }
 
   timed(evaluate: () => void): void {

@@ -23,7 +23,9 @@ export class ExpiryStep extends Step {
   }
 
   override refusal(): CairnError | null {
-    return this.#isOverdue() ? null : new CairnError('precondition_failed', 'the lease has a new deadline');
+    return this.#isOverdue()
+      ? null
+      : new CairnError('precondition_failed', 'the lease was renewed before it could expire');
   }
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {

@@ -58,7 +58,8 @@ export const CONFIRM: Rpc<readonly TermQuestion[], Confirmation> = {
     decode(bytes) {
       const indexes = decodeNumbers(bytes);
       const clock = indexes.pop();
-      if (clock === undefined) throw new CairnError('protocol_error', 'expected a clock, found an empty response');
+      if (clock === undefined)
+        throw new CairnError('protocol_error', 'the response of another node lacks its clock reading');
       return { clock, indexes };
     },
   },

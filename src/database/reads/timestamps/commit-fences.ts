@@ -209,7 +209,7 @@ export class CommitFences {
   /** Throws unless this node leads all these partitions and serves them. */
   #led(partitions: readonly number[]): readonly Group[] {
     const { groups } = this.#host;
-    if (partitions.length === 0) throw new CairnError('protocol_error', 'expected partitions to read, found none');
+    if (partitions.length === 0) throw new CairnError('protocol_error', 'the scan request names no partition');
     return partitions.map((partition) => {
       const group = groups[partition];
       if (group === undefined) {

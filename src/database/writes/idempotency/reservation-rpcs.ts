@@ -16,7 +16,10 @@ const REQUEST: Codec<Reservation> = {
     const { recordKey, fingerprint, partition } = decodePeerMessage(peerWire.ClaimRequest, bytes);
     if (recordKey.length > MAX_RECORD_KEY_BYTES || fingerprint.length !== FINGERPRINT_BYTES) {
       const found = `found ${recordKey.length} and ${fingerprint.length} bytes`;
-      throw new CairnError('protocol_error', `expected the key of a record and a fingerprint, ${found}`);
+      throw new CairnError(
+        'protocol_error',
+        `expected an idempotency record's key and a request fingerprint, ${found}`,
+      );
     }
     return { recordKey, fingerprint: Uint8Array.from(fingerprint), partition };
   },

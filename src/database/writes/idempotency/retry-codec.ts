@@ -27,5 +27,5 @@ export function retryOf(fields: RetryFields | null | undefined): Retry | undefin
     const name = Buffer.from(client).toString('latin1');
     return { by: 'session', client: name, slot, sequence, isRepeated: fields.repeated ?? false };
   }
-  throw new CairnError('protocol_error', 'expected an idempotency key or the slot of a session, found neither');
+  throw new CairnError('protocol_error', 'the retried write has neither an idempotency key nor a session slot');
 }

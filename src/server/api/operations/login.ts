@@ -40,7 +40,7 @@ export const LOGIN: HttpOperation = {
       operationId: 'login',
       summary: 'Log in with a password',
       responses: {
-        200: described('the token is valid for 12 hours', object({ token: string, expiresAt: time }, ['expiresAt'])),
+        200: described('a token that is valid for 12 hours', object({ token: string, expiresAt: time }, ['expiresAt'])),
         401: problem('unauthenticated'),
         409: problem('read_only: an edge has no passwords; log in at its source'),
         429: problem('rate_limited: too many wrong passwords; see Retry-After'),

@@ -105,7 +105,9 @@ export const IF_NONE_MATCH = header(
 export const NOT_MIRRORED = problem('not_mirrored: this node is an edge that does not follow these keys');
 export const WRITE_PROBLEMS: Schema = {
   400: problem('invalid_request, invalid_key, invalid_json'),
-  412: problem('precondition_failed, with currentRevision (0: absent)'),
+  412: problem(
+    "precondition_failed: a condition was false; `currentRevision` is the key's revision, or 0 if the key is absent",
+  ),
   413: problem('too_large'),
   421: NOT_MIRRORED,
   429: problem('rate_limited; see Retry-After'),

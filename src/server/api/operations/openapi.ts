@@ -41,7 +41,7 @@ export const OPENAPI: Schema = {
       },
       Problem: {
         type: 'object',
-        description: 'RFC 9457, with a stable code',
+        description: 'an error in the format of RFC 9457, with a stable `code`',
         properties: {
           type: string,
           title: string,

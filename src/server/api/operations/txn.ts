@@ -62,7 +62,10 @@ const txnCompares: Schema = {
   maxItems: 1000,
   items: {
     oneOf: [
-      object({ key: string, revision: { ...integer, description: '0: there is no such key' } }),
+      object({
+        key: string,
+        revision: { ...integer, description: 'the expected revision, or 0 if the key must not exist' },
+      }),
       object({ key: string, exists: boolean }),
       object(
         {

@@ -88,7 +88,7 @@ export const RECENT_HISTORY = managementOperation(
     right: 'metrics',
     operationId: 'slowRequests',
     summary: 'List recent slow requests',
-    description: 'The last 100 slow requests of this node. The newest comes first.',
+    description: 'The last 100 slow requests of this node, newest first.',
     responses: { 200: described('the slow requests, without their keys and values', slowRequests) },
     // A threshold of Infinity becomes null.
     handle: (target, _request, _query, { recentSlowRequests: { thresholdMs, items } }) =>
