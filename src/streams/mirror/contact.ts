@@ -1,6 +1,6 @@
-// Only the replicator requests read timestamps from the source, and the replicator runs on the leader of the meta group. So
-// every node of the mirror asks that leader for the timestamp of a linearizable read. Each node also polls the leader
-// for the newest timestamp, and for whether the source is reachable.
+// Only the replicator requests read timestamps from the source, and the replicator runs on the leader of the meta
+// group. So every node of the mirror asks that leader for the timestamp of a linearizable read. Each node also polls
+// the leader for the newest timestamp, and for whether the source is reachable.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { Semaphore } from '../../base/semaphore.js';

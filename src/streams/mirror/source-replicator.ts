@@ -1,7 +1,7 @@
 // The leader of the mirror's meta group follows the source. A heartbeat each second fetches the source's lineage,
-// settings and time, and page-store.ts stores the source's pages. After a failure the replicator reconnects, and resumes
-// from the state in the meta group. Only the current leader can change that state, so a replicator that was replaced
-// without noticing cannot move the watermark.
+// settings and time, and page-store.ts stores the source's pages. After a failure the replicator reconnects, and
+// resumes from the state in the meta group. Only the current leader can change that state, so a replicator that was
+// replaced without noticing cannot move the watermark.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';

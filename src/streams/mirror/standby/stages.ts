@@ -59,7 +59,7 @@ interface Succession extends Attempt {
   readonly inexactPartitions?: readonly number[] | undefined;
 }
 
-/** The replicator has stopped. The stage `undoing` restores the values at the watermark, and runs only with `--force`. */
+/** Replication has stopped. The stage `undoing` restores the values at the watermark, and runs only with `--force`. */
 export interface Sealing extends Succession {
   readonly stage: 'undoing' | 'closing';
   /** The changes of the new lineage are at or above this revision. */

@@ -196,10 +196,10 @@ test('the headers of a webhook come from a file, go only to their URL, and their
     ['Bearer unshown', /"Name: value" in line 1/],
     ['A: unshown\nA: unshown', /line 2 repeats an earlier header/],
     ['A: unshown\na: unshown', /a twice/],
-    ['Content-Length: unshown', /found content-length/],
+    ['Content-Length: unshown', /content-length is reserved/],
     ['unshown/: 1', /expected names/],
     ['A: unshowné', /ASCII/],
-    [`A: ${'unshown'.repeat(2000)}`, /at most 16 with 8192 bytes/],
+    [`A: ${'unshown'.repeat(2000)}`, /at most 16 headers with 8192 bytes/],
   ] as const) {
     fs.writeFileSync(file, text);
     const { err } = await feed(create);

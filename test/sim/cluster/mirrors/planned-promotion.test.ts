@@ -161,7 +161,7 @@ test('a promotion that could not complete is refused, and the source goes on', (
     a.cluster.kill(down, 'exit');
     await world.pass(2000);
     await world.catchUp();
-    assertRefused(await world.run(promoting(b)), 'mirror_refused', new RegExp(`${down.name} has not`));
+    assertRefused(await world.run(promoting(b)), 'mirror_refused', new RegExp(`${down.name} did not`));
     assert.equal(stateOf(b).promotion, undefined);
     assert.equal(a.status().role, 'source');
     await world.put('a/1', 1);
