@@ -50,11 +50,11 @@ export function AddNodeDialog({
           />
         )}
         <p>
-          The node joins by itself, and takes over its part of the data while the cluster serves. This page shows how
+          The node joins automatically, and receives its share of the data without downtime. This page shows how
           far that is.
           {isSecure && ' “cairn cert node” makes its certificate.'}
           {command.includes('KEY_FILE') &&
-            ' Replace KEY_FILE with the path of its keys: without them it stores plain data.'}
+            ' Replace KEY_FILE with the path of its key file. Without keys, the node stores unencrypted data.'}
         </p>
         {!isReachable && (
           <p>
@@ -65,7 +65,7 @@ export function AddNodeDialog({
                 and either certificates or <code>--insecure</code>
               </>
             )}
-            . <code>ADDRESS</code> is that of this machine in your network. Put it into <code>--cluster</code> too, if
+            . <code>ADDRESS</code> is the address of this machine in your network. Put it into <code>--cluster</code> too, if
             the nodes have that option. Then open this dialog again.
           </p>
         )}

@@ -38,7 +38,7 @@ export function ClusterView(): JSX.Element {
         role="status"
         level={error === null ? health.level : 'stale'}
         title={error === null ? health.sentence : `${state.asked} does not answer`}
-        text={error === null ? health.advice : 'You see what it said last. The console tries again by itself.'}
+        text={error === null ? health.advice : 'This page shows its last known state. The console keeps retrying.'}
       >
         <Button icon="plus" onClick={() => setDialog('add')}>
           Add a node
@@ -71,12 +71,12 @@ export function ClusterView(): JSX.Element {
           }}
         >
           <p>
-            {state.asked} writes all its tables anew, without deleted, replaced and expired values that are older than
-            the history. That frees disk space.
+            {state.asked} rewrites all its tables, without deleted, replaced and expired values that are older than
+            the history window. This frees disk space.
           </p>
           <p>
             It needs free space for a second copy of the tables. Requests are served meanwhile, but can take longer.
-            Cairn also compacts by itself, so this is seldom needed.
+            Cairn also compacts automatically, so this is seldom needed.
           </p>
         </Confirm>
       )}

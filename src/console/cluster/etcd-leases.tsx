@@ -26,7 +26,7 @@ export function EtcdLeases(): JSX.Element {
       {value === null || error !== null ? (
         <Pending what="leases" error={error} onRetry={again} />
       ) : value.items.length === 0 ? (
-        <p class="note">{isFirst ? 'There are no leases.' : 'The leases of this page have ended.'}</p>
+        <p class="note">{isFirst ? 'There are no leases.' : 'The leases on this page have expired or were revoked.'}</p>
       ) : (
         <Table columns={COLUMNS} isShort aria-label="Leases">
           {value.items.map((lease) => (
@@ -47,7 +47,7 @@ export function EtcdLeases(): JSX.Element {
               Previous
             </Button>
             <Button
-              blocked={next === undefined ? 'There is no further page' : null}
+              blocked={next === undefined ? 'This is the last page' : null}
               onClick={() => setCursors([...cursors, next!])}
             >
               Next

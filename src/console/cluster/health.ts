@@ -124,14 +124,14 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
       level: 'bad',
       sentence: `${part} ${state}${silent.length === 0 ? '' : `; ${names} ${verb} not answer`}`,
       advice:
-        'Their keys wait until a majority of their replicas has elected one. This takes one or two seconds if enough nodes run.',
+        'Their keys are unavailable until a leader is elected. This takes one or two seconds if a majority of the replicas is running.',
     };
   }
   if (silent.length > 0) {
     return {
       level: 'warning',
       sentence: `${names} ${verb} not answer; all ${all} still serve`,
-      advice: `Start ${silent.length === 1 ? 'it' : 'them'} again. Until then, the loss of another node can stop a part of the data.`,
+      advice: `Start ${silent.length === 1 ? 'it' : 'them'} again. Until then, the loss of another node can make some data unavailable.`,
     };
   }
   const fewest = Math.min(...partitions.map(({ replicas }) => replicas.length));
@@ -139,7 +139,7 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
     return {
       level: 'moving',
       sentence: `All ${all} serve; ${waiting + moving} ${waiting + moving === 1 ? 'moves' : 'move'} to other nodes`,
-      advice: 'This goes on by itself.',
+      advice: 'No action is needed.',
     };
   }
   const unready = nodes.filter(({ state }) => state === 'not ready').map(({ id }) => id);
@@ -160,7 +160,7 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
   const advice =
     fewest < 3
       ? 'With a third node, the cluster also serves while one of them is gone.'
-      : 'Any node can fail: the others go on, and no data is lost.';
+      : 'Any node can fail: the others continue to serve, and no data is lost.';
   const sentence = `All ${all} have ${fewest} replicas`;
   if (zones === null) return { level: 'good', sentence, advice };
   const isSafe = zones.state === 'active' && zones.items.every(({ mayFail }) => mayFail);
@@ -186,7 +186,7 @@ export function upgradeAdvice({ clusterVersion, nodes }: ClusterState): string |
   }
   if (versions.length < nodes.length)
     return `${current} Start ${having(null)} with the new release, then run ${command}.`;
-  return `${current} All nodes can run ${lowest}: ${command} raises it, and ends the way back to the earlier release.`;
+  return `${current} All nodes can run ${lowest}: ${command} raises the version. After that, you cannot roll back.`;
 }
 
 function listed(ids: readonly string[]): string {

@@ -9,12 +9,12 @@ import { addressOf } from '../state/address.js';
 import { quotingCommands } from './health.js';
 
 const STATES = {
-  copying: { level: 'moving', text: 'It copies the keys of its source.' },
-  following: { level: 'good', text: 'It has the changes of its source, and forwards writes there.' },
-  offline: { level: 'warning', text: 'It does not reach its source, so it answers only stale reads and watches.' },
+  copying: { level: 'moving', text: 'This mirror is copying the keys of its source.' },
+  following: { level: 'good', text: 'This mirror replicates its source, and forwards writes to the source.' },
+  offline: { level: 'warning', text: 'This mirror cannot reach its source, so it serves only stale reads and watches.' },
   diverged: {
     level: 'bad',
-    text: 'Its source has another history. Save the writes that only this cluster has, and then start it with empty data directories.',
+    text: 'This mirror has diverged from its source. Save the writes that only this cluster has, and then start it with empty data directories.',
   },
 } as const;
 
@@ -47,11 +47,11 @@ function UnfencedSource(): JSX.Element {
         Old source <span class="label bad">not fenced</span>
       </h2>
       <p class="note warning">
-        This cluster was promoted by force, and has not reached the old source since. That may still take writes, which
+        This cluster was promoted by force, and has not reached the old source since. The old source may still accept writes, which
         will be lost: keep clients away from it.
       </p>
       <p class="note">
-        If it is gone for good, run <code>cairn mirror forget --former-source</code>.
+        If the old source is permanently lost, run <code>cairn mirror forget --former-source</code>.
       </p>
     </section>
   );
@@ -95,7 +95,7 @@ function Warning({ level, text }: { readonly level: string; readonly text: strin
 }
 
 function lagSentence({ state, revision, stalenessMs }: MirrorStatusJson): string {
-  if (revision === 0) return 'It serves nothing until the first copy is whole.';
+  if (revision === 0) return 'It serves nothing until the initial copy is complete.';
   if (state === 'diverged') return `Its data is from ${clockTime(timeOf(revision))}.`;
   const lag =
     stalenessMs === undefined ? '' : `, and is at most ${duration(Math.ceil(stalenessMs / 1000) * 1000)} behind`;

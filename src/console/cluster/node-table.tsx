@@ -77,14 +77,14 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
                   <td class="row-actions">
                     <Button
                       kind="quiet"
-                      blocked={blocked ?? (node.member === null ? 'The cluster has no map yet' : null)}
+                      blocked={blocked ?? (node.member === null ? 'The cluster is still forming' : null)}
                       onClick={() => setPlanned({ what: drainActionOf(node), node })}
                     >
                       {ACTIONS[drainActionOf(node)]}
                     </Button>
                     <Button
                       kind="quiet"
-                      blocked={blocked ?? (state.nodes.length === 1 ? 'The only node can not leave' : null)}
+                      blocked={blocked ?? (state.nodes.length === 1 ? 'The only node cannot be removed' : null)}
                       onClick={() => setPlanned({ what: 'remove', node })}
                     >
                       Remove
@@ -142,17 +142,17 @@ function ChangeDialog({ planned: { what, node }, state, onClose }: ChangeDialogP
   const texts = {
     drain: {
       title: `Drain ${id}`,
-      text: `${id} gives its ${replicas} to other nodes and stays in the cluster without data. The cluster serves meanwhile. Undrain it to take the data back.`,
+      text: `${id} moves its ${replicas} to other nodes and stays in the cluster without data. The cluster remains available. Undrain it to take the data back.`,
       call: calls.changeNode({ id, state: 'draining' }),
     },
     undrain: {
       title: `Undrain ${id}`,
-      text: `${id} takes its part of the data again. The cluster serves meanwhile.`,
+      text: `${id} receives its share of the data again. The cluster remains available.`,
       call: calls.changeNode({ id, state: 'active' }),
     },
     remove: {
       title: `Remove ${id} from the cluster`,
-      text: `${id} gives its ${replicas} to other nodes and then leaves. To come back, it has to join with an empty directory.`,
+      text: `${id} moves its ${replicas} to other nodes and then leaves. To rejoin, it needs an empty data directory.`,
       call: calls.removeNode(id),
     },
   }[what];

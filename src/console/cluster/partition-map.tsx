@@ -96,8 +96,7 @@ function PartitionDialog({
         <>
           <Select label="New leader" value={node} options={options} onChange={setNode} />
           <p>
-            The leader handles the writes of its partition. {node} keeps it for 10 minutes, unless it ends or can't be
-            reached. Requests wait some milliseconds for the change.
+            The leader handles the writes of its partition. {node} stays the leader for 10 minutes, unless it stops or becomes unreachable. The transfer delays requests by a few milliseconds.
           </p>
         </>
       )}

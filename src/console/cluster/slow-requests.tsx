@@ -26,7 +26,7 @@ export function SlowRequests({ node }: { readonly node: string }): JSX.Element {
       {value === null ? (
         <Pending what="slow requests" error={error} onRetry={again} />
       ) : value.length === 0 ? (
-        <p class="note">None. A request is slow from 1 second on, or what --slow-request-ms says.</p>
+        <p class="note">None. A request is slow if it takes longer than --slow-request-ms, 1 second by default.</p>
       ) : (
         <Table columns={COLUMNS} isShort aria-labelledby="slow-title">
           {value.map((request, i) => (

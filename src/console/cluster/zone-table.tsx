@@ -16,7 +16,7 @@ import { quotingCommands } from './health.js';
 export function ZoneTable({ zones }: { readonly zones: ZoneStatus }): JSX.Element {
   const { state, items, leaderZone, roundTrips, warnings } = zones;
   const [planned, setPlanned] = useState<{ readonly zone: string | null } | null>(null);
-  const blocked = useBlocked('admin') ?? (state === 'active' ? null : 'Zones do not count yet');
+  const blocked = useBlocked('admin') ?? (state === 'active' ? null : 'Zones are not in use yet');
   const columns = {
     Zone: 'text',
     'May fail': 'text',
@@ -112,7 +112,7 @@ function LeaderZoneDialog({ zone, onClose }: LeaderZoneDialogProps): JSX.Element
           ? 'The leaders spread over all zones again, and follow the writes.'
           : `The nodes of ${zone} lead all partitions, so a write there takes one round trip to the nearest other zone. While ${zone} is down, the other zones lead.`}
       </p>
-      <p>The cluster serves meanwhile.</p>
+      <p>The cluster remains available.</p>
     </Confirm>
   );
 }

@@ -127,7 +127,7 @@ export class AuditLog {
       await this.#options.file.reopen();
       return true;
     } catch (error) {
-      this.#options.logger.error({ err: error }, 'the audit log can not be opened again: it goes on in the old file');
+      this.#options.logger.error({ err: error }, 'the audit log cannot be reopened; writing continues in the old file');
       return false;
     }
   }

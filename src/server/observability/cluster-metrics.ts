@@ -83,7 +83,7 @@ export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'led
 export function observeVersion(metrics: Metrics, version: Pick<ClusterVersion, 'current' | 'highest'>): void {
   metrics.gaugeOf(
     'cairn_cluster_version',
-    'The cluster version, which says what nodes may write and send',
+    'The cluster version, which decides the formats that nodes may write and send',
     () => version.current,
   );
   metrics.gaugeOf(

@@ -9,12 +9,12 @@ import { RequestMetrics, FIELD_NAMES, Traffic, type Protocol, type RequestOutcom
 const REQUEST_HELP = {
   http: {
     requests: 'HTTP requests answered, by route and status',
-    aborted: 'HTTP requests whose client left before the answer',
+    aborted: 'HTTP requests whose client disconnected before the response',
     duration: 'Time from the request head to the answer, by route',
   },
   tcp: {
     requests: 'Requests of the binary protocol answered, by kind and error code; ok: without an error',
-    aborted: 'Requests of the binary protocol whose client left before the answer',
+    aborted: 'Requests of the binary protocol whose client disconnected before the response',
     duration: 'Time from reading a request of the binary protocol to its last answer, by kind',
   },
   etcd: {
@@ -143,7 +143,7 @@ export class Metrics {
     );
     this.gaugeOf(
       'cairn_raft_lag_entries_max',
-      'Committed entries that this node has not applied, in the group that has most of them',
+      'Committed entries that this node has not applied, in the group that lags most',
       () => Math.max(...host.groups.map(({ raft }) => raft.commitIndex - raft.appliedIndex)),
     );
     this.counterOf('cairn_snapshots_sent_total', 'Snapshots of groups sent to other nodes', () => host.snapshots.sent);

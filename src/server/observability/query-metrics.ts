@@ -8,7 +8,7 @@ export function observeQueries(metrics: Metrics, { stats }: Pick<Queries, 'stats
   metrics.counter('cairn_queries_total', answered, ['plan'], () =>
     samplesBy('plan', { scan: stats.byScan, index: stats.byIndex }),
   );
-  const running = 'Queries and aggregates of clients of this node that are under way';
+  const running = 'Queries and aggregates of clients of this node that are in progress';
   metrics.gaugeOf('cairn_queries_running', running, () => stats.running);
   const examined = 'Keys that queries and aggregates have read here, also for other nodes';
   metrics.counterOf('cairn_query_examined_keys_total', examined, () => stats.examined);

@@ -33,7 +33,7 @@ export function defineCluster(cluster: Command, terminal: Terminal): void {
         .default('127.0.0.1:8081'),
     )
     .option('--endpoints <list>', 'the same as --management')
-    .option('--partitions', 'list all partitions, not only a few of those without a leader or with lag')
+    .option('--partitions', 'list all partitions (default: up to 5 that lag or have no leader)')
     .option('--json', 'the same as -o json')
     .option('--watch', 'repeat until Ctrl-C')
     .addOption(
@@ -43,7 +43,7 @@ export function defineCluster(cluster: Command, terminal: Terminal): void {
         .implies({ watch: true }),
     )
     .addOption(
-      new Option('--times <count>', 'end after this many updates; implies --watch')
+      new Option('--times <count>', 'exit after this many updates; implies --watch')
         .argParser(wholeNumber(1))
         .implies({ watch: true }),
     )
@@ -51,9 +51,9 @@ export function defineCluster(cluster: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-One address is enough: that node asks all others. Nodes that do not answer are named first.
-VERSION is the release of a node, and CAN RUN the highest cluster version that it knows.
-If nodes have zones, a second table says which zone may fail, and has the round trips between them.
+One address is enough: that node asks all others. Unreachable, damaged and slow nodes are named first.
+VERSION is the release of a node, and CAN RUN the highest cluster version that it supports.
+If nodes have zones, a second table shows which zones may fail, and the round-trip times.
 
 The exit code is 6 when no node answers, or when a partition has no leader: a majority of its nodes
 is down, or an election is running.

@@ -39,7 +39,7 @@ Examples:
     .argument('<node>')
     .argument(
       '<weight>',
-      'from 1 to 100; a node of weight 2 gets twice the data of one of weight 1',
+      'from 1 to 100; a node of weight 2 gets twice as much data as a node of weight 1',
       wholeValue(1, 100),
     )
     .action((id: string, weight: number, options: Options) => change(terminal, options, { id, weight }));

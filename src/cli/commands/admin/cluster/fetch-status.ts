@@ -75,6 +75,6 @@ async function fetchStatuses(url: URL, timeoutMs: number, access: AccessOptions)
   if (!answer.ok) throw new Error(`expected a management port, found one that answers ${answer.status}`);
   const statuses = JSON.parse(text) as NodeStatuses;
   if (!Array.isArray(statuses.items) || !Array.isArray(statuses.unreachable))
-    throw new Error('expected a list of nodes, found something else');
+    throw new Error('the response is not a list of nodes; check that this is a management port');
   return statuses;
 }

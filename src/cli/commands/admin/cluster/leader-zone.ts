@@ -12,7 +12,7 @@ export function defineLeaderZone(cluster: Command, terminal: Terminal): void {
   const command = cluster
     .command('leader-zone')
     .description('show or set the zone whose nodes lead all partitions')
-    .argument('[zone]', 'a zone that nodes of the cluster have (cairn serve --zone)')
+    .argument('[zone]', 'the name of an existing zone (cairn serve --zone)')
     .option('--unset', 'spread the leaders over all zones again')
     .addHelpText(
       'after',
@@ -33,7 +33,7 @@ Examples:
 }
 
 async function runLeaderZone(terminal: Terminal, wanted: string | undefined, options: Options): Promise<void> {
-  if (wanted !== undefined && options.unset === true) throw new UsageError('expected a zone or --unset, found both');
+  if (wanted !== undefined && options.unset === true) throw new UsageError('pass either a zone or --unset, not both');
   const zones = await fetchZones(options);
   const isChange = wanted !== undefined || options.unset === true;
   const zone = isChange ? (wanted ?? null) : (zones?.leaderZone ?? null);

@@ -12,14 +12,14 @@ type Options = ManagementOptions & { readonly yes?: true };
 export function defineUpgrade(cluster: Command, terminal: Terminal): void {
   const upgrade = cluster
     .command('upgrade')
-    .description('raise the cluster version when all nodes run a new release; this ends the way back')
+    .description('raise the cluster version when all nodes run a new release; this cannot be undone')
     .option('-y, --yes', 'do not ask')
     .addHelpText(
       'after',
       `
 First restart the nodes one by one with the new release. Until this command they write only what
-the old release can read, so they can go back to it. Afterwards the only way back is a backup from
-before.
+the old release can read, so you can roll them back. Afterwards, a rollback requires restoring
+an earlier backup.
 
 The command needs an administrator, and is safe to repeat. The exit code is 4 when a node does not
 answer or still runs the old release.
@@ -54,7 +54,7 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
   const { version } = await callManagement(options, calls.upgradeCluster);
   // Since the status was read, a node with the old release has joined or started.
   if (version < state.version) {
-    const found = `found ${version}, as a node can run no higher one: see \`cairn cluster status\``;
+    const found = `found ${version}, because a node does not support a higher version: see \`cairn cluster status\``;
     throw refusal(`expected cluster version ${state.version} after the upgrade, ${found}`);
   }
   await print(version);
