@@ -41,6 +41,32 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 0 }]
 
+  # Damage, slow nodes and certificates. A repair that makes progress is not critical.
+  - interval: 1m
+    input_series:
+      - { series: 'cairn_damaged_replicas{instance="stuck",state="waiting"}', values: '2x80' }
+      - { series: 'cairn_repaired_replicas_total{instance="stuck"}', values: '0x80' }
+      - { series: 'cairn_damaged_replicas{instance="busy",state="repairing"}', values: '90-1x80' }
+      - { series: 'cairn_repaired_replicas_total{instance="busy"}', values: '0+1x80' }
+      - { series: 'cairn_damaged_tables_found_total{instance="repaired"}', values: '0x10 1x70' }
+      - { series: 'cairn_damaged_tables_found_total{instance="started"}', values: '1x80' }
+      - { series: 'process_start_time_seconds{instance="started"}', values: '0x80' }
+      - { series: 'cairn_tables_verified_timestamp_seconds{instance="started"}', values: '0x80' }
+      - { series: 'cairn_tables_verified_timestamp_seconds{instance="overdue"}', values: '-2000000x80' }
+      - { series: 'cairn_node_slow{instance="slow",cause="log"}', values: '1x80' }
+      - { series: 'cairn_certificate_expiry_timestamp_seconds{instance="started"}', values: '0x80' }
+      - { series: 'cairn_certificate_expiry_timestamp_seconds{instance="expiring"}', values: '259200x80' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - { labels: '{alertname="CairnDamageNotRepaired",instance="stuck"}', value: 1 }
+          - { labels: '{alertname="CairnTableDamaged",instance="repaired"}', value: 1 }
+          - { labels: '{alertname="CairnTableDamaged",instance="started"}', value: 1 }
+          - { labels: '{alertname="CairnScrubOverdue",instance="overdue"}', value: 1 }
+          - { labels: '{alertname="CairnNodeSlow",instance="slow"}', value: 1 }
+          - { labels: '{alertname="CairnCertificateExpires",instance="expiring"}', value: 1 }
+
   # Zone c is cut off. Its node n3 is still scraped, and takes zone a for lost.
   - interval: 15s
     input_series:

@@ -32,6 +32,46 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} refuses writes: {{ $labels.reason }}.'
 
+      - alert: CairnDamageNotRepaired
+        expr: sum by (instance) (cairn_damaged_replicas) > 0 unless on (instance) increase(cairn_repaired_replicas_total[5m]) > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has {{ $value }} damaged replicas, and their repair makes no progress. Run `cairn cluster status`.'
+
+      # A repair may end between two scrapes. Damage that is found at a start is counted before the first scrape.
+      - alert: CairnTableDamaged
+        expr: |
+          cairn_damaged_tables > 0
+            or increase(cairn_damaged_tables_found_total[6h]) > 0
+            or (cairn_damaged_tables_found_total > 0 and time() - process_start_time_seconds < 6 * 3600)
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has found a damaged table. Check its disk, even if the repair has finished.'
+
+      - alert: CairnScrubOverdue
+        expr: |
+          time() - cairn_tables_verified_timestamp_seconds > 21 * 86400
+            unless (cairn_tables_verified_timestamp_seconds == 0 and time() - process_start_time_seconds < 21 * 86400)
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has not verified all its tables for three weeks. Run `cairn node verify`.'
+
+      - alert: CairnNodeSlow
+        expr: max by (instance) (cairn_node_slow) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is much slower than its peers, which lead in its place. `cairn cluster status` shows the cause.'
+
+      - alert: CairnCertificateExpires
+        expr: (cairn_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has a certificate or a CA that expires within 14 days. Its log names the file.'
+
       - alert: CairnDiskFillsUp
         expr: cairn_disk_bytes{kind="free"} / ignoring(kind) cairn_disk_bytes{kind="size"} < 0.15
         for: 5m
@@ -65,7 +105,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'One synced write of the log in a hundred takes more than {{ $value | humanizeDuration }} on {{ $labels.instance }}.'
+          summary: 'The p99 latency of synced log writes is {{ $value | humanizeDuration }} on {{ $labels.instance }}.'
 
       - alert: CairnLoopDelay
         expr: cairn_event_loop_delay_seconds{quantile="0.99"} > 0.1
@@ -130,7 +170,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests over the binary protocol with an error of the node.'
+          summary: '{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests over the binary protocol with a server error.'
 
       - alert: CairnEtcdErrors
         expr: |
@@ -139,7 +179,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its calls of the etcd API with an error of the node.'
+          summary: '{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its calls of the etcd API with a server error.'
 
       # Only the node that keeps the backup knows how far it reaches. The first copy may take a while.
       - alert: CairnBackupBehind
@@ -149,7 +189,7 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: 'What was written in the last minutes to cluster {{ $labels.cluster_id }} is not in its backup. `cairn backup status` says why.'
+          summary: 'The backup of cluster {{ $labels.cluster_id }} lacks recent writes. `cairn backup status` says why.'
 
       # Every node reports lag and state of a feed, so these alerts outlast a takeover. A node that is
       # cut off has an old checkpoint and an old state, so the lowest value counts.
@@ -195,7 +235,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} has another history than its source, and no longer follows it. Save the writes that only it has, and start it with an empty data directory.'
+          summary: '{{ $labels.instance }} has diverged from its source, and has stopped replicating. Save the writes that only it has, and start it with an empty data directory.'
 
       # A source that can be reached is fenced within seconds.
       - alert: CairnFormerSourceUnfenced
@@ -222,7 +262,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'The plugin {{ $labels.plugin }} on {{ $labels.instance }} does not run, or ends again and again. `cairn plugin list` says why.'
+          summary: 'The plugin {{ $labels.plugin }} on {{ $labels.instance }} is down, or keeps restarting. `cairn plugin list` says why.'
 
       # This fires before the default history of 10 minutes is gone. A node that is cut off has an old checkpoint, so
       # the lowest lag counts. A trigger has no lag before its first checkpoint, so its errors count until then.

@@ -1,6 +1,8 @@
 // The JSON of the routes that describe a cluster. The node, the `cairn` command and the console share these types.
 
 import type { EncryptionStatus } from './encryption-status.js';
+import type { IntegrityJson } from './integrity-json.js';
+import type { Slowness } from './slowness.js';
 
 /** What GET /api/v1/cluster answers: the cluster as one node knows it. */
 export interface ClusterStatus {
@@ -31,7 +33,11 @@ export interface NodeEntry {
   readonly highestVersion?: number;
   /** Absent if the node runs a release without encryption, or has not told its state. */
   readonly encryption?: EncryptionStatus;
+  /** Absent while the node is healthy. */
+  readonly slow?: Slowness;
   readonly version?: string;
+  /** Absent before release 0.4.0. */
+  readonly integrity?: IntegrityJson;
   readonly startedAt?: string;
   readonly httpLibrary?: string;
   readonly dataDir?: string;

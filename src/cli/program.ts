@@ -196,7 +196,7 @@ const CLUSTER_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'node',
-    summary: 'list, drain and remove nodes; set weights and leaders',
+    summary: 'list, verify, drain and remove nodes; set weights and leaders',
     load: async () => (await import('./commands/admin/node-command.js')).defineNode,
   },
   {

@@ -116,3 +116,11 @@ test('the page says how far the backup reaches, and where the etcd keyspace is',
   await page.getByText('This node has no etcd port.').waitFor();
   await page.getByText('There are no leases.').waitFor();
 });
+
+test('the tables of another node are verified on request', { skip: NO_BROWSER }, async (t) => {
+  const { page } = await openSharedConsole(t, { nodes: 3, view: '#/cluster' });
+  const row = page.getByRole('region', { name: 'Data integrity' }).getByRole('row', { name: /^n2/ });
+  await row.getByRole('button', { name: 'Verify' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Verify' }).click();
+  await row.getByText(/ago|now/).waitFor();
+});

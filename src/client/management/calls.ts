@@ -7,6 +7,7 @@
 import type { ClusterStatus, MemberEntry, NodeStatuses, SlowRequestJson } from '../../base/cluster-json.js';
 import type { EtcdLeaseKeysJson, EtcdLeasePageJson, EtcdStatusJson } from '../../base/etcd-json.js';
 import type { FeedListJson, FeedStartJson, StoredFeedJson } from '../../base/feed-json.js';
+import type { IntegrityJson } from '../../base/integrity-json.js';
 import type { MirrorStatusJson } from '../../base/mirror-json.js';
 import type { PluginsJson } from '../../base/plugin-json.js';
 import type { PromotionJson } from '../../base/promotion-json.js';
@@ -53,6 +54,14 @@ export function changeNode(change: json.NodeChange): Call<{ nodes: readonly Memb
 
 export function removeNode(id: string): Call<{ nodes: readonly MemberEntry[] }> {
   return call('DELETE', `/cluster/nodes/${encodeURIComponent(id)}`);
+}
+
+export function verifyNode(id: string): Call<IntegrityJson> {
+  return call('POST', `/cluster/nodes/${encodeURIComponent(id)}/verify`);
+}
+
+export function getVerification(id: string): Call<IntegrityJson> {
+  return { ...verifyNode(id), method: 'GET' };
 }
 
 export function setLeader(partition: number | string, node: string): Call<{ partition: number; leader: string }> {

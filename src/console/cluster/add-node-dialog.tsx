@@ -50,8 +50,8 @@ export function AddNodeDialog({
           />
         )}
         <p>
-          The node joins automatically, and receives its share of the data without downtime. This page shows how
-          far that is.
+          The node joins automatically, and receives its share of the data without downtime. This page shows how far
+          that is.
           {isSecure && ' “cairn cert node” makes its certificate.'}
           {command.includes('KEY_FILE') &&
             ' Replace KEY_FILE with the path of its key file. Without keys, the node stores unencrypted data.'}
@@ -65,8 +65,8 @@ export function AddNodeDialog({
                 and either certificates or <code>--insecure</code>
               </>
             )}
-            . <code>ADDRESS</code> is the address of this machine in your network. Put it into <code>--cluster</code> too, if
-            the nodes have that option. Then open this dialog again.
+            . <code>ADDRESS</code> is the address of this machine in your network. Put it into <code>--cluster</code>{' '}
+            too, if the nodes have that option. Then open this dialog again.
           </p>
         )}
         {!isSecure && <p>--insecure lets others read the traffic, so use it only in a private network.</p>}

@@ -17,6 +17,7 @@ import { clusterError, currentCluster, currentHealth, readClusterAgain } from '.
 import { EncryptionTable } from './encryption-table.js';
 import { EtcdState } from './etcd-state.js';
 import { upgradeAdvice, type ClusterState } from './health.js';
+import { IntegrityTable } from './integrity-table.js';
 import { LastHour } from './last-hour.js';
 import { MirrorState } from './mirror-state.js';
 import { NodeTable } from './node-table.js';
@@ -54,6 +55,7 @@ export function ClusterView(): JSX.Element {
       {state.encryption !== null && <EncryptionTable progress={state.encryption} nodes={state.nodes} />}
       <LastHour state={state} />
       <PartitionMap state={state} />
+      <IntegrityTable nodes={state.nodes} />
       <EtcdState />
       <BackupState />
       <SlowRequests node={state.asked} />
@@ -71,8 +73,8 @@ export function ClusterView(): JSX.Element {
           }}
         >
           <p>
-            {state.asked} rewrites all its tables, without deleted, replaced and expired values that are older than
-            the history window. This frees disk space.
+            {state.asked} rewrites all its tables, without deleted, replaced and expired values that are older than the
+            history window. This frees disk space.
           </p>
           <p>
             It needs free space for a second copy of the tables. Requests are served meanwhile, but can take longer.

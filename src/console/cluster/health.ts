@@ -1,5 +1,7 @@
 import type { EncryptionProgress, MemberEntry, NodeMoves, NodeStatuses, ZoneStatus } from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
+import type { IntegrityJson } from '../../base/integrity-json.js';
+import { problemsOf, type NodeProblem } from '../../client/management/node-problems.js';
 
 /** The cluster version of release 0.1.1, whose nodes report none. */
 const UNREPORTED_VERSION = 5;
@@ -23,6 +25,9 @@ export interface NodeState {
   readonly sizeBytes: number | null;
   /** Null when it does not answer, or runs a release without encryption. */
   readonly encryption: EncryptionStatus | null;
+  /** Null if the node does not respond, or runs a release before 0.4.0. */
+  readonly integrity: IntegrityJson | null;
+  readonly problems: readonly NodeProblem[];
   /** Null while the cluster has no map. */
   readonly member: (MemberEntry & NodeMoves) | null;
 }
@@ -94,6 +99,8 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
         startedAtMs: itself?.startedAt === undefined ? null : Date.parse(itself.startedAt),
         sizeBytes: itself?.sizeBytes ?? null,
         encryption: itself?.encryption ?? null,
+        integrity: itself?.integrity ?? null,
+        problems: problemsOf(itself ?? seen ?? { id }),
         member: members.get(id) ?? null,
       };
     });
@@ -117,6 +124,9 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
   const all = `${partitions.length} partitions`;
   const names = listed(silent);
   const verb = silent.length === 1 ? 'does' : 'do';
+  const problems = nodes.flatMap((node) => node.problems);
+  const damage = problems.find(({ kind }) => kind === 'damaged');
+  if (damage !== undefined) return { level: 'bad', sentence: damage.summary, advice: quotingCommands(damage.advice) };
   if (leaderless > 0) {
     const part = leaderless === partitions.length ? `None of the ${all}` : `${leaderless} of ${all}`;
     const state = leaderless === partitions.length ? 'has a leader' : `${leaderless === 1 ? 'has' : 'have'} no leader`;
@@ -134,6 +144,7 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
       advice: `Start ${silent.length === 1 ? 'it' : 'them'} again. Until then, the loss of another node can make some data unavailable.`,
     };
   }
+  if (problems[0] !== undefined) return { level: 'warning', sentence: problems[0].summary, advice: problems[0].advice };
   const fewest = Math.min(...partitions.map(({ replicas }) => replicas.length));
   if (waiting + moving > 0) {
     return {

@@ -11,7 +11,10 @@ import { quotingCommands } from './health.js';
 const STATES = {
   copying: { level: 'moving', text: 'This mirror is copying the keys of its source.' },
   following: { level: 'good', text: 'This mirror replicates its source, and forwards writes to the source.' },
-  offline: { level: 'warning', text: 'This mirror cannot reach its source, so it serves only stale reads and watches.' },
+  offline: {
+    level: 'warning',
+    text: 'This mirror cannot reach its source, so it serves only stale reads and watches.',
+  },
   diverged: {
     level: 'bad',
     text: 'This mirror has diverged from its source. Save the writes that only this cluster has, and then start it with empty data directories.',
@@ -47,8 +50,8 @@ function UnfencedSource(): JSX.Element {
         Old source <span class="label bad">not fenced</span>
       </h2>
       <p class="note warning">
-        This cluster was promoted by force, and has not reached the old source since. The old source may still accept writes, which
-        will be lost: keep clients away from it.
+        This cluster was promoted by force, and has not reached the old source since. The old source may still accept
+        writes, which will be lost: keep clients away from it.
       </p>
       <p class="note">
         If the old source is permanently lost, run <code>cairn mirror forget --former-source</code>.

@@ -61,6 +61,12 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
                   </th>
                   <td title={node.reason ?? undefined}>
                     <StateLabel node={node} />
+                    {node.problems.map(({ kind, summary }) => (
+                      <span key={kind} title={summary}>
+                        {' '}
+                        <span class={kind === 'damaged' ? 'label bad' : 'label warning'}>{kind}</span>
+                      </span>
+                    ))}
                   </td>
                   <td class="number">{node.leads}</td>
                   <td class="number">{node.replicas}</td>

@@ -96,7 +96,8 @@ function PartitionDialog({
         <>
           <Select label="New leader" value={node} options={options} onChange={setNode} />
           <p>
-            The leader handles the writes of its partition. {node} stays the leader for 10 minutes, unless it stops or becomes unreachable. The transfer delays requests by a few milliseconds.
+            The leader handles the writes of its partition. {node} stays the leader for 10 minutes, unless it stops or
+            becomes unreachable. The transfer delays requests by a few milliseconds.
           </p>
         </>
       )}

@@ -18,6 +18,7 @@ import type { QueryOptions } from '../queries/query-options.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
 import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
+import type { IntegrityJson } from '../../base/integrity-json.js';
 
 /**
  * All that the protocols offer. HTTP and TCP adapters decode requests, call the service and encode
@@ -118,6 +119,7 @@ export interface NodeStatus {
   readonly version: string;
   readonly startedAtMs: number;
   readonly httpLibrary: string;
+  readonly integrity?: IntegrityJson;
   readonly dataDir: string;
   /** The host that others reach the node by, when there is one. */
   readonly advertiseHost?: string;

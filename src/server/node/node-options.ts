@@ -64,6 +64,7 @@ export interface NodeOptions
     readonly indexes?: IndexTuning;
     readonly backups?: Partial<BackupTuning>;
     readonly feeds?: Partial<FeedTuning>;
+    readonly scrubPassMs?: number;
     readonly mirror?: { readonly pageBytes: number };
     /** Wraps the transport of the groups. The simulator loses single messages there. */
     readonly carry?: (transport: RaftTransport) => RaftTransport;

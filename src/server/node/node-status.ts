@@ -6,9 +6,11 @@ import type { LocalNode } from './local-node.js';
 import type { ClusterHealth } from '../../replication/groups/health/cluster-health.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { NodeStatus } from '../../database/service/service.js';
+import type { IntegrityJson } from '../../base/integrity-json.js';
 
 interface StatusSources extends Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary' | 'dataDir' | 'peers'> {
   readonly node: LocalNode;
+  readonly integrity: IntegrityJson;
   readonly advertiseHost: string;
   readonly clusterVersion: Pick<ClusterVersion, 'current' | 'highest'>;
   /** Knows the partitions that other nodes hold. */
@@ -25,6 +27,7 @@ export function nodeStatus(options: StatusSources): NodeStatus {
     version: options.version,
     startedAtMs: options.startedAtMs,
     httpLibrary: options.httpLibrary,
+    integrity: options.integrity,
     dataDir: options.dataDir,
     advertiseHost: options.advertiseHost,
     clusterId: identity.clusterId,

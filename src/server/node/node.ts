@@ -47,6 +47,7 @@ import { IdempotencyReservations } from '../../database/writes/idempotency/reser
 import { claimIdentity } from './claim-identity.js';
 import { withDiscovered } from './discover-options.js';
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
+import { Integrity } from './integrity/integrity.js';
 import { enterFirstKey } from './keys-in-use.js';
 import { openLocalNode, type LocalNode } from './local-node.js';
 import type { NodeOptions } from './node-options.js';
@@ -77,6 +78,7 @@ export interface Node extends LocalNode, Reads {
   readonly indexes: Indexes;
   readonly access: Access;
   readonly etcd: Etcd;
+  readonly integrity: Integrity;
   readonly backups: Backups | null;
   readonly feeds: Feeds | null;
 }
@@ -186,6 +188,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const reads = openReads(context, transactions);
   const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
   const encryption = { status: (): EncryptionStatus => withBackupKey(local.encryption.status(), backups?.keyId) };
+  const integrity = new Integrity({ ...context, damage: local.engine.damage, passMs: options.tuning?.scrubPassMs });
   const localService = new NodeService({
     ...options,
     ...local,
@@ -201,6 +204,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
         ...options.about,
         node: { ...local, encryption },
         dataDir,
+        integrity: integrity.status(),
         advertiseHost: links.address().host,
         clusterVersion: version,
         peers: known.others.map((other) => peerStatus(peers, host.health, other)),
@@ -265,6 +269,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   mirror.start();
   indexes.start();
   await listen(options, links, host, membership);
+  void integrity.scrub.start();
   return {
     ...local,
     get isDiskHanging() {
@@ -284,6 +289,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     schemas,
     indexes,
     etcd,
+    integrity,
     backups: backups ?? null,
     feeds: feeds ?? null,
     async close() {
@@ -297,7 +303,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
       queries.close();
       watches.close();
       indexes.close();
-      await local.close();
+      await Promise.all([integrity.close(), local.close()]);
       transactions.close();
       membership.close();
       directory.close();

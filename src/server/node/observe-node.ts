@@ -19,6 +19,7 @@ import {
   observeWatches,
 } from '../observability/cluster-metrics.js';
 import { observeFeeds } from '../observability/feed-metrics.js';
+import { observeIntegrity, observeSlowness } from '../observability/health-metrics.js';
 import { observeMirror } from '../observability/mirror-metrics.js';
 import { delaySeconds, type LoopDelay, type LoopDelaySummary } from '../observability/loop-delay.js';
 import type { Metrics } from '../observability/metrics.js';
@@ -88,6 +89,8 @@ export function registerMetrics(node: Node, options: ObserveOptions): void {
   observeMoves(metrics, node.membership);
   observeZones(metrics, node.identity.clusterId, () => node.membership.zones);
   observeEncryption(metrics, () => node.encryption.status());
+  observeIntegrity(metrics, () => node.integrity.status(), node.engine.damage);
+  observeSlowness(metrics, () => node.host.health.slownessOf(node.identity.nodeId));
   observeVersion(metrics, node.version);
   observeAudit(metrics, audit);
   observeProcess(metrics, { service: node.service, clock, startedAtMs, diskSpace });

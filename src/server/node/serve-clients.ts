@@ -235,6 +235,7 @@ function openManagementPort(
     askStatus: (nodeId, timeoutMs) => node.peers.call(STATUS, nodeId, null, timeoutMs),
     askHistory: (nodeId, timeoutMs) => node.peers.call(HISTORY, nodeId, null, timeoutMs),
     upgrade: () => node.upgrade.run(),
+    integrity: node.integrity,
     compact: () => node.engine.compact(),
     history,
     recentSlowRequests: shared.slowRequests,

@@ -2,6 +2,7 @@ import type { ZoneStatus, ZoneWarning } from '../../../base/cluster-json.js';
 import type { FeedJson } from '../../../base/feed-json.js';
 import { AuthError } from '../../../client/errors.js';
 import * as calls from '../../../client/management/calls.js';
+import { problemsOf } from '../../../client/management/node-problems.js';
 import { encryptionProgress, usesEncryption } from '../../../server/api/management/encryption-progress.js';
 import { plainByDefault } from '../../../streams/backup/backup-keys.js';
 import { callManagement, fetchFeeds, UnsupportedError, type ManagementPort } from '../../connect/call-management.js';
@@ -41,7 +42,7 @@ export async function clusterFindings(call: ManagementPort): Promise<Finding[]> 
   try {
     const overview = await fetchOverview(call);
     const zones = overview.zones === undefined ? [] : zoneFindings(overview.zones);
-    return [versionFinding(overview), ...zones, ...encryptionFindings(overview)];
+    return [versionFinding(overview), ...zones, ...encryptionFindings(overview), ...nodeFindings(overview)];
   } catch (error) {
     if (error instanceof UsageError) throw error;
     return [{ check: VERSION_CHECK, status: 'warn', detail: messageOf(error) }];
@@ -53,6 +54,11 @@ function versionFinding(overview: Overview): Finding {
   const state = upgradeState(overview);
   if (state === null) return { check, status: 'warn', detail: 'the nodes run an earlier release than this command' };
   return { check, status: state.step === 'done' ? 'ok' : 'warn', detail: state.sentence };
+}
+
+function nodeFindings({ nodes }: Overview): Finding[] {
+  const problems = nodes.flatMap(problemsOf);
+  return problems.map(({ summary, advice }) => ({ check: 'nodes', status: 'warn', detail: `${summary}. ${advice}` }));
 }
 
 function encryptionFindings({ nodes }: Overview): Finding[] {

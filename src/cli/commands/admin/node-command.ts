@@ -7,6 +7,7 @@ import { addManagementOptions, callManagement, type ManagementOptions } from '..
 import { NotServingError, UsageError } from '../../exit-code.js';
 import { wholeValue } from '../../input/numbers.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
+import { defineVerify } from './cluster/verify.js';
 
 type Options = ManagementOptions & { readonly wait?: boolean };
 
@@ -25,6 +26,7 @@ Examples:
   cairn node weight n4 2              twice the data of a node of weight 1
   cairn node drain n2                 moves its data to other nodes; undrain reverses this
   cairn node remove n2                the same, then removes n2; also for a node that is lost
+  cairn node verify n2                checks all tables of n2 for damage
   cairn node lead n2 17               node n2 leads partition 17, and keeps it for 10 minutes`,
   );
   const add = (name: string, description: string): Command =>
@@ -55,6 +57,7 @@ Examples:
   add('lead <node> <partition>', 'make a node the leader of a partition; it must have a voting replica').action(
     (id: string, partition: string, options: Options) => lead(terminal, options, id, partition),
   );
+  defineVerify(add('verify', 'check all tables for damage'), terminal);
 }
 
 async function change(terminal: Terminal, options: Options, fields: NodeChange): Promise<void> {

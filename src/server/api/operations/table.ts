@@ -21,6 +21,7 @@ import { LOGIN } from './login.js';
 import { AUTH } from './management/auth.js';
 import { BACKUP } from './management/backup.js';
 import { CLUSTER } from './management/cluster.js';
+import { VERIFY } from './management/verify.js';
 import { COMPACT } from './management/compact.js';
 import { CONSOLE } from './management/console.js';
 import { DESCRIPTION } from './management/description.js';
@@ -97,6 +98,7 @@ const OPERATIONS = {
   health: HEALTH,
   cluster: CLUSTER,
   compact: COMPACT,
+  verify: VERIFY,
   history: RECENT_HISTORY,
   description: DESCRIPTION,
 } satisfies { readonly [B in Body]: Operation<B> } & Readonly<Record<string, HttpOperation>>;

@@ -207,3 +207,12 @@ test('watch looks again and goes on while there is no leader; the last look give
   assert.equal(out.trim().split('\n').length, 3);
   assert.equal(err.trim().split('\n').length, 3);
 });
+
+test('the status names a slow node and the cause', async (t) => {
+  const answer = answerOf('n1', [{ leader: 'n1' }]);
+  const slow = { cause: 'log', isRecovering: false } as const;
+  const nodes = answer.nodes.map((entry) => (entry.id === 'n2' ? { ...entry, slow } : entry));
+  const { code, out } = await runCli(['cluster', 'status', '--management', await node(t, { ...answer, nodes })]);
+  assert.equal(code, 0);
+  assert.match(out, /^n2 has slow disk writes\.[^]*^n2 +connected, slow /m);
+});

@@ -54,6 +54,7 @@ export async function startMemoryManagement(
     upgrade: unexpected,
     askStatus: unexpected,
     askHistory: unexpected,
+    integrity: { ofNode: unexpected },
     compact: unexpected,
     history: { samples: [] },
     recentSlowRequests: { items: [], thresholdMs: Infinity },

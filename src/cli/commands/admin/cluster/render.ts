@@ -1,4 +1,5 @@
 import type { ZoneEntry, ZoneStatus } from '../../../../base/cluster-json.js';
+import { problemsOf } from '../../../../client/management/node-problems.js';
 import { table } from '../../../terminal/output.js';
 import { upgradeState, type GroupView, type NodeView, type Overview } from './overview.js';
 
@@ -6,6 +7,8 @@ const MEBIBYTE = 1 << 20;
 const NODE_COLUMNS = ['NODE', 'STATE', 'LEADS', 'ROUND TRIP', 'VERSION', 'CAN RUN', 'UPTIME', 'SIZE'];
 /** The most partitions that are listed without --partitions. */
 const MAX_GROUPS = 5;
+/** The most damaged tables that are listed for a node. */
+const MAX_TABLES = 3;
 
 /**
  * Says what is wrong, then lists the nodes, their zones, and the partitions: all of them, or a few
@@ -45,11 +48,12 @@ function nodeTable({ nodes, zones }: Overview, isMoving: boolean, nowMs: number)
   );
 }
 
-/** Describes the unreachable nodes and the consequences. Returns '' if all nodes respond. */
+/** Describes unreachable, damaged and slow nodes, and the consequences. Returns '' if all nodes are healthy. */
 function causes({ nodes, failures, groups, withoutLeader }: Overview): string {
   const lines = [
     ...nodes.flatMap(({ id, reason }) => (reason === undefined ? [] : `no answer from ${id}: ${reason}\n`)),
     ...failures.map(({ endpoint, reason }) => `no answer from ${endpoint}: ${reason}\n`),
+    ...nodes.flatMap(problemLines),
   ];
   const down = nodesDown(nodes);
   const affected = groups.filter(({ replicas }) => replicas.some((id) => down.has(id))).length;
@@ -59,6 +63,23 @@ function causes({ nodes, failures, groups, withoutLeader }: Overview): string {
     lines.push(`${affected} of ${groups.length} partitions lack a replica; each has a leader\n`);
   }
   return lines.join('');
+}
+
+function problemLines(node: NodeView): string[] {
+  const { damagedTables = [], repairedReplicas = 0 } = node.integrity ?? {};
+  const replicas = repairedReplicas === 1 ? 'replica' : 'replicas';
+  return [
+    ...damagedTables.slice(0, MAX_TABLES).map(({ path, cause }) => `${node.id}: table ${path} is ${cause}\n`),
+    damagedTables.length > MAX_TABLES
+      ? `${node.id}: and ${damagedTables.length - MAX_TABLES} more; --json lists all\n`
+      : '',
+    ...problemsOf(node).map(({ summary, advice }) => `${summary}. ${advice}\n`),
+    repairedReplicas > 0 ? `${node.id} has repaired ${repairedReplicas} damaged ${replicas} since it started\n` : '',
+  ];
+}
+
+export function mebibytes(bytes: number): string {
+  return `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
 }
 
 function nodesDown(nodes: readonly NodeView[]): ReadonlySet<string> {
@@ -103,13 +124,14 @@ function largestLag({ followers }: GroupView): number | null {
 
 function nodeRow(node: NodeView, nowMs: number): string[] {
   const { id, state, partitionsLed, roundTripMs, version, highestVersion, startedAt, sizeBytes } = node;
+  const states = [state.replaceAll('_', ' '), ...problemsOf(node).map(({ kind }) => kind)];
   return [
-    ...[id, state.replaceAll('_', ' '), String(partitionsLed)],
+    ...[id, states.join(', '), String(partitionsLed)],
     roundTripMs === undefined ? '-' : `${roundTripMs.toFixed(1)} ms`,
     version ?? '-',
     String(highestVersion ?? '-'),
     startedAt === undefined ? '-' : duration(nowMs - Date.parse(startedAt)),
-    sizeBytes === undefined ? '-' : `${(sizeBytes / MEBIBYTE).toFixed(1)} MiB`,
+    sizeBytes === undefined ? '-' : mebibytes(sizeBytes),
   ];
 }
 

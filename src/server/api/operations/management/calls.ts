@@ -16,6 +16,7 @@ import type { Service } from '../../../../database/service/service.js';
 import type { RecentSlowRequests } from '../../../observability/slow-requests.js';
 import type { Members } from '../../management/members.js';
 import type { DataCalls } from '../data-calls.js';
+import type { IntegrityJson } from '../../../../base/integrity-json.js';
 
 /** The parts of a node that the management operations use. */
 export interface ManagementCalls extends DataCalls {
@@ -41,6 +42,7 @@ export interface ManagementCalls extends DataCalls {
   readonly upgrade: () => Promise<number>;
   /** Merges all tables; resolves when that is done. */
   readonly compact: () => Promise<unknown>;
+  readonly integrity: { ofNode(nodeId: string, request: { readonly start: boolean }): Promise<IntegrityJson> };
   readonly history: Pick<MetricsHistory, 'samples'>;
   readonly recentSlowRequests: Pick<RecentSlowRequests, 'items' | 'thresholdMs'>;
   /** Default: the node has no console. */

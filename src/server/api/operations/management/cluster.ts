@@ -1,5 +1,6 @@
 import { invalidRequest } from '../../../../base/errors.js';
 import { ZONE_WARNING_CODES, type ClusterStatus } from '../../../../base/cluster-json.js';
+import { SLOW_CAUSES } from '../../../../base/slowness.js';
 import type { ClusterResponse } from '../../../../replication/cluster/members/requests.js';
 import { MAX_AUDITED_ID_LENGTH } from '../../admission.js';
 import { clusterStatus, askAllNodes, nodeStatuses, withEncryptionOfAll } from '../../management/cluster-status.js';
@@ -19,6 +20,7 @@ import {
 } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
 import { Accepted, IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { integritySchema } from './verify.js';
 
 const PATH = '/api/v1/cluster';
 const MAX_BODY_BYTES = 4096;
@@ -48,12 +50,17 @@ const clusterNode = object(
       description: 'the highest cluster version that the node supports; absent if the node is unreachable',
     },
     encryption,
+    slow: {
+      ...object({ cause: { enum: SLOW_CAUSES }, isRecovering: boolean }),
+      description: 'present while the node is much slower than its peers, or is recovering from that',
+    },
     roundTripMs: {
       type: 'number',
       description: 'the round-trip time between this node and the responding node, as the median of recent pings',
     },
     version: { ...string, description: 'this field and the following fields are present only for the responding node' },
     startedAt: time,
+    integrity: integritySchema,
     sizeBytes: integer,
     storage: { type: 'object' },
   },

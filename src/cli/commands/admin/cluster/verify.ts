@@ -1,0 +1,150 @@
+import type { Command } from 'commander';
+import { setTimeout as after } from 'node:timers/promises';
+import type { IntegrityJson, VerificationJson } from '../../../../base/integrity-json.js';
+import { AuthError } from '../../../../client/errors.js';
+import * as calls from '../../../../client/management/calls.js';
+import { problemsOf } from '../../../../client/management/node-problems.js';
+import { callManagement, type ManagementOptions } from '../../../connect/call-management.js';
+import {
+  EXIT_CODES,
+  exitCodeOf,
+  messageOf,
+  NotFoundError,
+  NotServingError,
+  ReportedError,
+} from '../../../exit-code.js';
+import { say, writeRows, type Terminal } from '../../../terminal/output.js';
+import { startProgress } from '../../../terminal/progress.js';
+import { mebibytes } from './render.js';
+
+const POLL_MS = 250;
+/** A verification may take hours, so a short outage must not end the wait. */
+const MAX_SILENCE_MS = 30_000;
+/** Without a terminal, progress is printed as lines. */
+const PROGRESS_LINE_INTERVAL_MS = 10_000;
+
+interface Outcome extends Partial<IntegrityJson> {
+  readonly node: string;
+  readonly result: 'intact' | 'damaged' | 'unverified';
+  readonly error?: string;
+  readonly exitCode: number;
+}
+
+export function defineVerify(command: Command, terminal: Terminal): void {
+  command
+    .argument('[node...]', 'default: all nodes, one after another')
+    .addHelpText(
+      'after',
+      `
+A node reads all its tables and verifies their checksums, while it continues to serve. It repairs
+any damage from other replicas. Each node also does this in the background, once a week.
+
+The command needs an administrator. Ctrl-C does not stop the verification on the current node.
+The exit code is 7 if damage was found, even if it has been repaired. Otherwise it is 6 if a node
+did not respond, and 1 if a node could not check all its tables.
+
+Examples:
+  cairn node verify
+  cairn node verify n2 -o json`,
+    )
+    .action(runVerify.bind(null, terminal));
+}
+
+async function runVerify(terminal: Terminal, given: readonly string[], options: ManagementOptions): Promise<void> {
+  const outcomes: Outcome[] = [];
+  for (const node of await chooseNodes(given, options)) {
+    const outcome = await verifyNode(terminal, node, options);
+    if (outcome.error !== undefined) say(terminal, `${node}: ${outcome.error}`);
+    outcomes.push(outcome);
+  }
+  const json = outcomes.map(({ exitCode: _, ...outcome }) => outcome);
+  await writeRows(terminal, options.output, json, ['NODE', 'RESULT', 'TABLES', 'SIZE', 'DAMAGED'], outcomes.map(rowOf));
+  const exitCode = Math.max(...outcomes.map((outcome) => outcome.exitCode));
+  if (exitCode !== EXIT_CODES.ok) throw new ReportedError(exitCode);
+}
+
+async function chooseNodes(given: readonly string[], options: ManagementOptions): Promise<string[]> {
+  const { nodeId, nodes } = await callManagement(options, calls.getCluster);
+  if (nodes[0]?.integrity === undefined) {
+    throw new Error(
+      `node ${nodeId} cannot verify tables; upgrade it to release 0.4.0 or later, or connect to another node`,
+    );
+  }
+  const all = nodes.map(({ id }) => id).toSorted();
+  const unknown = given.find((id) => !all.includes(id));
+  if (unknown !== undefined)
+    throw new NotFoundError(`the cluster has no node "${unknown}"; its nodes are ${all.join(', ')}`);
+  return given.length === 0 ? all : [...new Set(given)];
+}
+
+async function verifyNode(terminal: Terminal, node: string, options: ManagementOptions): Promise<Outcome> {
+  let integrity: IntegrityJson;
+  try {
+    const { verification } = await callManagement(options, calls.verifyNode(node));
+    integrity = await followVerification(terminal, node, verification!, options);
+  } catch (error) {
+    if (error instanceof AuthError) throw error;
+    return { node, result: 'unverified', error: messageOf(error), exitCode: exitCodeOf(error) };
+  }
+  const { damagedTables, error } = integrity.verification!;
+  const details = { ...integrity, ...(error !== null && { error }) };
+  const [problem] = problemsOf({ id: node, integrity });
+  if (damagedTables.length > 0 || problem !== undefined) {
+    for (const { message } of damagedTables) say(terminal, `${node}: ${message}`);
+    say(
+      terminal,
+      problem ? `${problem.summary}. ${problem.advice}` : `${node} has repaired the damage. Check the disk.`,
+    );
+    return { node, result: 'damaged', ...details, exitCode: EXIT_CODES.damaged };
+  }
+  if (error !== null) return { node, result: 'unverified', ...details, exitCode: EXIT_CODES.error };
+  return { node, result: 'intact', ...details, exitCode: EXIT_CODES.ok };
+}
+
+/** Shows the progress until the verification has finished. */
+async function followVerification(
+  terminal: Terminal,
+  node: string,
+  { totalTables, totalBytes }: VerificationJson,
+  options: ManagementOptions,
+): Promise<IntegrityJson> {
+  say(
+    terminal,
+    `${node}: verifying ${totalTables} ${totalTables === 1 ? 'table' : 'tables'}, ${mebibytes(totalBytes)}`,
+  );
+  const bar = startProgress(terminal, node, totalTables);
+  let printedAtMs = performance.now();
+  try {
+    for (;;) {
+      const integrity = await poll(node, options);
+      const { verification } = integrity;
+      if (verification === null) throw new NotServingError('the node has restarted; run the command again');
+      if (verification.state !== 'running') return integrity;
+      bar.update(verification.checkedTables);
+      if (terminal.stderr.isTTY !== true && performance.now() - printedAtMs >= PROGRESS_LINE_INTERVAL_MS) {
+        say(terminal, `${node}: ${verification.checkedTables} of ${totalTables} tables`);
+        printedAtMs = performance.now();
+      }
+    }
+  } finally {
+    bar.stop();
+  }
+}
+
+async function poll(node: string, options: ManagementOptions): Promise<IntegrityJson> {
+  const deadlineMs = performance.now() + MAX_SILENCE_MS;
+  for (;;) {
+    await after(POLL_MS);
+    try {
+      return await callManagement(options, calls.getVerification(node));
+    } catch (error) {
+      if (!(error instanceof NotServingError) || performance.now() > deadlineMs) throw error;
+    }
+  }
+}
+
+function rowOf({ node, result, verification }: Outcome): string[] {
+  if (!verification) return [node, result, '-', '-', '-'];
+  const { checkedTables, checkedBytes, damagedTables } = verification;
+  return [node, result, String(checkedTables), mebibytes(checkedBytes), String(damagedTables.length)];
+}

@@ -1,0 +1,59 @@
+// Describes damaged and slow nodes, in the same words for the `cairn` command and the console.
+
+import type { NodeEntry } from '../../base/cluster-json.js';
+import type { DamagedReplicaJson, IntegrityJson } from '../../base/integrity-json.js';
+import type { Slowness } from '../../base/slowness.js';
+
+export interface NodeProblem {
+  readonly kind: 'damaged' | 'repairing' | 'slow';
+  readonly summary: string;
+  readonly advice: string;
+}
+
+const MAX_LISTED_PARTITIONS = 8;
+const SLOW_CAUSES: Readonly<Record<Slowness['cause'], string>> = {
+  log: 'slow disk writes',
+  tables: 'slow disk reads',
+  cpu: 'too little CPU',
+  network: 'a slow or lossy network',
+  disk_full: 'a full disk',
+};
+
+/** The most serious problem comes first. */
+export function problemsOf({ id, integrity, slow }: Pick<NodeEntry, 'id' | 'integrity' | 'slow'>): NodeProblem[] {
+  return [...(integrity ? damageProblems(id, integrity) : []), ...(slow ? [slowProblem(id, slow)] : [])];
+}
+
+function damageProblems(id: string, { damagedTables, damagedReplicas }: IntegrityJson): NodeProblem[] {
+  if (damagedReplicas.some(({ state }) => state === 'needs_upgrade')) {
+    const advice = 'Repairs need cluster version 15. Upgrade all nodes, and run `cairn cluster upgrade`.';
+    return [{ kind: 'damaged', summary: `${id} has damaged data in ${groupNames(damagedReplicas)}`, advice }];
+  }
+  const waiting = damagedReplicas.filter(({ state }) => state === 'waiting');
+  if (waiting.length > 0) {
+    const summary = `${id} has damaged data in ${groupNames(waiting)}, and no intact replica to copy from`;
+    const advice =
+      'Start any nodes that are down. If no intact replica exists, restore a backup or use `cairn salvage`.';
+    return [{ kind: 'damaged', summary, advice }];
+  }
+  if (damagedReplicas.length + damagedTables.length === 0) return [];
+  const work =
+    damagedReplicas.length > 0
+      ? `repairing ${groupNames(damagedReplicas)} from other nodes`
+      : 'removing damaged tables';
+  return [{ kind: 'repairing', summary: `${id} is ${work}`, advice: 'The repair is automatic. Check the disk.' }];
+}
+
+function groupNames(replicas: readonly DamagedReplicaJson[]): string {
+  const partitions = replicas.flatMap(({ partition }) => partition ?? []);
+  const names = partitions.length < replicas.length ? ['the meta group'] : [];
+  if (partitions.length > MAX_LISTED_PARTITIONS) names.push(`${partitions.length} partitions`);
+  else if (partitions.length > 0) names.push(`partition${partitions.length === 1 ? '' : 's'} ${partitions.join(', ')}`);
+  return names.join(' and ');
+}
+
+function slowProblem(id: string, { cause, isRecovering }: Slowness): NodeProblem {
+  // A newer node may report a cause that this program does not know.
+  const summary = `${id} ${isRecovering ? 'is recovering from' : 'has'} ${SLOW_CAUSES[cause] ?? cause}`;
+  return { kind: 'slow', summary, advice: 'Healthy nodes lead in its place until it has been healthy for a while.' };
+}

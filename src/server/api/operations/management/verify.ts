@@ -1,0 +1,61 @@
+import { array, described, inPath, integer, object, problem, string, time, type Schema } from '../openapi-parts.js';
+import { Accepted, decodedName, IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
+
+const damagedTables = array(
+  object({ path: string, cause: { enum: ['corrupt', 'missing', 'truncated', 'unreadable'] }, message: string }),
+);
+const damagedReplica = object({
+  partition: { type: ['integer', 'null'], description: 'null for the meta group' },
+  state: {
+    enum: ['repairing', 'waiting', 'needs_upgrade'],
+    description: 'waiting: no intact replica is available; needs_upgrade: the cluster version is below 15',
+  },
+});
+const verification = object({
+  state: { enum: ['running', 'finished'] },
+  startedAt: time,
+  totalTables: integer,
+  totalBytes: integer,
+  checkedTables: integer,
+  checkedBytes: integer,
+  damagedTables: { ...damagedTables, description: 'includes tables that have been repaired since' },
+  error: { type: ['string', 'null'], description: 'why a table could not be checked' },
+});
+
+/** The schema of `IntegrityJson`. */
+export const integritySchema: Schema = object({
+  damagedTables,
+  damagedReplicas: array(damagedReplica),
+  repairedReplicas: { ...integer, description: 'counted since the node started' },
+  verifiedAt: { ...time, type: ['string', 'null'], description: 'when the node last finished reading all tables' },
+  verification: { ...verification, type: ['object', 'null'], description: 'the latest since the node started' },
+});
+
+const ROUTE = { path: '/api/v1/cluster/nodes/{id}/verify', parameters: [inPath('id')], argument: decodedName };
+const PROBLEMS: Schema = {
+  404: problem('node_not_found'),
+  501: problem('not_implemented: the node runs a release before 0.4.0'),
+  503: problem('unavailable: the node does not respond'),
+};
+
+export const VERIFY = managementOperation(
+  jsonRoute({
+    ...ROUTE,
+    ...IDEMPOTENT,
+    method: 'post',
+    operationId: 'verifyNode',
+    summary: 'Start verifying all tables of a node',
+    description: 'If a verification is already running, no second one starts. Poll the same path for the progress.',
+    responses: { 202: described('the verification has started', integritySchema), ...PROBLEMS },
+    answer: async ({ argument }, { integrity }) => new Accepted(await integrity.ofNode(argument, { start: true })),
+  }),
+  jsonRoute({
+    ...ROUTE,
+    right: 'metrics',
+    method: 'get',
+    operationId: 'nodeVerification',
+    summary: "Get the progress of a node's verification, and its known damage",
+    responses: { 200: described('the verification, damage and repairs', integritySchema), ...PROBLEMS },
+    answer: ({ argument }, { integrity }) => integrity.ofNode(argument, { start: false }),
+  }),
+);

@@ -1,0 +1,125 @@
+// Reports the damage of this node, and verifies all its tables on request. A verification may take hours, so the
+// request only starts it, and the caller polls for the progress. Any node passes both calls on to the node concerned.
+
+import { errorMessage } from '../../../base/error-message.js';
+import { CairnError } from '../../../base/errors.js';
+import type {
+  DamagedReplicaJson,
+  DamagedTableJson,
+  IntegrityJson,
+  VerificationJson,
+} from '../../../base/integrity-json.js';
+import { peerWire } from '../../../encoding/codec/peer-protocol.js';
+import type { ClusterContext } from '../../../replication/cluster/context.js';
+import type { Group } from '../../../replication/groups/group.js';
+import { jsonCodec, type Rpc } from '../../../replication/peers/rpc.js';
+import { bytesOf, Scrub, type ScrubOptions } from './scrub.js';
+
+const RPC_TIMEOUT_MS = 3000;
+
+const VERIFY: Rpc<{ readonly start: boolean }, IntegrityJson> = {
+  number: peerWire.Rpc.VERIFY,
+  request: jsonCodec('a request to verify tables'),
+  response: jsonCodec('the integrity of a node'),
+};
+
+export type IntegrityOptions = ScrubOptions &
+  Pick<ClusterContext, 'nodeId' | 'host' | 'features' | 'others' | 'ask' | 'serve'>;
+
+export class Integrity {
+  readonly scrub: Scrub;
+  readonly #options: IntegrityOptions;
+  #verification: VerificationJson | null = null;
+  #isClosed = false;
+
+  constructor(options: IntegrityOptions) {
+    this.#options = options;
+    this.scrub = new Scrub(options);
+    options.serve(VERIFY, (request) => this.ofNode(options.nodeId, request));
+  }
+
+  status(): IntegrityJson {
+    const { verifiedAtMs } = this.scrub;
+    return {
+      damagedTables: this.#damagedTables(),
+      damagedReplicas: this.#damagedReplicas(),
+      repairedReplicas: this.#options.host.tableRepairs.repairedCount,
+      verifiedAt: verifiedAtMs === 0 ? null : new Date(verifiedAtMs).toISOString(),
+      verification: this.#verification,
+    };
+  }
+
+  /** Returns the status of any node. With `start`, that node begins a verification unless one is running. */
+  async ofNode(nodeId: string, request: { readonly start: boolean }): Promise<IntegrityJson> {
+    const { nodeId: ownId, others, ask } = this.#options;
+    if (nodeId === ownId) {
+      if (request.start && this.#verification?.state !== 'running') void this.#verifyAll();
+      return this.status();
+    }
+    if (!others().includes(nodeId)) {
+      throw new CairnError('node_not_found', `the cluster has no node "${nodeId.slice(0, 100)}"`);
+    }
+    return ask(VERIFY, nodeId, request, RPC_TIMEOUT_MS).catch((cause: CairnError) => {
+      if (cause.code !== 'not_implemented')
+        throw new CairnError('unavailable', `node ${nodeId} does not respond`, { cause });
+      throw new CairnError(cause.code, `node ${nodeId} cannot verify its tables; upgrade it to release 0.4.0 or later`);
+    });
+  }
+
+  close(): Promise<void> {
+    this.#isClosed = true;
+    return this.scrub.close();
+  }
+
+  /** Verifies one table at a time, so that the other workers remain free for compactions and repairs. */
+  async #verifyAll(): Promise<void> {
+    const { damage, clock, logger } = this.#options;
+    const tables = damage.liveTables();
+    const progress: { -readonly [Key in keyof VerificationJson]: VerificationJson[Key] } = {
+      state: 'running',
+      startedAt: new Date(clock.wallMs()).toISOString(),
+      totalTables: tables.length,
+      totalBytes: bytesOf(tables),
+      checkedTables: 0,
+      checkedBytes: 0,
+      damagedTables: [],
+      error: null,
+    };
+    this.#verification = progress;
+    // A repair may remove a damaged table before the verification ends, so damage is collected as it appears.
+    const found = new Map<string, DamagedTableJson>();
+    const collect = (): void => {
+      for (const table of this.#damagedTables()) found.set(table.path, table);
+      progress.damagedTables = [...found.values()];
+    };
+    const unsubscribe = damage.onChange(collect);
+    for (const { fileNumber, sizeBytes } of tables) {
+      if (this.#isClosed) return unsubscribe();
+      try {
+        await damage.verify(fileNumber);
+        progress.checkedTables++;
+        progress.checkedBytes += sizeBytes;
+      } catch (error) {
+        progress.error ??= errorMessage(error);
+      }
+    }
+    unsubscribe();
+    collect();
+    progress.state = 'finished';
+    if (progress.error === null) this.scrub.markVerified();
+    logger.info({ ...progress, damagedTables: found.size }, 'the verification of the tables has finished');
+  }
+
+  #damagedTables(): DamagedTableJson[] {
+    return this.#options.damage.tables.map(({ path, cause, message }) => ({ path, cause, message }));
+  }
+
+  #damagedReplicas(): DamagedReplicaJson[] {
+    const { host, features, others } = this.#options;
+    const inState = (groups: readonly Group[], state: DamagedReplicaJson['state']): DamagedReplicaJson[] =>
+      groups.map((group) => ({ partition: group === host.meta ? null : group.partition, state }));
+    const needsUpgrade = !features.has('table-repair') && others().length > 0;
+    const { repairing, unrepairable } = host.tableRepairs;
+    return [...inState(repairing, 'repairing'), ...inState(unrepairable, needsUpgrade ? 'needs_upgrade' : 'waiting')];
+  }
+}

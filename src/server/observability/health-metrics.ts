@@ -1,0 +1,44 @@
+import type { IntegrityJson } from '../../base/integrity-json.js';
+import { SLOW_CAUSES, type Slowness } from '../../base/slowness.js';
+import { samplesBy } from './durations.js';
+import type { Metrics } from './metrics.js';
+
+/** Adds the damage of this node, its repairs, and its scrub. */
+export function observeIntegrity(
+  metrics: Metrics,
+  status: () => IntegrityJson,
+  damage: { readonly foundCount: number },
+): void {
+  const replicasIn = (state: string): number => status().damagedReplicas.filter((each) => each.state === state).length;
+  metrics.gaugeOf(
+    'cairn_damaged_tables',
+    'Damaged tables that this node still has',
+    () => status().damagedTables.length,
+  );
+  metrics.counterOf('cairn_damaged_tables_found_total', 'Damaged tables found', () => damage.foundCount);
+  metrics.gauge(
+    'cairn_damaged_replicas',
+    'Damaged replicas by state: repairing, waiting (no intact replica is available) or needs_upgrade',
+    ['state'],
+    () =>
+      samplesBy('state', {
+        repairing: replicasIn('repairing'),
+        waiting: replicasIn('waiting'),
+        needs_upgrade: replicasIn('needs_upgrade'),
+      }),
+  );
+  metrics.counterOf('cairn_repaired_replicas_total', 'Damaged replicas repaired', () => status().repairedReplicas);
+  metrics.gaugeOf(
+    'cairn_tables_verified_timestamp_seconds',
+    'When the scrub or a verification last finished reading all tables, in seconds since 1970; 0 if never',
+    () => new Date(status().verifiedAt ?? 0).getTime() / 1000,
+  );
+}
+
+export function observeSlowness(metrics: Metrics, slowness: () => Slowness | null): void {
+  const help =
+    '1 while this node is much slower than its peers or is recovering, by cause: cpu, log, tables, network or disk_full';
+  metrics.gauge('cairn_node_slow', help, ['cause'], () =>
+    SLOW_CAUSES.map((cause) => ({ labels: { cause }, value: Number(slowness()?.cause === cause) })),
+  );
+}

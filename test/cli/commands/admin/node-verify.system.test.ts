@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { Cluster } from '../../../integration/cluster-processes.js';
+import { afterwards, inParallel, temporaryDirectory, until } from '../../../integration/data-directory.js';
+import { GuardedNode } from '../../../server/node/guarded-node.js';
+import { runCli, type Ran } from '../../run-cli.js';
+
+const addressOf = (cluster: Cluster, name: string): string =>
+  `${cluster.host}:${cluster.servers.get(name)!.managementPort}`;
+const cairn = (cluster: Cluster, words: string): Promise<Ran> =>
+  runCli([...words.split(' '), '--management', addressOf(cluster, 'n1')]);
+
+/** Each node has all its data in one table. */
+async function startWithTables(t: TestContext, members: readonly string[]): Promise<Cluster> {
+  const cluster = await Cluster.start(temporaryDirectory(t), { members, partitions: 2 });
+  afterwards(t, () => cluster.stopAll());
+  await cluster.whole();
+  await inParallel(40, 8, async (i) => {
+    await cluster.call('n1', 'PUT', `/api/v1/kv/key${i}`, JSON.stringify({ value: randomBytes(4000).toString('hex') }));
+  });
+  for (const name of members) await fetch(`http://${addressOf(cluster, name)}/api/v1/compact`, { method: 'POST' });
+  return cluster;
+}
+
+/** Returns the path of the table. */
+function flipBit(dataDir: string): string {
+  const path = join(dataDir, 'tables', readdirSync(join(dataDir, 'tables')).toSorted().at(-1)!);
+  const bytes = readFileSync(path);
+  bytes[bytes.length >> 2]! ^= 1;
+  writeFileSync(path, bytes, { flag: 'r+' });
+  return path;
+}
+
+test('node verify finds a flipped bit on another node, which then repairs itself', async (t) => {
+  const cluster = await startWithTables(t, ['n1', 'n2', 'n3']);
+  const path = flipBit(cluster.directory('n2'));
+  const found = await cairn(cluster, 'node verify');
+  assert.equal(found.code, 7, found.err);
+  assert.match(found.out, /n1 +intact .*\nn2 +damaged .* 1\nn3 +intact/);
+  assert.ok(found.err.includes(path), found.err);
+  await until('n2 is intact', async () => (await cairn(cluster, 'node verify n2')).code === 0);
+  assert.match((await cairn(cluster, 'cluster status')).out, /n2 has repaired 1 damaged replica since/);
+  assert.match((await cluster.manage('n2', '/metrics')).body, /^cairn_repaired_replicas_total 1$/m);
+
+  assert.equal((await cairn(cluster, 'node verify n1 n9')).code, 3);
+  assert.equal((await cluster.manage('n1', '/api/v1/cluster/nodes/n9/verify')).status, 404);
+  await cluster.stopNode('n2', 'SIGKILL');
+  const partial = await cairn(cluster, 'node verify');
+  assert.equal(partial.code, 6);
+  assert.match(partial.out, /n2 +unverified .*\nn3 +intact/);
+});
+
+test('a single node reports damage that it cannot repair, also after a restart', async (t) => {
+  const cluster = await startWithTables(t, ['n1']);
+  flipBit(cluster.directory('n1'));
+  assert.match((await cairn(cluster, 'node verify')).err, /no intact replica.*cairn salvage/);
+  await cluster.stopNode('n1', 'SIGTERM');
+  await cluster.startNode('n1');
+  await until('the damage is shown', async () =>
+    /n1 +serving, damaged/.test((await cairn(cluster, 'cluster status')).out),
+  );
+  assert.match((await cluster.manage('n1', '/metrics')).body, /^cairn_damaged_replicas\{state="waiting"\} 1$/m);
+});
+
+test('only an administrator may start a verification, and the audit log names the node', async (t) => {
+  const auditLog = join(temporaryDirectory(t), 'audit.log');
+  const node = await GuardedNode.start(t, ['--audit-log', auditLog]);
+  await node.admin('PUT', 'roles/metrics', { allow: [{ cluster: ['metrics'] }] });
+  await node.admin('PUT', 'users/ann', { password: 'correct horse', roles: ['metrics'] });
+  for (const [user, code] of [
+    ['ann', 5],
+    ['root', 0],
+  ] as const) {
+    const { token } = await node.admin('POST', 'tokens', { user });
+    const ran = await runCli([
+      'node',
+      'verify',
+      '--management',
+      `127.0.0.1:${node.running.managementPort}`,
+      '--token',
+      String(token),
+    ]);
+    assert.equal(ran.code, code, ran.err);
+  }
+  await until('the call is recorded', () =>
+    /^(?=.*POST[^"]*verify)(?=.*"root")(?=.*"id":"n1")/m.test(readFileSync(auditLog, 'utf8')),
+  );
+});
