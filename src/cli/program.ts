@@ -3,12 +3,11 @@
 // summaries, and imports the module of a subcommand when the command line names it.
 
 import { readFileSync } from 'node:fs';
-import { Command } from 'commander';
+import { Command, Help, type Option } from 'commander';
 import { mayNameOptions } from '../server/config/option-names.js';
 import { AuthError } from '../client/errors.js';
 import { checkArguments } from './input/arguments.js';
 import { commandName } from './command-name.js';
-import { groupWithConnectionLast } from './connect/connection-help.js';
 import { exitCodeOf, messageOf, ReportedError, UsageError } from './exit-code.js';
 import { commandInsteadOf, IMPOSSIBLE_SUBCOMMANDS, SUBCOMMAND_INSTEAD } from './foreign-commands.js';
 import { colour, guardTerminal, say, warn, type Terminal } from './terminal/output.js';
@@ -292,7 +291,7 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
     .description('Cairn, a distributed JSON key/value store')
     .version(version)
     .showHelpAfterError('(see --help)')
-    .configureHelp({ groupItems: groupWithConnectionLast })
+    .configureHelp({ groupItems: groupWithOwnOptionsFirst })
     .exitOverride()
     .hook('preAction', async (_, command) => {
       // `serve` warns in its log.
@@ -347,6 +346,16 @@ Examples:
   program.helpCommand(true);
   trackRepeatedFlags(program);
   return program;
+}
+
+/** Commander orders help groups by their first definition, and many commands define their connection options first. */
+function groupWithOwnOptionsFirst<T extends Command | Option>(
+  defined: T[],
+  visible: T[],
+  headingOf: (item: T) => string,
+): Map<string, T[]> {
+  const groups = [...new Help().groupItems(defined, visible, headingOf)];
+  return new Map(groups.toSorted(([a], [b]) => Number(b === 'Options:') - Number(a === 'Options:')));
 }
 
 /** Warns of CAIRN_ variables that have no effect. `serve` does so in its log. */

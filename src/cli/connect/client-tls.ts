@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
-import { connectionOption } from './connection-help.js';
 import type { ClientOptions } from '../../client/index.js';
 import { UsageError } from '../exit-code.js';
-import { addTrustOptions, readPem, trustOf, type TlsOptions } from './fetch-node.js';
+import { addTrustOptions, connectionOption, readPem, trustOf, type TlsOptions } from './fetch-node.js';
 
 export interface ClientTlsOptions extends TlsOptions {
   readonly tlsCert?: string;

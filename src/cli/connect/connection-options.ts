@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { connectionOption } from './connection-help.js';
+import { connectionOption } from './fetch-node.js';
 import { addClientTlsOptions, type ClientTlsOptions } from './client-tls.js';
 import { OUTPUT_FORMATS, type OutputFormat } from '../terminal/output.js';
 import { milliseconds } from '../input/numbers.js';

@@ -3,7 +3,6 @@ import { request } from 'node:https';
 import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { connectionOption } from './connection-help.js';
 import { decodeAsciiFormat } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
 
@@ -19,6 +18,11 @@ export const PUBLIC_AUTHORITIES = 'system';
 /** HTTP ports ignore client certificates. */
 export const NO_CLIENT_CERTIFICATE =
   'this command uses HTTP, which authenticates with a token, not with a client certificate';
+
+/** An option that says how to reach a cluster. The help lists these options after those of the command itself. */
+export function connectionOption(flags: string, description: string): Option {
+  return new Option(flags, description).helpGroup('Connection options:');
+}
 
 /** Adds the options that locate the nodes (take-target.ts) and verify their certificates. */
 export function addTrustOptions(command: Command): Command {

@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
-import { connectionOption } from './connection-help.js';
 import { isToken, noToken, readTokenFile } from '../../platform/secrets/token-file.js';
 import { UsageError } from '../exit-code.js';
-import { addTlsOption, type TlsOptions } from './fetch-node.js';
+import { addTlsOption, connectionOption, type TlsOptions } from './fetch-node.js';
 import { warn, type Terminal } from '../terminal/output.js';
 
 /** What a command needs to talk to nodes with TLS and authentication. */

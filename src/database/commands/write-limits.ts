@@ -80,7 +80,11 @@ export function entryProblem(bytes: number, indexRows: number, maxEntryBytes: nu
 }
 
 export function tooLarge(found: number, maxEntryBytes: number): CairnError {
-  return new CairnError('too_large', `expected at most ${maxEntryBytes} bytes for one partition, found ${found}`, {
-    extra: { maxEntryBytes },
-  });
+  return new CairnError(
+    'too_large',
+    `expected at most ${maxEntryBytes} bytes for one partition, found ${found}; write fewer keys at once`,
+    {
+      extra: { maxEntryBytes },
+    },
+  );
 }

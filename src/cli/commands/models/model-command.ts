@@ -87,7 +87,7 @@ export function defineModel(model: Command, terminal: Terminal): void {
     .argument('[version]', 'a version that is not current; without it, all versions', wholeNumber(1))
     .action(del.bind(null, terminal));
   add('predict <name> [key...]', 'run a model on stored values, or on values that you give', 'json')
-    .option('--value <json>', 'a value instead of keys; may be repeated', repeated(String))
+    .option('--value <json>', 'a JSON value to run the model on, instead of keys; may be repeated', repeated(String))
     .addOption(
       new Option('--file <file>', 'a JSON array of values instead of keys; - is standard input').conflicts('value'),
     )
