@@ -98,7 +98,7 @@ const OF_ORDINARY_RUNS = [
   'majorities that did without a node',
   'logs that lost their tail',
   'disks set back',
-  'reads of damaged blocks refused',
+  'damaged replicas replaced',
   'ranges open across a snapshot',
   'pauses that outlasted a data directory',
   'one wrong clock of two',

@@ -6,6 +6,7 @@ import { isJsonPath } from '../../encoding/json/filter/path.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import type { Setting } from '../../replication/cluster/settings.js';
 import type { Index, IndexDefinition } from '../commands/index-rows.js';
+import { unlessDamaged } from '../../replication/groups/damage-refusal.js';
 import type { Group } from '../../replication/groups/group.js';
 import { indexNotFound, parseIndexDefinition } from '../index-catalog/index-definitions.js';
 import { indexNamed, withIndex, withoutIndex, type SchemaSet } from '../schemas/schema-set.js';
@@ -167,7 +168,7 @@ export class Indexes {
     const groups = this.#options.host.groups.filter(({ isPresent }) => isPresent);
     const ready: number[][] = [];
     for (const id of ids) {
-      const revisions = await Promise.all(groups.map(async (group) => this.#replicas.readyAt(group, id)));
+      const revisions = await Promise.all(groups.map((group) => unlessDamaged([group], this.#replicas.readyAt(group, id), Infinity)));
       ready.push(groups.flatMap(({ partition }, i) => (revisions[i] === Infinity ? [] : [partition])));
     }
     return { ready };

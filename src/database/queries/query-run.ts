@@ -177,7 +177,7 @@ export class QueryRun implements PageReader {
     const groups: Group[] = [];
     for (const partition of partitions) {
       const group = this.#options.host.groups[partition]!;
-      if (group.isPresent && group.appliedIndex >= indexes.get(partition)!) groups.push(group);
+      if (group.isPresent && !group.awaitsRepair && group.appliedIndex >= indexes.get(partition)!) groups.push(group);
     }
     const { maySee } = this.#client;
     return {

@@ -12,7 +12,7 @@ import { partitionOfRange } from '../../base/placement.js';
 import type { PartRange } from '../../encoding/codec/part-protocol.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Clock } from '../../ports/clock.js';
-import { isCorruption } from '../../replication/groups/damage-refusal.js';
+import { isCorruption } from '../../storage/engine/damage/read-errors.js';
 import type { Group } from '../../replication/groups/group.js';
 import { readAt, type TimestampPins } from './timestamp-pins.js';
 import type { PartReads, WantedKey } from './parts/part-reads.js';

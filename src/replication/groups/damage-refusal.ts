@@ -1,9 +1,6 @@
 import { CairnError } from '../../base/errors.js';
+import { isCorruption } from '../../storage/engine/damage/read-errors.js';
 import type { Group } from './group.js';
-
-export function isCorruption(error: unknown): error is CairnError {
-  return error instanceof CairnError && error.code === 'corruption';
-}
 
 /**
  * Converts the `corruption` of a read in these groups to `not_ready` if an intact replica takes over, so that the request
@@ -13,6 +10,16 @@ export function isCorruption(error: unknown): error is CairnError {
 export function refusalIfDamaged<E>(groups: readonly Group[], error: E): E | CairnError {
   const group = isCorruption(error) ? groups.find(({ raft }) => raft.isWithdrawn) : undefined;
   return group === undefined ? error : beingRepaired(group);
+}
+
+/** Resolves with `fallback` if the read meets damage in these groups, and an intact replica takes over. */
+export async function unlessDamaged<T>(groups: readonly Group[], read: T | Promise<T>, fallback: T): Promise<T> {
+  try {
+    return await read;
+  } catch (error) {
+    if (refusalIfDamaged(groups, error) === error) throw error;
+    return fallback;
+  }
 }
 
 export function beingRepaired({ name }: Group): CairnError {

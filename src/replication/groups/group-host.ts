@@ -31,7 +31,7 @@ import { Ticking } from './host/ticking.js';
 import { TurnLoop, type TurnLoopOptions } from './host/turn-loop.js';
 import { WriteOrigins } from './host/write-origins.js';
 import { Proposing } from './host/proposing.js';
-import { MAX_WAITING_BYTES, TableRepairs } from './recovery/table-repairs.js';
+import { TableRepairs } from './recovery/table-repairs.js';
 import type { BulkSource, SnapshotStreams } from './snapshot-streams.js';
 import { settling, type Done } from './waiters.js';
 
@@ -185,7 +185,7 @@ export class GroupHost {
       const sender = message.from;
       if (!isDirectoryOf(group.raft.configuration.member(sender) ?? from, from)) continue;
       const { type } = message;
-      if (type === 'append' && this.#isBehind(group)) continue;
+      if (type === 'append' && (this.#isBehind() || this.tableRepairs.isFull(group))) continue;
       if (type === 'timeout_now' && !(this.#mayLead && this.health.acceptsGroupFrom(from.nodeId))) continue;
       if (type === 'append' || type === 'commit' || type === 'heartbeat') {
         if (message.commit > group.heardCommit) group.heardCommit = message.commit;
@@ -215,8 +215,7 @@ export class GroupHost {
   }
 
   /** Whether this node has no room for more entries. Leaders send them again. */
-  #isBehind({ raft }: Group): boolean {
-    if (raft.awaitsRows && raft.bytesInMemory > MAX_WAITING_BYTES) return true;
+  #isBehind(): boolean {
     const backlogBytes = this.#loop.persisting.backlogBytes + this.#loop.applying.backlogBytes;
     return (
       backlogBytes > MAX_BACKLOG_BYTES || !this.#engine.hasRoomBeyond(backlogBytes) || this.#engine.pressure === 'stop'

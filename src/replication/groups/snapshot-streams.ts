@@ -62,6 +62,8 @@ export class SnapshotStreams {
   readonly #receiving = new Set<Group>();
   /** The number of incoming snapshots that still use buffer memory. */
   #incoming = 0;
+  /** Called when a snapshot begins to arrive. */
+  onReceiving: (group: Group) => void = () => {};
   sent = 0;
   received = 0;
 
@@ -175,6 +177,7 @@ export class SnapshotStreams {
   async #receive(group: Group, message: SnapshotMessage, source: BulkSource): Promise<void> {
     const { engine, logger, onReceived, onFatal } = this.#options;
     this.#receiving.add(group);
+    this.onReceiving(group);
     let importer: ReplicaImporter | null = null;
     try {
       this.#incoming++;

@@ -14,6 +14,7 @@ import type { Writer } from '../../database/writes/writer.js';
 import type { MirrorFrom } from './link.js';
 import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState, servedPrefixes } from './state.js';
 import { highestRevisionIn, lastStepIn } from './apply-step.js';
+import { unlessDamaged } from '../../replication/groups/damage-refusal.js';
 import type { Group } from '../../replication/groups/group.js';
 
 export interface RoleOptions extends ClusterContext {
@@ -141,8 +142,8 @@ export class Role implements MirrorRole {
   async isSourceAt(group: Group, revision: Revision): Promise<boolean> {
     if (this.state.epoch === 0) return this.isSource;
     // A promotion and a fence both seal each partition with a new generation.
-    const step = await lastStepIn(this.#options.engine, group);
-    return this.isSource && step.generation === this.state.generation && step.revision <= revision;
+    const step = await unlessDamaged([group], lastStepIn(this.#options.engine, group), null);
+    return this.isSource && step?.generation === this.state.generation && step.revision <= revision;
   }
 
   async #settle(): Promise<void> {

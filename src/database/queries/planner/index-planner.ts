@@ -22,6 +22,7 @@ import {
   type Planning,
   type PlanRead,
 } from '../plan.js';
+import { unlessDamaged } from '../../../replication/groups/damage-refusal.js';
 import { AccessPath, wantedOf, type Wanted } from './access-path.js';
 import type { PricedPlan, Union } from './costs.js';
 import { contestOf, hasFewRows, idealPath, rankPlans } from './estimates.js';
@@ -158,7 +159,8 @@ export class IndexPlanner implements Planner {
 
   /** As far as this node can tell. Each replica checks it again before it is read. */
   #isReady({ id, name }: Index, { groups, revision, unreadable }: Planning): boolean | Promise<boolean> {
-    return !unreadable.has(name) && this.#options.indexes.isWhole(groups, id, revision);
+    const isReady = !unreadable.has(name) && this.#options.indexes.isWhole(groups, id, revision);
+    return typeof isReady === 'boolean' ? isReady : unlessDamaged(groups, isReady, true);
   }
 
   #sampleOf({ request, groups, partitions, revision, slice }: Planning): Sample {

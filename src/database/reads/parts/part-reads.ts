@@ -102,7 +102,7 @@ export class PartReads {
       if (typeof choice !== 'number') return choice;
       const errors = [self, ...directory.holdersOf(choice)].flatMap((nodeId) => failures.get(nodeId) ?? []);
       const final = errors.find(({ code }) => FINAL.has(code));
-      if (final !== undefined) throw final;
+      if (final !== undefined && !(final.code === 'corruption' && this.#hasUnknownHolders(choice))) throw final;
       if (clock.monotonicMs() + PAUSE_MS >= deadlineMs) {
         const why = errors.at(-1)?.message ?? 'no node is known to have a replica';
         throw new CairnError('unavailable', `no replica of partition ${choice} could be read: ${why}`);
@@ -111,6 +111,12 @@ export class PartReads {
       directory.hurry();
       await sleep(clock, PAUSE_MS);
     }
+  }
+
+  /** A node that has all partitions does not ask the other nodes for theirs until it needs them. */
+  #hasUnknownHolders(partition: number): boolean {
+    const { host, directory } = this.options;
+    return directory.holdersOf(partition).length === 0 && host.groups[partition]!.raft.configuration.voters.length > 1;
   }
 
   /** Returns the partitions by node, or a partition for which no node is left. */

@@ -13,7 +13,7 @@ import type { Key } from '../../commands/key.js';
 import { versionOf } from '../../commands/txn-codec.js';
 import type { ReadOptions, VersionsOptions, VersionsPage } from '../../reads/scan.js';
 import type { LocalService } from '../service.js';
-import { isCorruption } from '../../../replication/groups/damage-refusal.js';
+import { isCorruption } from '../../../storage/engine/damage/read-errors.js';
 import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRefusal, type Refused } from './routed-call.js';
 
 /** Describes one kind of read of a single key: how to run it here, and how to ask another node. */

@@ -21,8 +21,8 @@ const MAX_WAIT_TICKS = 40;
 /** The pause after a failed attempt doubles from 250 ms to 30 s. The disk may be too full for the snapshot. */
 const MIN_PAUSE_TICKS = 5;
 const MAX_PAUSE_TICKS = 600;
-/** A replica that waits for its snapshot accepts no more entries while it has this many bytes of them in memory. */
-export const MAX_WAITING_BYTES = 16 << 20;
+/** A replica that waits for its snapshot accepts no more entries after it has received this many bytes of them. */
+const MAX_WAITING_BYTES = 16 << 20;
 
 export interface TableRepairsOptions {
   readonly groups: readonly Group[];
@@ -40,6 +40,8 @@ interface ReplicaRepair {
   /** Whether the snapshot of the current attempt has begun to arrive. */
   hasStream: boolean;
   pauseTicks: number;
+  /** The size of the entries that were in memory when the current attempt began. */
+  startBytes: number;
 }
 
 /** Replaces the replicas that damaged tables touch. */
@@ -54,6 +56,11 @@ export class TableRepairs {
     this.#options = options;
     // The cores must know of the damage before the read that found it rejects, so that the read is routed elsewhere.
     options.engine.damage.onChange(() => this.#tellCores());
+    // A stream may begin and fail between two ticks.
+    options.loop.snapshots.onReceiving = (group) => {
+      const repair = this.#repairs.get(group);
+      if (repair !== undefined) repair.hasStream = true;
+    };
     this.#tellCores();
   }
 
@@ -65,6 +72,12 @@ export class TableRepairs {
   /** The groups whose damaged replica goes on serving its intact keys, because no member can replace it now. */
   get unrepairable(): Group[] {
     return [...this.#repairs.keys()].filter((group) => this.#isDamaged(group) && !group.raft.isWithdrawn);
+  }
+
+  /** Whether the replica waits for its snapshot, and has no room for more entries. */
+  isFull(group: Group): boolean {
+    const { raft } = group;
+    return raft.awaitsRows && raft.bytesInMemory - (this.#repairs.get(group)?.startBytes ?? 0) > MAX_WAITING_BYTES;
   }
 
   tick(): void {
@@ -89,7 +102,7 @@ export class TableRepairs {
       const { raft, replicaId } = group;
       const isDamaged = this.#isDamaged(group);
       if (isDamaged && !this.#repairs.has(group)) {
-        this.#repairs.set(group, { replicaId, startTick: this.#ticks, hasStream: false, pauseTicks: MIN_PAUSE_TICKS });
+        this.#repairs.set(group, { replicaId, startTick: this.#ticks, hasStream: false, startBytes: 0, pauseTicks: MIN_PAUSE_TICKS });
       }
       if (raft.isDamaged === isDamaged || !features.has('table-repair')) continue;
       raft.reportDamage(isDamaged);
@@ -110,6 +123,7 @@ export class TableRepairs {
       attempts++;
       repair.startTick = this.#ticks;
       repair.hasStream = false;
+      repair.startBytes = group.raft.bytesInMemory;
       this.#request(group);
       loop.applying.paused(group);
     }
@@ -118,8 +132,8 @@ export class TableRepairs {
   #continueAttempt(group: Group, repair: ReplicaRepair): void {
     const { loop } = this.#options;
     const waitedTicks = this.#ticks - repair.startTick;
-    if (group.isInstalling || loop.snapshots.isReceiving(group)) repair.hasStream = true;
-    else if (repair.hasStream || waitedTicks >= MAX_WAIT_TICKS || !hasIntactLeader(group)) {
+    if (group.isInstalling || loop.snapshots.isReceiving(group)) return;
+    if (repair.hasStream || waitedTicks >= MAX_WAIT_TICKS || !hasIntactLeader(group)) {
       repair.startTick = this.#ticks + repair.pauseTicks;
       repair.pauseTicks = Math.min(2 * repair.pauseTicks, MAX_PAUSE_TICKS);
       group.raft.resumeApplying();

@@ -76,6 +76,16 @@ export class DamagedWorld extends StagedCluster {
     assert.fail(`no table of ${host.name} has the value of ${key}`);
   }
 
+  /** Makes all blocks unreadable, also those with the system's own rows. */
+  damageAll(host: Host): void {
+    const { disk } = host.machine;
+    for (const path of this.tablesOf(host)) {
+      const file = disk.blocking.open(path, 'read');
+      for (let offset = 0; offset < file.size(); offset += 64) disk.flipBit(path, offset, 0);
+      file.close();
+    }
+  }
+
   /** Each snapshot takes this long to arrive at the node. */
   delayImports({ running }: Host, delayMs: number): void {
     const { engine } = running!.node;

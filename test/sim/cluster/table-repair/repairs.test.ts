@@ -3,9 +3,11 @@ import { test } from 'node:test';
 import { Encrypting } from '../../../../sim/cluster/encryption/encrypting.js';
 import { verifyTables } from '../../../../sim/cluster/faults/damaged-tables.js';
 import type { Host } from '../../../../sim/cluster/host.js';
+import { areLevel } from '../../../../sim/cluster/same-state.js';
 import { MIN_KEPT_ENTRIES } from '../../../../sim/cluster/swarm.js';
 import { Prng } from '../../../../sim/prng.js';
 import { put } from '../../../../sim/writing.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import { hashKey } from '../../../../src/database/commands/key.js';
 import { holdsUnlike } from '../../../base/holds-unlike.js';
@@ -54,6 +56,24 @@ test('Rule repair-keeps-the-log: acknowledged entries survive a crash during the
   }
 });
 
+test('a repair that finds no space keeps the replica up to date, and finishes when there is space', async () => {
+  const world = await new DamagedWorld().fill();
+  const [leader, host] = world.byRole(PARTITION);
+  const { engine } = host.running!.node;
+  const begin = engine.beginReplicaImport.bind(engine);
+  let attempts = 0;
+  engine.beginReplicaImport = () => Promise.reject(new CairnError('disk_full', `attempt ${++attempts}`));
+  world.damage(host, world.keyOf(PARTITION));
+  await world.findDamage(host);
+  await world.scheduler.runFor(6000);
+  assert.equal(await world.run(world.put(leader, world.keyOf(PARTITION, 0), 'later')), 'ok');
+  await world.until('the damaged replica has applied the write', () => areLevel(world.cluster), 500);
+  assert.ok(attempts > 1 && attempts < 10, `expected growing pauses, found ${attempts} attempts`);
+  engine.beginReplicaImport = begin;
+  await world.untilRepaired(host);
+  await world.finish();
+});
+
 test('a damaged member with the longest log passes its entries on while the third member is down', async () => {
   const world = await new DamagedWorld().fill();
   const [leader, follower, behind] = world.byRole(PARTITION);
@@ -77,6 +97,25 @@ test('Rule damaged-replicas-are-replaced: a leader that finds its own damage in 
   for (const host of [leader, follower]) world.damage(host, world.keyOf(PARTITION));
   await world.findDamage(follower);
   await world.untilRepaired(follower, leader);
+  await world.finish();
+});
+
+test('a slow node takes over and repairs the other replicas if it has the only intact replica', async () => {
+  const world = await new DamagedWorld().fill();
+  const [leader, follower, slow] = world.byRole(PARTITION);
+  slow.logWriteMs = 300;
+  while (!leader.running!.node.host.health.slownessOf(slow.name)) {
+    assert.ok(world.scheduler.nowMs < 30_000, 'the node counts as slow');
+    await world.run(world.put(leader, world.keyOf(PARTITION, 0), 'load'));
+    await world.scheduler.runFor(50);
+  }
+  slow.logWriteMs = 30;
+  for (const host of [follower, leader]) {
+    world.damage(host, world.keyOf(PARTITION));
+  }
+  await world.findDamage(follower);
+  await world.until('the slow node leads', () => world.cluster.leaderOf(PARTITION) === slow, 1000);
+  await world.untilRepaired(leader, follower);
   await world.finish();
 });
 

@@ -2,6 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AvailabilityChecker } from '../../../../sim/checkers/availability.js';
 import { askTransaction } from '../../../../sim/cluster/client-transaction.js';
+import { spansOf } from '../../../../sim/cluster/shared-target.js';
+import { INLINE_COMPRESSOR } from '../../../../sim/ports/inline-compressor.js';
+import { MemoryTarget } from '../../../../sim/ports/memory-target.js';
 import { batch, putOf, write, written } from '../../../../sim/writing.js';
 import { etcdPartition } from '../../../../src/base/etcd-keys.js';
 import { hashKey } from '../../../../src/database/commands/key.js';
@@ -166,6 +169,58 @@ test('the etcd API serves a key, a range and a put that meet damage', async () =
     await world.untilRepaired(leader);
     await world.finish();
   }
+});
+
+test('a node without its tables lists an index and answers a query by that index before its repair', async () => {
+  const world = new DamagedWorld();
+  await world.fill(async () => {
+    const { indexes, service } = world.host('n1').running!.node;
+    for (let n = 0; n < 9; n++) await write(service, putOf(PARTITIONS, `doc${n}`, JSON.stringify({ n })));
+    await indexes.create('by-n', { prefix: 'doc', fields: ['n'] });
+    while ((await indexes.get('by-n')).state !== 'ready') await world.cluster.sleep(50);
+  });
+  const host = world.host('n2');
+  world.cluster.kill(host, 'exit');
+  for (const path of world.tablesOf(host)) host.machine.disk.blocking.remove(path);
+  await world.run(world.cluster.start(host));
+  world.delayImports(host, 500);
+  const { indexes, service, host: groupHost } = host.running!.node;
+  assert.equal((await world.run(indexes.get('by-n'))).state, 'ready');
+  const query = parseQuery(bytes('{"prefix":"doc","filter":{"n":{"$gte":4}},"index":"by-n"}'));
+  assert.equal((JSON.parse(text(await world.run(service.query(query, {})))) as { items: unknown[] }).items.length, 5);
+  assert.ok(groupHost.tableRepairs.repairing.length > 0);
+  await world.untilRepaired(host);
+  await world.finish();
+});
+
+test('a full backup has all keys although the tables of its node are unreadable', async () => {
+  const world = new DamagedWorld();
+  const files = new Map<string, Uint8Array>();
+  world.cluster.backups = ({ clock }) => ({ openTarget: () => new MemoryTarget({ files, clock }), compressor: INLINE_COMPRESSOR });
+  await world.fill();
+  const owner = world.metaLeader()!;
+  world.damageAll(owner);
+  await world.run(owner.running!.node.backups!.set({ address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 }));
+  await world.until('the backup is complete', () => spansOf(files).length > 0);
+  const summary = [...files.values()].map(text).find((content) => content.includes('"finishedAt"'))!;
+  assert.equal((JSON.parse(summary) as { count: number }).count, world.keys.length);
+  await world.untilRepaired(owner);
+  await world.finish();
+});
+
+test('a range that began before a repair continues when its cursor reaches the damage afterwards', async () => {
+  const world = await new DamagedWorld().fill();
+  const [, host] = world.byRole(PARTITION);
+  world.damage(host, world.keyOf(PARTITION, 12));
+  const scan = await world.run(host.running!.node.service.openScan({ ...ALL, reverse: false, keysOnly: false, at: 0 }));
+  let total = 0;
+  await world.run(scan.read(1, 1, () => void total++));
+  await world.findDamage(host);
+  await world.untilRepaired(host);
+  while (!scan.done) await world.run(scan.read(10, 1 << 20, () => void total++));
+  scan.close();
+  assert.equal(total, world.keys.length);
+  await world.finish();
 });
 
 test('Rule healthy-majority-serves: every node serves every kind of request while all replicas of a node wait for slow snapshots', async () => {
