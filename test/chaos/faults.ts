@@ -220,8 +220,8 @@ function linked(links: Links, what: string, serving: readonly string[]): Trouble
 }
 
 /**
- * A damaged log is repaired from the other members when the node starts. A damaged table is only
- * reported, so its byte is restored.
+ * A damaged log is repaired from the other members when the node starts. A damaged table is repaired only if a read
+ * finds the byte. Otherwise the byte is restored, so that damage does not pile up on all nodes.
  */
 async function flipped({ cluster, load }: World, prng: Prng, kind: 'table' | 'log'): Promise<Trouble> {
   const name = prng.pick(cluster.names);
@@ -244,7 +244,7 @@ async function flipped({ cluster, load }: World, prng: Prng, kind: 'table' | 'lo
       const seen = `; it started, ${told} keys right, ${untold} not told`;
       if (byte?.isThere() !== true) return `${seen}; the damage is gone`;
       await cluster.kill(name);
-      if (kind === 'table') byte.restore();
+      if (kind === 'table' && byte.isThere()) byte.restore();
       await cluster.start(name);
       return `${seen}; ${kind === 'table' ? 'flipped back' : 'it started again with the damage'}`;
     },

@@ -168,7 +168,9 @@ export class Indexes {
     const groups = this.#options.host.groups.filter(({ isPresent }) => isPresent);
     const ready: number[][] = [];
     for (const id of ids) {
-      const revisions = await Promise.all(groups.map((group) => unlessDamaged([group], this.#replicas.readyAt(group, id), Infinity)));
+      const revisions = await Promise.all(
+        groups.map((group) => unlessDamaged([group], this.#replicas.readyAt(group, id), Infinity)),
+      );
       ready.push(groups.flatMap(({ partition }, i) => (revisions[i] === Infinity ? [] : [partition])));
     }
     return { ready };

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 
 const VALUE = 'x'.repeat(1000);
 
@@ -23,6 +24,8 @@ test('Rule unable-leader-steps-down: a leader that has no space for tables hands
 
 test('Rule unable-leader-steps-down: a leader with a table that can no longer be read hands over, and does not end', async () => {
   const world = new StagedCluster(2, { nodes: 3, groups: 1 });
+  // A cluster with repairs replaces the table long before its writes stop.
+  world.host('n1').highestVersion = FEATURE_VERSIONS['table-repair'] - 1;
   await world.start();
   const { cluster, scheduler } = world;
   await scheduler.runFor(3000);
@@ -33,8 +36,9 @@ test('Rule unable-leader-steps-down: a leader with a table that can no longer be
   const [table] = damaged.machine.disk.blocking.list('/data/tables');
   damaged.machine.disk.inject({ operation: 'read', code: 'EIO', path: new RegExp(table!), times: Infinity });
   const { engine } = damaged.running!.node;
-  for (let i = 0; engine.pressure !== 'stop'; i = (i + 1) % keys.length) {
-    await world.run(world.put(damaged, keys[i]!, VALUE));
+  for (let i = 0; engine.pressure !== 'stop'; i++) {
+    assert.ok(i < 5000, 'the table stops the writes');
+    await world.run(world.put(damaged, keys[i % keys.length]!, VALUE));
   }
   await world.until('another node leads', () => ![undefined, damaged].includes(cluster.leaderOf(0)), 3000);
   assert.notEqual(damaged.running, null);

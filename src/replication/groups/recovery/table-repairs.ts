@@ -102,7 +102,13 @@ export class TableRepairs {
       const { raft, replicaId } = group;
       const isDamaged = this.#isDamaged(group);
       if (isDamaged && !this.#repairs.has(group)) {
-        this.#repairs.set(group, { replicaId, startTick: this.#ticks, hasStream: false, startBytes: 0, pauseTicks: MIN_PAUSE_TICKS });
+        this.#repairs.set(group, {
+          replicaId,
+          startTick: this.#ticks,
+          hasStream: false,
+          startBytes: 0,
+          pauseTicks: MIN_PAUSE_TICKS,
+        });
       }
       if (raft.isDamaged === isDamaged || !features.has('table-repair')) continue;
       raft.reportDamage(isDamaged);

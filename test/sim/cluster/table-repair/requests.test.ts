@@ -196,11 +196,16 @@ test('a node without its tables lists an index and answers a query by that index
 test('a full backup has all keys although the tables of its node are unreadable', async () => {
   const world = new DamagedWorld();
   const files = new Map<string, Uint8Array>();
-  world.cluster.backups = ({ clock }) => ({ openTarget: () => new MemoryTarget({ files, clock }), compressor: INLINE_COMPRESSOR });
+  world.cluster.backups = ({ clock }) => ({
+    openTarget: () => new MemoryTarget({ files, clock }),
+    compressor: INLINE_COMPRESSOR,
+  });
   await world.fill();
   const owner = world.metaLeader()!;
   world.damageAll(owner);
-  await world.run(owner.running!.node.backups!.set({ address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 }));
+  await world.run(
+    owner.running!.node.backups!.set({ address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 }),
+  );
   await world.until('the backup is complete', () => spansOf(files).length > 0);
   const summary = [...files.values()].map(text).find((content) => content.includes('"finishedAt"'))!;
   assert.equal((JSON.parse(summary) as { count: number }).count, world.keys.length);
