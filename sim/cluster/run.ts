@@ -20,6 +20,7 @@ import { HotKeys } from './hot-keys.js';
 import { KeyReuse } from './key-reuse.js';
 import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
 import { Reached } from './reached.js';
+import { Salvaging } from './salvaging.js';
 import { areLevel, checkSameState } from './same-state.js';
 import { ADMINISTRATOR, SimCluster } from './sim-cluster.js';
 import { asSmallCluster } from './small-cluster.js';
@@ -82,6 +83,7 @@ const AUTH_AGE_POLL_MS = 1000;
 /** The same for the client that uses its idempotency keys twice. */
 const KEY_REUSE_SEEDS = 2 ** 46;
 const HOT_KEY_SEEDS = 2 ** 47;
+const SALVAGE_SEEDS = 2 ** 39;
 /** The same for further slow readers. */
 const SLOW_READER_SEEDS = 2 ** 52;
 /** The same for clients that watch. */
@@ -203,10 +205,12 @@ export async function runCluster({
       ? new KeyReuse({ cluster, scheduler, prng: new Prng(KEY_REUSE_SEEDS + seed), reached })
       : null;
   const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
+  const salvaging = new Salvaging({ cluster, scheduler, history, prng: new Prng(SALVAGE_SEEDS + seed), keys: attached.encryptionKeys, untilMs });
   let failure: Error | null = null;
   try {
     const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
+    await salvaging.check();
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
   } finally {

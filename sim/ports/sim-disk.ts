@@ -50,7 +50,7 @@ export interface SimDiskOptions {
   /** Decides latencies, short transfers and failed syncs. Crashes get a Prng of their own. */
   readonly prng: Prng;
   /** Gives the asynchronous calls their order. Without it they complete in the next microtask. */
-  readonly scheduler?: EventSource;
+  readonly scheduler?: EventSource | undefined;
   /** The longest an asynchronous call takes; 2 by default. */
   readonly longestLatencyMs?: number;
   /** Bytes that the files may take; more is ENOSPC. Unbounded by default. */

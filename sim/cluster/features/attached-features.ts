@@ -2,6 +2,7 @@
 // attaches them with this class, before the nodes start. It then calls `start`, `inflict`, `heal`,
 // `settle` and `finish`, in this order.
 
+import type { MasterKey } from '../../../src/encoding/codec/encryption-keys.js';
 import type { Prng } from '../../prng.js';
 import type { Scheduler } from '../../ports/scheduler.js';
 import { BackingUp } from '../backing-up.js';
@@ -48,6 +49,11 @@ export class AttachedFeatures {
     const backup = { ...options, ...key, prng: diceOf('backups', seed), mayHaveTwins: !features.mirrors };
     this.#backingUp = features.backups ? new BackingUp(backup) : null;
     this.#feeding = features.feeds ? new Feeding({ ...options, prng: diceOf('feeds', seed).fork() }) : null;
+  }
+
+  /** All keys that a node of the run may use. */
+  get encryptionKeys(): readonly MasterKey[] {
+    return this.#encrypting?.files.keys ?? [];
   }
 
   /** The faults that the features add to the plan of a run. They are fewer than 100. */

@@ -1,0 +1,129 @@
+// Copies all disks in the middle of a run, as a power failure would leave them. After the run, it salvages the copies:
+// all of them, some of them, and again with more damage. It schedules no event, so the run is the same without it.
+import { CairnError } from '../../src/base/errors.js';
+import { PLAIN } from '../../src/base/key-id.js';
+import { ALL_KEYS } from '../../src/base/key-ranges.js';
+import type { MasterKey } from '../../src/encoding/codec/encryption-keys.js';
+import { readFileSync } from '../../src/ports/file-io.js';
+import { Salvage, type SalvageReport } from '../../src/server/salvage/salvage.js';
+import { openDirectory, type StoppedDirectory } from '../../src/server/salvage/stopped-directory.js';
+import { RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../src/storage/log/format.js';
+import type { PastItem } from '../../src/streams/backup/format/file-reader.js';
+import { PastState } from '../../src/streams/backup/restore/past-state.js';
+import { planRestore } from '../../src/streams/backup/restore/restore-plan.js';
+import { InvariantViolation } from '../checkers/invariant-violation.js';
+import { storedText, type Operation } from '../checkers/operation.js';
+import { checkSalvaged } from '../checkers/salvage.js';
+import { INLINE_COMPRESSOR } from '../ports/inline-compressor.js';
+import { MemoryTarget } from '../ports/memory-target.js';
+import type { Scheduler } from '../ports/scheduler.js';
+import type { SimDisk } from '../ports/sim-disk.js';
+import { Prng } from '../prng.js';
+import type { ClientHistory } from './client-history.js';
+import { DATA_DIR, type SimCluster } from './sim-cluster.js';
+
+const RULE = 'salvage-reports-every-loss';
+
+export interface SalvagingOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly history: ClientHistory;
+  readonly prng: Prng;
+  readonly keys: readonly MasterKey[];
+  /** The disks are copied before this time. */
+  readonly untilMs: number;
+}
+
+interface Copy {
+  readonly disks: readonly SimDisk[];
+  readonly operations: readonly Operation[];
+  /** True if no fault has damaged or lost a disk. */
+  readonly isIntact: boolean;
+}
+
+export class Salvaging {
+  readonly #options: SalvagingOptions;
+  #copy: Copy | null = null;
+
+  constructor(options: SalvagingOptions) {
+    this.#options = options;
+    const { cluster, scheduler, history, prng, untilMs } = options;
+    const atMs = prng.below(Math.ceil(untilMs) + 1);
+    cluster.watchApplied(() => {
+      if (this.#copy !== null || scheduler.nowMs < atMs) return;
+      const disks = cluster.hosts.filter(({ isGone }) => !isGone).map(({ machine }) => stoppedCopy(machine.disk, prng));
+      this.#copy = { disks, operations: history.operations, isIntact: cluster.damaged === null && !cluster.hasLostDisk };
+    });
+  }
+
+  async check(): Promise<void> {
+    if (this.#copy === null) return;
+    const { prng } = this.#options;
+    const { disks, isIntact } = this.#copy;
+    const report = await this.#checkDisks(disks, isIntact);
+    // A group that has never had a leader has no replica with data.
+    const loss = report?.findings.find(({ severity, kind }) => severity === 'loss' && kind !== 'no-replica');
+    if (isIntact && loss !== undefined) throw new InvariantViolation(RULE, `all disks are intact, but ${loss.message}`);
+    const survivors = disks.filter(() => prng.chance(0.6));
+    await this.#checkDisks(survivors, isIntact);
+    const damagesLogs = prng.chance(0.5);
+    for (const disk of disks) damage(disk, damagesLogs ? /\.(sst|log)$/ : /\.sst$/, prng);
+    await this.#checkDisks(prng.pick([disks, survivors]), isIntact && !damagesLogs);
+  }
+
+  async #checkDisks(disks: readonly SimDisk[], hasIntactLogs: boolean): Promise<SalvageReport | null> {
+    const { cluster, keys } = this.#options;
+    const { operations } = this.#copy!;
+    const salvaged = await salvageDisks(disks, { keys });
+    if (salvaged === null) return null;
+    const { report } = salvaged;
+    const names = new Set(operations.map(({ key }) => key));
+    const items = salvaged.items
+      .filter(({ key }) => names.has(key.toString()))
+      .map(({ key, value, revision }) => ({ key: key.toString(), value: storedText(value!.bytes), revision }));
+    const findings = report.findings.filter(({ kind }) => kind !== 'torn-log' || !hasIntactLogs);
+    const problem = checkSalvaged({ items, findings, partitions: cluster.groups }, operations);
+    if (problem !== null) throw new InvariantViolation(RULE, [problem, ...findings.map(({ message }) => message)].join('; '));
+    return report;
+  }
+}
+
+/** What a power failure would leave now. Calls on the copy need no scheduler. */
+export function stoppedCopy(disk: SimDisk, prng: Prng): SimDisk {
+  return disk.crashImage(prng, { scheduler: undefined });
+}
+
+/** Salvages the disks, and reads the backup. Resolves with null if no node had finished its first start. */
+export async function salvageDisks(
+  disks: readonly SimDisk[],
+  { keys = [], keepsOutdated = false }: { readonly keys?: readonly MasterKey[]; readonly keepsOutdated?: boolean } = {},
+): Promise<{ readonly report: SalvageReport; readonly items: readonly PastItem[] } | null> {
+  const mutations = disks.map(({ mutationCount }) => mutationCount);
+  const directories: StoppedDirectory[] = [];
+  for (const disk of disks) {
+    try {
+      directories.push(await openDirectory(disk, DATA_DIR, { writingId: PLAIN, keys }, new Prng(0)));
+    } catch (error) {
+      if (!(error instanceof CairnError) || !/has no (data|identity)/.test(error.message)) throw error;
+    }
+  }
+  if (directories.length === 0) return null;
+  const backup = { target: new MemoryTarget(), compressor: INLINE_COMPRESSOR };
+  const report = await new Salvage(directories).write({ ...backup, clock: { wallMs: () => 0 }, keepsOutdated });
+  if (disks.some(({ mutationCount }, i) => mutationCount !== mutations[i])) throw new InvariantViolation(RULE, 'a disk was changed');
+  const state = await PastState.open(await planRestore(backup.target, 'newest'), backup, ALL_KEYS);
+  const items: PastItem[] = [];
+  for await (const page of state.unchanged()) items.push(...page);
+  return { report, items };
+}
+
+function damage(disk: SimDisk, files: RegExp, prng: Prng): void {
+  for (const path of disk.paths().filter((each) => files.test(each) && prng.chance(0.5))) {
+    const usedBytes = readFileSync(disk.blocking, path).findLastIndex((byte) => byte !== 0) + 1;
+    if (usedBytes === 0) continue;
+    const offset = prng.below(usedBytes);
+    // The last log record leaves no trace if its header is damaged (log/FORMAT.md).
+    if (offset % RECORD_ALIGNMENT_BYTES >= RECORD_HEADER_BYTES) disk.flipBit(path, offset, prng.below(8));
+    else if (path.endsWith('.sst')) disk.blocking.remove(path);
+  }
+}
