@@ -49,7 +49,8 @@ export interface SettingSpec<T> {
   readonly mirrorRefuses?: string;
   /**
    * By default a backup has the whole document, and a restore puts it back. `false` leaves it out. `members` returns
-   * custom fields for the backup's settings file, which need custom restore code.
+   * custom fields for the backup's settings file, which need custom restore code. server/salvage/salvage.ts must list
+   * each setting that backups have.
    */
   readonly backup?: false | { members(document: T | null): object };
 }

@@ -129,11 +129,22 @@ export function readLog(
   const lacksStart = replicas.some(
     ({ lastIndex, entries, state }) => lastIndex > state.appliedIndex && !entries.has(state.appliedIndex + 1),
   );
-  const repairs = readRepairBounds(disk.blocking, path);
+  const repairs = readRepairs(disk, path, findings);
   for (const replica of replicas) {
     const { lastIndex, state } = replica;
-    const isRepairing = (repairs.get(state.groupId)?.repairIndex ?? 0) > Math.max(lastIndex, state.appliedIndex);
+    const isRepairing = repairs === null || (repairs.get(state.groupId)?.repairIndex ?? 0) > Math.max(lastIndex, state.appliedIndex);
     replica.mayLackEnd ||= isRepairing || (lacksStart && lastIndex === 0);
+  }
+}
+
+/** Returns null if it is unknown which replicas had lost entries before the last start. */
+function readRepairs(disk: Disk, path: string, findings: Finding[]): ReturnType<typeof readRepairBounds> | null {
+  try {
+    return readRepairBounds(disk.blocking, path);
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    findings.push(damagedFile(path, error.message));
+    return null;
   }
 }
 
