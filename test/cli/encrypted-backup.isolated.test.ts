@@ -105,11 +105,11 @@ test('decrypt names a damaged file, saves the others, and fails', async (t) => {
 test('decrypt writes over nothing, and not into the encrypted backup', async (t) => {
   const [folder, plain] = [await encryptedFolder(t), folderOf(t, PLAIN_BACKUP)];
   for (const [from, to, message] of [
-    [folder, plain, /expected a new or empty folder/],
-    [folder, folder, /outside of the encrypted backup/],
-    [folder, path.join(folder, 'plain'), /outside of the encrypted backup/],
-    [folder, 's3://bucket/plain', /expected the path of a folder/],
-    [plain, temporaryDirectory(t), /expected an encrypted backup/],
+    [folder, plain, /choose a new or empty folder/],
+    [folder, folder, /inside the encrypted backup/],
+    [folder, path.join(folder, 'plain'), /inside the encrypted backup/],
+    [folder, 's3://bucket/plain', /pass the path of a folder/],
+    [plain, temporaryDirectory(t), /is not encrypted/],
   ] as const) {
     const { code, err } = await runCli(['backup', 'decrypt', from, to, ...keyFile(t, KEY)]);
     assert.match(err, message);

@@ -133,7 +133,7 @@ test('everything in a cluster that has keys is restored only with --all', async 
   await target.cairn(['put', 'new', '1']);
   const refused = await target.cairn(['restore', place, '--to', '10']);
   assert.deepEqual([refused.code, refused.out], [2, '']);
-  assert.match(refused.err, /the cluster has keys; expected --prefix, or --all/);
+  assert.match(refused.err, /the cluster has keys; pass --prefix, or --all/);
   const ran = await target.cairn(['restore', place, '--to', '10', '--all']);
   assert.deepEqual(counts(ran), { written: 3, deleted: 1, same: 0, changed: 0, failed: 0 });
   assert.deepEqual(Object.keys(await keysOf(target)), ['log:1', 'user:1', 'user:2']);
@@ -155,7 +155,7 @@ test('what others write during a restore stays, is named, and gives exit code 4'
   };
   const ran = await target.cairn(['restore', place, '--to', 'newest', '--prefix', 'user:']);
   assert.deepEqual([ran.code, counts(ran)], [4, { written: 2, deleted: 1, same: 0, changed: 1, failed: 0 }], ran.err);
-  assert.match(ran.err, /left as others have written them meanwhile: 1 key: user:1\n/);
+  assert.match(ran.err, /skipped, because other clients changed them: 1 key: user:1\n/);
   assert.equal((await keysOf(target))['user:1'], '"theirs"');
 });
 
@@ -194,7 +194,7 @@ test('a key that somebody deletes during a restore stays deleted', async (t) => 
   };
   const ran = await target.cairn(['restore', folderOf(t, backup()), '--to', 'newest', '--prefix', 'user:']);
   assert.deepEqual([ran.code, counts(ran)], [4, { written: 2, deleted: 0, same: 0, changed: 1, failed: 0 }], ran.err);
-  assert.match(ran.err, /left as others have written them meanwhile: 1 key: user:1\n/);
+  assert.match(ran.err, /skipped, because other clients changed them: 1 key: user:1\n/);
   assert.deepEqual(Object.keys(await keysOf(target)), ['user:3', 'user:4']);
 });
 
@@ -247,7 +247,7 @@ test('schemas are set after the values, which may not fit them, unless --no-sche
   assert.match(await stored(), /^\{"items":\[\{"prefix":"user:","version":\d+,"mode":"warn",[^[]*\]\}$/);
   // The schemas would go to the node with the usual port, which may be of another cluster.
   const unnamed = await running.cairn(['restore', place, '--to', '12', '--all']);
-  assert.deepEqual([unnamed.code, /expected --http beside --endpoints/.test(unnamed.err)], [2, true], unnamed.err);
+  assert.deepEqual([unnamed.code, /--endpoints needs --http/.test(unnamed.err)], [2, true], unnamed.err);
   const unreachable = await node(t);
   const refused = await unreachable.cairn(['restore', place, '--to', '12', '--http', '127.9.9.9:8080']);
   assert.deepEqual([refused.code, await keysOf(unreachable)], [6, {}]);
@@ -314,25 +314,25 @@ test('Ctrl-C during a restore says that the command must run again', async (t) =
   };
   const { err } = await cairn(['restore', folderOf(t, backup()), '--to', 'newest']);
   await ended;
-  assert.match(err, /\nstopped before the end\. Run the same command with --all --no-schemas again: it goes on/);
+  assert.match(err, /\nstopped before the end\. Run the same command with --all --no-schemas again to continue/);
 });
 
 test('options of keys and of backups are not mixed, and what is no backup is refused', async (t) => {
   const place = folderOf(t, backup());
   const { cairn } = await node(t);
   for (const [words, expected] of [
-    [[place], /expected --to with the moment to restore, or newest, found neither --to nor --at/],
-    [['a'], /expected --at with the moment of the value, found neither/],
-    [['a', '--to', '10'], /expected a backup with --to: .* found "a"/],
-    [[place, '--to', '10', '--ttl', '5'], /expected no --ttl with --to, which restores a backup/],
-    [[place, '--to', '10', '--key-base64'], /expected no --key-base64 with --to/],
-    [['a', '--at', '10', '--dry-run'], /expected no --dry-run with --at, which restores a key/],
-    [['a', '--at', '10', '--no-schemas'], /expected no --no-schemas with --at/],
-    [['a', '--at', '10', '--s3-region', 'x'], /expected no --s3-region with --at/],
+    [[place], /the time to restore is missing; pass --to/],
+    [['a'], /the time to restore is missing; pass --at/],
+    [['a', '--to', '10'], /"a" is not a backup/],
+    [[place, '--to', '10', '--ttl', '5'], /--ttl cannot be used with --to, which restores a backup/],
+    [[place, '--to', '10', '--key-base64'], /--key-base64 cannot be used with --to/],
+    [['a', '--at', '10', '--dry-run'], /--dry-run cannot be used with --at, which restores a key/],
+    [['a', '--at', '10', '--no-schemas'], /--no-schemas cannot be used with --at/],
+    [['a', '--at', '10', '--s3-region', 'x'], /--s3-region cannot be used with --at/],
     [['a', '--at', '10', '--to', '10'], /'--at <when>' cannot be used with option '--to <when>'/],
     [[place, '--to', 'yesterday'], /found "yesterday"/],
-    [[place, '--to', '10', '--prefix', 'a', '--all'], /expected --prefix or --all, found both/],
-    [[place, '--to', '10', '--prefix', ''], /expected a prefix, found an empty one/],
+    [[place, '--to', '10', '--prefix', 'a', '--all'], /--prefix cannot be used with --all/],
+    [[place, '--to', '10', '--prefix', ''], /--prefix must not be empty/],
     [['s3://', '--to', '10'], /expected s3:\/\/bucket\/prefix/],
   ] as const) {
     const ran = await cairn(['restore', ...words]);

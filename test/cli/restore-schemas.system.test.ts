@@ -79,13 +79,13 @@ test('a schema that the restore may not change keeps refusing, and a dry run for
 
 test('a restore of a prefix changes no schema through a port that was not named', async (t) => {
   const ran = await (await stage(t))('--prefix', 'user:');
-  assert.match(ran.err, /expected --http beside --endpoints/);
+  assert.match(ran.err, /--endpoints needs --http/);
   assert.deepEqual([ran.code, await state()], [1, [404, 'enforce']]);
 });
 
 test('a restore of a prefix names a schema that only warns, as a killed one leaves it', async (t) => {
   const ran = await (await stage(t, SCHEMA, 'warn'))('--prefix', 'user:', ...HTTP);
-  assert.match(ran.err, /the schema of "user:" only warns, and enforced at that time/);
+  assert.match(ran.err, /the schema of "user:" only warns, but was enforced at that time/);
   assert.deepEqual([ran.code, await state()], [0, [200, 'warn']]);
 });
 

@@ -22,9 +22,9 @@ export function defineBackup(backup: Command, terminal: Terminal): void {
 A backup is in s3://bucket/prefix, or in a folder that all nodes mount. \`cairn restore\` restores it.
 
 Examples:
-  cairn backup start s3://backups/shop           from now on, and with each change
-  cairn backup status                            up to which second it reaches
-  cairn backup list s3://backups/shop            which times can be restored
+  cairn backup start s3://backups/shop           start a continuous backup
+  cairn backup status                            show the newest restorable time
+  cairn backup list s3://backups/shop            show all restorable times
   cairn backup verify s3://backups/shop          restore it into a temporary node, and compare
   cairn backup prune /mnt/backup --keep 7d,4w,12m
   cairn backup start /mnt/backup --key 3fa94c21  encrypted, with a key that all nodes have
@@ -36,18 +36,18 @@ Examples:
   addOutputOption(add('list', 'print the times that can be restored, and the full backups'), 'table').action(
     list.bind(null, terminal),
   );
-  add('verify', 'restore into a temporary node, and compare counts and checksums; needs room in TMPDIR')
+  add('verify', 'restore into a temporary node, and compare counts and checksums; needs space in TMPDIR')
     .addOption(toOption().default('newest'))
     .addOption(timeoutOption())
     .action(verifyBackup.bind(null, terminal));
-  add('prune', 'delete what is too old')
+  add('prune', 'delete the files that --keep no longer covers')
     .requiredOption(
       '--keep <times>',
-      `${DEFAULT_KEEP}: all of 7 days, then a full backup for each of 4 weeks and 12 months`,
+      `${DEFAULT_KEEP} keeps every second of 7 days, then a full backup for each of 4 weeks and 12 months`,
     )
-    .option('--dry-run', 'tell how much would be deleted, and change nothing')
+    .option('--dry-run', 'show how much would be deleted, and change nothing')
     .action(runPrune.bind(null, terminal));
-  add('decrypt', 'copy an encrypted backup to a new or empty folder, in plain')
+  add('decrypt', 'write a decrypted copy of a backup to a new or empty folder')
     .argument('<folder>')
     .action(decryptBackup.bind(null, terminal));
 }

@@ -45,17 +45,17 @@ export interface OpenBackup extends Owner {
 
 export function addTargetOptions(command: Command): Command {
   return command
-    .addOption(new Option('--s3-endpoint <url>', 'for s3:// targets that are not in Amazon S3'))
+    .addOption(new Option('--s3-endpoint <url>', 'URL of an S3-compatible store other than Amazon S3'))
     .addOption(new Option('--s3-region <name>', 'region of the bucket of an s3:// target'))
     .addOption(
-      new Option('--s3-addressing <style>', 'virtual: the host name has the bucket').choices(['path', 'virtual']),
+      new Option('--s3-addressing <style>', 'put the bucket name in the path or in the host name').choices(['path', 'virtual']),
     );
 }
 
 export function addOpenOptions(command: Command): Command {
   return addTargetOptions(command)
-    .option('--key-file <file>', 'of an encrypted backup: a file with its key, as for the nodes')
-    .option('--key-command <command>', 'of an encrypted backup: a shell command that prints such a file');
+    .option('--key-file <file>', 'a key file with the key of an encrypted backup')
+    .option('--key-command <command>', 'a shell command that prints the key file');
 }
 
 export function addSseOptions(command: Command): Command {
@@ -84,7 +84,7 @@ export async function openBackup(terminal: Terminal, address: string, options: O
   const backup = { ...owner, target, compressor: new GzipCompressor() };
   if (owner.keyId === undefined) {
     // Whoever can write to the target could have put plain files in place of the encrypted ones.
-    if (keys !== undefined) warn(terminal, `${target.address} is not encrypted, so no key vouches for its files`);
+    if (keys !== undefined) warn(terminal, `${target.address} is not encrypted, so the key cannot authenticate its files`);
     return backup;
   }
   const key = keyOfBackup(target.address, owner.keyId, keys);

@@ -39,26 +39,26 @@ const NO_KEYS = /expected credentials for S3|credentials.* found no access key i
 export function addClusterBackup(backup: Command, terminal: Terminal): void {
   const add = (name: string, description: string, timeoutMs?: number): Command =>
     addManagementOptions(backup.command(name).description(description), { timeoutMs });
-  const starting = add('start <target>', 'from now on the cluster copies all that is written there', START_MS);
+  const starting = add('start <target>', 'start a continuous backup to a folder or to S3', START_MS);
   addSseOptions(addTargetOptions(starting))
     .option(
       '--keep <times>',
-      'every second of 7 days, then a full backup for each of 4 weeks and 12 months',
+      'retention; the default keeps every second of 7 days, then a full backup for each of 4 weeks and 12 months',
       DEFAULT_KEEP,
     )
     .option('--base-every <duration>', 'time between two full backups', '1d')
     .option('--key <id>', 'encrypt with this key of the nodes (see `cairn key status`), or plain')
-    .option('--access-key-id <id>', 'without it, each node takes its own variables, ~/.aws or role')
+    .option('--access-key-id <id>', 'S3 access key; by default each node uses its own variables, ~/.aws or role')
     .option('--secret-key-file <file>', 'file with the secret of that key; all nodes store it in their data directory')
     .action(start.bind(null, terminal));
-  add('status', 'show up to which second everything can be restored; fails without a backup or with trouble').action(
+  add('status', 'show the newest restorable time; exit code 1 if the backup is absent or failing').action(
     async (options: ManagementOptions) => {
       const status = await callManagement(options, calls.getBackup);
       await show(terminal, options, status);
       if (status.address === null || status.trouble !== null) throw new ReportedError(EXIT_CODES.error);
     },
   );
-  add('stop', 'copy nothing any more; the files stay').action(async (options: ManagementOptions) => {
+  add('stop', 'stop the backup, and keep its files').action(async (options: ManagementOptions) => {
     const { address } = await callManagement(options, calls.getBackup);
     const status = await callManagement(options, calls.stopBackup);
     if (address === null || options.output === 'json') await show(terminal, options, status);
@@ -85,7 +85,7 @@ async function start(terminal: Terminal, target: string, options: StartOptions):
   if (options.output === 'json' || status.state !== 'starting') await show(terminal, options, status);
   const endpoint = status.endpoint ?? location.endpoint;
   const where = targetText({ address: status.address ?? address, ...(endpoint && { endpoint }) });
-  say(terminal, `the backup to ${where} has begun; \`cairn backup status\` says how far it is`);
+  say(terminal, `the backup to ${where} has begun; \`cairn backup status\` shows its progress`);
 }
 
 /** Explains that the nodes lack credentials. The node's own error reads as if it were about the user's shell. */

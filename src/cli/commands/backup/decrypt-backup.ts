@@ -16,8 +16,8 @@ const FILES_AT_ONCE = 4;
 /** Copies an encrypted backup to a folder, as the plain backup that has the same files. */
 export async function decryptBackup(terminal: Terminal, name: string, to: string, options: OpenOptions): Promise<void> {
   const { target, clusterId, id, keyId } = await openBackup(terminal, name, options);
-  if (/^[a-z0-9]+:\/\//i.test(to)) throw new UsageError('expected the path of a folder to write to, found a URL');
-  if (keyId === undefined) throw new UsageError(`${target.address}: expected an encrypted backup, found a plain one`);
+  if (/^[a-z0-9]+:\/\//i.test(to)) throw new UsageError('cannot decrypt to a URL; pass the path of a folder');
+  if (keyId === undefined) throw new UsageError(`${target.address} is not encrypted, so there is nothing to decrypt`);
   const clock = new NodeClock({ keepsAlive: true });
   const folder = new FolderTarget(emptyFolder(path.resolve(to), target.address), clock);
   const source = retryingTarget(target, clock, (text) => say(terminal, text));
@@ -51,7 +51,7 @@ export async function decryptBackup(terminal: Terminal, name: string, to: string
 /** Creates the folder if there is none. Throws a UsageError. */
 function emptyFolder(folder: string, source: string): string {
   if (`${folder}${path.sep}`.startsWith(`${source}${path.sep}`)) {
-    throw new UsageError(`expected a folder outside of the encrypted backup, found ${folder}`);
+    throw new UsageError(`${folder} is inside the encrypted backup; choose a folder outside of it`);
   }
   let entries: string[];
   try {
@@ -60,6 +60,6 @@ function emptyFolder(folder: string, source: string): string {
   } catch (error) {
     throw new UsageError(`${folder} can't be used: ${messageOf(error)}`, { cause: error });
   }
-  if (entries.length > 0) throw new UsageError(`${folder}: expected a new or empty folder, found ${entries[0]} in it`);
+  if (entries.length > 0) throw new UsageError(`${folder} contains ${entries[0]}; choose a new or empty folder`);
   return folder;
 }

@@ -57,9 +57,9 @@ export type RestoreBackupOptions = OpenOptions &
 /** Writes a state of a backup into the cluster of `options.endpoints`. */
 export async function restoreBackup(terminal: Terminal, name: string, options: RestoreBackupOptions): Promise<void> {
   const { prefix, dryRun: isDry = false, withUsers = false } = options;
-  if (prefix !== undefined && options.all === true) throw new UsageError('expected --prefix or --all, found both');
-  if (prefix === '') throw new UsageError('expected a prefix, found an empty one; --all restores everything');
-  if (prefix !== undefined && withUsers) throw new UsageError('expected no --with-users with --prefix');
+  if (prefix !== undefined && options.all === true) throw new UsageError('--prefix cannot be used with --all');
+  if (prefix === '') throw new UsageError('--prefix must not be empty; --all restores everything');
+  if (prefix !== undefined && withUsers) throw new UsageError('--with-users cannot be used with --prefix');
   const tell = (text: string): void => say(terminal, text);
   const source = await openBackup(terminal, name, options);
   const plan = await planRestore(source.target, options.to);
@@ -67,19 +67,19 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
   // Today's schemas may refuse the values of a time without schemas.
   const removesAll = options.all === true && settings.isKnown && settings.schemas.length === 0;
   const hasSchemas = prefix === undefined && options.schemas && (settings.schemas.length > 0 || removesAll);
-  if (hasSchemas) mustBeNamed(options, 'http', 'for schemas; or --no-schemas');
+  if (hasSchemas) mustBeNamed(options, 'http', 'to restore schemas, or pass --no-schemas');
   const hasIndexes = prefix === undefined && options.indexes && settings.indexes.length > 0;
-  if (hasIndexes) mustBeNamed(options, 'http', 'for indexes; or --no-indexes');
+  if (hasIndexes) mustBeNamed(options, 'http', 'to restore indexes, or pass --no-indexes');
   const others = prefix === undefined ? Object.keys(settings.others) : [];
-  if (others.length > 0) mustBeNamed(options, 'management', `for the settings ${others.join(', ')}`);
-  if (withUsers) mustBeNamed(options, 'management', 'for users');
+  if (others.length > 0) mustBeNamed(options, 'management', `to restore the settings ${others.join(', ')}`);
+  if (withUsers) mustBeNamed(options, 'management', 'to restore users');
   await withClient({ ...options, isBulk: true }, async (client) => {
     // Without --prefix and --all nobody else uses the cluster yet. An emptied one may still have
     // clients.
     const isNew = prefix === undefined && options.all !== true;
     if (isNew && !(await hasNoKeys(client))) {
-      const expected = 'expected --prefix, or --all, which also deletes the keys that did not exist then';
-      throw new UsageError(`the cluster has keys; ${expected}`);
+      const remedy = 'pass --prefix, or --all, which also deletes the keys that the backup lacks';
+      throw new UsageError(`the cluster has keys; ${remedy}`);
     }
     const indexes = hasIndexes ? await missingIndexes(settings.indexes, options) : [];
     tell(`restoring ${targetText(source.target)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
@@ -119,7 +119,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     const progress = startProgress(terminal, 'restore', total);
     const command =
       prefix === undefined ? `the same command with --all${hasSchemas ? '' : ' --no-schemas'}` : 'the same command';
-    const again = `Run ${command} again: it goes on with the rest`;
+    const again = `Run ${command} again to continue`;
     const gate = gateOf(terminal, settings, options);
     const forgetSignals = beforeEndBySignal(async () => {
       progress.stop();
@@ -154,7 +154,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       tell(`the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
     }
     const names = indexes.map((index) => index.name).join(', ');
-    const list = `\`${commandName(terminal.environment)} index list\` shows how far they are built`;
+    const list = `\`${commandName(terminal.environment)} index list\` shows their progress`;
     if (indexes.length > 0) tell(isDry ? `would create the indexes ${names}` : `created the indexes ${names}; ${list}`);
     if (isDry) {
       const prefixes = settings.schemas.map(({ prefix }) => prefix).join(', ');
@@ -163,7 +163,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       const isSame = hasSchemas && removesAll && obstacle === null && (await currentSchemas(options)).length === 0;
       if (hasSchemas && !isSame) tell(`would ${change}`);
       if (others.length > 0) tell(`would replace the settings ${others.join(', ')}`);
-      if (withUsers) tell('would make the users and roles that are missing, and leave authentication as it is');
+      if (withUsers) tell('would create the users and roles that are missing, and leave authentication as it is');
     }
     if (prefix !== undefined) sayIfNoKeys(terminal, prefix, result);
     await report(terminal, result, isDry, plan.revision, obstacle);
@@ -193,7 +193,7 @@ function gateOf(terminal: Terminal, { schemas, isKnown }: PastSettings, options:
   const reasons = [
     !options.schemas && '--no-schemas',
     !isKnown && 'the backup has lost its schemas',
-    http === null && 'expected --http beside --endpoints',
+    http === null && '--endpoints needs --http',
   ];
   return new SchemaGate({
     past: schemas,
@@ -212,7 +212,7 @@ function sayRelaxed(terminal: Terminal, { relaxed }: SchemaGate): void {
 
 function mustBeNamed({ unnamed }: RestoreBackupOptions, port: 'http' | 'management', why: string): void {
   if (unnamed.includes(port))
-    throw new UsageError(`expected --${port} beside --endpoints, of the same cluster, ${why}`);
+    throw new UsageError(`--endpoints needs --${port} of the same cluster ${why}`);
 }
 
 /** An enabled etcd keyspace that is empty has one key, its state. */

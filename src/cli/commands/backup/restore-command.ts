@@ -24,17 +24,17 @@ const FOR_BACKUPS = ['all', 'withUsers', 's3Endpoint', 's3Region', 's3Addressing
 
 export function defineRestore(restore: Command, terminal: Terminal): void {
   restore
-    .addOption(revisionOption('--at', 'of a key or a prefix: the moment to go back to').conflicts('to'))
+    .addOption(revisionOption('--at', 'restore a key or a prefix from the history at this time').conflicts('to'))
     .addOption(ttlOption())
-    .option('--delete', 'delete the key if there was none then')
+    .option('--delete', 'delete the key if it did not exist at that time')
     .addOption(toOption())
-    .option('--prefix <prefix>', 'the keys that begin with this, from the history (--at) or a backup (--to)')
-    .option('--all', 'of a backup: everything, also in a cluster that has keys')
-    .option('--dry-run', 'of a prefix or a backup, not of one key: only tell what would be written and deleted')
-    .option('-y, --yes', 'with --prefix and --at: do not ask on a terminal')
+    .option('--prefix <prefix>', 'restore the keys with this prefix, from the history (--at) or a backup (--to)')
+    .option('--all', 'restore the whole backup, even if the cluster has keys')
+    .option('--dry-run', 'show what a restore of a prefix or a backup would change')
+    .option('-y, --yes', 'skip the confirmation of --prefix with --at')
     .option('--no-schemas', 'leave the schemas as they are')
     .option('--no-indexes', 'create no indexes')
-    .option('--with-users', 'users and roles too')
+    .option('--with-users', 'also restore users and roles')
     .addOption(httpOption('HTTP port of any node, for schemas and indexes'))
     .addOption(managementOption('management port of any node, for users'))
     .addHelpText(
@@ -43,18 +43,18 @@ export function defineRestore(restore: Command, terminal: Terminal): void {
 A key: its value becomes a new version, with the content type and the expiry that it had. So you can
 undo it in the same way. If the key changes meanwhile, nothing is written and the exit code is 4.
 
-A prefix: its keys become what they were, from the history of the nodes. Keys that did not exist then
-are deleted. The command says what it will change, and asks if it runs on a terminal. What others write
-after it has looked stays as it is and is named, and the exit code is 4.
+A prefix: its keys get their earlier values from the nodes' history. Keys that did not exist then
+are deleted. The command shows what it will change, and asks for confirmation on a terminal.
 
-A backup: s3://bucket/prefix, or a folder. In a new cluster everything is written. In one that has keys,
-say --prefix or --all: what differs is written, and keys that did not exist then are deleted. What
-others write meanwhile stays as it is and is named, and the exit code is 4.
+A backup: s3://bucket/prefix, or a folder. An empty cluster gets all keys. If the cluster has keys,
+pass --prefix or --all: keys that differ are written, and keys that did not exist then are deleted.
+
+Keys that other clients change during a restore are skipped and listed, and the exit code is 4.
 
 Examples:
   cairn log user:123                             look for the version
   cairn restore user:123 --at 96839417856000     write it again
-  cairn restore user:123 --at 10m                as it was 10 minutes ago, also if it was deleted since
+  cairn restore user:123 --at 10m                as it was 10 minutes ago, even if it was deleted since
   cairn restore --prefix user: --at 5m           undo the last 5 minutes for these keys
   cairn restore s3://backups/shop --to newest    everything, into a new cluster
   cairn restore s3://backups/shop --to newest --key-file /etc/cairn/keys
@@ -82,20 +82,20 @@ export function toOption(): Option {
     }
   };
   const forms = 'newest, a revision, a time such as 2026-11-22T19:45:17Z, or how long ago, such as 10m';
-  return new Option('--to <when>', `of a backup: the moment to restore: ${forms}`).argParser(parse);
+  return new Option('--to <when>', `the point in the backup to restore: ${forms}`).argParser(parse);
 }
 
 async function runForPrefix(terminal: Terminal, { at, to, ...options }: Options): Promise<void> {
   const { prefix, output } = options;
-  if (to !== undefined) throw new UsageError('expected a backup with --to, found none; --at restores from the history');
-  if (prefix === undefined) throw new UsageError('expected a key, a backup or --prefix, found none of them');
-  if (prefix === '') throw new UsageError('expected a prefix, found an empty one');
-  if (at === undefined) throw new UsageError('expected --at with the moment to go back to, such as --at 5m');
+  if (to !== undefined) throw new UsageError('--to needs a backup; use --at to restore from the history');
+  if (prefix === undefined) throw new UsageError('nothing to restore; pass a key, a backup or --prefix');
+  if (prefix === '') throw new UsageError('--prefix must not be empty');
+  if (at === undefined) throw new UsageError('--prefix needs the time to restore, such as --at 5m');
   const beside = '--prefix and --at, which restore keys from the history';
   refuse(options, [...FOR_KEYS, ...FOR_BACKUPS], beside);
-  if (!options.schemas) throw new UsageError(`expected no --no-schemas with ${beside}`);
-  if (!options.indexes) throw new UsageError(`expected no --no-indexes with ${beside}`);
-  if (output !== 'json') throw new UsageError(`expected -o json with --prefix, found ${output}`);
+  if (!options.schemas) throw new UsageError(`--no-schemas cannot be used with ${beside}`);
+  if (!options.indexes) throw new UsageError(`--no-indexes cannot be used with ${beside}`);
+  if (output !== 'json') throw new UsageError(`-o ${output} cannot be used with --prefix; use -o json`);
   await restorePrefix(terminal, { ...options, prefix, at });
 }
 
@@ -104,25 +104,25 @@ async function runRestore(terminal: Terminal, name: string, { at, to, ...options
   if (at !== undefined) {
     if (options.prefix !== undefined) {
       throw new UsageError(
-        'expected no --prefix with --at, which restores a key; leave out the key to restore a prefix',
+        '--prefix cannot be used with a key; omit the key to restore a prefix',
       );
     }
     refuse(options, [...FOR_BACKUPS, 'dryRun', 'yes'], '--at, which restores a key');
-    if (!options.schemas) throw new UsageError('expected no --no-schemas with --at, which restores a key');
-    if (!options.indexes) throw new UsageError('expected no --no-indexes with --at, which restores a key');
+    if (!options.schemas) throw new UsageError('--no-schemas cannot be used with --at, which restores a key');
+    if (!options.indexes) throw new UsageError('--no-indexes cannot be used with --at, which restores a key');
     await restoreKey(terminal, name, { ...options, at });
     return;
   }
   if (to === undefined) {
-    const expected = isTarget ? '--to with the moment to restore, or newest' : '--at with the moment of the value';
-    throw new UsageError(`expected ${expected}, found neither --to nor --at`);
+    const remedy = isTarget ? '--to, such as --to newest' : '--at, such as --at 10m';
+    throw new UsageError(`the time to restore is missing; pass ${remedy}`);
   }
   if (!isTarget) {
     const expected = 's3://bucket/prefix, file:///folder, or a folder with a cairn-backup.json';
-    throw new UsageError(`expected a backup with --to: ${expected}; found ${JSON.stringify(name)}`);
+    throw new UsageError(`${JSON.stringify(name)} is not a backup; --to needs ${expected}`);
   }
   refuse(options, [...FOR_KEYS, 'yes'], '--to, which restores a backup');
-  if (options.output !== 'json') throw new UsageError(`expected -o json with --to, found ${options.output}`);
+  if (options.output !== 'json') throw new UsageError(`-o ${options.output} cannot be used with --to; use -o json`);
   await restoreBackup(terminal, name, { ...options, to });
 }
 
@@ -130,6 +130,6 @@ function refuse(options: Omit<Options, 'at' | 'to'>, names: readonly (keyof type
   const found = names.find((name) => options[name] !== undefined);
   if (found === undefined) return;
   throw new UsageError(
-    `expected no --${found.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)} with ${beside}`,
+    `--${found.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)} cannot be used with ${beside}`,
   );
 }

@@ -71,6 +71,6 @@ function expiryOf({ expiresAt }: RawEntry, ttl: number | undefined): Pick<PutRaw
   if (ttl !== undefined) return ttl === 0 ? {} : { ttlSeconds: ttl };
   if (expiresAt === undefined) return {};
   if (expiresAt.getTime() > Date.now()) return { expiresAt };
-  const expected = 'say how long it shall live now with --ttl, 0 for ever';
-  throw new UsageError(`the value has expired at ${expiresAt.toISOString()}; ${expected}`);
+  const remedy = 'pass --ttl with a new time to live, or 0 for no expiry';
+  throw new UsageError(`the value has expired at ${expiresAt.toISOString()}; ${remedy}`);
 }

@@ -128,14 +128,14 @@ class PrefixRestore {
       progress.stop();
     }
     say(this.#terminal, `restoring ${JSON.stringify(prefix)} as it was at ${timeOf(at)}, revision ${at}`);
-    sayKeys(this.#terminal, 'expired since then, and so counted as absent:', expired);
+    sayKeys(this.#terminal, 'treated as absent, because they have since expired:', expired);
     if (this.#hasEtcdKeyspace) say(this.#terminal, 'the history restores no etcd leases or versions; a backup does');
   }
 
   async write(isDry: boolean): Promise<Written> {
     const tell = (text: string): void => say(this.#terminal, text);
     // The advice has the revision, because a relative time such as 5m means something else in a later run.
-    const again = `Run the command again with --at ${this.#options.at}: it goes on with the rest`;
+    const again = `Run the command again with --at ${this.#options.at} to continue`;
     const progress = startProgress(this.#terminal, isDry ? 'checking' : 'restore', this.#differing);
     const forgetSignals = beforeEndBySignal(() => {
       progress.stop();
@@ -180,7 +180,7 @@ class PrefixRestore {
   #tooEarly(error: HistoryGoneError): Error {
     const backup = `\`${commandName(this.#terminal.environment)} restore BACKUP --to WHEN --prefix PREFIX\``;
     const found = `It does not reach back to ${timeOf(this.#options.at)}, so nothing was changed`;
-    const remedy = `Take a later moment, such as the revision that \`del --prefix\` printed, or a backup: ${backup}`;
+    const remedy = `Choose a later time, such as the revision that \`del --prefix\` printed, or a backup: ${backup}`;
     return new Error(`${messageOf(error)}. ${found}. ${remedy}`, { cause: error });
   }
 }

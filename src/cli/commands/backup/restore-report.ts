@@ -17,7 +17,7 @@ export async function report(
 ): Promise<void> {
   const { written, deleted, same, changed, failed } = result;
   if (isDry) sayChanges(terminal, 'would', result);
-  sayKeys(terminal, 'left as others have written them meanwhile:', changed);
+  sayKeys(terminal, 'skipped, because other clients changed them:', changed);
   const counts = { written: written.count, deleted: deleted.count, same: same.count, changed: changed.count, failed };
   await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, revision })}\n`);
   if (obstacle instanceof AuthError) {

@@ -118,7 +118,7 @@ export async function checkUsersPort({ users, roles }: PastSettings, options: Se
   const { items } = await callManagement(options, calls.listAccess('users'));
   if (items.length === 0) {
     throw new UsageError(
-      '--with-users: expected a cluster with an administrator, found none; `cairn init` makes the first one',
+      '--with-users needs a cluster with an administrator; create the first one with `cairn init`',
     );
   }
   const absent = [...(await missing(options, 'users', users)), ...(await missing(options, 'roles', roles))];

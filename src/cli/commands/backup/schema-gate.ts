@@ -98,7 +98,7 @@ export class SchemaGate {
     for (const { prefix, mode } of await currentSchemas(http).catch(() => [])) {
       if (mode !== 'warn' || !near.some((each) => each.prefix === prefix)) continue;
       say(
-        `the schema of ${JSON.stringify(prefix)} only warns, and enforced at that time; \`cairn schema set\` sets it again`,
+        `the schema of ${JSON.stringify(prefix)} only warns, but was enforced at that time; \`cairn schema set\` sets it again`,
       );
     }
   }
@@ -163,7 +163,7 @@ export class SchemaGate {
     } catch (error) {
       reason = messageOf(error);
     }
-    say(`today's schemas were not looked at: ${reason}`);
+    say(`the current schemas were not checked: ${reason}`);
     return [];
   }
 }

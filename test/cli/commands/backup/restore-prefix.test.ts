@@ -73,7 +73,7 @@ test('what others write after the restore has looked stays', async (t) => {
     return 'y';
   });
   assert.equal(code, 4, err);
-  assert.match(err, /left as others have written them meanwhile: 3 keys: u:1, u:2, u:4\n/);
+  assert.match(err, /skipped, because other clients changed them: 3 keys: u:1, u:2, u:4\n/);
   assert.equal((await cairn('range', 'u:', '-o', 'raw')).out, '9\n9\n9\n9\n');
 });
 
@@ -102,18 +102,18 @@ test('a value that has expired since is not written again, and is named', async 
   const { revision } = await put(service, 's:1', '1', { ttlSeconds: 60 });
   await remove(service, 's:1');
   const { out, err } = await cairn('restore', '--prefix', 's:', '--at', String(revision));
-  assert.match(err, /expired since then, and so counted as absent: 1 key: s:1\n/);
+  assert.match(err, /treated as absent, because they have since expired: 1 key: s:1\n/);
   assert.match(out, /"written":0/);
 });
 
 test('options that do not fit a prefix are refused', async () => {
   const refusals: readonly (readonly [string, RegExp])[] = [
-    ['', /expected a key, a backup or --prefix/],
-    ['--prefix u:', /expected --at/],
-    ['--prefix u: --to 5m', /expected a backup with --to/],
-    ['--prefix u: --at 5m --ttl 5', /expected no --ttl/],
-    ['--prefix u: --at 5m --all', /expected no --all/],
-    ['u:1 --prefix u: --at 5m', /leave out the key/],
+    ['', /pass a key, a backup or --prefix/],
+    ['--prefix u:', /needs the time to restore/],
+    ['--prefix u: --to 5m', /--to needs a backup/],
+    ['--prefix u: --at 5m --ttl 5', /--ttl cannot be used/],
+    ['--prefix u: --at 5m --all', /--all cannot be used/],
+    ['u:1 --prefix u: --at 5m', /omit the key/],
   ];
   for (const [words, expected] of refusals) {
     const { code, err } = await runCli(`restore ${words}`.trim().split(' '));
