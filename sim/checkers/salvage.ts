@@ -15,7 +15,10 @@ export interface Salvaged {
  * Rule salvage-reports-every-loss. `operations` is the history at the moment at which the disks were copied. Returns
  * null, or what is wrong.
  */
-export function checkSalvaged({ items, findings, partitions }: Salvaged, operations: readonly Operation[]): string | null {
+export function checkSalvaged(
+  { items, findings, partitions }: Salvaged,
+  operations: readonly Operation[],
+): string | null {
   const writes = new KnownWrites(operations, [], []);
   const required = writes.all;
   for (const { key, value, revision } of items) {
@@ -24,8 +27,8 @@ export function checkSalvaged({ items, findings, partitions }: Salvaged, operati
     if (writer.within !== 'transaction') continue;
     // One saved part of a transaction requires all other parts, even if its client had no response.
     for (const operation of operations) {
-      const { id, call } = operation;
-      if (id !== writer.id || call.kind === 'get') continue;
+      const { id, call, outcome } = operation;
+      if (id !== writer.id || call.kind === 'get' || outcome.kind === 'conflict') continue;
       required.push({ key: operation.key, value: call.kind === 'put' ? call.value : null, revision, operation });
     }
   }
@@ -34,7 +37,8 @@ export function checkSalvaged({ items, findings, partitions }: Salvaged, operati
     const item = saved.get(write.key);
     const newest = writes.newest(write.key, Infinity);
     if (newest !== undefined && newest.revision > write.revision) continue;
-    if (item === undefined ? mayBeAbsent(write, writes) : item.revision > write.revision || item.value === write.value) continue;
+    if (item === undefined ? mayBeAbsent(write, writes) : item.revision > write.revision || item.value === write.value)
+      continue;
     const { partition } = hashKey(Buffer.from(write.key), partitions);
     if (findings.some((finding) => explains(finding, partition, write, item))) continue;
     return `expected ${describeWrite(write)} in partition ${partition}, found ${item === undefined ? 'nothing' : `@${item.revision}`}`;
@@ -47,7 +51,12 @@ function mayBeAbsent(write: KnownWrite, writes: KnownWrites): boolean {
   return call.kind !== 'put' || call.ttlMs !== undefined || writes.mayBeGone(write, Infinity);
 }
 
-function explains(finding: Finding, partition: number, { key, revision, operation }: KnownWrite, item?: ScanItem): boolean {
+function explains(
+  finding: Finding,
+  partition: number,
+  { key, revision, operation }: KnownWrite,
+  item?: ScanItem,
+): boolean {
   const { severity, kind, partitions, startKey = '', endKey = '\uffff', beforeRevision } = finding;
   if (kind === 'torn-log') return true;
   if (severity === 'note' || !partitions.includes(partition)) return false;

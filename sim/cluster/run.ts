@@ -205,7 +205,14 @@ export async function runCluster({
       ? new KeyReuse({ cluster, scheduler, prng: new Prng(KEY_REUSE_SEEDS + seed), reached })
       : null;
   const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
-  const salvaging = new Salvaging({ cluster, scheduler, history, prng: new Prng(SALVAGE_SEEDS + seed), keys: attached.encryptionKeys, untilMs });
+  const salvaging = new Salvaging({
+    cluster,
+    scheduler,
+    history,
+    prng: new Prng(SALVAGE_SEEDS + seed),
+    keys: attached.encryptionKeys,
+    untilMs,
+  });
   let failure: Error | null = null;
   try {
     const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd };

@@ -51,8 +51,14 @@ export class Salvaging {
     const atMs = prng.below(Math.ceil(untilMs) + 1);
     cluster.watchApplied(() => {
       if (this.#copy !== null || scheduler.nowMs < atMs) return;
-      const disks = cluster.hosts.filter(({ isGone }) => !isGone).map(({ machine }) => stoppedCopy(machine.disk, prng));
-      this.#copy = { disks, operations: history.operations, isIntact: cluster.damaged === null && !cluster.hasLostDisk };
+      // No salvage can report what a disk has lost without a trace.
+      const hosts = cluster.hosts.filter((host) => !host.isGone && !(cluster.hasForgotten && host === cluster.damaged));
+      const disks = hosts.map(({ machine }) => stoppedCopy(machine.disk, prng));
+      this.#copy = {
+        disks,
+        operations: history.operations,
+        isIntact: cluster.damaged === null && !cluster.hasLostDisk,
+      };
     });
   }
 
@@ -83,7 +89,8 @@ export class Salvaging {
       .map(({ key, value, revision }) => ({ key: key.toString(), value: storedText(value!.bytes), revision }));
     const findings = report.findings.filter(({ kind }) => kind !== 'torn-log' || !hasIntactLogs);
     const problem = checkSalvaged({ items, findings, partitions: cluster.groups }, operations);
-    if (problem !== null) throw new InvariantViolation(RULE, [problem, ...findings.map(({ message }) => message)].join('; '));
+    if (problem !== null)
+      throw new InvariantViolation(RULE, [problem, ...findings.map(({ message }) => message)].join('; '));
     return report;
   }
 }
@@ -110,7 +117,8 @@ export async function salvageDisks(
   if (directories.length === 0) return null;
   const backup = { target: new MemoryTarget(), compressor: INLINE_COMPRESSOR };
   const report = await new Salvage(directories).write({ ...backup, clock: { wallMs: () => 0 }, keepsOutdated });
-  if (disks.some(({ mutationCount }, i) => mutationCount !== mutations[i])) throw new InvariantViolation(RULE, 'a disk was changed');
+  if (disks.some(({ mutationCount }, i) => mutationCount !== mutations[i]))
+    throw new InvariantViolation(RULE, 'a disk was changed');
   const state = await PastState.open(await planRestore(backup.target, 'newest'), backup, ALL_KEYS);
   const items: PastItem[] = [];
   for await (const page of state.unchanged()) items.push(...page);

@@ -139,6 +139,8 @@ export class SimCluster {
   hasLeapt = false;
   /** The only node whose disk may lose data. */
   damaged: Host | null = null;
+  /** True once the disk of that node has lost data without a trace. */
+  hasForgotten = false;
   /** A copy of all disks exists, and will be put back. */
   hasCopy = false;
   /** As --auth-max-age. */
@@ -501,6 +503,7 @@ export class SimCluster {
 
   /** The disk of a node that is down has lost some of what the node has promised. */
   forgot({ members }: Promises): void {
+    this.hasForgotten = true;
     for (const [group, member] of members) this.#watch.forgot(group, member);
   }
 

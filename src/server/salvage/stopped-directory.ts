@@ -132,7 +132,8 @@ export function readLog(
   const repairs = readRepairs(disk, path, findings);
   for (const replica of replicas) {
     const { lastIndex, state } = replica;
-    const isRepairing = repairs === null || (repairs.get(state.groupId)?.repairIndex ?? 0) > Math.max(lastIndex, state.appliedIndex);
+    const isRepairing =
+      repairs === null || (repairs.get(state.groupId)?.repairIndex ?? 0) > Math.max(lastIndex, state.appliedIndex);
     replica.mayLackEnd ||= isRepairing || (lacksStart && lastIndex === 0);
   }
 }

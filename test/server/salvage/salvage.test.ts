@@ -44,15 +44,23 @@ async function clusterOf(t: TestContext, nodes: 1 | 3, { seed = 1, replicationFa
 
 async function salvage(disks: readonly SimDisk[], keepsOutdated = false) {
   const { report, items } = (await salvageDisks(disks, { keepsOutdated }))!;
-  const values = items.map(({ key, value }) => [key.toString(), JSON.parse(Buffer.from(value!.bytes).toString()) as string] as const);
+  const values = items.map(
+    ({ key, value }) => [key.toString(), JSON.parse(Buffer.from(value!.bytes).toString()) as string] as const,
+  );
   const losses = report.findings.filter(({ severity }) => severity === 'loss');
   return { ...report, state: Object.fromEntries(values), losses, kinds: report.findings.map(({ kind }) => kind) };
 }
 
 /** Finds the newest file with this ending that contains the value. */
 function locate(disk: SimDisk, ending: string, value: string): { path: string; offset: number } | undefined {
-  const paths = disk.paths().filter((path) => path.endsWith(ending)).sort();
-  const places = paths.map((path) => ({ path, offset: Buffer.from(readFileSync(disk.blocking, path)).indexOf(value.slice(50, 62)) }));
+  const paths = disk
+    .paths()
+    .filter((path) => path.endsWith(ending))
+    .sort();
+  const places = paths.map((path) => ({
+    path,
+    offset: Buffer.from(readFileSync(disk.blocking, path)).indexOf(value.slice(50, 62)),
+  }));
   return places.findLast(({ offset }) => offset >= 0);
 }
 
@@ -74,7 +82,10 @@ test(`${RULE}: a write is saved although its follower does not know of the commi
   const followers = hosts.filter((host) => host !== staged.cluster.leaderOf(0));
   const { state, kinds } = await salvage(followers.map(copy));
   assert.deepEqual(state, expected);
-  assert.deepEqual(kinds.filter((kind) => kind !== 'torn-log'), ['unconfirmed-writes']);
+  assert.deepEqual(
+    kinds.filter((kind) => kind !== 'torn-log'),
+    ['unconfirmed-writes'],
+  );
 });
 
 test('the newest replica wins in any order, and a lagging replica alone is a doubt', async (t) => {
@@ -85,7 +96,11 @@ test('the newest replica wins in any order, and a lagging replica alone is a dou
   await world.put(['a', 'd']);
   await world.delete('b');
   await world.flush();
-  for (const disks of [[lagging, world.copy()], [world.copy(), lagging]]) assert.deepEqual((await salvage(disks)).state, world.expected);
+  for (const disks of [
+    [lagging, world.copy()],
+    [world.copy(), lagging],
+  ])
+    assert.deepEqual((await salvage(disks)).state, world.expected);
   const { kinds, losses } = await salvage([lagging]);
   assert.deepEqual([kinds.includes('minority'), losses], [true, []]);
 });
@@ -116,7 +131,10 @@ test(`${RULE}: a hole in a table`, async (t) => {
     for (const [key, value] of Object.entries(state)) assert.equal(value, expected[key], key);
     for (const key of keys.filter((each) => state[each] !== expected[each])) {
       const ranges = losses.filter(({ kind, partitions }) => kind === 'key-range' && partitions[0] === 0);
-      assert.ok(ranges.some(({ startKey, endKey = '~' }) => (startKey as string) <= key && key < (endKey as string)), key);
+      assert.ok(
+        ranges.some(({ startKey, endKey = '~' }) => (startKey as string) <= key && key < (endKey as string)),
+        key,
+      );
     }
   };
 
@@ -177,7 +195,13 @@ test(`${RULE}: a damaged log of a single node`, async (t) => {
   await t.test('loses only the entries of the damaged record', async () => {
     const { state, losses } = await salvage([flip(copy(), '.log', lost!)]);
     assert.deepEqual(state, others);
-    assert.deepEqual(losses.map(({ kind, partitions, entries }) => [kind, partitions, entries]), [['log-end', [-1], undefined], ['log-gap', [0], 1]]);
+    assert.deepEqual(
+      losses.map(({ kind, partitions, entries }) => [kind, partitions, entries]),
+      [
+        ['log-end', [-1], undefined],
+        ['log-gap', [0], 1],
+      ],
+    );
   });
   await t.test('loses nothing with a segment header', async () => {
     const disk = copy();

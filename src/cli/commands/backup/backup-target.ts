@@ -48,7 +48,10 @@ export function addTargetOptions(command: Command): Command {
     .addOption(new Option('--s3-endpoint <url>', 'URL of an S3-compatible store other than Amazon S3'))
     .addOption(new Option('--s3-region <name>', 'region of the bucket of an s3:// target'))
     .addOption(
-      new Option('--s3-addressing <style>', 'put the bucket name in the path or in the host name').choices(['path', 'virtual']),
+      new Option('--s3-addressing <style>', 'put the bucket name in the path or in the host name').choices([
+        'path',
+        'virtual',
+      ]),
     );
 }
 
@@ -84,7 +87,8 @@ export async function openBackup(terminal: Terminal, address: string, options: O
   const backup = { ...owner, target, compressor: new GzipCompressor() };
   if (owner.keyId === undefined) {
     // Whoever can write to the target could have put plain files in place of the encrypted ones.
-    if (keys !== undefined) warn(terminal, `${target.address} is not encrypted, so the key cannot authenticate its files`);
+    if (keys !== undefined)
+      warn(terminal, `${target.address} is not encrypted, so the key cannot authenticate its files`);
     return backup;
   }
   const key = keyOfBackup(target.address, owner.keyId, keys);

@@ -211,8 +211,7 @@ function sayRelaxed(terminal: Terminal, { relaxed }: SchemaGate): void {
 }
 
 function mustBeNamed({ unnamed }: RestoreBackupOptions, port: 'http' | 'management', why: string): void {
-  if (unnamed.includes(port))
-    throw new UsageError(`--endpoints needs --${port} of the same cluster ${why}`);
+  if (unnamed.includes(port)) throw new UsageError(`--endpoints needs --${port} of the same cluster ${why}`);
 }
 
 /** An enabled etcd keyspace that is empty has one key, its state. */

@@ -103,9 +103,7 @@ async function runRestore(terminal: Terminal, name: string, { at, to, ...options
   const isTarget = targetNamed(name);
   if (at !== undefined) {
     if (options.prefix !== undefined) {
-      throw new UsageError(
-        '--prefix cannot be used with a key; omit the key to restore a prefix',
-      );
+      throw new UsageError('--prefix cannot be used with a key; omit the key to restore a prefix');
     }
     refuse(options, [...FOR_BACKUPS, 'dryRun', 'yes'], '--at, which restores a key');
     if (!options.schemas) throw new UsageError('--no-schemas cannot be used with --at, which restores a key');

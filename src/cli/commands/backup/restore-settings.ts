@@ -117,9 +117,7 @@ export async function setSchema(
 export async function checkUsersPort({ users, roles }: PastSettings, options: SettingsOptions): Promise<void> {
   const { items } = await callManagement(options, calls.listAccess('users'));
   if (items.length === 0) {
-    throw new UsageError(
-      '--with-users needs a cluster with an administrator; create the first one with `cairn init`',
-    );
+    throw new UsageError('--with-users needs a cluster with an administrator; create the first one with `cairn init`');
   }
   const absent = [...(await missing(options, 'users', users)), ...(await missing(options, 'roles', roles))];
   if (absent.length > 0) await checkIsSource(options, 'users and roles');

@@ -42,7 +42,13 @@ for (const name of new Set(RELEASES.map(fixtureName))) {
     const [dataDir, saved] = [join(folder, 'n1'), join(folder, 'saved')];
     const before = fingerprint(dataDir);
     execFileSync('chmod', ['-R', 'a-w', dataDir]);
-    const { code, out, err } = await runCli(['salvage', '--data-dir', dataDir, saved, ...keyFlags('--key-file', folder)]);
+    const { code, out, err } = await runCli([
+      'salvage',
+      '--data-dir',
+      dataDir,
+      saved,
+      ...keyFlags('--key-file', folder),
+    ]);
     execFileSync('chmod', ['-R', 'u+w', dataDir]);
     assert.equal(code, 0, out + err);
     assert.match(out, /^saved \d+ keys up to /);
@@ -100,7 +106,10 @@ test('a salvage of an encrypted directory', async (t) => {
     const store = await S3Server.start();
     t.after(() => store.close());
     const target = [`s3://${BUCKET}/saved`, '--s3-endpoint', store.endpoint, '--s3-region', REGION];
-    const environment = { AWS_ACCESS_KEY_ID: CREDENTIALS.accessKeyId, AWS_SECRET_ACCESS_KEY: CREDENTIALS.secretAccessKey };
+    const environment = {
+      AWS_ACCESS_KEY_ID: CREDENTIALS.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: CREDENTIALS.secretAccessKey,
+    };
     assert.match((await runCli([...command, ...target], '', environment)).out, /, encrypted with key \w{8}\n$/);
     assert.equal(store.objects.size, 4);
     for (const { body } of store.objects.values()) assert.match(body.toString('latin1'), /^\{"version":2,"encryption"/);
