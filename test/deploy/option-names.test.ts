@@ -52,7 +52,9 @@ test('every CAIRN_ variable of the project is an option, or one of others that a
 });
 
 test('every option that pages for operators and deploy/ mention by its flag exists', () => {
-  const pages = ['alerts', 'deploy', 'monitor', 'repair', 'security', 'tune'].map((page) => `docs/operate/${page}.md`);
+  const pages = ['alerts', 'deploy', 'etcd-users', 'external-tokens', 'monitor', 'repair', 'security', 'tune'].map(
+    (page) => `docs/operate/${page}.md`,
+  );
   const files = ['haproxy.cfg', 'haproxy-tls.cfg', 'nginx.conf', 'prometheus/prometheus.yml'];
   for (const file of [...pages, ...files.map((name) => `deploy/${name}`)]) {
     for (const [, flag = ''] of read(file).matchAll(/[`(:]\s?--([a-z-]+)/g)) {

@@ -1,4 +1,4 @@
-// The typed client of the management API (docs/reference/http-api.md), for the `cairn` command and the console.
+// The typed client of the management API (docs/reference/management-api.md), for the `cairn` command and the console.
 //
 // A function here describes a request and does not send it, because the two programs connect differently. The command
 // uses a token and its own TLS settings (cli/connect/call-http.ts). The console uses a cookie (console/api/request.ts),

@@ -149,7 +149,7 @@ test('the guide lists each difference that this test allows', () => {
   const folder = 'test/deploy/etcd';
   const sources = readdirSync(join(projectRoot(), folder)).map((file) => read(join(folder, file)));
   const allowed = Array.from(sources.join('').matchAll(/Difference\s"(.+?)"/g), ([, name]) => name);
-  const listed = tableRows('docs/guides/etcd.md').map(([name]) => name);
+  const listed = tableRows('docs/reference/etcd-differences.md').map(([name]) => name);
   assert.ok(allowed.length > 0);
   assert.deepEqual(
     allowed.filter((name) => !listed.includes(name)),

@@ -141,7 +141,10 @@ function unknownMethod(path: string): StreamMethod {
     response: 'Empty',
     open() {
       const name = path.slice(0, MAX_AUDITED_ID_LENGTH);
-      throw new CairnError('not_implemented', `Cairn does not implement ${name}; see docs/guides/etcd.md`);
+      throw new CairnError(
+        'not_implemented',
+        `Cairn does not implement ${name}; see docs/reference/etcd-differences.md`,
+      );
     },
   };
 }

@@ -12,7 +12,7 @@ export type ManagementServerOptions = Omit<HttpServerOptions, 'access' | 'logins
 const MAX_BODIES_BYTES = 64 << 20;
 
 /**
- * Opens the management port (docs/reference/http-api.md). It has the data API too, because the
+ * Opens the management port (docs/reference/management-api.md). It has the data API too, because the
  * console may only call the port that it comes from. Rejects with `configuration` when the port is
  * taken.
  */
