@@ -1,11 +1,11 @@
 // Some work must be done by one node for the whole cluster, such as the backup. That node may fail,
 // and not every node may be able to do the work: each has its own mounts, credentials and network.
 //
-// A *singleton job* runs on its *owner*. The owner is the leader of the meta group, unless the
-// job's setting names another node. The leader supervises the owner. If the job is failing there or the
-// owner is slow, and another node could run the job, the leader hands it over: it writes that node into the setting.
-// If a named owner is silent, the leader removes the name, and so runs the job itself. Each job has
-// its own setting, so two jobs can settle on different nodes (rule one-owner-for-a-job).
+// A *singleton job* runs on its *owner*. The owner is the leader of the meta group, unless the job's setting names
+// another node. The leader supervises the owner. If the job is failing there or the owner is slow, and another node
+// could run the job, the leader hands it over: it writes that node into the setting. If a named owner is silent,
+// the leader removes the name, and so runs the job itself. Each job has its own setting, so two jobs can settle on
+// different nodes (rule one-owner-for-a-job).
 //
 // An owner that is cut off keeps running until it hears of its successor. A job must therefore guard against writes by
 // a former owner. The backup does that with a lease, which the leader grants only after `requireOwner`.

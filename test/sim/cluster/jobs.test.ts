@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { starve } from '../../../sim/cluster/faults/slow-node.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
@@ -213,4 +214,15 @@ test('a job that no node can run stays where it is, and is restarted with growin
   assert.ok(pausesMs[2]! > pausesMs[0]!, pausesMs.join());
   const status = await world.run(job.onNode.get(others[0])!.status());
   assert.deepEqual(status, { node: leader.name, lastError: `${leader.name} is not able` });
+});
+
+test('Rule slow-node-leads-nothing: a job leaves its slow owner as soon as another node can run it', async (t) => {
+  const { world, job, others } = await handedOver(t);
+  const [owner, successor] = others;
+  job.able = [owner.name];
+  starve(world.cluster, owner);
+  await world.scheduler.runFor(5000);
+  assert.deepEqual(job.runners, [owner.name]);
+  job.able = [owner.name, successor.name];
+  await world.until('the job moves', () => job.runners.join() === successor.name, SETTLE_MS);
 });
