@@ -76,7 +76,7 @@ export const TAG = {
   heartbeatReplies: { token: 0x08, clock: 0x11, rows: 0x1a },
   request: { id: 0x08, body: 0x12, timeoutMs: 0x18, rpc: 0x20 },
   answer: { id: 0x08, body: 0x12, status: 0x18 },
-  ping: { id: 0x08, clock: 0x11 },
+  ping: { id: 0x08, clock: 0x11, logPosition: 0x18 },
   bulkChunk: { data: 0x0a },
   part: { totalBytes: 0x08, data: 0x12 },
 } as const;

@@ -3,7 +3,7 @@ import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Connection } from '../../ports/network.js';
 import { isRefusalOfFormat1 } from './format-1-peer.js';
-import { checkHello, helloFields, type PeerIdentity, type Purpose } from './handshake.js';
+import { checkHello, helloFields, type PeerAddress, type PeerIdentity, type Purpose } from './handshake.js';
 import type { PeerHost } from './host.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
 import { refusalOf, type Refusal } from './refusal.js';
@@ -21,7 +21,9 @@ export class Dial implements SocketOwner {
   readonly #nodeId: string;
   readonly #purpose: Purpose;
   readonly #done: (outcome: DialOutcome) => void;
+  readonly #address: PeerAddress | undefined;
   #isDone = false;
+  #hasHello = false;
   #socket: PeerSocket | null = null;
   #timer: Timer;
 
@@ -33,6 +35,7 @@ export class Dial implements SocketOwner {
     const { connectTimeoutMs } = host.limits;
     this.#timer = this.#giveUpAfter(connectTimeoutMs, `no connection within ${connectTimeoutMs} ms`);
     const address = host.addressOf(nodeId);
+    this.#address = address;
     if (address === undefined) {
       this.#finish({ failure: 'it has no address' });
       return;
@@ -70,7 +73,8 @@ export class Dial implements SocketOwner {
   }
 
   received(frames: PeerFrameSplitter): void {
-    const { limits, self } = this.#host;
+    if (this.#hasHello) return;
+    const { guard, self } = this.#host;
     let outcome: PeerIdentity | Refusal;
     try {
       if (!frames.next()) return;
@@ -82,19 +86,34 @@ export class Dial implements SocketOwner {
         if (refusal.code === 'removed') this.#host.listeners.onRemoved?.();
         return;
       }
-      const checked = checkHello(hello, self, this.#socket!.certifiedNodes, this.#nodeId);
-      outcome = 'code' in checked ? checked : (this.#host.admit(checked) ?? checked);
+      outcome = checkHello(hello, self, this.#socket!.certifiedNodes, this.#nodeId);
     } catch (error) {
       outcome = refusalOf(error);
     }
-    if ('code' in outcome) {
-      this.#host.counters.refusedConnections++;
-      this.#warn(outcome.code, outcome.text);
-      this.#socket!.refuse(outcome);
+    this.#hasHello = true;
+    // The guard has its own time limit.
+    this.#timer.cancel();
+    const peer = outcome;
+    if ('code' in peer) this.#refuse(peer);
+    else if (guard === undefined) this.#admit(peer, null);
+    else guard.verify(peer, this.#address, (verdict) => this.#admit(peer, verdict));
+  }
+
+  #admit(peer: PeerIdentity, verdict: Refusal | null): void {
+    if (this.#isDone) return;
+    const refusal = verdict ?? this.#host.admit(peer);
+    if (refusal !== null) {
+      this.#refuse(refusal);
       return;
     }
-    frames.maxBodyBytes = limits.maxFrameBytes;
-    this.#finish({ socket: this.#socket!, peer: outcome });
+    this.#socket!.frames.maxBodyBytes = this.#host.limits.maxFrameBytes;
+    this.#finish({ socket: this.#socket!, peer });
+  }
+
+  #refuse(refusal: Refusal): void {
+    this.#host.counters.refusedConnections++;
+    this.#warn(refusal.code, refusal.text);
+    this.#socket!.refuse(refusal);
   }
 
   closed(reason: string): void {

@@ -45,6 +45,8 @@ export class FrameReader extends FieldReader {
   pong = 0;
   /** The clock that came with the newest pong, or 0. */
   pongClock = 0;
+  /** The newest log position that came with a pong, or 0. */
+  logPosition = 0;
   /** The part of a longer frame that the last frame holds. */
   part: FramePart | null = null;
   /** The last frame, if it has rare fields. */
@@ -399,6 +401,7 @@ export class FrameReader extends FieldReader {
       const tag = this.tag();
       if (tag === TAG.ping.id) id = this.varint();
       else if (tag === TAG.ping.clock) this.pongClock = this.fixed64();
+      else if (tag === TAG.ping.logPosition) this.logPosition = this.varint();
       else this.skip(tag);
     }
     this.leave(outer);

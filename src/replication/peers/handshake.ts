@@ -3,6 +3,7 @@ import { LOWEST_VERSION } from '../../base/versions.js';
 import { PEER_MAGIC, PEER_MAJOR, type HelloFields } from '../../encoding/codec/peer-protocol.js';
 import { certifiesNode } from '../../ports/network.js';
 import { FORMAT_1_MAJOR, format1Problem } from './format-1-peer.js';
+import { currentRun, lineageOf, type Lineage } from './lineage.js';
 import type { Refusal } from './refusal.js';
 
 /** What a node tells its peers about itself. */
@@ -25,6 +26,7 @@ export interface PeerSelf {
   readonly highestVersion: number;
   /** The cluster version that it knows. */
   readonly clusterVersion: number;
+  readonly lineage?: Lineage | undefined;
 }
 
 /**
@@ -44,8 +46,20 @@ export interface PeerIdentity extends Omit<PeerSelf, 'clusterId' | 'wallClock'> 
 }
 
 const MAX_ID_CHARS = 256;
+/** Every release refuses a hello with its own identity with this text, by which a copy detects its original. */
+export const OWN_IDENTITY = 'the connection leads back to its own node';
+
+export function isSameAddress(a: PeerAddress, b: PeerAddress): boolean {
+  return a.host === b.host && a.port === b.port;
+}
+
+/** Compares two hellos of one data directory. Processes without a lineage differ only in their addresses. */
+export function isSameProcess(a: PeerIdentity, b: PeerIdentity): boolean {
+  return currentRun(a.lineage)?.id === currentRun(b.lineage)?.id && isSameAddress(a.address, b.address);
+}
 
 export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose): HelloFields {
+  const { lineage } = self;
   return {
     magic: PEER_MAGIC,
     versionMajor: PEER_MAJOR,
@@ -61,6 +75,7 @@ export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose):
     zone: self.zone || null,
     hasKeys: self.hasKeys || null,
     clusterVersion: self.clusterVersion === LOWEST_VERSION ? null : self.clusterVersion,
+    ...(lineage && { runs: [...lineage.runs], acceptedRuns: [...lineage.accepted] }),
   };
 }
 
@@ -104,7 +119,7 @@ export function checkHello(
     const same = incarnation === self.incarnation;
     return {
       code: 'self',
-      text: same ? 'the connection leads back to its own node' : `another node has the id ${nodeId}`,
+      text: same ? OWN_IDENTITY : `another node has the id ${nodeId}`,
     };
   }
   if (dialed !== undefined && nodeId !== dialed) {
@@ -127,6 +142,7 @@ export function checkHello(
   if (zone && zone.length > MAX_ID_CHARS) {
     return { code: 'protocol', text: `expected a zone of at most ${MAX_ID_CHARS} characters, found ${zone.length}` };
   }
+  const lineage = lineageOf(hello);
   return {
     nodeId,
     incarnation,
@@ -135,6 +151,7 @@ export function checkHello(
     address,
     ...(zone ? { zone } : {}),
     ...(hello.hasKeys ? { hasKeys: true } : {}),
+    ...(lineage && { lineage }),
     highestVersion: versionMinor ?? 0,
     clusterVersion: Math.max(LOWEST_VERSION, hello.clusterVersion ?? 0),
   };

@@ -1,14 +1,17 @@
 // Both ends of a `join` connection that carries only the hellos. A node with an empty data directory learns from such a
-// hello whether another node belongs to a cluster. A running node responds through incoming-link.ts.
+// hello whether another node belongs to a cluster, and a member learns which process runs at an address. A running
+// node responds through incoming-link.ts.
 
 import { decodePeerFrame, type HelloFields, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
 import type { Clock } from '../../ports/clock.js';
-import type { Connection } from '../../ports/network.js';
-import { checkHello, helloFields, type PeerIdentity, type PeerSelf } from './handshake.js';
+import type { Connection, Network } from '../../ports/network.js';
+import { checkHello, helloFields, type PeerAddress, type PeerIdentity, type PeerSelf } from './handshake.js';
 import { DEFAULT_PEER_LIMITS } from './limits.js';
 import { PeerSocket } from './peer-socket.js';
 
 const HELLO_TIMEOUT_MS = 5000;
+/** Half of the time for which a connecting peer waits, because its hello can cause a probe. */
+const PROBE_TIMEOUT_MS = DEFAULT_PEER_LIMITS.helloTimeoutMs / 2;
 
 export type PeerHello = PeerIdentity & Pick<PeerSelf, 'clusterId'>;
 
@@ -26,6 +29,27 @@ export async function requestHello(
   if (typeof hello === 'string') return hello;
   const peer = checkHello(hello, self, socket.certifiedNodes, nodeId);
   return 'code' in peer ? peer.text : { ...peer, clusterId: hello.clusterId ?? '' };
+}
+
+/** Connects to the address and calls `requestHello`, within a short time limit. */
+export function probe(
+  { network, clock }: { readonly network: Network; readonly clock: Clock },
+  self: PeerSelf,
+  nodeId: string,
+  { host, port }: PeerAddress,
+): Promise<PeerHello | string> {
+  return new Promise((resolve) => {
+    // After a process pause, pending input is read before the timeout applies (rule sockets-before-timers).
+    const timer = clock.setTimer(PROBE_TIMEOUT_MS, () => clock.defer(() => resolve('no response')));
+    void network
+      .connect(host, port)
+      .then(
+        (connection) => requestHello(connection, clock, self, nodeId),
+        (error: Error) => error.message,
+      )
+      .then(resolve)
+      .finally(() => timer.cancel());
+  });
 }
 
 /** Responds to `requestHello`, and rejects every other connection. */

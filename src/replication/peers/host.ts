@@ -8,6 +8,7 @@ import type { Random } from '../../ports/random.js';
 import type { ThrottledWarnings } from './throttled-warnings.js';
 import type { PeerIdentity, PeerSelf, PeerAddress } from './handshake.js';
 import type { PeerLimits } from './limits.js';
+import type { Lineage } from './lineage.js';
 import type { Refusal } from './refusal.js';
 import type { ReceivedCall, WireResponse } from './rpc.js';
 import type { PeerCounters } from './stats.js';
@@ -37,6 +38,20 @@ export interface LinkListeners {
   readonly onHealth?: (nodeId: string, report: HealthReport | null) => void;
 }
 
+/** Tells a member's process from the processes that run on copies of its data directory. */
+export interface ProcessGuard {
+  /** This node's lineage for its hellos, and its durable log position for its pongs. */
+  readonly lineage: Lineage | undefined;
+  readonly logPosition: number;
+  mayCall(nodeId: string, address: PeerAddress): boolean;
+  /** Calls `done` with null unless the peer is a copy. `dialed` is where this node has reached the peer. */
+  verify(peer: PeerIdentity, dialed: PeerAddress | undefined, done: (verdict: Refusal | null) => void): void;
+  /** Called when a verified peer has also been admitted. */
+  linked(peer: PeerIdentity): void;
+  /** Called with the log position in a pong of the peer. */
+  reported(peer: PeerIdentity, logPosition: number): void;
+}
+
 /** What the connections of one transport share. */
 export interface PeerHost {
   readonly network: Network;
@@ -47,6 +62,7 @@ export interface PeerHost {
   readonly warnings: ThrottledWarnings;
   readonly counters: PeerCounters;
   readonly listeners: LinkListeners;
+  readonly guard: ProcessGuard | undefined;
   /** Where to connect to the node. */
   addressOf(nodeId: string): PeerAddress | undefined;
   /** Fallback addresses of the node. */

@@ -38,6 +38,8 @@ export class IncomingLink implements SocketOwner, Flushable {
   readonly #parts: FrameParts;
   readonly #frame = new FrameBuilder();
   #peer: PeerIdentity | null = null;
+  /** True while the guard checks the hello. Further frames wait in the socket. */
+  #isVerifying = false;
   #isAwake = false;
   #helloSweeps = 0;
   #openRequests = 0;
@@ -81,6 +83,8 @@ export class IncomingLink implements SocketOwner, Flushable {
   /** Sends the queued output, then closes. */
   close(reason: string): void {
     this.flush();
+    const logPosition = this.#host.guard?.logPosition ?? 0;
+    if (this.#peer !== null && logPosition > 0) this.#socket.writeFields({ pong: { logPosition } });
     const isDrained = this.#openRequests === 0;
     this.#socket.finish(isDrained ? { refusal: { code: 'drained', text: reason } } : null, reason);
   }
@@ -102,7 +106,7 @@ export class IncomingLink implements SocketOwner, Flushable {
 
   received(frames: PeerFrameSplitter): void {
     if (this.#peer === null) {
-      this.#receiveHello(frames);
+      if (!this.#isVerifying) this.#receiveHello(frames);
       return;
     }
     const reader = this.#reader;
@@ -134,7 +138,8 @@ export class IncomingLink implements SocketOwner, Flushable {
     const requests = reader.takeRequests();
     for (const request of requests) this.#request(nodeId, request);
     if (reader.ping > 0) {
-      this.#socket.writeFields({ pong: { id: reader.ping, clock: this.#host.self.wallClock } });
+      const { self, guard } = this.#host;
+      this.#socket.writeFields({ pong: { id: reader.ping, clock: self.wallClock, logPosition: guard?.logPosition ?? null } });
       reader.ping = 0;
     }
     reader.responses.length = 0;
@@ -142,7 +147,7 @@ export class IncomingLink implements SocketOwner, Flushable {
   }
 
   #receiveHello(frames: PeerFrameSplitter): void {
-    const { limits, self } = this.#host;
+    const { guard, self } = this.#host;
     let checked: PeerIdentity | Refusal;
     try {
       if (!frames.next()) return;
@@ -160,12 +165,28 @@ export class IncomingLink implements SocketOwner, Flushable {
       if (this.#socket.isOpen) this.#socket.owner.received(frames);
       return;
     }
-    const refusal = 'code' in checked ? checked : this.#host.admitIncoming(checked);
+    if ('code' in checked) this.refuse(checked);
+    else if (guard === undefined) this.#admit(checked, null);
+    else {
+      const peer = checked;
+      this.#isVerifying = true;
+      this.#socket.pause();
+      guard.verify(peer, undefined, (verdict) => {
+        if (!this.#socket.isOpen) return;
+        this.#socket.resume();
+        this.#admit(peer, verdict);
+      });
+    }
+  }
+
+  #admit(peer: PeerIdentity, verdict: Refusal | null): void {
+    const { limits, self } = this.#host;
+    const { frames } = this.#socket;
+    const refusal = verdict ?? this.#host.admitIncoming(peer);
     if (refusal !== null) {
       this.refuse(refusal);
       return;
     }
-    const peer = checked as PeerIdentity;
     this.#peer = peer;
     this.#host.linked(peer);
     frames.maxBodyBytes = limits.maxFrameBytes;

@@ -116,9 +116,10 @@ export class OutgoingLink implements SocketOwner, Flushable {
    * The address for the next attempt. Failed attempts cycle through all known addresses, because the cluster map cannot
    * contain a moved peer's new address until other nodes have reached it there.
    */
-  get dialAddress(): PeerAddress {
-    const addresses = [...this.#announcedAddresses, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
-    return addresses[this.#misses % addresses.length]!;
+  get dialAddress(): PeerAddress | undefined {
+    const known = [...this.#announcedAddresses, this.address, ...this.#host.otherAddressesOf(this.nodeId)];
+    const addresses = known.filter((address) => this.#host.guard?.mayCall(this.nodeId, address) ?? true);
+    return addresses.length === 0 ? undefined : addresses[this.#misses % addresses.length];
   }
 
   // --- The connection ---
@@ -128,7 +129,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
     if (this.#isClosed || this.#dial !== null || this.#socket !== null) return;
     this.#retry?.cancel();
     this.#retry = null;
-    this.#dial = new Dial(this.#host, this.nodeId, 'raft', (outcome) => this.#dialed(outcome));
+    if (this.dialAddress === undefined) this.#connectLater();
+    else this.#dial = new Dial(this.#host, this.nodeId, 'raft', (outcome) => this.#dialed(outcome));
   }
 
   /**
@@ -425,6 +427,10 @@ export class OutgoingLink implements SocketOwner, Flushable {
       }
     } catch (error) {
       fault = refusalOf(error);
+    }
+    if (reader.logPosition > 0) {
+      this.#host.guard?.reported(this.#peer!, reader.logPosition);
+      reader.logPosition = 0;
     }
     // Messages and requests never come on a connection that this end made.
     reader.messages.length = 0;

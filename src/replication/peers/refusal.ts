@@ -20,6 +20,8 @@ export type RefusalCode =
   | 'removed'
   /** Another data directory is connected under this node id. */
   | 'incarnation'
+  /** The peer's data directory is a copy of a member's directory. */
+  | 'copy'
   | 'purpose'
   | 'corruption'
   | 'too_large'

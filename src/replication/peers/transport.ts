@@ -21,8 +21,8 @@ import { BulkReceiver, type BulkHandler } from './bulk-receiver.js';
 import { BulkSender } from './bulk-sender.js';
 import { ThrottledWarnings } from './throttled-warnings.js';
 import { Dial } from './dial.js';
-import type { PeerIdentity, PeerSelf, PeerAddress } from './handshake.js';
-import type { Flushable, LinkListeners } from './host.js';
+import { isSameProcess, type PeerIdentity, type PeerSelf, type PeerAddress } from './handshake.js';
+import type { Flushable, LinkListeners, ProcessGuard } from './host.js';
 import { IncomingLink, type IncomingHost } from './incoming-link.js';
 import { DEFAULT_PEER_LIMITS, type PeerLimits } from './limits.js';
 import { OutgoingLink } from './outgoing-link.js';
@@ -62,6 +62,8 @@ export interface PeerTransportOptions extends Pick<
    * incarnations with those that the cluster knows. Without it, all nodes with an address are accepted.
    */
   readonly admit?: (peer: PeerIdentity) => Refusal | null;
+  /** Without a guard, every process with a member's identity counts as that member. */
+  readonly guard?: ProcessGuard;
   readonly logger: Logger;
   readonly limits?: Partial<PeerLimits>;
 }
@@ -91,6 +93,7 @@ export class PeerTransport implements IncomingHost {
   readonly self: PeerSelf;
   readonly limits: PeerLimits;
   readonly warnings: ThrottledWarnings;
+  readonly guard: ProcessGuard | undefined;
   readonly counters = newCounters();
   /** Each sweep renews `longestMs`. */
   readonly roundTrips = { toMs: (nodeId: string): number => this.#outgoing.get(nodeId)?.travelMs ?? 0, longestMs: 0 };
@@ -122,6 +125,7 @@ export class PeerTransport implements IncomingHost {
     this.network = options.network;
     this.clock = options.clock;
     this.random = options.random;
+    this.guard = options.guard;
     const { nodeId, clusterId, incarnation, mapEpoch, advertised, version } = options;
     const wallClock = (): Revision => this.#listeners?.wallClock?.() ?? 0;
     this.self = {
@@ -138,6 +142,9 @@ export class PeerTransport implements IncomingHost {
       },
       get wallClock() {
         return wallClock();
+      },
+      get lineage() {
+        return options.guard?.lineage;
       },
       highestVersion: version?.highest ?? HIGHEST_VERSION,
       get clusterVersion() {
@@ -164,9 +171,9 @@ export class PeerTransport implements IncomingHost {
     this.#sweepLater();
   }
 
-  /** Where it listens, after `listen`. */
+  /** The port that the transport listens on. Before `listen`, the configured port. */
   get port(): number {
-    return this.#listener!.port;
+    return this.#listener?.port ?? this.#options.port;
   }
 
   // --- Sending ---
@@ -394,6 +401,10 @@ export class PeerTransport implements IncomingHost {
       const text = `node ${nodeId} is connected with data directory ${present.incarnation}, found ${incarnation}`;
       return { code: 'incarnation', text };
     }
+    const connected = this.#outgoing.get(nodeId)?.peer ?? null;
+    if (this.guard !== undefined && connected !== null && !isSameProcess(connected, peer)) {
+      return { code: 'incarnation', text: `another process of node ${nodeId} is still connected` };
+    }
     return null;
   }
 
@@ -415,7 +426,9 @@ export class PeerTransport implements IncomingHost {
     return { code: 'not_admitted', text: `expected a node of this cluster, found ${peer.nodeId}` };
   }
 
-  linked({ nodeId, incarnation }: PeerIdentity): void {
+  linked(peer: PeerIdentity): void {
+    const { nodeId, incarnation } = peer;
+    this.guard?.linked(peer);
     const present = this.#incarnations.get(nodeId);
     if (present === undefined) this.#incarnations.set(nodeId, { incarnation, links: 1 });
     else present.links++;

@@ -10,6 +10,7 @@ import { CairnError } from '../../base/errors.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { LeaderCalls } from '../../replication/cluster/leader-rpc.js';
 import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
+import type { CopyGuard } from '../../replication/cluster/members/copies/copy-guard.js';
 import type { Membership } from '../../replication/cluster/members/membership.js';
 import { openMembers } from '../../replication/cluster/members/open-members.js';
 import type { Upgrade } from '../../replication/cluster/members/upgrade.js';
@@ -64,6 +65,7 @@ export interface Node extends LocalNode, Reads {
   readonly mirror: Mirror;
   readonly peers: PeerTransport;
   readonly membership: Membership;
+  readonly copies: CopyGuard;
   readonly version: ClusterVersion;
   readonly upgrade: Upgrade;
   readonly settings: Settings;
@@ -130,6 +132,7 @@ export async function openNode(given: NodeOptions): Promise<Node> {
   } catch (error) {
     directory.close();
     await peers.close();
+    await links.copies.close();
     await local.close();
     throw error;
   }
@@ -181,6 +184,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const schemas = new Schemas({ ...context, ...schemaCache, writer });
   const indexes = new Indexes({ ...context, ...schemaCache, ...options.tuning?.indexes, writer, records, locks });
   const { membership, upgrade } = await openMembers({ ...context, ...links });
+  await links.copies.start(local.log, membership.map?.nodes);
   const { isJoining } = known;
   const access = await Access.open({ ...context, isJoining });
   const role = await Role.open({ ...context, writer, lacksSettings: () => isJoining && access.known.ageMs === null });
@@ -279,6 +283,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     encryption,
     service,
     mirror,
+    copies: links.copies,
     peers,
     version,
     upgrade,
@@ -308,6 +313,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
       membership.close();
       directory.close();
       await peers.close();
+      await links.copies.close();
     },
   };
 }

@@ -1,6 +1,7 @@
 import { HIGHEST_VERSION } from '../../base/versions.js';
 import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.js';
 import { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
+import { CopyGuard } from '../../replication/cluster/members/copies/copy-guard.js';
 import { KnownNodes } from '../../replication/cluster/members/known-nodes.js';
 import { LeaderCache } from '../../replication/cluster/members/leader-cache.js';
 import type { Membership } from '../../replication/cluster/members/membership.js';
@@ -20,6 +21,7 @@ export interface PeerLinks {
   readonly peers: PeerTransport;
   readonly version: ClusterVersion;
   readonly known: KnownNodes;
+  readonly copies: CopyGuard;
   readonly directory: LeaderCache;
   /** Where the other nodes reach this one. */
   readonly address: () => PeerAddress;
@@ -35,6 +37,16 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
   const known = new KnownNodes({ identity, contacts, version, dataDir, disk, logger });
   const isAlone = (): boolean => !known.others.some((other) => peers.isUp(other));
   const address = (): PeerAddress => ownAddress(options, contacts, peers.port);
+  const copies = new CopyGuard({
+    ...options,
+    identity,
+    location: {
+      address: ownAddress(options, contacts, peerPort),
+      seeds: options.discover?.length ? options.discover : [...options.cluster, ...options.join],
+    },
+    self: () => peers.self,
+    addresses: () => known.addresses,
+  });
   const peers: PeerTransport = new PeerTransport({
     ...identity,
     network,
@@ -50,6 +62,7 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
     addresses: () => known.addresses,
     otherAddresses: (other) => configuredAddresses(options, other, isAlone()),
     admit: (peer) => known.admit(peer),
+    guard: copies,
     logger,
     ...(tuning?.peers === undefined ? {} : { limits: tuning.peers }),
   });
@@ -58,13 +71,13 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
     others: () => known.others,
     ask: (nodeId, timeoutMs) => peers.call(REPORT, nodeId, null, timeoutMs),
   });
-  return { peers, version, known, directory, address };
+  return { peers, version, known, copies, directory, address };
 }
 
 /** Opens the peer port and connects to the other nodes. All RPCs must have their handlers. */
 export async function listen(
   { logger, onFatal }: NodeOptions,
-  { known, peers, directory }: PeerLinks,
+  { known, copies, peers, directory }: PeerLinks,
   host: GroupHost,
   membership: Membership,
 ): Promise<void> {
@@ -80,6 +93,7 @@ export async function listen(
     onPeerDown: (peer) => {
       logger.warn({ peer }, 'peer lost');
       host.peerDown(peer);
+      copies.save();
     },
     wallClock: () => host.wallClock,
     onClock: (peer, wallClock) => host.clusterClocks.heard(peer, wallClock),

@@ -178,7 +178,7 @@ function openHttpPort(
 }
 
 function openClientPort(
-  { host, membership, mirror }: Node,
+  { host, membership, copies, mirror }: Node,
   options: ClientOptions,
   shared: SharedOptions,
 ): Promise<TcpServer> {
@@ -190,6 +190,7 @@ function openClientPort(
       clusterMapFields(
         membership.map,
         host.groups.map((group) => host.leaderOf(group)),
+        (member) => copies.isCurrentAddress(member),
       ),
     checkJson: jsonProblem,
     source: mirror.source,

@@ -44,7 +44,7 @@ import {
   WORD_WRITES,
   WRITE_FIGURES,
 } from './shared-area.js';
-import { startLog, type StartedLog } from './start.js';
+import { endPosition, startLog, type StartedLog } from './start.js';
 
 /** A record of this size is closed, so that the writer begins before a large loop turn ends. */
 const RECORD_FULL_BYTES = 1024 * 1024;
@@ -107,6 +107,9 @@ export class Log {
   /** The newest sequence when `#confirmation` fired last. */
   #seenAt = 0;
   #woken = 0;
+  /** The end of the log at an earlier call of `durablePosition`, and the newest such end that is durable. */
+  #sampled = { sequence: 0, position: 0 };
+  #durablePosition = 0;
   #waiters: DurableWaiter[] = [];
   #failure: Error | null = null;
   #isEnding = false;
@@ -205,6 +208,22 @@ export class Log {
   /** The newest sequence that is on disk. */
   get durableSequence(): number {
     return this.#ring.durable;
+  }
+
+  /** Where the log ended before this start. No earlier `durablePosition` of this log is higher. */
+  get recoveredPosition(): number {
+    return this.recovered.position;
+  }
+
+  /** A position up to which the log is durable. While the log is being written, the result lags by one call. */
+  durablePosition(): number {
+    const { published, durable } = this.#ring;
+    if (this.#sampled.sequence <= durable) {
+      const position = endPosition(this.#segments.current);
+      this.#durablePosition = published === durable ? position : this.#sampled.position;
+      this.#sampled = { sequence: published, position };
+    }
+    return this.#durablePosition;
   }
 
   /** Whether something that was sealed is not durable yet. */

@@ -7,7 +7,7 @@ import type { Random } from '../../ports/random.js';
 import { makeDirectoryDurablySync, writeFullySync } from '../../ports/file-io.js';
 import { copyRecords, fitsCopies } from './copy-records.js';
 import { parseLogFileName, reservePath, segmentPath, sparePath, unfinishedPath } from './file-names.js';
-import { checksumSeed, finishRecord, FIRST_RECORD_OFFSET, LOG_ID_BYTES, writeSegmentHeader } from './format.js';
+import { checksumSeed, finishRecord, FIRST_RECORD_OFFSET, LOG_ID_BYTES, RECORD_ALIGNMENT_BYTES, writeSegmentHeader } from './format.js';
 import { type LogRecoverySink, type RecoveredLog, recoverSegments } from './recovery.js';
 import { Segment } from './segment.js';
 import { hasOnlyKey } from './spare-keys.js';
@@ -16,6 +16,7 @@ import { makeZerosSync } from './spares.js';
 /** The smallest new segment on a full disk: enough for first entries and votes of 256 groups. */
 const MIN_SEGMENT_BYTES = 32 * 1024;
 const PAGE_BYTES = 4096;
+const POSITIONS_PER_SEGMENT = 2 ** 22;
 
 export interface StartedLog extends Omit<
   RecoveredLog,
@@ -29,6 +30,13 @@ export interface StartedLog extends Omit<
   readonly nextSpareNumber: number;
   /** The disk is full. The new segment is the reserve or smaller, and kept for recovery. */
   readonly isShortOfSpace: boolean;
+  /** The `endPosition` of the last recovered segment, or 0. */
+  readonly position: number;
+}
+
+/** A number that grows with the log, also across starts. Other nodes recognize an outdated copy of the log by it. */
+export function endPosition({ number, end }: Pick<Segment, 'number' | 'end'>): number {
+  return number * POSITIONS_PER_SEGMENT + Math.min(Math.floor(end / RECORD_ALIGNMENT_BYTES), POSITIONS_PER_SEGMENT - 1);
 }
 
 interface LogFiles {
@@ -64,6 +72,7 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
     throw new CorruptionError(directory, 'the segments of the log of this data directory', 'none');
   }
   const recovered = recoverSegments(disk, directory, files.segments, expectedLogId, sink, options);
+  const position = endPosition(recovered.segments.at(-1) ?? { number: 0, end: 0 });
   // Nothing changes before this line, so a start without the right keys leaves the log as it is.
   for (const path of files.unusable) disk.remove(path);
   // Names that were changed before a crash may not be durable either.
@@ -79,6 +88,7 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   if (previous !== null && previous.fileBytes > previous.end) cutFile(disk, directory, previous);
   return {
     logId,
+    position,
     hardStates: recovered.hardStates,
     clockBound: recovered.clockBound,
     endedCleanly: recovered.endedCleanly,

@@ -52,7 +52,7 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
   const answer = await askUntilAnswered(options, incarnation);
   refuseOther('partitions', options.partitions, answer.partitions);
   refuseOther('replication-factor', options.replicationFactor, answer.replicationFactor);
-  const { clusterId, partitions, replicationFactor, map } = answer;
+  const { clusterId, partitions, replicationFactor, map, formerAddresses = [] } = answer;
   const contacts = map.nodes.map((node) => ({
     nodeId: node.nodeId,
     incarnation: node.incarnation,
@@ -66,6 +66,7 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
     replicationFactor,
     contacts,
     mapEpoch: map.epoch,
+    ...(formerAddresses.length > 0 && { formerAddresses }),
   });
   logger.info({ clusterId, nodes: contacts.length, address: `${own.host}:${own.port}` }, 'joined the cluster');
 }

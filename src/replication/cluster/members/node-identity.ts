@@ -32,6 +32,8 @@ export interface NodeIdentity {
    * Other nodes and their addresses when the directory was made. Used until there is a cluster map.
    */
   readonly contacts?: readonly Contact[];
+  /** Addresses that the cluster had left when the node joined (copies/relocation.ts). */
+  readonly formerAddresses?: readonly Member[];
   /** The epoch of the cluster map when the node joined. Absent on a founder. */
   readonly mapEpoch?: number;
   /**

@@ -6,6 +6,7 @@ import type { ClusterContext } from '../context.js';
 import type { Settings } from '../settings.js';
 import { CLUSTER_MAP, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
+import type { CopyGuard } from './copies/copy-guard.js';
 import type { KnownNodes } from './known-nodes.js';
 import type { LeaderCache } from './leader-cache.js';
 import { Membership } from './membership.js';
@@ -24,6 +25,7 @@ export interface MembersOptions extends ClusterContext {
   readonly peers: PeerTransport;
   readonly version: ClusterVersion;
   readonly known: KnownNodes;
+  readonly copies: CopyGuard;
   readonly directory: LeaderCache;
   /** Where other nodes reach this one. */
   readonly address: () => PeerAddress;
@@ -84,7 +86,8 @@ export async function openMembers(
     if (highestVersion < LOWEST_VERSION) {
       throw new CairnError('membership_refused', version.tooOldReason(request.nodeId, highestVersion)!);
     }
-    return membership.request({ ...request, highestVersion, ...inZone(hello.zone) });
+    const response = await membership.request({ ...request, highestVersion, ...inZone(hello.zone) });
+    return { ...response, formerAddresses: options.copies.formerAddresses };
   });
   return { membership, upgrade: new Upgrade({ ...options, map }) };
 }

@@ -3,6 +3,7 @@ import type { Rpc } from '../../peers/rpc.js';
 import type { MemberId } from '../../raft/entry.js';
 import { jsonRpc } from '../leader-rpc.js';
 import type { ClusterMap, NodeDescriptor, NodeState } from './cluster-map.js';
+import type { Member } from './members.js';
 import { isZone } from './zones.js';
 
 /** What nodes ask each other about the cluster's members. It is JSON, as it is rare and small. */
@@ -29,6 +30,8 @@ export interface ClusterResponse {
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly map: ClusterMap;
+  /** For a joining node: the addresses that it must not call (copies/relocation.ts). */
+  readonly formerAddresses?: readonly Member[];
 }
 
 /** Answers `gone`: the groups that this node leads and in which the member is gone for good. */
