@@ -95,6 +95,7 @@ const OF_ORDINARY_RUNS = [
   'fault flipped-table-byte',
   'fault slow-reader',
   'fault long-pause',
+  'fault copied-volumes',
   'majorities that did without a node',
   'logs that lost their tail',
   'disks set back',

@@ -4,6 +4,7 @@ import { isMutation } from '../ports/sim-disk.js';
 import type { MemberId } from '../../src/replication/raft/entry.js';
 import type { ClientHistory } from './client-history.js';
 import type { PlannedFault } from './fault-plan.js';
+import { startCopies } from './faults/copied-volumes.js';
 import { damageTables } from './faults/damage-tables.js';
 import { cutPairs, joinAnew, askToLeave, restart, type Inflict } from './faults/inflict.js';
 import { loseTail, setDiskBack } from './faults/forgetful-disk.js';
@@ -192,6 +193,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
   'flipped-byte-beside-dead-node': flipBesideDeadNode,
   'flipped-table-byte': damageTables,
   'slow-reader': readSlowly,
+  'copied-volumes': startCopies,
   'long-pause': pauseForLong,
   // A voter becomes a learner, and then a voter again.
   membership: (cluster, prng) => {

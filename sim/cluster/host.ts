@@ -1,4 +1,5 @@
 import { HIGHEST_VERSION } from '../../src/base/versions.js';
+import type { NodeOptions } from '../../src/server/node/node-options.js';
 import type { Node } from '../../src/server/node/node.js';
 import { SimMachine } from '../sim-machine.js';
 import type { DamagedTables } from './faults/damaged-tables.js';
@@ -18,6 +19,8 @@ export class Host {
   zone = '';
   machine: SimMachine;
   running: Running | null = null;
+  /** The options of the latest start. */
+  options: NodeOptions | null = null;
   isStarting = false;
   /** Ends the waiting for a start when the process is killed. */
   endOfLife: () => void = () => {};

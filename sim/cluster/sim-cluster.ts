@@ -59,7 +59,7 @@ const DEAD_AFTER_MS = 3000;
 const APPEND_BYTES_PER_ENTRY = 500;
 
 /** How far ahead of time the durable bound of a node's clock may be. */
-const CLOCK_LEAD_MS = 3000;
+export const CLOCK_LEAD_MS = 3000;
 /** Faults leave at least so many nodes. */
 const MIN_NODES = 3;
 /** How fast a clock may run with the fault `clock-drift`. */
@@ -433,6 +433,7 @@ export class SimCluster {
         carry: (transport) => this.network.carry(machine, transport),
       },
     };
+    host.options = options;
     const node = await openNode(this.#site?.optionsOf(options) ?? options);
     if (host.machine !== machine) return;
     void node.membership.start();

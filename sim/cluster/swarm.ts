@@ -34,6 +34,7 @@ export const FAULTS = [
   'slow-reader',
   'long-pause',
   'slow-node',
+  'copied-volumes',
 ] as const;
 
 export type Fault = (typeof FAULTS)[number];
