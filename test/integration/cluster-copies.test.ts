@@ -14,7 +14,9 @@ test('Rule copies-never-mix: copies of two directories run beside the original a
     assert.equal((await cluster.call('n1', 'PUT', `/api/v1/kv/${key}`, '{"value":1}')).status, 200);
   };
   const statuses = (cluster: Cluster) =>
-    Promise.all(['both', 'original', 'copy'].map(async (key) => (await cluster.read('n1', `/api/v1/kv/${key}`)).status));
+    Promise.all(
+      ['both', 'original', 'copy'].map(async (key) => (await cluster.read('n1', `/api/v1/kv/${key}`)).status),
+    );
 
   await write(original, 'both');
   const copied = ['n1', 'n2'];

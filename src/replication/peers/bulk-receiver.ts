@@ -160,7 +160,7 @@ export class BulkReceiver implements SocketOwner, BulkStream {
     const { bulkStallMs, sweepMs } = this.#host.limits;
     this.#waitSweeps = this.#waiting === null && this.#isOpened ? 0 : this.#waitSweeps + 1;
     if (this.#waitSweeps * sweepMs < bulkStallMs) return;
-    const problem = `expected more of the bulk stream within ${bulkStallMs} ms`;
+    const problem = `the bulk stream made no progress for ${bulkStallMs} ms`;
     this.#fail(new CairnError('deadline_exceeded', problem));
     this.#socket.refuse({ code: 'late', text: problem });
   }

@@ -90,7 +90,10 @@ export function checkHello(
   dialed?: string,
 ): PeerIdentity | Refusal {
   if (!hello || hello.magic !== PEER_MAGIC) {
-    return { code: 'magic', text: 'expected a hello of the peer protocol first, found something else' };
+    return {
+      code: 'magic',
+      text: 'the other end does not speak the peer protocol; check that the address names a --peer-port',
+    };
   }
   const { versionMajor, versionMinor, clusterId, nodeId, incarnation, toNodeId, purpose } = hello;
   if (versionMajor === FORMAT_1_MAJOR) {
@@ -128,7 +131,7 @@ export function checkHello(
   if (toNodeId !== self.nodeId && !isJoining) {
     return {
       code: 'wrong_node',
-      text: `expected a peer that looks for node ${self.nodeId}, found one that looks for ${toNodeId || 'none'}`,
+      text: `this address belongs to node ${self.nodeId}, but the peer called node ${toNodeId || 'none'}`,
     };
   }
   if (purpose !== 'raft' && purpose !== 'bulk' && purpose !== 'join') {

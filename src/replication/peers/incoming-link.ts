@@ -99,7 +99,7 @@ export class IncomingLink implements SocketOwner, Flushable {
     this.#socket.sweep();
     const { helloTimeoutMs, sweepMs } = this.#host.limits;
     if (this.#peer !== null || ++this.#helloSweeps * sweepMs < helloTimeoutMs) return;
-    this.refuse({ code: 'late', text: `expected a hello within ${helloTimeoutMs} ms` });
+    this.refuse({ code: 'late', text: `the peer sent no hello within ${helloTimeoutMs} ms` });
   }
 
   // --- Input ---
@@ -139,7 +139,9 @@ export class IncomingLink implements SocketOwner, Flushable {
     for (const request of requests) this.#request(nodeId, request);
     if (reader.ping > 0) {
       const { self, guard } = this.#host;
-      this.#socket.writeFields({ pong: { id: reader.ping, clock: self.wallClock, logPosition: guard?.logPosition ?? null } });
+      this.#socket.writeFields({
+        pong: { id: reader.ping, clock: self.wallClock, logPosition: guard?.logPosition ?? null },
+      });
       reader.ping = 0;
     }
     reader.responses.length = 0;

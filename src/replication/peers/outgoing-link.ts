@@ -314,7 +314,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
       return new CairnError('too_large', `expected a request of at most ${maxFrameBytes / 2} bytes, found ${size}`);
     }
     const isFull = this.#requests.size >= maxRequests || size > this.#room(this.#bulkyLimit);
-    return isFull || detour('peers-queue-full') ? notDelivered(this.nodeId, 'too much waits to be sent there') : null;
+    return isFull || detour('peers-queue-full') ? notDelivered(this.nodeId, 'its send queue is full') : null;
   }
 
   #writeRequest(id: number, rpc: number, body: Uint8Array, timeoutMs: number): void {
@@ -444,7 +444,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
       socket.refuse(fault);
     } else if (refusal?.code === 'drained') {
       this.#requests.drained(refusal.text ?? '');
-      socket.destroy('the peer shuts down');
+      socket.destroy('the peer is shutting down');
     } else if (refusal !== null) {
       this.#warn(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
       socket.destroy(refusal.text ?? 'refused');

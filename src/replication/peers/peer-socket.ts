@@ -153,7 +153,7 @@ export class PeerSocket {
     }
     // The length of the frame may be damaged.
     if (this.#frameSweeps * sweepMs >= frameTimeoutMs) {
-      this.refuse({ code: 'late', text: `expected the rest of a frame within ${frameTimeoutMs} ms` });
+      this.refuse({ code: 'late', text: `the peer did not complete a frame within ${frameTimeoutMs} ms` });
       return false;
     }
     this.#pingSweeps++;

@@ -14,7 +14,7 @@ export type RefusalCode =
   | 'wrong_node'
   /** The certificate of the connection is that of another node. */
   | 'certificate'
-  /** The node is no member of this cluster. */
+  /** The node is not a member of this cluster. */
   | 'not_admitted'
   /** This data directory was removed from the cluster, for good. */
   | 'removed'

@@ -230,7 +230,7 @@ export class PeerTransport implements IncomingHost {
     const { nodeId } = to;
     const failed = (why: string): CairnError =>
       new CairnError('unavailable', `no bulk stream to node ${nodeId}: ${why}`);
-    if (this.#isClosed) return Promise.reject(failed('this node shuts down'));
+    if (this.#isClosed) return Promise.reject(failed('this node is shutting down'));
     if (this.addressOf(nodeId) === undefined) return Promise.reject(failed('it has no address'));
     if (header.length > this.limits.maxFrameBytes / 2) {
       return Promise.reject(
@@ -336,11 +336,11 @@ export class PeerTransport implements IncomingHost {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#sweepTimer?.cancel();
-    for (const link of this.#outgoing.values()) link.close('this node shuts down');
-    for (const link of this.#incoming) link.close('this node shuts down');
-    for (const join of this.#joins) join.destroy('this node shuts down');
-    for (const dial of this.#bulkDials) dial.giveUp('this node shuts down');
-    for (const bulk of [...this.#bulkSenders, ...this.#bulkReceivers]) bulk.destroy('this node shuts down');
+    for (const link of this.#outgoing.values()) link.close('this node is shutting down');
+    for (const link of this.#incoming) link.close('this node is shutting down');
+    for (const join of this.#joins) join.destroy('this node is shutting down');
+    for (const dial of this.#bulkDials) dial.giveUp('this node is shutting down');
+    for (const bulk of [...this.#bulkSenders, ...this.#bulkReceivers]) bulk.destroy('this node is shutting down');
     await this.#listener?.close();
   }
 
@@ -372,9 +372,9 @@ export class PeerTransport implements IncomingHost {
   #incomingConnection(stream: Connection): void {
     const link = new IncomingLink(this, stream);
     this.#incoming.add(link);
-    if (this.#isClosed) link.destroy('this node shuts down');
+    if (this.#isClosed) link.destroy('this node is shutting down');
     else if (this.#incoming.size + this.#joins.size > this.limits.maxConnections) {
-      link.refuse({ code: 'busy', text: `expected at most ${this.limits.maxConnections} connections of peers` });
+      link.refuse({ code: 'busy', text: `the limit of ${this.limits.maxConnections} peer connections is reached` });
     }
   }
 
@@ -411,9 +411,10 @@ export class PeerTransport implements IncomingHost {
   admitIncoming(peer: PeerIdentity): Refusal | null {
     if (peer.purpose === 'bulk') {
       const { maxBulkStreams } = this.limits;
-      if (this.listeners.onBulk === undefined) return { code: 'purpose', text: 'this node takes no bulk streams' };
+      if (this.listeners.onBulk === undefined)
+        return { code: 'purpose', text: 'this node does not accept bulk streams' };
       if (this.#bulkReceivers.size >= maxBulkStreams) {
-        return { code: 'busy', text: `expected at most ${maxBulkStreams} bulk streams` };
+        return { code: 'busy', text: `the limit of ${maxBulkStreams} bulk streams is reached` };
       }
     }
     return this.admit(peer);

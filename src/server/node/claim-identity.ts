@@ -69,13 +69,16 @@ export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity
   let known = readCheckedIdentity(disk, options);
   if (join.length > 0 && (known === null || known.clusterId === '')) {
     if (options.own.port === 0) {
-      throw new CairnError('configuration', '--join: expected a fixed --peer-port for the other nodes, found 0');
+      throw new CairnError(
+        'configuration',
+        '--join: the other nodes need a fixed --peer-port; choose a port other than 0',
+      );
     }
     await joinCluster({ ...options, addresses: join, known });
     known = readCheckedIdentity(disk, options);
   }
   if (known?.clusterId === '') {
-    throw new CairnError('configuration', `${dataDir} was made to join a cluster: start it with --join`);
+    throw new CairnError('configuration', `${dataDir} has not finished joining a cluster: start it with --join`);
   }
   if (known !== null && known.logId !== '') return known;
   removeLeftovers(disk, dataDir, known);

@@ -7,7 +7,14 @@ import type { Random } from '../../ports/random.js';
 import { makeDirectoryDurablySync, writeFullySync } from '../../ports/file-io.js';
 import { copyRecords, fitsCopies } from './copy-records.js';
 import { parseLogFileName, reservePath, segmentPath, sparePath, unfinishedPath } from './file-names.js';
-import { checksumSeed, finishRecord, FIRST_RECORD_OFFSET, LOG_ID_BYTES, RECORD_ALIGNMENT_BYTES, writeSegmentHeader } from './format.js';
+import {
+  checksumSeed,
+  finishRecord,
+  FIRST_RECORD_OFFSET,
+  LOG_ID_BYTES,
+  RECORD_ALIGNMENT_BYTES,
+  writeSegmentHeader,
+} from './format.js';
 import { type LogRecoverySink, type RecoveredLog, recoverSegments } from './recovery.js';
 import { Segment } from './segment.js';
 import { hasOnlyKey } from './spare-keys.js';

@@ -94,8 +94,8 @@ test('the members of a cluster are read in any order, and malformed ones are ref
   ]);
   assert.match(refusal({ cluster: 'n1=a:9091,n2' }), /^--cluster: expected members as n1=host:9091.*found "n2"/);
   assert.match(refusal({ cluster: 'n1=a:9091,n2=b:70000' }), /^--cluster: .*found "n2=b:70000"/);
-  assert.match(refusal({ cluster: 'n1=a:9091,n1=b:9091' }), /^--cluster: expected each node once, found "n1" again/);
-  assert.match(refusal({ cluster: 'n1=a:9091,n2=a:9091' }), /^--cluster: .*found a:9091 again/);
+  assert.match(refusal({ cluster: 'n1=a:9091,n1=b:9091' }), /^--cluster: node "n1" is listed twice/);
+  assert.match(refusal({ cluster: 'n1=a:9091,n2=a:9091' }), /^--cluster: two nodes have the address a:9091/);
   assert.match(refusal({ cluster: 'n2=a:9091,n3=b:9091' }), /^--cluster: expected this node, "n1" .* found n2, n3/);
 });
 

@@ -102,9 +102,9 @@ export function nonMemberReason(map: ClusterMap, { nodeId, incarnation }: Remove
     return `node "${nodeId}" was removed from this cluster; with an empty data directory it can join again`;
   }
   return known === undefined
-    ? `node "${nodeId}" is no member of this cluster`
+    ? `node "${nodeId}" is not a member of this cluster`
     : `node "${nodeId}" had another data directory (expected incarnation ${known.incarnation}, found ${incarnation}): a node that lost its disk ` +
-        `can't go on as the old member; remove it ("cairn node remove ${nodeId}"), then let it join again`;
+        `cannot continue as the old member; remove it ("cairn node remove ${nodeId}"), then let it join again`;
 }
 
 // --- Changes. Each returns the next map, or null when there is nothing to change. It throws a

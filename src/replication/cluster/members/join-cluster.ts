@@ -106,7 +106,7 @@ async function askUntilAnswered(
     }
     const text = reasons.join('; ');
     if (backoff.areOver) {
-      throw new CairnError('configuration', `--join: no node of the cluster has accepted this one: ${text}`);
+      throw new CairnError('configuration', `--join: no node of the cluster has accepted this node: ${text}`);
     }
     logger.info({ reason: text }, 'waiting for a node of the cluster');
     await backoff.pause();

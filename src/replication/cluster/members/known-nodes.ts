@@ -80,11 +80,11 @@ export class KnownNodes {
   acceptedBy(nodeId: string): void {
     const { logger } = this.#options;
     try {
-      if (this.#bindings.accepted(nodeId)) logger.info({}, 'every member has met this data directory: it takes part');
+      if (this.#bindings.accepted(nodeId)) logger.info({}, 'all initial members have accepted this node');
     } catch (error) {
       if (!isOutOfSpace(error)) throw error;
       // The result still holds for this process. After a restart, the node must contact all members again.
-      logger.warn({}, 'every member has met this data directory, but the disk is too full to write that down');
+      logger.warn({}, 'all initial members have accepted this node, but the disk is too full to record that');
     }
   }
 
@@ -125,12 +125,12 @@ export class KnownNodes {
   }
 
   get #diskFullReason(): string {
-    return `the disk of node "${this.#options.identity.nodeId}" is full: it can't write down whom it meets`;
+    return `the disk of node "${this.#options.identity.nodeId}" is full, so the node cannot record new peers; free some space`;
   }
 
   #nonContactReason(peer: PeerIdentity): string | null {
     const contact = this.#options.contacts.find(({ nodeId }) => nodeId === peer.nodeId);
-    if (contact === undefined) return `node "${peer.nodeId}" is no member of this cluster`;
+    if (contact === undefined) return `node "${peer.nodeId}" is not a member of this cluster`;
     if (contact.incarnation === '') return this.#bind(peer);
     if (contact.incarnation === peer.incarnation) return null;
     return `node "${peer.nodeId}" had another data directory (expected incarnation ${contact.incarnation}, found ${peer.incarnation})`;

@@ -38,10 +38,13 @@ export function parseMembers(text: string): Member[] {
   for (const [i, { nodeId, host, port }] of members.entries()) {
     const before = members.slice(0, i);
     if (before.some((other) => other.nodeId === nodeId)) {
-      throw new CairnError('configuration', `expected each node once, found "${nodeId}" again`);
+      throw new CairnError('configuration', `node "${nodeId}" is listed twice`);
     }
     if (before.some((other) => other.host === host && other.port === port)) {
-      throw new CairnError('configuration', `expected an address for each node, found ${host}:${port} again`);
+      throw new CairnError(
+        'configuration',
+        `two nodes have the address ${host}:${port}; give each node its own address`,
+      );
     }
   }
   return members.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));

@@ -122,7 +122,7 @@ function refuseChange(flag: string, stored: number, configured: number, director
   if (configured === 0 || configured === stored) return;
   throw new CairnError(
     'configuration',
-    `--${flag} ${configured}: ${directory} was made with ${stored}, which can't be changed afterwards`,
+    `--${flag} ${configured}: ${directory} was created with ${stored}, which cannot be changed; omit the option`,
   );
 }
 

@@ -7,7 +7,11 @@ export type ClusterMapFields = NonNullable<ResponseFields['clusterMap']>;
  * What clients need to send requests directly to the leaders. `leaders` has a node id for each
  * partition, or null when no leader is known. A node whose address is outdated gets port 0, which means unknown.
  */
-export function clusterMapFields(map: ClusterMap | null, leaders: readonly (string | null)[], isCurrent: (node: MapNode) => boolean = () => true): ClusterMapFields {
+export function clusterMapFields(
+  map: ClusterMap | null,
+  leaders: readonly (string | null)[],
+  isCurrent: (node: MapNode) => boolean = () => true,
+): ClusterMapFields {
   const nodes = map?.nodes ?? [];
   const positions = new Map(nodes.map(({ nodeId }, i) => [nodeId, i + 1]));
   return {
