@@ -5,6 +5,7 @@ import { SimMachine } from '../../../../sim/sim-machine.js';
 import { SILENT_LOGGER } from '../../../../src/base/logger.js';
 import { writeNewFileSync } from '../../../../src/ports/file-io.js';
 import { Scrub, type ScrubOptions } from '../../../../src/server/node/integrity/scrub.js';
+import { SimNode } from '../sim-node.js';
 
 const DAY_MS = 24 * 3_600_000;
 const TABLE_BYTES = 64_000_000;
@@ -46,7 +47,7 @@ class World {
   }
 }
 
-test('a node that restarts daily verifies a seventh of its tables each day (scrub-reaches-every-table)', async () => {
+test('Rule scrub-reaches-every-table: a node that restarts daily verifies a seventh of its tables each day', async () => {
   const world = new World();
   for (let day = 1; day <= 14; day++) {
     await world.run(1);
@@ -74,7 +75,7 @@ test('a scrub that is far behind reads at most 8 MB/s', async () => {
   assert.equal(world.verified.length, 21);
 });
 
-test('a clock that is set back by a year does not suspend the scrub (scrub-reaches-every-table)', async () => {
+test('Rule scrub-reaches-every-table: a clock that is set back by a year does not suspend the scrub', async () => {
   const world = new World();
   await world.run(1);
   world.machine.clock.jumpWall(-365 * DAY_MS);
@@ -97,4 +98,21 @@ test('an invalid position file begins a new pass', async () => {
     await world.run(1);
     assert.deepEqual(world.verified, ALL.slice(0, 10));
   }
+});
+
+test('the scrub of a node finds a flipped bit that no request reads', async () => {
+  const machine = SimMachine.first(new Prng(1));
+  const sim = await SimNode.start(machine, { tuning: { scrubPassMs: 2000 } });
+  const { engine, integrity } = sim.node;
+  await sim.run(sim.put('key', '"value"'));
+  await sim.run(engine.flush());
+  await machine.scheduler.runFor(2500);
+  assert.deepEqual(integrity.status().damagedTables, []);
+  const path = machine.disk.paths().find((name) => name.endsWith('.sst'))!;
+  machine.disk.flipBit(path, 10, 0);
+  await machine.scheduler.runFor(2500);
+  assert.deepEqual(
+    integrity.status().damagedTables.map((table) => table.path),
+    [path],
+  );
 });
