@@ -1,7 +1,8 @@
 import { CorruptionError } from '../../../src/base/errors.js';
 import type { Prng } from '../../prng.js';
 import type { SimDisk } from '../../ports/sim-disk.js';
-import type { Running } from '../host.js';
+import type { Node } from '../../../src/server/node/node.js';
+import type { SimMachine } from '../../sim-machine.js';
 
 interface FlippedBit {
   readonly path: string;
@@ -13,7 +14,13 @@ interface FlippedBit {
 const BLOCK_BYTES = 4096;
 
 /** Reads all tables of a node, as its scrub does. Resolves with whether all are intact. */
-export async function verifyTables({ machine, node }: Running): Promise<boolean> {
+export async function verifyTables({
+  machine,
+  node,
+}: {
+  readonly machine: SimMachine;
+  readonly node: Node;
+}): Promise<boolean> {
   const { damage } = node.engine;
   const results = await machine.events.run(() =>
     Promise.all(damage.liveTables().map(({ fileNumber }) => damage.verify(fileNumber).catch(() => 'failed'))),

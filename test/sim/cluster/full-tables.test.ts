@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 
 const VALUE = 'x'.repeat(1000);
 
@@ -22,10 +21,8 @@ test('Rule unable-leader-steps-down: a leader that has no space for tables hands
   cluster.stopAll();
 });
 
-test('Rule unable-leader-steps-down: a leader with a table that can no longer be read hands over, and does not end', async () => {
+test('Rule unable-leader-steps-down: a leader with a table that can no longer be read hands over, and is repaired', async () => {
   const world = new StagedCluster(2, { nodes: 3, groups: 1 });
-  // A cluster with repairs replaces the table long before its writes stop.
-  world.host('n1').highestVersion = FEATURE_VERSIONS['table-repair'] - 1;
   await world.start();
   const { cluster, scheduler } = world;
   await scheduler.runFor(3000);
@@ -36,13 +33,12 @@ test('Rule unable-leader-steps-down: a leader with a table that can no longer be
   const [table] = damaged.machine.disk.blocking.list('/data/tables');
   damaged.machine.disk.inject({ operation: 'read', code: 'EIO', path: new RegExp(table!), times: Infinity });
   const { engine } = damaged.running!.node;
-  for (let i = 0; engine.pressure !== 'stop'; i++) {
-    assert.ok(i < 5000, 'the table stops the writes');
-    await world.run(world.put(damaged, keys[i % keys.length]!, VALUE));
+  for (let i = 0; engine.damage.foundCount === 0; i++) {
+    assert.ok(i < keys.length, 'a compaction reads the table');
+    await world.run(world.put(damaged, keys[i]!, VALUE));
   }
   await world.until('another node leads', () => ![undefined, damaged].includes(cluster.leaderOf(0)), 3000);
-  assert.notEqual(damaged.running, null);
-  const next = cluster.leaderOf(0)!;
-  await world.run(world.put(next, keys[0]!, VALUE));
+  await world.until('the table is gone', () => engine.damage.removedCount === 1, 3000);
+  assert.equal(await world.run(world.put(damaged, keys[0]!, VALUE)), 'ok');
   cluster.stopAll();
 });

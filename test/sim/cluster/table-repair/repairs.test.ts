@@ -109,7 +109,10 @@ test('a slow node takes over and repairs the other replicas if it has the only i
     await world.run(world.put(leader, world.keyOf(PARTITION, 0), 'load'));
     await world.scheduler.runFor(50);
   }
+  // A node whose log write hangs for an election timeout refuses every transfer.
   slow.logWriteMs = 30;
+  await world.scheduler.runFor(300);
+  assert.notEqual(leader.running!.node.host.health.slownessOf(slow.name), null);
   for (const host of [follower, leader]) {
     world.damage(host, world.keyOf(PARTITION));
   }
