@@ -70,7 +70,7 @@ async function chooseNodes(given: readonly string[], options: ManagementOptions)
       `node ${nodeId} cannot verify tables; upgrade it to release 0.4.0 or later, or connect to another node`,
     );
   }
-  const all = nodes.map(({ id }) => id).toSorted();
+  const all = nodes.map(({ id }) => id).toSorted((a, b) => (a < b ? -1 : 1));
   const unknown = given.find((id) => !all.includes(id));
   if (unknown !== undefined)
     throw new NotFoundError(`the cluster has no node "${unknown}"; its nodes are ${all.join(', ')}`);
