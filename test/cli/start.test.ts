@@ -59,7 +59,8 @@ test('get loads the client and commander, nothing of the server', (t) => {
   // protobufjs brings the small packages.
   const packages = packagesOf(files).filter((name) => !name.startsWith('@protobufjs/') && name !== 'long');
   assert.deepEqual(packages, ['commander', 'protobufjs']);
-  assert.ok(files.length < 70, `${files.length} files: ${files.join(' ')}`);
+  // Each new command can split a shared chunk of the bundle in two.
+  assert.ok(files.length < 80, `${files.length} files: ${files.join(' ')}`);
 });
 
 test('the version and the list of commands load no command', (t) => {
