@@ -87,7 +87,7 @@ interface Damage {
     | 'refused'
     | 'all there'
     | 'some reads fail'
-    | 'most reads fail'
+    | 'keys of the table fail'
     | 'last write may be gone'
     | 'no wrong answer';
 }
@@ -193,16 +193,16 @@ const damages: Damage[] = [
   },
   {
     name: 'table, index',
-    outcome: 'most reads fail',
+    outcome: 'keys of the table fail',
     apply: (d) => onTable(d, (p, b) => flip(p, footerOf(p, b).index.offset + 9)),
   },
   {
     name: 'table, properties',
-    outcome: 'most reads fail',
+    outcome: 'keys of the table fail',
     apply: (d) => onTable(d, (p, b) => flip(p, footerOf(p, b).properties.offset + 3)),
   },
-  { name: 'table, footer', outcome: 'most reads fail', apply: (d) => onTable(d, (p) => flip(p, -40)) },
-  { name: 'table, a cut tail', outcome: 'most reads fail', apply: (d) => onTable(d, (p) => cut(p, 1)) },
+  { name: 'table, footer', outcome: 'keys of the table fail', apply: (d) => onTable(d, (p) => flip(p, -40)) },
+  { name: 'table, a cut tail', outcome: 'keys of the table fail', apply: (d) => onTable(d, (p) => cut(p, 1)) },
   {
     name: 'log, header of the last segment',
     outcome: 'refused',
@@ -365,14 +365,15 @@ async function check(damage: Damage, directory: string): Promise<void> {
     const { failed, rangeIsComplete } = await readAll(node.httpPort, mayBeGone);
     if (damage.outcome === 'some reads fail') {
       assert.ok(failed.length > 0 && failed.length < expected.size / 2, `${failed.length} keys fail`);
-    } else if (damage.outcome === 'most reads fail') {
-      assert.ok(failed.length > expected.size / 2 && !failed.includes(lastKey), `${failed.length} keys fail`);
+    } else if (damage.outcome === 'keys of the table fail') {
+      assert.ok(failed.length > 0 && failed.every((key) => key.startsWith('table:')), failed.join());
     } else if (damage.outcome !== 'no wrong answer') {
       assert.deepEqual(failed, []);
       assert.ok(rangeIsComplete, 'a range fails');
     }
-    // Also a damaged node takes writes and stops cleanly.
-    await put(agent, node.httpPort, 'after', 'damage');
+    // Also a damaged node takes writes and stops cleanly. A put reads the key's current version, which a lost table
+    // may have for any key that was not written later.
+    await put(agent, node.httpPort, damage.outcome === 'some reads fail' ? 'after' : lastKey, 'damage');
   } finally {
     await node.stop();
   }
