@@ -16,6 +16,8 @@ import type { Row } from './rows.js';
 /** The last flushed entries are kept if they are small, because they show how recent transactions have ended. */
 const RECENT_ENTRIES = 256;
 const MAX_RECENT_ENTRY_BYTES = 8192;
+/** The approximate memory of the objects for an entry and its row. */
+const ENTRY_OVERHEAD_BYTES = 512;
 
 export interface FoundEntry extends Entry {
   readonly replica: Replica;
@@ -54,8 +56,11 @@ export class Replica {
   lastIndex = 0;
   /** True if damage follows the last readable entry. */
   mayLackEnd = false;
-  /** Set if a table of the group has a hole, which flushed entries may fill. */
-  keepsFlushedEntries = false;
+  /** If a table of the group has a hole, the newest flushed entries are kept up to this size, as they may fill it. */
+  maxFlushedBytes: number | null = null;
+  #flushedBytes = 0;
+  /** No kept entry has a lower index. */
+  #firstIndex = Infinity;
   readonly #runs: ReplicaOptions['runs'];
   #isSoleVoter: boolean;
   /** The first entry that was read after the last damage. */
@@ -91,15 +96,18 @@ export class Replica {
     const followsPrevious = !this.mayLackEnd && index <= this.lastIndex + 1;
     // An entry replaces all later entries, unless it is a copy of an entry in a released segment (tail-copy.ts).
     if ((loggedKind & COPIED) === 0 || known !== undefined) {
-      for (; this.lastIndex >= index; this.lastIndex--) entries.delete(this.lastIndex);
+      for (; this.lastIndex >= index; this.lastIndex--) this.#remove(this.lastIndex);
       this.#firstAfterDamage = this.mayLackEnd ? index : Math.min(this.#firstAfterDamage, index);
       this.mayLackEnd = false;
     }
     this.lastIndex = Math.max(this.lastIndex, index);
     const isRecent = index > state.appliedIndex - RECENT_ENTRIES && data.length <= MAX_RECENT_ENTRY_BYTES;
-    if (index <= state.appliedIndex && !isRecent && !this.keepsFlushedEntries) return;
+    if (index <= state.appliedIndex && !isRecent && this.maxFlushedBytes === null) return;
     const kind = kindOfEntry(loggedKind)!;
     entries.set(index, { term, index, revision, kind, data: Buffer.from(data), replica: this, followsPrevious });
+    this.#firstIndex = Math.min(this.#firstIndex, index);
+    if (index <= state.appliedIndex) this.#flushedBytes += data.length + ENTRY_OVERHEAD_BYTES;
+    while (this.#flushedBytes > (this.maxFlushedBytes ?? Infinity)) this.#remove(this.#firstIndex++);
     if (kind === 'config' && index > state.appliedIndex)
       this.#isSoleVoter = this.#votesAlone(decodeConfiguration(data));
     if (this.#isSoleVoter) this.commit(index);
@@ -113,6 +121,13 @@ export class Replica {
     if (entry === undefined || entry.term < this.committed.term) return;
     this.committed = entry;
     this.committedByTerm.set(entry.term, index);
+  }
+
+  #remove(index: number): void {
+    const entry = this.entries.get(index);
+    if (entry === undefined) return;
+    this.entries.delete(index);
+    if (index <= this.state.appliedIndex) this.#flushedBytes -= entry.data.length + ENTRY_OVERHEAD_BYTES;
   }
 
   #votesAlone(configuration: Configuration): boolean {

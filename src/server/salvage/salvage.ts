@@ -26,6 +26,9 @@ import { mergeRows, valueOf, type Row } from './rows.js';
 import { readLog, readTables, type StoppedDirectory } from './stopped-directory.js';
 import { Transactions } from './transactions.js';
 
+/** Limits the memory for flushed log entries, of which a node retains gigabytes for a lagging follower. */
+const MAX_FLUSHED_BYTES = 256 << 20;
+
 export interface SalvageOutput {
   readonly target: Pick<BackupTarget, 'write'>;
   readonly compressor: Compressor;
@@ -138,7 +141,8 @@ function readReplicas(directories: readonly StoppedDirectory[], findings: Findin
   const byDirectory = directories.map((directory) => readTables(directory, findings));
   const replicas = byDirectory.flat();
   const groupsWithHoles = new Set(replicas.filter(hasHoles).map(({ state }) => state.groupId));
-  for (const replica of replicas) replica.keepsFlushedEntries = groupsWithHoles.has(replica.state.groupId);
+  const affected = replicas.filter(({ state }) => groupsWithHoles.has(state.groupId));
+  for (const replica of affected) replica.maxFlushedBytes = MAX_FLUSHED_BYTES / affected.length;
   for (const [i, directory] of directories.entries()) readLog(directory, byDirectory[i]!, findings);
   return replicas.filter(({ state, lastIndex }) => state.appliedIndex > 0 || lastIndex > 0);
 }

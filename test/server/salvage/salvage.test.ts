@@ -12,7 +12,11 @@ import { randomHex } from '../../../src/ports/random.js';
 
 const RULE = 'rule salvage-reports-every-loss';
 
-async function clusterOf(t: TestContext, nodes: 1 | 3, { seed = 1, replicationFactor = 3 as 1 | 3 } = {}) {
+async function clusterOf(
+  t: TestContext,
+  nodes: 1 | 3,
+  { seed = 1, replicationFactor = 3 }: { seed?: number; replicationFactor?: 1 | 3 } = {},
+) {
   const staged = new StagedCluster(seed, { nodes, groups: 4, replicationFactor });
   t.after(() => staged.cluster.stopAll());
   await staged.start();
