@@ -16,8 +16,11 @@ export const MIN_RECOVERY_MS = 30_000;
 const MAX_RECOVERY_MS = 8 * 60_000;
 /** A node that becomes slow within this time after its recovery has relapsed. */
 const RELAPSE_MS = 10 * 60_000;
-/** A shorter gap in the symptoms does not show as a recovery. */
-const QUIET_MS = 2000;
+/**
+ * A node counts as recovering after this long without symptoms. Each interrupted recovery doubles the time. Otherwise a
+ * load that makes every leader slow would pass the groups from one recovering node to the next, every few seconds.
+ */
+const MIN_QUIET_MS = 2000;
 
 export interface Measurement {
   readonly sustained: Latencies;
@@ -28,12 +31,14 @@ export interface Measurement {
 export class Verdict {
   slowness: Slowness | null = null;
   recoveryMs: number = MIN_RECOVERY_MS;
+  #quietMs = MIN_QUIET_MS;
   #confirmations = 0;
   #lastSymptomMs = 0;
   #recoveredMs = -Infinity;
 
   /** `peers` has the peak latencies of the peers that respond. */
   update(own: Measurement, peers: readonly Latencies[], nowMs: number): void {
+    const wasRecovering = this.slowness?.isRecovering === true;
     const cause = own.isDiskFull ? 'disk_full' : RESOURCES.find((resource) => isOutlier(resource, own, peers));
     // One fast operation of an erratic disk does not restart the count.
     if (cause === undefined) this.#confirmations = Math.max(0, this.#confirmations - 1);
@@ -42,8 +47,9 @@ export class Verdict {
     if (this.slowness === null) return;
     if (persists(this.slowness.cause, own, peers)) this.#lastSymptomMs = nowMs;
     const healthyMs = nowMs - this.#lastSymptomMs;
+    if (wasRecovering && healthyMs === 0) this.#quietMs = Math.min(2 * this.#quietMs, this.recoveryMs);
     if (healthyMs < this.recoveryMs) {
-      this.slowness = { cause: this.slowness.cause, isRecovering: healthyMs >= QUIET_MS };
+      this.slowness = { cause: this.slowness.cause, isRecovering: healthyMs >= this.#quietMs };
     } else {
       this.slowness = null;
       this.#recoveredMs = nowMs;
@@ -55,6 +61,7 @@ export class Verdict {
       // Some faults show only under the load of a leader.
       const isRelapse = nowMs - this.#recoveredMs < RELAPSE_MS;
       this.recoveryMs = isRelapse ? Math.min(2 * this.recoveryMs, MAX_RECOVERY_MS) : MIN_RECOVERY_MS;
+      if (!isRelapse) this.#quietMs = MIN_QUIET_MS;
     }
     if (this.slowness?.isRecovering !== false) this.slowness = { cause, isRecovering: false };
     this.#lastSymptomMs = nowMs;

@@ -99,3 +99,14 @@ test('a slow node refuses the groups that an older release offers', async () => 
   assert.ok(!node.health.acceptsGroupFrom('peer0'));
   assert.ok(node.health.acceptsGroupFrom('peer1'));
 });
+
+test('each interrupted recovery doubles the time until the node counts as recovering', async () => {
+  const node = new TickedNode();
+  for (const seconds of [2, 4, 8, 16]) {
+    await node.run(4000, 100);
+    await node.run(seconds * 1000 - 1000);
+    assert.equal(node.health.slownessOf('self')?.isRecovering, false);
+    await node.run(2000);
+    assert.equal(node.health.slownessOf('self')?.isRecovering, true);
+  }
+});
