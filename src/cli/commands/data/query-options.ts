@@ -88,7 +88,7 @@ export function printExplanation(terminal: Terminal, output: OutputFormat, answe
 
 function describeAccess({ index, indexes }: Explanation['plan']): string {
   if (indexes !== undefined) return `read an index for each branch of the $or (${indexes.join(', ')})`;
-  return index === null ? 'scan the prefix without using an index' : `read the index ${index}`;
+  return index === null ? 'scan the prefix' : `read the index ${index}`;
 }
 
 /** The command line that creates an index, under a name that is made of its prefix and fields. */
