@@ -4,8 +4,8 @@ import type { DegradedFault } from './scenario.js';
 import { SLOWDOWNS } from './slowdowns.js';
 
 const FAULTS = { ...SLOWDOWNS, 'flipped-bits': { what: 'bits flip in the tables of all nodes at once' } };
-/** A node exits if its disk hangs for much longer. */
-const MAX_SECONDS = 40;
+/** A node exits if its disk hangs for 30 s. */
+const MAX_SECONDS = 20;
 const MAX_CLIENTS = 16;
 
 export const USAGE = `npm run chaos -- --degraded [--faults A,B] [--seconds 15] [--clients 2] [--seed K] [--keep]
