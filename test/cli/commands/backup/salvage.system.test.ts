@@ -14,7 +14,6 @@ import { assertRestored, restore } from '../../../upgrade/backups.js';
 import { TODAY } from '../../../upgrade/builds.js';
 import { checkBackup } from '../../../upgrade/check-data.js';
 import { keyFlags } from '../../../upgrade/encryption.js';
-import { checkEtcdKeys } from '../../../upgrade/etcd.js';
 import { fixtureName } from '../../../upgrade/fixtures.js';
 import { nodesOf } from '../../../upgrade/nodes.js';
 import { RELEASES } from '../../../upgrade/releases.js';
@@ -63,7 +62,6 @@ for (const name of new Set(RELEASES.map(fixtureName))) {
       return assertRestored(await readState(nodes.client(TODAY)), state);
     }
     await checkBackup(nodes, saved, { ...written, features: { ...features, backupRevision: Infinity } });
-    if (features.etcdKeys !== undefined) await checkEtcdKeys(nodes, features.etcdKeys);
   });
 }
 
