@@ -25,6 +25,11 @@ export function touchesReplica({ file, reader }: OpenTable, { start, end }: Hole
   return replicaId >= first && replicaId <= last;
 }
 
+/** Whether each of the inner holes lies within an outer hole. */
+export function coversHoles(outer: readonly Hole[], inner: readonly Hole[]): boolean {
+  return inner.every((hole) => outer.some(({ start, end }) => start <= hole.start && hole.end <= end));
+}
+
 /** An index for each run of blocks between the holes, which must be in ascending order. */
 export function intactRuns(index: TableIndex, holes: readonly Hole[]): TableIndex[] {
   const runs: TableIndex[] = [];

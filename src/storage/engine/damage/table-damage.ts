@@ -16,7 +16,7 @@ import { EngineClosing, type Retry } from '../retry.js';
 import { shareTable } from '../shared-scan.js';
 import type { OpenTable, TableStore } from '../tree/table-store.js';
 import type { VersionSet } from '../tree/version-set.js';
-import { touchesReplica, type Hole } from './holes.js';
+import { coversHoles, touchesReplica, type Hole } from './holes.js';
 import { damageOf, isCorruption, newDamageNote, readDamageNote, type Damage, type DamageNote } from './read-errors.js';
 
 export type { DamageCause } from './read-errors.js';
@@ -163,7 +163,9 @@ export class TableDamage {
       const known = this.#findings.get(fileNumber);
       const finding = await this.#inspect(table);
       // A read may have found a hole in a block that the worker had already passed.
-      if (this.#findings.get(fileNumber) !== known) return await this.#verifyPinned(fileNumber);
+      const latest = this.#findings.get(fileNumber);
+      const hasMissedHoles = latest !== known && !coversHoles(finding?.holes ?? [], latest?.holes ?? []);
+      if (hasMissedHoles) return await this.#verifyPinned(fileNumber);
       if (this.#currentTable(fileNumber) === undefined) return 'gone';
       if (finding !== null) this.#record(finding);
       else this.#clear(fileNumber);

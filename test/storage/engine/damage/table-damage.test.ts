@@ -150,6 +150,24 @@ test('a verification does not clear damage that a read finds meanwhile', async (
   await world.repairAndClose();
 });
 
+test('a verification is not repeated for holes that it has found too', async () => {
+  const { world, fileNumber, path } = await withOneTable();
+  const { engine, executor } = world.harness;
+  world.truncate(path, 10);
+  const run = executor.run.bind(executor);
+  let verifications = 0;
+  executor.run = async (name, input, priority) => {
+    const output = await run(name, input, priority);
+    if (name === 'verifyTable') await world.failedGets([verifications++ % GROUPS.length]);
+    return output;
+  };
+  assert.equal(await engine.damage.verify(fileNumber), 'damaged');
+  executor.run = run;
+  assert.equal(verifications, 1);
+  assert.deepEqual(world.damagedGroups, GROUPS);
+  await world.repairAndClose();
+});
+
 test('a lack of file descriptors, memory or permission is not damage', async () => {
   for (const code of ['EMFILE', 'ENOMEM', 'EACCES']) {
     const { world, fileNumber } = await withOneTable();
