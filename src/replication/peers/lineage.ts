@@ -5,7 +5,7 @@
 import type { HelloFields } from '../../encoding/codec/peer-protocol.js';
 
 export interface Run {
-  /** Counts the starts of the data directory, from 1. */
+  /** Rises with each start of the data directory. */
   readonly number: number;
   /** Random, and never 0. */
   readonly id: number;

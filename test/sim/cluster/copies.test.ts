@@ -206,6 +206,16 @@ test('a member with a damaged runs.json returns at its address', async (t) => {
   await write('n1');
 });
 
+test('a member with a damaged runs.json can move', async (t) => {
+  const { staged, copy, stop, serves } = await world(t);
+  stop('n1');
+  staged.host('n1').machine.disk.flipBit('/data/runs.json', 5, 0);
+  const moved = copy('n1');
+  moved.startAsMember({ cluster: listWith('n1') });
+  await serves(moved);
+  assert.match(moved.warnings.join(), /runs.json is damaged/);
+});
+
 test('a whole cluster returns to its snapshots', async (t) => {
   const { staged, stop, start, staysApart, write } = await world(t);
   const restore = staged.cluster.copyDisks(new Prng(3));

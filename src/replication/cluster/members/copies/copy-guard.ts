@@ -67,7 +67,7 @@ export class CopyGuard implements ProcessGuard {
 
   /** Begins a run. Must be called before the peer port opens, or the node could mistake itself for its original. */
   async start(log: Pick<Log, 'recoveredPosition' | 'durablePosition'>, members?: readonly Member[]): Promise<void> {
-    const { identity, location, random, logger, self } = this.#options;
+    const { identity, location, clock, random, logger, self } = this.#options;
     const { nodeId, contacts = [] } = identity;
     const state = this.#state;
     const findsOriginal = async (address: PeerAddress): Promise<boolean> =>
@@ -77,7 +77,8 @@ export class CopyGuard implements ProcessGuard {
       const problem = `this data directory is a copy: node "${nodeId}" was still running at its previous address`;
       logger.warn({}, `${problem}, so this node never connects to the original cluster. ${REMEDY}`);
     }
-    const number = (state.runs.at(-1)?.number ?? 0) + 1;
+    // A number above those of all forgotten runs tells the peers that their absence proves nothing.
+    const number = this.#file.wasDamaged ? Math.floor(clock.wallMs()) : (state.runs.at(-1)?.number ?? 0) + 1;
     const id = 1 + (random.uint32() % 2 ** 20) * 2 ** 32 + random.uint32();
     state.runs = [...state.runs, { number, id, logStart: log.recoveredPosition }].slice(-MAX_RUNS);
     if (await this.#file.save()) this.#log = log;

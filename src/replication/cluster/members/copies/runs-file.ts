@@ -45,6 +45,8 @@ export interface RunsState {
  */
 export class RunsFile {
   readonly state: RunsState;
+  /** True if the file could not be read, so that the earlier runs are unknown. */
+  wasDamaged = false;
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #path: string;
@@ -78,7 +80,8 @@ export class RunsFile {
     try {
       return readCheckedJson(this.#disk.blocking, this.#path) as RunsState | null;
     } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error;
+      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
+      this.wasDamaged = true;
       this.#logger.warn({ reason: error.message }, 'runs.json is damaged, and is replaced');
       return null;
     }
