@@ -13,7 +13,7 @@ import type { Prng } from '../../prng.js';
 import { SimMachine } from '../../sim-machine.js';
 import type { Host } from '../host.js';
 import { CLOCK_LEAD_MS, type SimCluster } from '../sim-cluster.js';
-import type { Inflict } from './inflict.js';
+import type { Undo } from './inflict.js';
 
 const PORT = 9091;
 const CHECK_INTERVAL_MS = 50;
@@ -102,7 +102,7 @@ export function checkNoCopyAccepted({ hosts, names }: SimCluster): void {
 }
 
 /** Copies some or all disks, and starts the copies with their own addresses. The other faults hit the originals. */
-export const startCopies: Inflict = (cluster, prng) => {
+export function startCopies(cluster: SimCluster, prng: Prng): Undo | null {
   const prefix = `copy${prng.uint32()}`;
   const share = prng.pick([0.5, 1]);
   const hosts = cluster.hosts.filter(({ hasJoined }) => hasJoined && prng.chance(share));
@@ -122,4 +122,4 @@ export const startCopies: Inflict = (cluster, prng) => {
     isRunning = false;
     for (const copy of copies) copy.stop();
   };
-};
+}

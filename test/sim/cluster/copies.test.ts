@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { AvailabilityChecker } from '../../../sim/checkers/availability.js';
-import { checkNoCopyAccepted, CopiedHost, memberAt } from '../../../sim/cluster/faults/copied-volumes.js';
+import { checkNoCopyAccepted, CopiedHost, memberAt, startCopies } from '../../../sim/cluster/faults/copied-volumes.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { Prng } from '../../../sim/prng.js';
 import { put } from '../../../sim/writing.js';
@@ -64,13 +64,13 @@ for (const flag of ['discover', 'cluster', 'join'] as const) {
     const { staged, copy, stop, start, serves, staysApart, write } = await world(t);
     stop(...ALL);
     const copies = ['n1', 'n2'].map((name) => copy(name));
-    const startCopies = () => copies.forEach((each) => each.start({ [flag]: listWith(...ALL) }));
-    startCopies();
+    const startBoth = () => copies.forEach((each) => each.start({ [flag]: listWith(...ALL) }));
+    startBoth();
     await serves(copies[0]!);
     assert.equal(copies[0]!.node!.copies.isCurrentAddress(memberAt('n3')), false, 'no client is sent to n3');
     for (const each of copies) each.stop();
     await start('n3');
-    startCopies();
+    startBoth();
     await staysApart();
     await start('n1', 'n2');
     await staysApart();
@@ -225,4 +225,16 @@ test('a whole cluster returns to its snapshots', async (t) => {
   await start(...ALL);
   await staysApart();
   for (const name of ALL) assert.equal(await staged.run(staged.get(staged.host(name), 'original')), null);
+});
+
+test('the fault copied-volumes leaves a cluster whole whose node restarts meanwhile', async (t) => {
+  const { staged, stop, start, write } = await world(t);
+  stop('n1');
+  const undo = startCopies(staged.cluster, new Prng(1));
+  assert.ok(undo);
+  await staged.scheduler.runFor(2000);
+  await start('n1');
+  await write('n1');
+  await undo();
+  await write('n2');
 });
