@@ -126,6 +126,8 @@ export class TableRepairs {
       if (repair === undefined || repair.startTick > this.#ticks || group.raft.awaitsRows) continue;
       // A former leader first applies its own writes. The install would make their outcome unknown.
       if (!hasIntactLeader(group) || group.isInstalling || group.pendingCount > 0) continue;
+      // A snapshot that came too late for its attempt may be stale, and blocks the next snapshot until it ends.
+      if (loop.snapshots.isReceiving(group)) continue;
       attempts++;
       repair.startTick = this.#ticks;
       repair.hasStream = false;
