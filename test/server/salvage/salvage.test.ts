@@ -10,8 +10,6 @@ import { remove } from '../../../sim/writing.js';
 import { readFileSync } from '../../../src/ports/file-io.js';
 import { randomHex } from '../../../src/ports/random.js';
 
-const RULE = 'rule salvage-reports-every-loss';
-
 async function clusterOf(
   t: TestContext,
   nodes: 1 | 3,
@@ -80,7 +78,7 @@ function truncate(disk: SimDisk, path: string, sizeBytes: number): void {
   file.close();
 }
 
-test(`${RULE}: a write is saved although its follower does not know of the commit`, async (t) => {
+test('rule salvage-reports-every-loss: a write is saved although its follower does not know of the commit', async (t) => {
   const { staged, hosts, put, copy, expected } = await clusterOf(t, 3);
   await put(staged.keysOf(0, 3));
   const followers = hosts.filter((host) => host !== staged.cluster.leaderOf(0));
@@ -114,7 +112,7 @@ test('directories of two clusters with the same members are refused', async (t) 
   await assert.rejects(salvage([first.copy(), second.copy(second.hosts[1])]), /belong to different clusters/);
 });
 
-test(`${RULE}: a hole in a table`, async (t) => {
+test('rule salvage-reports-every-loss: a hole in a table', async (t) => {
   const world = await clusterOf(t, 3);
   const { staged, hosts, put, flush, copy, expected } = world;
   const keys = staged.keysOf(0, 60).sort();
@@ -188,7 +186,7 @@ test('a hole in a table of a single node is filled from its log', async (t) => {
   assert.deepEqual([state, kinds], [expected, ['damaged-file']]);
 });
 
-test(`${RULE}: a damaged log of a single node`, async (t) => {
+test('rule salvage-reports-every-loss: a damaged log of a single node', async (t) => {
   const { staged, put, copy, expected } = await clusterOf(t, 1);
   const keys = staged.keysOf(0, 5);
   await put([...keys, ...[1, 2, 3].flatMap((partition) => staged.keysOf(partition, 1))]);
@@ -233,7 +231,7 @@ test('two damaged logs fill the gaps of each other', async (t) => {
   assert.deepEqual([state, losses], [expected, []]);
 });
 
-test(`${RULE}: a transaction is whole, absent or reported, wherever the logs of its partitions end`, async (t) => {
+test('rule salvage-reports-every-loss: a transaction is whole, absent or reported, wherever the logs of its partitions end', async (t) => {
   const { staged, copy } = await clusterOf(t, 3, { replicationFactor: 1 });
   const { cluster, scheduler } = staged;
   const other = [1, 2, 3].find((partition) => cluster.leaderOf(partition) !== cluster.leaderOf(0))!;
