@@ -19,6 +19,7 @@ import { specOf } from '../commands/command-table.js';
 import type { Command, Done, Outcome } from '../commands/command.js';
 import type { NeedsFetch } from '../commands/state.js';
 import { tooLarge, type WriteLimits } from '../commands/write-limits.js';
+import { isCorruption } from '../../storage/engine/damage/read-errors.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { refusalIfDamaged } from '../../replication/groups/damage-refusal.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
@@ -240,7 +241,13 @@ export class Writer {
    * another write in. The first round only finds out what has to be read from disk. `waitedSinceMs`
    * is when the work began to wait for a lock.
    */
-  async #fetchAndEvaluate(group: Group, work: Work, done: Done, waitedSinceMs?: number): Promise<void> {
+  async #fetchAndEvaluate(
+    group: Group,
+    work: Work,
+    done: Done,
+    waitedSinceMs?: number,
+    isRetry = false,
+  ): Promise<void> {
     const spec = workSpecOf(work);
     const fetched = new Fetched(group.trackedReads);
     let latches: WriteLatches | null = null;
@@ -255,7 +262,10 @@ export class Writer {
           else if (fetches > 0) await this.#fetch(group, work, fetched);
           if (spec.isLong && !this.#patches.hasTime) await this.#patches.wait(spec.bytes(work));
         } catch (error) {
-          done(refusalIfDamaged([group], asCairnError(error)));
+          // A repair or a compaction may have replaced the damaged table during the read.
+          const mayBeReadable = isCorruption(error) && !group.raft.isDamaged && !isRetry;
+          if (mayBeReadable) void this.#fetchAndEvaluate(group, work, done, waitedSinceMs, true);
+          else done(refusalIfDamaged([group], asCairnError(error)));
           return;
         }
         const refusal = this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, done);

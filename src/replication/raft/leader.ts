@@ -26,8 +26,8 @@ import { ReadRounds, type WaitingRead } from './read-rounds.js';
 import type { ConfigProposal, ConfigRefusal, ProposalRefusal, TransferRefusal } from './ready.js';
 import { Replicator } from './replicator.js';
 
-/** A transfer blocks writes. So a damaged leader waits this many election timeouts before it repeats a failed transfer. */
-const DECLINED_TIMEOUTS = 10;
+/** A transfer blocks writes. So a damaged leader's pause after a failure doubles, up to this many election timeouts. */
+const MAX_DECLINED_TIMEOUTS = 10;
 
 /** Orders the entries of a group during one term. */
 export class Leader implements Role {
@@ -489,7 +489,10 @@ export class Leader implements Role {
     if (++this.#transferTicks >= this.#core.options.electionTicks && !bugPlanted('raft-transfer-never-ends')) {
       const { isDamaged, ticks, options } = this.#core;
       const declined = isDamaged ? this.replicator.member(this.#transferee) : undefined;
-      if (declined !== undefined) declined.declinedUntilTick = ticks + DECLINED_TIMEOUTS * options.electionTicks;
+      if (declined !== undefined) {
+        const timeouts = Math.min(2 ** ++declined.declinedTransfers, MAX_DECLINED_TIMEOUTS);
+        declined.declinedUntilTick = ticks + timeouts * options.electionTicks;
+      }
       if (this.#isRemoved) this.#stepDown();
       this.#transferee = NO_MEMBER;
     } else if (this.#heartbeatDue) this.#tellTransferee(true);

@@ -60,6 +60,7 @@ export class Progress {
   damagedUntilTick = 0;
   /** A damaged leader does not offer the member its leadership before this tick, because the last transfer failed. */
   declinedUntilTick = 0;
+  declinedTransfers = 0;
   /** Its wall clock in its last answer of this term, or 0. */
   clock = 0;
   /** The newest ReadIndex round that the member has acknowledged. It never decreases. */

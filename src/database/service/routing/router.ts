@@ -215,9 +215,11 @@ export class Router {
   #avoidDamage(call: RoutedCall, error: CairnError, nodeId: string): void {
     const { partition } = call;
     if (this.#map.isWithdrawn(partition)) return this.#wait(call);
+    const isFirstDamage = call.triedNodes === null;
     const tried = (call.triedNodes ??= new Set()).add(nodeId);
     const other = this.#map.holdersOf(partition).find((holder) => !tried.has(holder));
-    if (other === undefined) return call.fail(error);
+    // A repair or a compaction may have replaced the damaged table during the read.
+    if (other === undefined) return isFirstDamage ? this.#wait(call) : call.fail(error);
     tried.add(other);
     this.#forward(other, call);
   }
