@@ -13,6 +13,7 @@ import { NodeClock } from '../../../platform/node-clock.js';
 import { NodeRandom } from '../../../platform/node-random.js';
 import type { BackupTarget } from '../../../ports/backup-target.js';
 import { randomHex } from '../../../ports/random.js';
+import { IDENTITY_FILE } from '../../../replication/cluster/members/node-identity.js';
 import { Salvage, type SalvageReport } from '../../../server/salvage/salvage.js';
 import { openDirectory, type StoppedDirectory } from '../../../server/salvage/stopped-directory.js';
 import { EncryptedTarget } from '../../../streams/backup/encrypted-target.js';
@@ -102,7 +103,7 @@ async function salvage(terminal: Terminal, address: string, options: SalvageOpti
   }
   const key = backupKey(options.key, keys, directories);
   const store = openTarget(address, { ...givenLocation(options), ...sseOf(options) }, terminal.environment, clock);
-  if (store instanceof FolderTarget) createFolder(store.address, directories);
+  if (store instanceof FolderTarget) createFolder(store.address);
   await refuseUsedTarget(store);
 
   say(terminal, `checking the tables and logs of ${directories.map(({ identity }) => identity.nodeId).join(', ')}`);
@@ -141,16 +142,25 @@ function backupKey(
   throw new UsageError('--key must be plain, or the id of a key in --key-file or --key-command (see `cairn key list`)');
 }
 
-function createFolder(folder: string, directories: readonly StoppedDirectory[]): void {
+function createFolder(folder: string): void {
   let existing = folder;
   while (!existsSync(existing)) existing = path.dirname(existing);
-  const around = directories.find((each) =>
-    (realpathSync(existing) + path.sep).startsWith(realpathSync(each.path) + path.sep),
-  );
-  if (around !== undefined)
-    throw new UsageError(`${folder} is inside the data directory ${around.path}; choose another target`);
+  // Any data directory counts: `--data-dir n1 n2` makes n2 the target.
+  const around = enclosingDataDirectory(realpathSync(existing));
+  if (around !== null) {
+    throw new UsageError(
+      `the target ${folder} is inside the data directory ${around}; ` +
+        'put --data-dir before each data directory, and choose another target',
+    );
+  }
   if (!statSync(existing).isDirectory()) throw new UsageError(`${existing} is not a folder; choose another target`);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
+}
+
+function enclosingDataDirectory(folder: string): string | null {
+  if (existsSync(path.join(folder, IDENTITY_FILE))) return folder;
+  const parent = path.dirname(folder);
+  return parent === folder ? null : enclosingDataDirectory(parent);
 }
 
 async function refuseUsedTarget(target: BackupTarget): Promise<void> {

@@ -88,6 +88,8 @@ test('a salvage of an encrypted directory', async (t) => {
     await assertRefused([...command, '--data-dir', folder, saved], /is not a data directory/);
     await assertRefused([...command, '--data-dir', keys, saved], /there is no folder/);
     await assertRefused([...command, join(folder, 'link/saved')], /is inside the data directory/);
+    await assertRefused([...command, other], /put --data-dir before each data directory/);
+    await assertRefused([...command, join(other, 'log/saved')], /is inside the data directory/);
     await assertRefused([...command, join(folder, 'backup')], /already has the files of a backup/);
   });
 
