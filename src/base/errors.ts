@@ -168,3 +168,6 @@ export function isVerdict(code: string): boolean {
 export function invalidRequest(message: string): CairnError {
   return new CairnError('invalid_request', message);
 }
+
+/** The `unavailable` message for a write that a new leader has discarded. Imports recognize it, so it must not change. */
+export const DISCARDED_WRITE_MESSAGE = 'the leader changed and the write did not take place; retry';

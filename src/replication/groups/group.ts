@@ -1,6 +1,6 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { equalRanges } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, DISCARDED_WRITE_MESSAGE } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
@@ -372,5 +372,5 @@ function isReplaced(entry: Entry, term: number): boolean {
 }
 
 function replaced(): CairnError {
-  return new CairnError('unavailable', 'the leader changed and the write did not take place; retry');
+  return new CairnError('unavailable', DISCARDED_WRITE_MESSAGE);
 }

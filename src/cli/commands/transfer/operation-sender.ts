@@ -1,3 +1,4 @@
+import { DISCARDED_WRITE_MESSAGE } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { partitionOf } from '../../../base/placement.js';
 import { ClientError, DeadlineError, UnavailableError } from '../../../client/errors.js';
@@ -190,7 +191,7 @@ export class OperationSender {
     return results;
   }
 
-  /** Returns the lines that overloaded nodes have rejected. */
+  /** Returns the lines to send again. */
   async #try(lines: readonly Line[]): Promise<readonly Line[]> {
     const results = await this.#writeFitting(lines);
     const { name = byNumber, overloadTimeoutMs = TIMEOUT_MS } = this.#options;
@@ -228,8 +229,10 @@ export class OperationSender {
  * Whether the nodes will take the write later. A call that waited until its deadline names the
  * reason as cause.
  */
-function isRetryable({ code, outcome, cause }: ClientError): boolean {
+function isRetryable({ code, message, outcome, cause }: ClientError): boolean {
   if (outcome !== 'not_executed') return false;
+  // The client retries a failed request, but not the failed operations of a batch.
+  if (message === DISCARDED_WRITE_MESSAGE) return true;
   return RETRYABLE.has(code) || (code === 'unavailable' && cause instanceof ClientError && RETRYABLE.has(cause.code));
 }
 

@@ -100,6 +100,26 @@ test('after a stop, the line to go on from is the first of all that were not wri
   assert.deepEqual([sender.written, sender.failed, sender.firstLeft], [30, 10, numberOf(second!.operations[0]!)]);
 });
 
+test('lines that a new leader has discarded are sent again, unless their outcome is unknown', async () => {
+  const message = 'the leader changed and the write did not take place; retry';
+  for (const [outcome, expected] of [
+    ['not_executed', [[1, 2, 3], [2]]],
+    ['unknown', [[1, 2, 3]]],
+  ] as const) {
+    const error = new UnavailableError('unavailable', message, outcome);
+    const sent: number[][] = [];
+    const batch = (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+      sent.push(operations.map(numberOf));
+      return Promise.resolve(operations.map((_, i) => (i === 1 ? { error } : { revision: 1, deleted: false })));
+    };
+    const sender = new OperationSender({ batch }, { batchSize: 3, parallel: 1 }, () => undefined);
+    await addAll(sender, distinct(3));
+    await sender.finish();
+    assert.deepEqual(sent, expected);
+    assert.equal(sender.isStopped, outcome === 'unknown');
+  }
+});
+
 /** Sends 500 lines in one request to a partition whose entries take 1,000 bytes. */
 async function sendToSmallEntries(bytesOf: (line: number) => number, rowsOfLine: number): Promise<object> {
   const stored: number[] = [];
