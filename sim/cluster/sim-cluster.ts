@@ -60,6 +60,8 @@ const APPEND_BYTES_PER_ENTRY = 500;
 
 /** How far ahead of time the durable bound of a node's clock may be. */
 export const CLOCK_LEAD_MS = 3000;
+/** Short enough that the scrub runs beside compactions, repairs and crashes. */
+const SCRUB_PASS_MS = 10_000;
 /** Faults leave at least so many nodes. */
 const MIN_NODES = 3;
 /** How fast a clock may run with the fault `clock-drift`. */
@@ -409,6 +411,7 @@ export class SimCluster {
         ...(this.#zones === undefined && { tickMs: 10 }),
         createBlockCache: (bytes) => new CheckedBlockCache(bytes, (error) => this.#ended(host, machine, error)),
         readersStayMs: limits.readersStayMs,
+        ...(this.#swarm.faults.has('flipped-table-byte') && { scrubPassMs: SCRUB_PASS_MS }),
         // Runs have few keys, so each deleted one begins a stretch.
         stretches: { lookRows: 1, surveyRows: 1 },
         maxUncommittedBytes: MAX_UNCOMMITTED_BYTES,
