@@ -197,6 +197,11 @@ export class Cluster {
     if (answer === null) throw new Error(`${name} does not compact`);
   }
 
+  async beginVerification(name: string): Promise<void> {
+    const answer = await this.#manage(name, 'POST', `/api/v1/cluster/nodes/${name}/verify`);
+    if (answer === null) throw new Error(`${name} does not verify its tables`);
+  }
+
   /** The sum of a metric over its labels. */
   async metric(name: string, metric: string): Promise<number> {
     const text = (await this.#manage(name, 'GET', '/metrics', STATUS_LIMIT_MS)) ?? '';

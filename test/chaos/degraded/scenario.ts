@@ -15,11 +15,10 @@ export type DegradedFault = SlowdownName | 'flipped-bits';
 const GRACE_MS = 5000;
 const WARM_UP_MS = 8000;
 const BITS_PER_NODE = 3;
-const BULK_BYTES = 3 << 20;
 const CONCURRENT_READS = 4;
 const READ_ATTEMPTS = 100;
 
-/** Causes one fault after the other under load. Nothing restarts a node or asks for a repair. */
+/** Causes one fault after the other under load. No node is restarted. */
 export class Scenario {
   /** For each phase, the calls that had to succeed. */
   readonly phases = new Map<string, readonly Sample[]>();
@@ -112,15 +111,22 @@ export class Scenario {
     return samples;
   }
 
-  /** Reads meet most of the damage. Compactions meet the rest, which is in cached blocks or in old versions. */
   async #useUntilRepaired(flips: readonly FlippedByte[]): Promise<void> {
+    const remaining = (): string[] => flips.filter((flip) => flip.isThere()).map(({ what }) => what);
     for (const node of this.#nodes) await readDocuments(node);
-    await waitFor('the damaged files are replaced', async () => {
-      const left = flips.filter((flip) => flip.isThere());
-      if (left.length === 0) return null;
-      await this.#world.load.writeBulk(BULK_BYTES);
-      return left.map(({ what }) => what).join(', ');
-    });
+    for (const { name } of this.#nodes) {
+      await waitFor(`${name} has repaired the damage that requests met`, async () => {
+        const damaged = await this.#cluster.metric(name, 'cairn_damaged_tables');
+        return damaged === 0 ? null : `${damaged} damaged tables`;
+      });
+    }
+    this.#say(
+      `flipped-bits: the nodes have repaired ${flips.length - remaining().length} of ${flips.length} bits unasked`,
+    );
+    if (remaining().length === 0) return;
+    // No request reads a block that is cached, or that has only old versions. The scrub would take a week.
+    for (const { name } of this.#nodes) await this.#cluster.beginVerification(name);
+    await waitFor('a verification leads to the repair of the rest', () => remaining().join(', ') || null);
   }
 
   async #compactAll(): Promise<void> {
