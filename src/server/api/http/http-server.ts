@@ -79,6 +79,6 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const routes = new Routes<DataCalls>(context, { ...options, portName: 'http', openapi: OPENAPI });
   const redirect = consoleRedirect(options.host, options.managementHost ?? options.host);
   for (const operation of [...ALL_OPERATIONS, redirect]) routes.add(operation, operation.routes);
-  routes.others('keys are under /api/v1/kv/');
+  routes.others('keys are under /api/v1/kv/, and the health checks /readyz and /livez are on the management port');
   return openServer(options, context, routes.all);
 }

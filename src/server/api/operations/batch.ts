@@ -9,6 +9,7 @@ import type { HttpRequest } from '../../../ports/http.js';
 import type { CheckedCommand, CommandChecks, FieldsOf } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { readDeletes, readPuts, keyText, type BatchBody } from '../http/request/batch-body.js';
+import { batchHint } from '../http/request/batch-hint.js';
 import { receiveJson } from '../http/request/body.js';
 import { errorText } from '../http/request/key-list.js';
 import { clip } from '../http/request/key.js';
@@ -215,7 +216,9 @@ function writeBatchResults(
     writer.integer(result.revision);
     writer.literal(RESULT_END);
   }
-  writer.ascii('}}');
+  const hint = batchHint(operations);
+  if (hint === null) writer.ascii('}}');
+  else writer.utf8(`},"hint":${JSON.stringify(hint)}}`);
   return hasFailed;
 }
 

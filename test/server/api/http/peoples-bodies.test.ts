@@ -79,3 +79,21 @@ test('a ttl is seconds or a duration, wherever a request has one', async (t) => 
     assert.match(String((await problemOf(await write('soon')))['detail']), /ttl: expected .* a duration such as/);
   }
 });
+
+test('a batch with a value that looks like the body of a PUT has a hint', async (t) => {
+  const api = await startFixture(t);
+  const hintOf = async (value: string): Promise<string | undefined> => {
+    const request = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: `{"a":1,"b":${value}}` };
+    return ((await (await api.fetch('/api/v1/kv/batch', request)).json()) as { hint?: string }).hint;
+  };
+  for (const value of ['{"value":1,"ttl":5}', '{ "ttl": 5, "value": 1 }', '{"value":1}']) {
+    assert.match((await hintOf(value))!, /the whole object is the value of "b"/);
+  }
+  for (const value of ['{}', '{"ttl":5}', '{"value":1,"unit":"kg"}', '["value"]'])
+    assert.equal(await hintOf(value), undefined);
+});
+
+test('the 404 of /health names the health checks', async (t) => {
+  const api = await startFixture(t);
+  assert.match(await (await api.fetch('/health')).text(), /\/readyz .* management port/);
+});

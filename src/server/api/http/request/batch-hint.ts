@@ -1,0 +1,38 @@
+// A PUT takes {"value": ..., "ttl": ...}, but a batch takes bare values. Such an object is a valid value, so the batch
+// stores it, and the response explains the difference.
+
+import { equalRanges } from '../../../../base/bytes.js';
+import type { BatchOperation } from '../../../../database/commands/command.js';
+import { JsonText } from '../../../../encoding/json/json-text.js';
+import { keyText } from './batch-body.js';
+import { clip } from './key.js';
+
+const SPACE = 0x20;
+const OPEN_BRACE = 0x7b;
+const VALUE = Buffer.from('"value"');
+const TTL = Buffer.from('"ttl"');
+
+/** Returns null unless a value looks like the body of a PUT. Batches are a hot path, so at most one value is parsed. */
+export function batchHint(operations: readonly BatchOperation[]): string | null {
+  const suspect = operations.find((operation) => operation.kind === 'put' && beginsLikeEnvelope(operation.value));
+  if (suspect?.kind !== 'put') return null;
+  const text = new JsonText(suspect.value);
+  const names = text.children(0);
+  const isValue = (name: number): boolean => text.isAscii(name, 'value');
+  if (!names.some(isValue) || !names.every((name) => isValue(name) || text.isAscii(name, 'ttl'))) return null;
+  return (
+    `a batch takes bare values, so the whole object is the value of ${JSON.stringify(clip(keyText(suspect.key)))}, ` +
+    'and it never expires; to set a "ttl", use PUT /api/v1/kv/{key} or POST /api/v1/kv/txn'
+  );
+}
+
+function beginsLikeEnvelope(json: Uint8Array): boolean {
+  if (json[0] !== OPEN_BRACE) return false;
+  let start = 1;
+  while (json[start]! <= SPACE) start++;
+  return hasAt(json, start, VALUE) || hasAt(json, start, TTL);
+}
+
+function hasAt(json: Uint8Array, start: number, name: Uint8Array): boolean {
+  return start + name.length <= json.length && equalRanges(json, start, name, 0, name.length);
+}
