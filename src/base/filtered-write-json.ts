@@ -15,12 +15,14 @@ export interface FilteredWriteResult {
   readonly changed: number;
   /** The keys that no longer matched when their turn came, or were written after `ifUnchangedSince`. */
   readonly skipped: number;
-  /** The keys whose write was rejected. They keep their values. */
+  /** The keys whose write was rejected. They keep their values. A dry run finds only type conflicts. */
   readonly failed: number;
   /** Up to 10 of the failed keys. */
   readonly failures: readonly KeyFailure[];
   /** The revision at which the run began. All writes of the run have higher revisions. */
   readonly revision: number;
+  /** Present if the response to a write or to a step was lost. `matched` and `changed` may then be too low. */
+  readonly mayHaveChangedMore?: true;
 }
 
 /** The counts cover one step of a run. */

@@ -9,7 +9,7 @@ import { asUncertain, ClientError } from './errors.js';
 import { NO_BYTES, patchFields, wanted } from './fields.js';
 import { filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
-import { NO_STEPS, withStep } from './management/filtered-write-totals.js';
+import { NO_STEPS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
 import type { DeleteManyOptions, PatchManyOptions } from './query-types.js';
 import { callOptionsOf, givenMembers, selectionMembers } from './query.js';
 
@@ -41,7 +41,10 @@ async function runSteps(calls: Calls, run: Run, options: DeleteManyOptions): Pro
   let cursor: string | undefined;
   do {
     const step = await sendStep(calls, run, options, cursor).catch((error: unknown) => {
-      throw total.changed > 0 ? asUncertain(error) : error;
+      if (error instanceof ClientError && error.outcome === 'unknown') {
+        options.onProgress?.(withInterruptedStep(total, error.extra));
+      }
+      throw total.changed > 0 || total.mayHaveChangedMore ? asUncertain(error) : error;
     });
     if (calls.consistency.isStale) calls.consistency.demand(step.lastRevision);
     total = withStep(total, step);
@@ -61,7 +64,10 @@ function sendStep(calls: Calls, run: Run, options: DeleteManyOptions, cursor?: s
     isUnrepeatable: !run.isIdempotent,
     check: requireFilteredWrites,
     encode: (id) => encodeRequestFrame({ id, [run.message]: { json } }),
-    decode: (response) => parseJson(wanted(response.query, response).json ?? NO_BYTES) as FilteredWriteStepJson,
+    decode(response, isUncertain): FilteredWriteStepJson {
+      const step = parseJson(wanted(response.query, response).json ?? NO_BYTES) as FilteredWriteStepJson;
+      return isUncertain ? { ...step, mayHaveChangedMore: true } : step;
+    },
   });
 }
 

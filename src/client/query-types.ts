@@ -68,7 +68,7 @@ export interface DeleteManyOptions extends CallOptions, Pick<SelectionOptions, '
   readonly dryRun?: boolean;
   /** Skips the keys that were written after this revision, such as the `revision` of a dry run. */
   readonly ifUnchangedSince?: number;
-  /** Receives the totals after each step of up to 5,000 keys. */
+  /** Receives the totals after each step. If the call fails, the last totals tell how far it got. */
   readonly onProgress?: (total: FilteredWriteResult) => void;
 }
 

@@ -6,6 +6,8 @@ import { asBytes, type LiveRow, type RowHistory } from './row-history.js';
 export interface FilteredRun {
   readonly prefix: string;
   readonly filter: object;
+  /** The text of the merge patch, or null for a delete. */
+  readonly patch: string | null;
   readonly attempted: Set<string>;
   readonly written: { readonly key: string; readonly revision: number }[];
   /** All queries of the run lie between these revisions. Null if the run was cut off. */
@@ -13,11 +15,18 @@ export interface FilteredRun {
 }
 
 /** Checks the rule filtered-writes-match against the committed versions of all keys. */
-export function checkFilteredRun({ prefix, filter, attempted, written, span }: FilteredRun, values: RowHistory): void {
+export function checkFilteredRun(
+  { prefix, filter, patch, attempted, written, span }: FilteredRun,
+  values: RowHistory,
+): void {
   const violation = (problem: string): InvariantViolation =>
     new InvariantViolation('filtered-writes-match', `the run ${JSON.stringify({ prefix, filter })} ${problem}`);
   const matches = (row: LiveRow | null): boolean =>
-    row !== null && row.isJson && row.key.startsWith(asBytes(prefix)) && modelMatches(filter, row.payload);
+    row !== null &&
+    row.isJson &&
+    row.key.startsWith(asBytes(prefix)) &&
+    modelMatches(filter, row.payload) &&
+    (patch === null || patch === '{}' || !discards(JSON.parse(patch), JSON.parse(row.payload)));
   const seen = new Set<string>();
   for (const { key, revision } of written) {
     if (seen.has(key)) throw violation(`wrote ${key} twice`);
@@ -30,4 +39,15 @@ export function checkFilteredRun({ prefix, filter, attempted, written, span }: F
     const isUnchanged = values.find(row.key, span.to) === row;
     if (isUnchanged && matches(row) && !attempted.has(row.key)) throw violation(`missed ${row.key}`);
   }
+}
+
+/** Whether a merge patch would replace an array or a scalar with an object. */
+function discards(patch: unknown, value: unknown): boolean {
+  if (!isObject(patch)) return false;
+  if (!isObject(value)) return true;
+  return Object.entries(value).some(([name, member]) => member !== null && discards(patch[name], member));
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -24,15 +24,20 @@ export async function writeByAnyFilter(
   const selection = { prefix: request.prefix || DOCUMENTS, filter: request.filter ?? {} };
   const text = JSON.stringify({
     ...selection,
-    keysOnly: true,
     limit: prng.pick([2, 5, 100]),
     ...(index && { index: true }),
   });
-  const change: FilteredWrite['change'] = prng.chance(0.2)
-    ? { kind: 'delete' }
-    : { kind: 'patch', format: 'merge', patch: Buffer.from(anyMergePatch(prng)), expiry: null };
-  const write = { query: parseQuery(Buffer.from(text)), change, unchangedSince: null, isDry: false };
-  const run: FilteredRun = { ...selection, attempted: new Set(), written: [], span: null };
+  const patch = prng.chance(0.2) ? null : anyMergePatch(prng);
+  const change: FilteredWrite['change'] =
+    patch === null ? { kind: 'delete' } : { kind: 'patch', format: 'merge', patch: Buffer.from(patch), expiry: null };
+  const write = {
+    query: parseQuery(Buffer.from(text)),
+    filterText: JSON.stringify(selection.filter),
+    change,
+    unchangedSince: null,
+    isDry: false,
+  };
+  const run: FilteredRun = { ...selection, patch, attempted: new Set(), written: [], span: null };
   let to = 0;
   const sendStep = (position: RunPosition | null) =>
     world.ask(text, (service, { machine }) => {

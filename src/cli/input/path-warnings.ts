@@ -1,6 +1,6 @@
 import { errorOrThrow } from '../../base/errors.js';
 import { parsePath, type Path } from '../../encoding/json/filter/path.js';
-import { positionWarnings } from '../../encoding/json/filter/position-warnings.js';
+import { positionWarnings, wildcardWarning } from '../../encoding/json/filter/position-warnings.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { shortened } from '../../encoding/json/pointer.js';
 import { findUpdateSyntax } from '../../encoding/json/update-syntax.js';
@@ -31,6 +31,10 @@ export function warnOfOddPaths(terminal: Terminal, paths: readonly string[]): vo
 
 /** A node sends these warnings with the answer to a query, but not for an index, a watch or a feed. */
 export function warnOfPositions(terminal: Terminal, texts: readonly string[]): void {
+  for (const warning of positionWarnings(validPaths(texts))) warn(terminal, printable(warning));
+}
+
+function validPaths(texts: readonly string[]): Path[] {
   const paths: Path[] = [];
   for (const text of texts) {
     try {
@@ -40,12 +44,15 @@ export function warnOfPositions(terminal: Terminal, texts: readonly string[]): v
       errorOrThrow(error);
     }
   }
-  for (const warning of positionWarnings(paths)) warn(terminal, printable(warning));
+  return paths;
 }
 
 /** `filter` must be valid JSON. */
 export function warnOfFilterPositions(terminal: Terminal, filter: string): void {
-  warnOfPositions(terminal, memberNames(JSON.parse(filter)));
+  const names = memberNames(JSON.parse(filter));
+  warnOfPositions(terminal, names);
+  const wildcard = wildcardWarning(validPaths(names));
+  if (wildcard !== null) warn(terminal, printable(wildcard));
 }
 
 /** `patch` must be valid JSON. */

@@ -21,5 +21,28 @@ export function withStep(total: FilteredWriteResult, step: FilteredWriteResult):
     failed: total.failed + step.failed,
     failures: [...total.failures, ...step.failures].slice(0, MAX_KEPT_FAILURES),
     revision: step.revision,
+    ...((total.mayHaveChangedMore ?? step.mayHaveChangedMore) && { mayHaveChangedMore: true }),
   };
+}
+
+/** Adds the counts in the error of a step whose outcome is unknown. An error of the connection has no counts. */
+export function withInterruptedStep(
+  total: FilteredWriteResult,
+  extra: Readonly<Record<string, unknown>>,
+): FilteredWriteResult {
+  const count = (name: string): number => Number(extra[name] ?? 0);
+  return withStep(total, {
+    matched: count('matched'),
+    changed: count('changed'),
+    skipped: count('skipped'),
+    failed: count('failed'),
+    failures: [],
+    revision: total.revision,
+    mayHaveChangedMore: true,
+  });
+}
+
+/** The number of changed keys, for a message. */
+export function changedText({ changed, mayHaveChangedMore }: FilteredWriteResult): string {
+  return mayHaveChangedMore ? `at least ${changed}` : String(changed);
 }

@@ -1,8 +1,10 @@
 import type { FilteredWriteResult, FilteredWriteStepJson } from '../../base/filtered-write-json.js';
-import { NO_STEPS, withStep } from '../../client/management/filtered-write-totals.js';
+import { NO_STEPS, withInterruptedStep, withStep } from '../../client/management/filtered-write-totals.js';
 import { ApiError, requestJson, type RequestOptions } from './request.js';
 
 const RETRY_MS = 1000;
+/** A step may have changed keys if it ends with one of these statuses. 0 means that there was no response. */
+const UNCERTAIN_STATUSES = [0, 500, 502, 504];
 
 /** `filter` and `patch` are valid JSON text, so their numbers keep every digit. */
 interface FilteredWrite {
@@ -18,7 +20,7 @@ interface FilteredWrite {
 
 export async function writeByFilter(
   { filter, patch, signal, ...members }: FilteredWrite,
-  onProgress?: (matched: number) => void,
+  onProgress?: (total: FilteredWriteResult) => void,
 ): Promise<FilteredWriteResult> {
   const path = `/api/v1/query/${patch === undefined ? 'delete' : 'patch'}`;
   const texts = `"filter":${filter}${patch === undefined ? '' : `,"patch":${patch}`}`;
@@ -26,9 +28,15 @@ export async function writeByFilter(
   let cursor: string | undefined;
   do {
     const body = `{${texts},${JSON.stringify({ ...members, cursor }).slice(1)}`;
-    const step = await sendStep(path, { body, signal, ...(members.dryRun && { isRead: true }) });
+    const step = await sendStep(path, { body, signal, ...(members.dryRun && { isRead: true }) }).catch(
+      (error: unknown) => {
+        const isUncertain = error instanceof ApiError && UNCERTAIN_STATUSES.includes(error.status);
+        if (isUncertain) onProgress?.(withInterruptedStep(total, error.details));
+        throw error;
+      },
+    );
     total = withStep(total, step);
-    onProgress?.(total.matched);
+    onProgress?.(total);
     cursor = step.cursor;
   } while (cursor !== undefined);
   return total;

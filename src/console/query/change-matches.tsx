@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { FilteredWriteResult } from '../../base/filtered-write-json.js';
+import { changedText } from '../../client/management/filtered-write-totals.js';
 import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
 import { writeByFilter } from '../api/filtered-write.js';
 import { syntaxProblem } from '../json/syntax.js';
@@ -53,7 +54,7 @@ function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.El
   const selection = { prefix, filter: fromRelaxedJson(filter).json, timeout, signal: stop.signal };
   const { value: found, error } = useLoaded(() => writeByFilter({ ...selection, dryRun: true }), [form]);
   const [typed, setTyped] = useState('');
-  const [progress, setProgress] = useState(0);
+  const [progress, setProgress] = useState<FilteredWriteResult | null>(null);
   const whyBlocked = (): string | null => {
     if (found === null) return error === null ? 'Counting the keys' : 'The keys could not be counted';
     if (isPatch) return syntaxProblem(typed) === null ? null : 'Type a patch in JSON first';
@@ -85,13 +86,16 @@ function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.El
         value={typed}
         onInput={setTyped}
       />
-      {progress > 0 && <p role="status">{count(progress, 'key')} done</p>}
+      {progress !== null && <p role="status">Keys changed: {changedText(progress)}</p>}
     </Confirm>
   );
 }
 
-function report(verb: string, { changed, skipped, failed, failures: [first] }: FilteredWriteResult): void {
-  const summary = `${verb} ${count(changed, 'key')}${skipped > 0 ? `, skipped ${count(skipped, 'key')}` : ''}`;
+function report(
+  verb: string,
+  { changed, skipped, failed, failures: [first], mayHaveChangedMore }: FilteredWriteResult,
+): void {
+  const summary = `${verb} ${mayHaveChangedMore ? 'at least ' : ''}${count(changed, 'key')}${skipped > 0 ? `, skipped ${count(skipped, 'key')}` : ''}`;
   if (first === undefined) say(summary);
   else sayError(new Error(`${summary}. ${count(failed, 'key')} failed, such as ${first.key}: ${first.message}`));
 }

@@ -13,6 +13,8 @@ export interface Condition {
   readonly absent?: true;
   /** Nobody has written or deleted the key above this revision. */
   readonly unchangedSince?: Revision;
+  /** For a patch or a delete, a value that matches this filter overrides the other members (filter-condition.ts). */
+  readonly orFilter?: string;
 }
 
 type ConditionFields = NonNullable<NonNullable<RequestFields['put']>['condition']>;
@@ -48,8 +50,8 @@ export function conditionFields(condition: Condition | null): ConditionFields | 
   if (condition === null) return null;
   // An empty list would arrive as no list at all. This condition holds for no key either.
   if (condition.revisions?.length === 0) return { exists: true, absent: true };
-  const { revisions = [], exists = false, absent = false, unchangedSince = 0 } = condition;
-  return { revisions: [...revisions], exists, absent, unchangedSince };
+  const { revisions = [], exists = false, absent = false, unchangedSince = 0, orFilter } = condition;
+  return { revisions: [...revisions], exists, absent, unchangedSince, ...(orFilter && { orFilter }) };
 }
 
 export function conditionOf(fields: ConditionFields | null | undefined): Condition | null {
@@ -60,5 +62,6 @@ export function conditionOf(fields: ConditionFields | null | undefined): Conditi
     ...(fields.exists ? { exists: true as const } : {}),
     ...(fields.absent ? { absent: true as const } : {}),
     ...(fields.unchangedSince ? { unchangedSince: fields.unchangedSince } : {}),
+    ...(fields.orFilter ? { orFilter: fields.orFilter } : {}),
   };
 }

@@ -1,8 +1,9 @@
 import type { RequestFields } from '../../encoding/codec/client-protocol.js';
 import { applyChange, staleRowsOf } from './apply-change.js';
-import { needsWrite, ONE_KEY, type CommandSpec } from './command-spec.js';
+import { needsReadAndWrite, needsWrite, ONE_KEY, type CommandSpec } from './command-spec.js';
 import type { Delete } from './command.js';
-import { conditionFields, failureOf } from './condition.js';
+import { conditionFields } from './condition.js';
+import { conditionFailure, hasFilter } from './filter-condition.js';
 import { copyKey } from './key.js';
 import { NOT_HERE } from './state.js';
 import { keyProblem } from './write-limits.js';
@@ -10,16 +11,17 @@ import { keyProblem } from './write-limits.js';
 export const DELETE: CommandSpec<Delete, Pick<RequestFields, 'delete'>> = {
   ...ONE_KEY,
   isLong: false,
-  rights: needsWrite,
-  bytes: ({ key }) => key.bytes.length,
+  rights: (deletion, user) => (hasFilter(deletion) ? needsReadAndWrite(deletion, user) : needsWrite(deletion, user)),
+  bytes: ({ key, condition }) => key.bytes.length + (condition?.orFilter?.length ?? 0),
   own: (deletion) => ({ ...deletion, key: copyKey(deletion.key) }),
   validate: ({ key }) => keyProblem(key),
-  readsValue: () => false,
+  readsValue: hasFilter,
 
-  evaluate({ key, condition }, state, _limits, revision, rows) {
+  evaluate(deletion, state, _limits, revision, rows) {
+    const { key } = deletion;
     const version = state.read(key);
     if (version === NOT_HERE) return 'needs-fetch';
-    const failure = condition === null ? null : failureOf(condition, version, state);
+    const failure = conditionFailure(deletion, version, state);
     if (failure !== null) return failure;
     if (version === null) return { revision: state.revision, deleted: false };
     applyChange(rows, state, key, null, 0, staleRowsOf(key, version), revision);

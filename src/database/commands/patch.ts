@@ -3,8 +3,9 @@ import { wire, type RequestFields } from '../../encoding/codec/client-protocol.j
 import { applyChange, staleRowsOf } from './apply-change.js';
 import { needsReadAndWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
 import type { Patch } from './command.js';
-import { conditionFields, conditionOf, failureOf } from './condition.js';
+import { conditionFields, conditionOf } from './condition.js';
 import { contentOf, copyValue, expiryOf, patchedContent } from './content.js';
+import { conditionFailure } from './filter-condition.js';
 import { copyKey, type Key } from './key.js';
 import { NOT_HERE } from './state.js';
 import { keyProblem, valueProblem } from './write-limits.js';
@@ -14,16 +15,16 @@ export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
   ...REVISION_ANSWER,
   isLong: true,
   rights: needsReadAndWrite,
-  bytes: ({ key, patch }) => key.bytes.length + patch.length,
+  bytes: ({ key, patch, condition }) => key.bytes.length + patch.length + (condition?.orFilter?.length ?? 0),
   own: (patch) => ({ ...patch, key: copyKey(patch.key), patch: copyValue(patch.patch) }),
   validate: ({ key, patch }, limits) => keyProblem(key) ?? valueProblem(patch.length, limits.maxValueBytes, 'patch'),
   readsValue: () => true,
 
   evaluate(patch, state, limits, revision, rows) {
-    const { key, condition } = patch;
+    const { key } = patch;
     const version = state.read(key);
     if (version === NOT_HERE) return 'needs-fetch';
-    const failure = condition === null ? null : failureOf(condition, version, state);
+    const failure = conditionFailure(patch, version, state);
     if (failure !== null) return failure;
     try {
       const before = version === null ? null : contentOf(version);

@@ -5,7 +5,8 @@ import type { Principal } from '../../base/principal.js';
 import type { IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
-import { positionWarnings } from '../../encoding/json/filter/position-warnings.js';
+import { pathsOfFilter } from '../../encoding/json/filter/filter.js';
+import { positionWarnings, wildcardWarning } from '../../encoding/json/filter/position-warnings.js';
 import { pathsOfRequest } from '../../encoding/json/query/request-paths.js';
 import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
 import { DiskError } from '../../ports/disk.js';
@@ -240,6 +241,8 @@ export class QueryRun implements PageReader {
     if (this.#cursor !== null) return undefined;
     const request = this.#request;
     const warnings = positionWarnings(pathsOfRequest(request), request.kind === 'aggregate' ? [] : request.fields);
+    const wildcard = wildcardWarning(pathsOfFilter(request.filter));
+    if (wildcard !== null) warnings.push(wildcard);
     return warnings.length === 0 ? undefined : warnings;
   }
 

@@ -8,6 +8,7 @@ import { TXN } from '../commands/txn.js';
 import type { Command, Outcome, Txn } from '../commands/command.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import type { WriteLimits } from '../commands/write-limits.js';
+import { hasFilter } from '../commands/filter-condition.js';
 import type { Key } from '../commands/key.js';
 
 /** What work is evaluated with. */
@@ -95,6 +96,10 @@ const STEP: WorkSpec = {
   readsValue: ({ txn }: Step, key) => txn !== null && TXN.readsValue(txn, key),
 };
 
+/** Matching a large value can take as long as patching it. */
+const FILTERED_DELETE: WorkSpec = { ...specOf({ kind: 'delete' }), isLong: true };
+
 export function workSpecOf(work: Work): WorkSpec {
+  if (work.kind === 'delete' && hasFilter(work)) return FILTERED_DELETE;
   return work.kind === 'step' ? STEP : specOf(work);
 }

@@ -38,6 +38,36 @@ export class MergePatch {
     else new Merge(new JsonText(target), this.#patch, result).write(0, 0);
     return patchedValue(result.written(), maxValueBytes);
   }
+
+  /**
+   * RFC 7396 discards an array or a scalar where the patch has an object. Returns `patch_failed` if that would happen
+   * within the value at position `value` of `target`. An empty patch only sets an expiry, so it has no conflict.
+   */
+  typeConflict(target: JsonText, value: number): CairnError | null {
+    const names = this.isEmpty ? null : discardedPath(target, value, this.#patch, 0);
+    if (names === null) return null;
+    const path = shortened(pointerTo(names));
+    const subject = path === '' ? 'the value' : JSON.stringify(path);
+    const remedy = 'exclude the key with the filter, or use a JSON patch to change an element or to replace the value';
+    const message = `${subject} is not an object, so the merge patch would discard it; ${remedy}`;
+    return new CairnError('patch_failed', message, { extra: { path } });
+  }
+}
+
+/** Returns the names that lead to the first type conflict. A member that is null holds no data, and is no conflict. */
+function discardedPath(target: JsonText, old: number, patch: JsonText, change: number): string[] | null {
+  if (!patch.isObject(change)) return null;
+  if (!target.isObject(old)) return [];
+  const names = patch.children(change).filter((name) => patch.isObject(name + 1));
+  if (names.length === 0) return null;
+  const finder = new MemberFinder(patch, names);
+  for (const name of target.children(old)) {
+    const position = finder.findNameOf(target, name);
+    if (position === ABSENT || target.isNull(name + 1)) continue;
+    const rest = discardedPath(target, name + 1, patch, names[position]! + 1);
+    if (rest !== null) return [target.string(name), ...rest];
+  }
+  return null;
 }
 
 const COMMA = Buffer.from(',');

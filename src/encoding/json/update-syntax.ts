@@ -19,7 +19,8 @@ const OPERATOR = {
 };
 const DOTTED_PATH = {
   found: 'a dotted path',
-  remedy: 'Write {"address":{"city":"Rome"}} for a nested member. For a name with a dot, use a JSON patch',
+  remedy:
+    'Write {"address":{"city":"Rome"}} for a member of an object. For an element of an array or a name with a dot, use a JSON patch',
 };
 
 /** Returns the first member of a merge patch that looks like a MongoDB update, or null. */

@@ -10,10 +10,11 @@ import {
   type StepContext,
   type StepResult,
 } from '../../../src/database/service/filtered-write.js';
-import { parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.js';
+import { encodePosition, parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.js';
 import { keysOf, orderKey, PARTITIONS, query, QueryWorld } from '../queries/query-world.js';
 
 const OPEN = '{"open":true,"log":[]}';
+const LOST = new CairnError('deadline_exceeded', 'the leader did not respond');
 const APPEND = { patch: [{ op: 'add', path: '/log/-', value: 1 }] };
 
 /** Runs before each write of a step. An error that it returns replaces the write. */
@@ -32,8 +33,11 @@ function step(
   position: RunPosition | null = null,
   allowance: Allowance | null = null,
 ): Promise<StepResult> {
-  const body = Buffer.from(JSON.stringify({ prefix: 'order:', filter: { open: true }, ...members }));
-  const request = parseFilteredWrite('patch' in members ? 'patch' : 'delete', body);
+  const parse = (cursor: string | null): ReturnType<typeof parseFilteredWrite> => {
+    const body = Buffer.from(JSON.stringify({ prefix: 'order:', filter: { open: true }, ...members, cursor }));
+    return parseFilteredWrite('patch' in members ? 'patch' : 'delete', body);
+  };
+  const request = parse(position && encodePosition(position, parse(null).parameters));
   const service: StepContext['service'] = {
     partitionCount: PARTITIONS,
     query: (...given) => world.service.query(...given),
@@ -44,7 +48,7 @@ function step(
       ),
   };
   const context = { service, clock: world.machines[0]!.clock, caller: { isOpen: true }, allowance };
-  return world.run(new FilteredWriteStep(context, { ...request, position }).run());
+  return world.run(new FilteredWriteStep(context, request).run());
 }
 
 async function keysWith(world: QueryWorld, filter: object): Promise<string[]> {
@@ -65,13 +69,10 @@ test('Rule filtered-writes-match: a key that changes after the query is checked 
       const rival = rivals[Number(key.at(-1))]?.pop();
       return rival && write(world.service, rival);
     });
-    assert.deepEqual([matched, changed, skipped], [6, 2, 3]);
-    assert.deepEqual(
-      failures.map(({ key, code }) => [key, code]),
-      [[orderKey(4), 'precondition_failed']],
-    );
-    assert.deepEqual(await keysWith(world, { open: { $ne: 'patched' } }), [0, 4].map(orderKey));
-    assert.deepEqual(await keysWith(world, { open: 'patched' }), 'patch' in members ? [3, 5].map(orderKey) : []);
+    assert.deepEqual([matched, changed, skipped], [6, 3, 3]);
+    assert.deepEqual(failures, []);
+    assert.deepEqual(await keysWith(world, { open: { $ne: 'patched' } }), [0].map(orderKey));
+    assert.deepEqual(await keysWith(world, { open: 'patched' }), 'patch' in members ? [3, 4, 5].map(orderKey) : []);
   }
 });
 
@@ -92,8 +93,8 @@ test('an interrupted step reports an unknown outcome, and ifUnchangedSince repea
     { code: 'unavailable' },
   );
   await assert.rejects(
-    step(world, APPEND, async (key) => key === orderKey(2) && down),
-    { code: 'deadline_exceeded' },
+    step(world, APPEND, async (key) => key === orderKey(2) && LOST),
+    { code: 'deadline_exceeded', extra: { matched: 4, changed: 4, skipped: 0, failed: 0 } },
   );
   const busy = [new CairnError('overloaded', 'retry')];
   const { changed, skipped } = await step(world, { ...APPEND, ifUnchangedSince: revision }, async () => busy.pop());
@@ -110,6 +111,12 @@ test("MongoDB's spellings of positions and updates are rejected, because they wo
     assert.throws(parse({ filter: { [path]: { $ne: 5 } } }), /Write \$\.loc\[0\] for the position/);
     assert.throws(parse({ ...APPEND, filter: { $or: [{ n: 1 }, { [path]: null }] } }), { code: 'invalid_query' });
   }
+  const wildcards = ['a[]', 'a[*]', 'a[-1]', 'a[].b', 'a[0][]', 'a[0:2]', "a['b']", 'a[?(@.b)]', '/a[]', '/a/-'];
+  for (const path of [...wildcards, 'a.*', 'a.*.b', 'a.$.b', 'a.$[].b', 'a.-1']) {
+    assert.throws(parse({ filter: { [path]: { $ne: 5 } } }), /not the elements of an array/, path);
+    assert.throws(parse({ ...APPEND, filter: { b: { $elemMatch: { [path]: null } } } }), /not the elements/, path);
+  }
+  assert.doesNotThrow(parse({ filter: { '$["a[]"]': 1, 'weight [kg]': 1, 'a-1': 1, 'a.$ref': 1 } }));
   assert.throws(parse({ patch: { 'address.city': 'Rome' } }), /dotted path/);
   assert.throws(parse({ patch: { stats: { views: { $inc: 1 } } } }), /update operator/);
   assert.doesNotThrow(parse({ filter: { '$.loc[0]': 1, '$.loc["0"]': 1, 'sales.2026': 1 } }));
@@ -134,4 +141,73 @@ test("a step on an edge waits for the source's rate limit", async () => {
   const source = new Allowance(RateLimit.parse('20/s'));
   const { changed, next } = await step(world, APPEND, async () => source.take(world.machines[0]!.clock.monotonicMs()));
   assert.deepEqual([changed, next], [100, null]);
+});
+
+test("the leader checks a busy key's latest value against the filter and the patch", async () => {
+  for (const [members, latest, expected] of [
+    [{}, '{"open":false}', [0, 1, 0]],
+    [{ patch: { a: { n: 1 } } }, '{"open":false}', [0, 1, 0]],
+    [{ patch: { a: { n: 1 } } }, '{"open":true,"a":[1]}', [0, 0, 1]],
+  ] as const) {
+    const world = await worldWith(1);
+    const values = [latest, OPEN];
+    const { changed, skipped, failed } = await step(world, members, (key) =>
+      write(world.service, putOf(PARTITIONS, key, values.pop()!)),
+    );
+    assert.deepEqual([changed, skipped, failed], expected);
+  }
+});
+
+test('a merge patch discards no array and no scalar, and a dry run reports the same keys', async () => {
+  const world = await QueryWorld.start(1);
+  const kept = ['41', '["editor"]', '"text"', 'null', '{"a":[{"b":{}}]}', '{"a":false}', '{"a":{"b":7}}'];
+  const values = [...kept, '{}', '{"a":null}', '{"a":{"b":{"n":[1]}}}'];
+  await world.fill(values.map((value, i) => [orderKey(i), value] as const));
+  for (const dryRun of [true, false]) {
+    const { matched, failures } = await step(world, { filter: {}, patch: { a: { b: { n: 5 } } }, dryRun });
+    assert.equal(matched, 10);
+    assert.deepEqual(
+      failures.map(({ key }) => key),
+      kept.map((_, i) => orderKey(i)),
+    );
+    assert.match(failures[6]!.message, /^"\/a\/b" is not an object/);
+    assert.deepEqual(await keysWith(world, { 'a.b.n': 5 }), dryRun ? [] : [7, 8, 9].map(orderKey));
+  }
+  assert.equal((await step(world, { filter: {}, patch: {}, ttl: 60 })).changed, 10);
+  assert.equal((await step(world, { filter: {}, patch: [{ op: 'replace', path: '', value: {} }] })).changed, 10);
+});
+
+test('a step covers at most 4 MiB of values, and 4 MiB of copies of its patch', async () => {
+  const world = await worldWith(80);
+  const grow = { patch: { text: 'x'.repeat(60_000) } };
+  for (const members of [grow, {}]) {
+    const first = await step(world, members);
+    const second = await step(world, members, undefined, first.next);
+    assert.deepEqual([first.changed, second.changed, second.next], [69, 11, null]);
+  }
+});
+
+test('after interrupted writes, the cursor retries only the unfinished keys, and the counts add up', async () => {
+  const world = await worldWith(200);
+  const full = new CairnError('disk_full', 'no space');
+  const failSome: Interference = async (key) => [0, 30].map(orderKey).includes(key) && full;
+  let { changed, matched, next } = await step(world, APPEND, failSome);
+  assert.equal((await keysWith(world, { log: { $size: 1 } })).length, changed);
+  await assert.rejects(step(world, APPEND, failSome, next), { code: 'disk_full' });
+  // The unfinished keys are now on different pages.
+  const large = JSON.stringify({ open: true, log: [1], text: 'x'.repeat(900_000) });
+  for (let i = 1; i <= 5; i++) await world.fill([[orderKey(i), large]]);
+  while (next !== null) {
+    const result = await step(world, APPEND, undefined, next);
+    [changed, matched, next] = [changed + result.changed, matched + result.matched, result.next];
+  }
+  assert.deepEqual([changed, matched], [200, 200]);
+  assert.deepEqual(await keysWith(world, { log: { $not: { $size: 1 } } }), []);
+});
+
+test('a delete retries a write whose outcome is unknown, and says that its count may be too low', async () => {
+  const world = await worldWith(5);
+  const first = await step(world, {}, async (key) => key === orderKey(2) && LOST);
+  const second = await step(world, {}, undefined, first.next);
+  assert.deepEqual([first.changed, first.mayHaveChangedMore, second.changed], [4, true, 1]);
 });

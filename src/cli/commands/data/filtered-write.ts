@@ -1,6 +1,8 @@
 // `cairn patch --filter` and `cairn del --filter`: count the matching keys, ask for confirmation, and change them.
 
+import { ClientError } from '../../../client/errors.js';
 import type { CairnClient, DeleteManyOptions, FilteredWriteResult } from '../../../client/index.js';
+import { changedText, NO_STEPS } from '../../../client/management/filtered-write-totals.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { printable, say, writeRecord, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
@@ -30,18 +32,22 @@ export async function writeByFilter(
   await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
     const send = senderOf(client, { prefix, filter: filter! }, patch, flags);
     const counted = await send({ dryRun: true });
-    const { matched, skipped, revision } = counted;
-    if (flags.dryRun) return writeRecord(terminal, flags.output, { matched, skipped, revision });
+    const { matched, skipped, failed, revision } = counted;
+    if (flags.dryRun) {
+      await writeRecord(terminal, flags.output, { matched, skipped, revision, ...(failed > 0 && { failed }) });
+      return listFailures(terminal, counted);
+    }
     // There is nothing to confirm, so the command must not change keys that match a moment later.
-    if (matched === skipped) return report(terminal, counted, flags);
+    if (matched === skipped + failed) return report(terminal, counted, flags);
     if (!flags.yes) {
+      listFailures(terminal, counted);
       // The total reveals a filter that matches everything, such as $ne with a misspelled path.
       const { count } = await client.count({ prefix });
       const keys = prefix === '' ? 'keys of the store' : `keys that begin with ${printable(JSON.stringify(prefix))}`;
       await confirm(
         terminal,
         flags,
-        `${patch === null ? 'Delete' : 'Patch'} ${matched - skipped} of the ${count} ${keys}?`,
+        `${patch === null ? 'Delete' : 'Patch'} ${matched - skipped - failed} of the ${count} ${keys}?`,
       );
     }
     if (patch?.toString('utf8').trimStart().startsWith('[') && flags.ifUnchangedSince === undefined) {
@@ -52,15 +58,18 @@ export async function writeByFilter(
       );
     }
     const progress = startProgress(terminal, patch === null ? 'deleting' : 'patching', matched);
-    let changed = 0;
+    let reached = NO_STEPS;
     const onProgress = (total: FilteredWriteResult): void => {
-      changed = total.changed;
+      reached = total;
       progress.update(total.matched);
     };
     const result = await send({ onProgress })
       .finally(() => progress.stop())
       .catch((error: unknown) => {
-        say(terminal, `The command stopped after at least ${changed} of ${matched} keys.`);
+        listFailures(terminal, reached);
+        // A cancelled step reports no counts.
+        if (!(error instanceof ClientError)) reached = { ...reached, mayHaveChangedMore: true };
+        say(terminal, `The command stopped after ${changedText(reached)} of ${matched} keys.`);
         throw error;
       });
     return report(terminal, result, flags);
@@ -75,9 +84,14 @@ function senderOf(client: CairnClient, selection: DeleteManyOptions, patch: Buff
 }
 
 async function report(terminal: Terminal, result: FilteredWriteResult, { output }: Flags): Promise<void> {
-  const { changed, matched, skipped, failed, failures, revision } = result;
+  const { changed, matched, skipped, failed, revision } = result;
   await writeRecord(terminal, output, { changed, matched, skipped, failed, revision });
+  if (result.mayHaveChangedMore) say(terminal, 'A response was lost, so the counts may omit some changed keys.');
+  listFailures(terminal, result);
+  if (failed > 0) throw new ReportedError(EXIT_CODES.error);
+}
+
+function listFailures(terminal: Terminal, { failed, failures }: FilteredWriteResult): void {
   for (const { key, code, message } of failures) say(terminal, printable(`${key}: ${code}: ${message}`));
   if (failed > failures.length) say(terminal, `and ${failed - failures.length} more`);
-  if (failed > 0) throw new ReportedError(EXIT_CODES.error);
 }

@@ -1,5 +1,6 @@
 // Other stores read `loc.0` or `loc[0]` as an array position. Here both are member names, so such a path silently finds
 // nothing in an array. The path cannot be rejected, because a member may have any name. It gets a warning instead.
+// The same applies to wildcards in a filter, such as `tags[]`.
 
 import { shortened } from '../pointer.js';
 import { isJsonPath, jsonPathTo, type Path, type PathStep } from './path.js';
@@ -9,6 +10,10 @@ export const MAX_WARNINGS = 8;
 /** Larger numbers are usually names, such as years and status codes. */
 const SMALL_NUMBER = /^[1-9]?\d$/;
 const BRACKETED_NUMBERS = /^([^[]*)((?:\[\d{1,9}\])+)$/;
+/** Matches `a[]`, `a[*]`, `a[-1]`, `a[0:2]`, `a[last]`, `a[?(...)]` and `a['b']`, but not `weight [kg]`. */
+const BRACKETED_SELECTOR = /\[(?:(?:[-\d\s:,*#]*|last)\]|[?'"])/;
+/** Other stores use these steps for any element, or count from the end of an array. */
+const SELECTOR_STEP = /^(?:\*\*?|\$(?:\[\w*\])?|-\d{0,2})$/;
 
 /**
  * Returns a warning for each distinct path in which a name was probably meant as an array position. `fields` are those
@@ -24,9 +29,31 @@ export function positionWarnings(paths: readonly Path[], fields: readonly Path[]
   return warnings;
 }
 
+/** Returns a warning for the first path of a filter in which a name was probably meant to select array elements. */
+export function wildcardWarning(paths: readonly Path[]): string | null {
+  const path = paths.find(hasWildcard);
+  if (path === undefined) return null;
+  return (
+    `the path ${JSON.stringify(shortened(path.text))} selects a member by name, not the elements of an array. ` +
+    `A plain path such as "tags" or "items.sku" tests all elements. Write ${shortened(jsonPathTo(path.steps))} for the name`
+  );
+}
+
+/** Every query passes here, so the cheapest test comes first. */
+function hasWildcard({ text, steps }: Path): boolean {
+  return /[-[*$]/.test(text) && !hasQuotedName(text) && steps.flatMap(withPositions).some(isSelector);
+}
+
+function isSelector(step: PathStep): boolean {
+  return typeof step === 'string' && (BRACKETED_SELECTOR.test(step) || SELECTOR_STEP.test(step));
+}
+
+function hasQuotedName(text: string): boolean {
+  return isJsonPath(text) && text.includes('["');
+}
+
 function warningOf({ text, steps }: Path, isField: boolean): string | null {
-  const hasQuotedName = isJsonPath(text) && text.includes('["');
-  if (hasQuotedName || !/\d/.test(text)) return null;
+  if (hasQuotedName(text) || !/\d/.test(text)) return null;
   const [asWritten, asMeant] = [jsonPathTo(steps), jsonPathTo(steps.flatMap(withPositions))];
   if (asWritten === asMeant) return null;
   const remedy = isField

@@ -10,8 +10,12 @@ import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
 import { SinglePageStream } from '../binary/single-page-stream.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
-import { parseFilteredWrite, type ChangeKind, type FilteredWriteRequest } from '../http/request/filtered-write-body.js';
-import { encodeCursor } from '../http/request/pages.js';
+import {
+  encodePosition,
+  parseFilteredWrite,
+  type ChangeKind,
+  type FilteredWriteRequest,
+} from '../http/request/filtered-write-body.js';
 import { throwIf } from '../problem.js';
 import {
   array,
@@ -58,6 +62,7 @@ const STEP = object(
     failures: array(object({ key: string, code: string, message: string }, ['key', 'code', 'message'])),
     revision: { ...revision, description: 'the revision at which the first step began' },
     lastRevision: { ...revision, description: 'a revision that includes all writes of this step' },
+    mayHaveChangedMore: { ...boolean, description: 'the outcome of a write is unknown, so changed may be too low' },
     cursor: string,
   },
   ['matched', 'changed', 'skipped', 'failed', 'failures', 'revision', 'lastRevision'],
@@ -91,7 +96,7 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
         responses: {
           200: ok('the counts of this step; if there is a cursor, send the request again with it', STEP, LIST_HEADERS),
           ...QUERY_PROBLEMS,
-          504: problem('deadline_exceeded: some keys may have changed'),
+          504: problem('deadline_exceeded: the outcome of a write is unknown; `changed` counts the confirmed writes'),
           507: problem('disk_full'),
         },
         handle: (target) =>
@@ -136,6 +141,6 @@ async function runStep(
   // The service checks each key too, but a missing right would then stop the run halfway.
   throwIf(identity?.rangeRefusal('write', prefixRange(request.query.prefix)) ?? null);
   const { next, ...result } = await new FilteredWriteStep(context, request).run();
-  const step: FilteredWriteStepJson = { ...result, ...(next && { cursor: encodeCursor(next, request.parameters) }) };
+  const step: FilteredWriteStepJson = { ...result, ...(next && { cursor: encodePosition(next, request.parameters) }) };
   return JSON.stringify(step);
 }

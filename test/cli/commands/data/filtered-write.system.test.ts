@@ -142,3 +142,25 @@ test('the client sends no delete by a filter to a node of an older release', asy
   });
   await assert.rejects(cairn.deleteMany({ prefix: '', filter: { n: 1 } }), { code: 'not_implemented' });
 });
+
+test('patch lists the values that a merge patch would discard, also in a dry run', async (t) => {
+  const cairn = node.client(t);
+  await cairn.put('user:1', { note: 'old' });
+  await cairn.put('user:1:visits', 41);
+  for (const [flag, exitCode] of [
+    ['--dry-run', 0],
+    ['--yes', 1],
+  ] as const) {
+    const { code, out, err } = await cli(`patch --prefix user: --filter {} {"note":null} ${flag}`);
+    assert.equal(code, exitCode);
+    assert.match(out, /"matched":2,.*"failed":1/);
+    assert.match(err, /user:1:visits: patch_failed: the value is not an object/);
+  }
+  assert.deepEqual([(await cairn.get('user:1'))!.value, (await cairn.get('user:1:visits'))!.value], [{}, 41]);
+});
+
+test('a query warns of a wildcard that a delete rejects', async () => {
+  const selection = { prefix: 'doc:', filter: { 'tags[]': { $ne: 'keep' } } };
+  assert.match(await send('POST', 'query', selection), /^200 .*"warnings".*not the elements/);
+  assert.match(await send('POST', 'query/delete', selection), /^400 .*not the elements/);
+});

@@ -1,15 +1,15 @@
 // The bodies of POST /query/patch and POST /query/delete. The binary protocol carries the same JSON.
 
-import type { FilteredWrite } from '../../../../database/service/filtered-write.js';
+import type { FilteredWrite, RunPosition } from '../../../../database/service/filtered-write.js';
 import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter/filter.js';
-import { positionWarnings } from '../../../../encoding/json/filter/position-warnings.js';
+import { positionWarnings, wildcardWarning } from '../../../../encoding/json/filter/position-warnings.js';
 import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
 import { JsonPatch } from '../../../../encoding/json/json-patch.js';
 import { MergePatch } from '../../../../encoding/json/merge-patch.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
 import { readRequest, type Member, type Members } from '../../../../encoding/json/query/request-object.js';
 import { findUpdateSyntax } from '../../../../encoding/json/update-syntax.js';
-import { decodeCursor } from './pages.js';
+import { decodeCursor, encodeCursor } from './pages.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
 
 export type ChangeKind = FilteredWrite['change']['kind'];
@@ -31,19 +31,41 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): Filtered
   // JSON.stringify turns {status: undefined} into {}.
   if (kind === 'delete' && isUnconditional(query.filter)) throw filter.wrong('a filter with a condition', DELETE_ALL);
   // {"loc.0":{"$ne":5}} matches every array. A warning, as for a query, would arrive after the writes.
-  const [ambiguity] = positionWarnings(pathsOfFilter(query.filter));
-  if (ambiguity !== undefined) throw filter.refusal(ambiguity);
+  const paths = pathsOfFilter(query.filter);
+  const ambiguity = positionWarnings(paths)[0] ?? wildcardWarning(paths);
+  if (ambiguity !== null) throw filter.refusal(ambiguity);
   const change = kind === 'patch' ? parsePatch(members) : { kind };
   const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
   const isDry = members.get('dryRun')?.flag() ?? false;
   const parameters = JSON.stringify([query.prefix, query.filter, change, unchangedSince, isDry]);
   return {
-    query: { ...query, keysOnly: true, limit: STEP_KEYS, cursor: null },
+    query: { ...query, limit: STEP_KEYS, cursor: null },
+    filterText: sourceOf(filter),
     change,
     unchangedSince,
     isDry,
-    position: query.cursor === null ? null : decodeCursor(query.cursor, parameters),
+    position: query.cursor === null ? null : decodePosition(query.cursor, parameters),
     parameters,
+  };
+}
+
+/**
+ * Unfinished keys follow an ordinary cursor, separated by dots. The cursor's checksum covers them, so an older node
+ * rejects such a cursor instead of omitting the keys.
+ */
+export function encodePosition({ unfinished, ...position }: RunPosition, parameters: string): string {
+  const parts = unfinished ? [Buffer.from(unfinished.afterKey ?? []).toString('base64url'), ...unfinished.digests] : [];
+  return [encodeCursor(position, [parameters, ...parts].join('.')), ...parts].join('.');
+}
+
+function decodePosition(text: string, parameters: string): RunPosition {
+  const [cursor, ...parts] = text.split('.');
+  const position = decodeCursor(cursor!, [parameters, ...parts].join('.'));
+  const [afterKey, ...digests] = parts;
+  if (afterKey === undefined) return position;
+  return {
+    ...position,
+    unfinished: { afterKey: afterKey === '' ? null : Buffer.from(afterKey, 'base64url'), digests },
   };
 }
 

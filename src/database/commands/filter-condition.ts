@@ -1,0 +1,36 @@
+// A patch or a delete by a filter writes each key with a compare-and-swap. If other clients keep writing the key, its
+// revision is always outdated by the time that the write reaches the leader.
+//
+// The condition therefore also carries the filter, and the leader applies the filter to the value that the write
+// replaces. A leader of an earlier release ignores the filter and compares only the revision, which is stricter.
+
+import { errorOrThrow, type CairnError } from '../../base/errors.js';
+import { Matcher } from '../../encoding/json/filter/matcher.js';
+import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
+import { JsonText } from '../../encoding/json/json-text.js';
+import { MergePatch } from '../../encoding/json/merge-patch.js';
+import type { Delete, Patch } from './command.js';
+import { failureOf } from './condition.js';
+import { contentOf } from './content.js';
+import type { State, Version } from './state.js';
+
+export function hasFilter({ condition }: Delete | Patch): boolean {
+  return condition?.orFilter !== undefined;
+}
+
+/** Returns null if the command may replace `version`, which `state` has just read. */
+export function conditionFailure(command: Delete | Patch, version: Version | null, state: State): CairnError | null {
+  const { condition } = command;
+  if (condition === null) return null;
+  const failure = failureOf(condition, version, state);
+  if (failure === null || version === null || condition.orFilter === undefined) return failure;
+  const { value, contentType } = contentOf(version);
+  if (contentType !== '') return failure;
+  try {
+    if (!new Matcher(parseFilterText(condition.orFilter)).matches(value, 0, value.length)) return failure;
+    const isMerge = command.kind === 'patch' && command.format === 'merge';
+    return isMerge ? new MergePatch(command.patch).typeConflict(new JsonText(value), 0) : null;
+  } catch (error) {
+    return errorOrThrow(error);
+  }
+}
