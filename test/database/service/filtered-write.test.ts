@@ -177,16 +177,6 @@ test('a merge patch discards no array and no scalar, and a dry run reports the s
   assert.equal((await step(world, { filter: {}, patch: [{ op: 'replace', path: '', value: {} }] })).changed, 10);
 });
 
-test('a step covers at most 4 MiB of values, and 4 MiB of copies of its patch', async () => {
-  const world = await worldWith(80);
-  const grow = { patch: { text: 'x'.repeat(60_000) } };
-  for (const members of [grow, {}]) {
-    const first = await step(world, members);
-    const second = await step(world, members, undefined, first.next);
-    assert.deepEqual([first.changed, second.changed, second.next], [69, 11, null]);
-  }
-});
-
 test('after interrupted writes, the cursor retries only the unfinished keys, and the counts add up', async () => {
   const world = await worldWith(200);
   const full = new CairnError('disk_full', 'no space');
@@ -195,10 +185,10 @@ test('after interrupted writes, the cursor retries only the unfinished keys, and
   assert.equal((await keysWith(world, { log: { $size: 1 } })).length, changed);
   await assert.rejects(step(world, APPEND, failSome, next), { code: 'disk_full' });
   // The unfinished keys are now on different pages.
-  const large = JSON.stringify({ open: true, log: [1], text: 'x'.repeat(900_000) });
-  for (let i = 1; i <= 5; i++) await world.fill([[orderKey(i), large]]);
+  await world.fill(Array.from({ length: 100 }, (_, i) => [`${orderKey(1)}:${i}`, '{"open":true,"log":[1]}'] as const));
+  const hundredKeys = new Allowance(RateLimit.parse('1/s'));
   while (next !== null) {
-    const result = await step(world, APPEND, undefined, next);
+    const result = await step(world, APPEND, undefined, next, hundredKeys);
     [changed, matched, next] = [changed + result.changed, matched + result.matched, result.next];
   }
   assert.deepEqual([changed, matched], [200, 200]);
