@@ -38,6 +38,15 @@ async function stepBefore(page: Page, newestRevision: number): Promise<void> {
   });
 }
 
+test('the page finds the start of the history without a 410', { skip: NO_BROWSER }, async (t) => {
+  const { page } = await openSharedConsole(t);
+  await page.getByText('No keys here yet').waitFor();
+  const statuses: number[] = [];
+  page.on('response', (response) => statuses.push(response.status()));
+  await Promise.all([page.waitForResponse(/watch\?.*since=/), page.reload()]);
+  assert.ok(!statuses.includes(410));
+});
+
 test('keys are browsed as a tree, by mouse and by keyboard', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, accessibilityFindings } = await openSharedConsole(t);
   await page.getByText('No keys here yet').waitFor();

@@ -143,20 +143,10 @@ export interface HistoryBegin {
   readonly isOfStore: boolean;
 }
 
-/**
- * Finds the oldest readable revision in the error of a read at revision 2. A read at revision 1 would succeed, because
- * that revision stands for the empty store.
- */
-export async function historyBegin(target: WatchTarget, signal: AbortSignal): Promise<HistoryBegin> {
-  const range = 'key' in target ? { startKey: target.key, endKey: `${target.key}\0` } : target;
-  try {
-    await request('GET', `${KEYS}range${readQuery({ ...range, limit: 1, keysOnly: true, at: 2 })}`, { signal });
-    return { revision: 1, isOfStore: true };
-  } catch (error) {
-    const { minRevision, storeBegin } = error instanceof ApiError ? error.details : {};
-    if (typeof minRevision === 'number') return { revision: minRevision, isOfStore: minRevision === storeBegin };
-    throw error;
-  }
+export async function historyBegin(signal: AbortSignal): Promise<HistoryBegin> {
+  type Json = { readonly minRevision: number; readonly storeBegin: number };
+  const { minRevision, storeBegin } = await requestJson<Json>('GET', '/api/v1/history-window', { signal });
+  return { revision: minRevision, isOfStore: minRevision === Math.max(1, storeBegin) };
 }
 
 export async function readRange(options: RangeOptions, signal?: AbortSignal): Promise<KeyPage> {

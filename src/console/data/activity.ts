@@ -76,7 +76,7 @@ export function followActivity(target: WatchTarget): Activity {
   const readBegin = async (): Promise<void> => {
     if (document.hidden || begin.peek() === null) return;
     try {
-      begin.value = (await historyBegin(target, stopped.signal)).revision;
+      begin.value = (await historyBegin(stopped.signal)).revision;
     } catch {
       // The next poll tries again.
     }
@@ -85,7 +85,7 @@ export function followActivity(target: WatchTarget): Activity {
 
   const start = async (): Promise<void> => {
     try {
-      const { revision: first, isOfStore } = await historyBegin(target, stopped.signal);
+      const { revision: first, isOfStore } = await historyBegin(stopped.signal);
       begin.value = first;
       follow(isOfStore ? first : Math.min(revisionAt(timeOf(first) + MARGIN_MS), revisionAt(clusterNow() - MARGIN_MS)));
     } catch {

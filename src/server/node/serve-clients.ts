@@ -142,6 +142,7 @@ function sharedOptions(node: Node, options: ClientOptions, ports: PortNumbers, s
     openPorts: { clusterId: node.identity.clusterId, ports },
     service: node.service,
     storeBegin: () => node.historyBegin.revision,
+    historyFloor: () => node.engine.historyFloor,
     schemas: node.schemas,
     indexes: node.indexes,
     etcdKeyspace: node.etcd.keyspace,

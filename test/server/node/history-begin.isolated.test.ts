@@ -39,6 +39,8 @@ test('a revision from before the store is 410 on both protocols, and minRevision
   for (const answer of answers) {
     const { minRevision, storeBegin } = (await answer.json()) as Record<string, number>;
     assert.deepEqual([answer.status, storeBegin], [410, minRevision]);
+    const window = await fetch(`http://127.0.0.1:${node.running.managementPort}/api/v1/history-window`);
+    assert.deepEqual(await window.json(), { minRevision, storeBegin });
     assert.equal(await client.get('a', { at: minRevision! }), null);
   }
   await assert.rejects(client.get('a', { at: lost }), HistoryGoneError);

@@ -35,6 +35,8 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
   readonly service: Service;
   /** The first revision of this store (`HistoryBegin.revision`). Default: 0. */
   readonly storeBegin?: () => number;
+  /** `Engine.historyFloor`. Default: 0. */
+  readonly historyFloor?: () => number;
   readonly metrics: Metrics;
   readonly clock: Clock;
   readonly random: Pick<Random, 'uint32'>;
@@ -51,6 +53,7 @@ export class HttpContext {
   readonly nodeId: string;
   readonly partitionCount: number;
   readonly storeBegin: () => number;
+  readonly historyFloor: () => number;
   readonly admission: Admission;
   readonly metrics: Metrics;
   readonly clock: Clock;
@@ -82,6 +85,7 @@ export class HttpContext {
     this.nodeId = options.service.nodeId;
     this.partitionCount = options.service.partitionCount;
     this.storeBegin = options.storeBegin ?? (() => 0);
+    this.historyFloor = options.historyFloor ?? (() => 0);
     this.admission = new Admission(options);
     this.metrics = options.metrics;
     this.clock = options.clock;

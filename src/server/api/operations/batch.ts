@@ -30,6 +30,7 @@ import {
   parameter,
   results,
   revision,
+  string,
   WRITE_PROBLEMS,
   type Schema,
 } from './openapi-parts.js';
@@ -97,9 +98,10 @@ export const BATCH_DELETE: HttpOperation = {
 /** `result` has the members of the result for one key. */
 function batchResponses(success: string, result: Record<string, Schema>): Schema {
   const error = { $ref: '#/components/schemas/Problem' };
+  const hint = { ...string, description: 'set if a value looks like the body of a PUT, which a batch stores whole' };
   return {
-    200: ok(success, results(object(result)), LIST_HEADERS),
-    207: ok('some keys failed', results(object({ ...result, error }, [])), LIST_HEADERS),
+    200: ok(success, results(object(result), { hint }), LIST_HEADERS),
+    207: ok('some keys failed', results(object({ ...result, error }, []), { hint }), LIST_HEADERS),
     422: KEY_REUSED,
     ...WRITE_PROBLEMS,
   };

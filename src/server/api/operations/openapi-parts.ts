@@ -153,5 +153,5 @@ export const written = object(
 );
 
 export const keyList: Schema = jsonBody(object({ keys: array(string) }));
-export const results = (member: Schema): Schema =>
-  object({ results: { type: 'object', additionalProperties: member } });
+export const results = (member: Schema, optional: Record<string, Schema> = {}): Schema =>
+  object({ results: { type: 'object', additionalProperties: member }, ...optional }, ['results']);

@@ -29,6 +29,7 @@ import { ETCD_LEASE_LISTS } from './management/etcd-leases.js';
 import { ETCD_KEYSPACE } from './management/etcd.js';
 import { FEEDS } from './management/feeds.js';
 import { HEALTH } from './management/health.js';
+import { HISTORY_WINDOW } from './management/history-window.js';
 import { RECENT_HISTORY } from './management/history.js';
 import { MIRROR_ROLE } from './management/mirror-role.js';
 import { ROLES } from './management/roles.js';
@@ -100,6 +101,7 @@ const OPERATIONS = {
   compact: COMPACT,
   verify: VERIFY,
   history: RECENT_HISTORY,
+  historyWindow: HISTORY_WINDOW,
   description: DESCRIPTION,
 } satisfies { readonly [B in Body]: Operation<B> } & Readonly<Record<string, HttpOperation>>;
 

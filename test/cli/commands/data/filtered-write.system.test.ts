@@ -169,7 +169,11 @@ test('a step covers at most 4 MiB of values, and 4 MiB of copies of its patch', 
   const cairn = node.client(t);
   await Promise.all(Array.from({ length: 80 }, (_, i) => cairn.put(`large:${i}`, { n: 1 })));
   const totals: number[] = [];
-  const selection = { prefix: 'large:', filter: { n: 1 }, onProgress: ({ changed }: { changed: number }) => totals.push(changed) };
+  const selection = {
+    prefix: 'large:',
+    filter: { n: 1 },
+    onProgress: ({ changed }: { changed: number }) => totals.push(changed),
+  };
   await cairn.patchMany({ ...selection, patch: { text: 'x'.repeat(60_000) } });
   await cairn.deleteMany(selection);
   assert.deepEqual(totals, [69, 80, 69, 80]);

@@ -1,0 +1,25 @@
+import { writeJson } from '../../http/response/answer.js';
+import { described, object, revision } from '../openapi-parts.js';
+import { managementOperation } from './json-route.js';
+
+/** Every `history_gone` error tells a user the same revisions, so this route needs no particular right. */
+export const HISTORY_WINDOW = managementOperation({
+  method: 'get',
+  path: '/api/v1/history-window',
+  right: 'user',
+  operationId: 'historyWindow',
+  summary: 'Get the oldest readable revision of this node',
+  responses: {
+    200: described(
+      'the start of the history',
+      object({
+        minRevision: { ...revision, description: 'the oldest revision that "at" and "since" accept' },
+        storeBegin: { ...revision, description: 'the revision at which the store was created, or 0 if unknown' },
+      }),
+    ),
+  },
+  handle(target) {
+    const storeBegin = target.context.storeBegin();
+    writeJson(target, { minRevision: Math.max(1, storeBegin, target.context.historyFloor()), storeBegin });
+  },
+});
