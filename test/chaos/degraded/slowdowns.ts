@@ -16,6 +16,8 @@ interface Slowdown {
 /** The period in which Linux enforces the CPU limit of a container. */
 const CPU_PERIOD_MS = 100;
 const TOP_UP_INTERVAL_MS = 100;
+/** A node feels a full disk only when its memtables or its preallocated log are used up. */
+const BULK_BYTES = 12 << 20;
 
 /** The ways in which a node fails by half: it keeps running, and stays connected. */
 export const SLOWDOWNS = {
@@ -56,10 +58,14 @@ export const SLOWDOWNS = {
   },
   'full-disk': {
     what: 'the disk is full',
-    begin: async ({ smallDisk }) => {
+    begin: async ({ smallDisk, load }) => {
       await smallDisk!.fill();
       const topUp = setInterval(() => smallDisk!.topUp(), TOP_UP_INTERVAL_MS);
-      return () => {
+      const written = load.writeBulk(BULK_BYTES);
+      // The end of the fault reports a failure.
+      written.catch(() => undefined);
+      return async () => {
+        await written;
         clearInterval(topUp);
         smallDisk!.release();
       };
