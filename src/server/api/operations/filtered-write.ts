@@ -18,6 +18,7 @@ import {
 } from '../http/request/filtered-write-body.js';
 import { throwIf } from '../problem.js';
 import {
+  anyPatch,
   array,
   boolean,
   duration,
@@ -46,7 +47,7 @@ const DELETE_MEMBERS = {
 };
 const PATCH_MEMBERS = {
   ...DELETE_MEMBERS,
-  patch: { type: ['object', 'array'], description: 'a merge patch (RFC 7396) or a JSON patch (RFC 6902)' },
+  patch: anyPatch,
   ttl: {
     ...duration,
     description: 'seconds until the keys expire, or 0 for never; by default each key keeps its expiry',

@@ -10,6 +10,12 @@ export const boolean: Schema = { type: 'boolean' };
 export const integer: Schema = { type: 'integer', minimum: 0 };
 export const revision: Schema = { $ref: '#/components/schemas/Revision' };
 
+export const mergePatch: Schema = { type: 'object', description: 'a merge patch (RFC 7396) of at most 10,000 members' };
+export const jsonPatch: Schema = { $ref: '#/components/schemas/JsonPatch' };
+export const anyPatch: Schema = { oneOf: [mergePatch, jsonPatch] };
+/** A body of any content type. Without this schema, a generated client loses the type of the JSON alternative too. */
+export const rawValue: Schema = { ...string, format: 'binary', description: 'any other content type: raw bytes' };
+
 /** A number of seconds, or a string with a unit. */
 export const duration: Schema = { type: ['number', 'string'], pattern: '^\\d+(\\.\\d+)?(ms|s|m|h|d)?$' };
 
@@ -146,7 +152,8 @@ export const written = object(
     hint: {
       ...string,
       description:
-        'set if a PUT body like {"value": ...} had a text content type, and was therefore stored as raw bytes',
+        'set if the Content-Type was probably a mistake: {"value": ...} was stored as raw bytes, ' +
+ 'or an array replaced the value as a merge patch',
     },
   },
   ['key', 'revision'],

@@ -1,9 +1,10 @@
-import { string, type Schema } from './openapi-parts.js';
+import { array, integer, object, string, type Schema } from './openapi-parts.js';
+import { withExplicitTypes } from './openapi-types.js';
 import type { Route } from './operation.js';
 import { ALL_OPERATIONS } from './table.js';
 
 /** The OpenAPI 3.1 description of both ports. */
-export const OPENAPI: Schema = {
+export const OPENAPI: Schema = withExplicitTypes({
   openapi: '3.1.0',
   info: {
     title: 'Cairn',
@@ -39,6 +40,16 @@ export const OPENAPI: Schema = {
         maximum: Number.MAX_SAFE_INTEGER,
         description: 'the revision of a write; the ETag is this number in double quotes',
       },
+      JsonPatch: {
+        ...array(object({
+          op: { enum: ['add', 'remove', 'replace', 'move', 'copy', 'test'] },
+          path: { ...string, description: 'a JSON pointer' },
+          from: { ...string, description: 'a JSON pointer; required for move and copy' },
+          value: { description: 'required for add, replace and test' },
+        }, ['op', 'path'])),
+        maxItems: 1000,
+        description: 'a JSON patch (RFC 6902)',
+      },
       Problem: {
         type: 'object',
         description: 'an error in the format of RFC 9457, with a stable `code`',
@@ -48,6 +59,8 @@ export const OPENAPI: Schema = {
           status: { type: 'integer' },
           detail: string,
           code: string,
+          currentRevision: { ...integer, description: "with precondition_failed: the key's revision, or 0 if absent" },
+          minRevision: { ...integer, description: 'with history_gone: the oldest available revision' },
           requestId: {
             ...string,
             description: 'the same as X-Request-Id; absent from the errors of single keys in a batch',
@@ -58,7 +71,7 @@ export const OPENAPI: Schema = {
       },
     },
   },
-};
+});
 
 function describePaths(): Schema {
   const paths: Record<string, Record<string, unknown>> = {};

@@ -1,6 +1,7 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { parseDuration } from '../../../base/times.js';
 import { wire } from '../../../encoding/codec/client-protocol.js';
+import { skipSpace } from '../../../encoding/json/filter/skip.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry, type Patch } from '../../../database/commands/command.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { patchOf } from '../../../database/commands/patch.js';
@@ -22,6 +23,8 @@ import {
   IDEMPOTENCY_KEY,
   IF_MATCH,
   IF_NONE_MATCH,
+  jsonPatch,
+  mergePatch,
   ok,
   parameter,
   PREFER,
@@ -34,6 +37,10 @@ import type { Operation } from './operation.js';
 
 const MERGE_PATCH = 'application/merge-patch+json';
 const JSON_PATCH = 'application/json-patch+json';
+const OPEN_BRACKET = 0x5b;
+const ARRAY_HINT =
+  `the array replaced the whole value, because its Content-Type is ${MERGE_PATCH}; ` +
+  `send a JSON patch as ${JSON_PATCH}. GET with ?versions=true lists the earlier values`;
 
 /** Changes a JSON value by a merge patch (RFC 7396) or a JSON patch (RFC 6902). */
 export const PATCH: Operation<'patch'> = {
@@ -46,6 +53,7 @@ export const PATCH: Operation<'patch'> = {
       right: 'keys',
       operationId: 'patch',
       summary: 'Patch a JSON value',
+      description: 'The Content-Type selects the kind of patch. A merge patch creates the key if it is absent.',
       parameters: [
         parameter(
           'ttl',
@@ -63,12 +71,8 @@ export const PATCH: Operation<'patch'> = {
       ],
       requestBody: {
         required: true,
-        content: {
-          'application/merge-patch+json': {
-            schema: { description: 'RFC 7396, at most 10,000 members; creates the key when it is absent' },
-          },
-          'application/json-patch+json': { schema: { type: 'array', description: 'RFC 6902', maxItems: 1000 } },
-        },
+        // RFC 7396 allows any JSON. Describing only objects keeps generated clients from sending a JSON patch as one.
+        content: { [MERGE_PATCH]: { schema: mergePatch }, [JSON_PATCH]: { schema: jsonPatch } },
       },
       responses: {
         200: ok('changed', written),
@@ -100,8 +104,9 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
     const condition = writeCondition(target);
     const expiry = expiryParameter(query);
     readBody(exchange, limits.maxValueBytes, (patch) => {
+      const replacesValue = format === 'merge' && patch[skipSpace(patch, 0, patch.length)] === OPEN_BRACKET;
       exchange.write({ kind: 'patch', key: hashed, format, patch, expiry, condition }, (outcome) =>
-        answerWritten(exchange, { key: hashed }, outcome),
+        answerWritten(exchange, replacesValue ? { key: hashed, hint: ARRAY_HINT } : { key: hashed }, outcome),
       );
     });
   } catch (error) {

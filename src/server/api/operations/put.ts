@@ -27,6 +27,7 @@ import {
   ok,
   PREFER,
   problem,
+  rawValue,
   REUSED,
   ttl,
   WRITE_PROBLEMS,
@@ -66,7 +67,7 @@ export const PUT: Operation<'put'> = {
         required: true,
         content: {
           ...json(object({ value: {}, ttl }, ['value'])),
-          '*/*': { schema: { description: 'any other content type: raw bytes' } },
+          '*/*': { schema: rawValue },
         },
       },
       responses: {

@@ -13,6 +13,7 @@ import { parseTxn } from '../http/request/txn-json.js';
 import { throwIf } from '../problem.js';
 import { commandRequest, NO_NAMES } from './binary-request.js';
 import {
+  anyPatch,
   array,
   boolean,
   IDEMPOTENCY_KEY,
@@ -49,7 +50,7 @@ const txnOperations: Schema = {
       txnOperation('put', { value: {}, ttl }, ['ttl']),
       txnOperation('delete'),
       txnOperation('get'),
-      txnOperation('patch', { patch: { description: 'an object is a merge patch, an array a JSON patch' } }),
+      txnOperation('patch', { patch: anyPatch }),
       txnOperation('increment', { path: string, by: { type: 'integer', default: 1 } }, ['path', 'by']),
       txnOperation('touch', {
         ttl: { ...ttl, minimum: 0, description: 'seconds, or a duration such as "10m"; 0: never expires' },
@@ -90,7 +91,7 @@ const txnBody: Schema = {
     },
   ],
 };
-const txnResult = object({ revision, deleted: boolean, value: {}, valueBase64: string, contentType: string }, [
+const txnResult = object({ revision, deleted: boolean, value: {}, valueBase64: string, contentType: string, expiresAt: string }, [
   'revision',
 ]);
 

@@ -118,3 +118,22 @@ test('only a merge patch creates a key; a raw value and other content types are 
   assert.equal((await problemOf(await patch(fixture, 'merge', '{}', { key: 'raw' })))['code'], 'patch_failed');
   assert.equal((await problemOf(await patch(fixture, 'merge', '{"a":')))['code'], 'invalid_json');
 });
+
+test('an array sent as a merge patch replaces the value, and the response has a hint', async (t) => {
+  const fixture = await startFixture(t);
+  const operations = '[{"path":"/b","op":"add","value":1}]';
+  for (const [format, body, key, value, hasHint] of [
+    ['merge', operations, 'a', JSON.parse(operations) as unknown, true],
+    ['merge', `\uFEFF \n${operations}`, 'a', JSON.parse(operations) as unknown, true],
+    ['merge', '[]', 'a', [], true],
+    ['merge', '{"b":[]}', 'a', { a: 1, b: [] }, false],
+    ['merge', '{}', 'a?ttl=60', { a: 1 }, false],
+    ['json', operations, 'a', { a: 1, b: 1 }, false],
+  ] as const) {
+    await putText(fixture, '{"a":1}');
+    const response = await patch(fixture, format, body, { key, headers: { Prefer: 'return=representation' } });
+    const written = (await response.json()) as { value: unknown; hint?: string };
+    assert.deepEqual(written.value, value, body);
+    assert.equal(written.hint?.includes(TYPES.json) ?? false, hasHint, body);
+  }
+});
