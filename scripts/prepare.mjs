@@ -33,10 +33,10 @@ const LOCK = '.build/lock';
 export const DUCKDB = '@duckdb/node-api';
 /** Only the plugin `models` needs it. */
 export const ONNX_RUNTIME = 'onnxruntime-web';
-/** Only the test of the OpenAPI description needs it. It brings its own TypeScript compiler. */
-export const CLIENT_GENERATOR = 'oazapfts';
+/** Only the test of the OpenAPI description needs them. oazapfts brings its own TypeScript compiler. */
+export const CLIENT_GENERATORS = ['oazapfts', 'openapi-typescript', 'openapi-fetch'];
 /** `npm ci` installs them. `prepare` installs one only when it is asked to, and keeps it from then on. */
-const LARGE_PACKAGES = [DUCKDB, ONNX_RUNTIME, CLIENT_GENERATOR];
+const LARGE_PACKAGES = [DUCKDB, ONNX_RUNTIME, ...CLIENT_GENERATORS];
 const LOOK_MS = 100;
 const LONGEST_MS = 600_000;
 

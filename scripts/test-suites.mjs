@@ -1,6 +1,6 @@
 // The folder and the name of a test file decide which suite runs the file, and whether the file shares a process.
 // CONTRIBUTING.md explains how to choose them.
-import { CLIENT_GENERATOR, DUCKDB, ONNX_RUNTIME } from './prepare.mjs';
+import { CLIENT_GENERATORS, DUCKDB, ONNX_RUNTIME } from './prepare.mjs';
 
 /** All tests in these folders of test/ belong to one suite, unless a file's name says otherwise. */
 const SUITE_OF_FOLDER = {
@@ -17,7 +17,7 @@ const LARGE_PACKAGE_OF_FOLDER = {
   'cli/commands/models': ONNX_RUNTIME,
   'plugins/models': ONNX_RUNTIME,
   console: ONNX_RUNTIME,
-  'deploy/openapi': CLIENT_GENERATOR,
+  'deploy/openapi': CLIENT_GENERATORS,
 };
 
 /** Returns 'quick', 'system', 'sim' or 'check'. `file` is a compiled test, such as `dist/test/base/fifo.test.js`. */

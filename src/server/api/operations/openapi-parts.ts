@@ -153,7 +153,7 @@ export const written = object(
       ...string,
       description:
         'set if the Content-Type was probably a mistake: {"value": ...} was stored as raw bytes, ' +
- 'or an array replaced the value as a merge patch',
+        'or an array replaced the value as a merge patch',
     },
   },
   ['key', 'revision'],

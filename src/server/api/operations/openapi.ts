@@ -41,12 +41,17 @@ export const OPENAPI: Schema = withExplicitTypes({
         description: 'the revision of a write; the ETag is this number in double quotes',
       },
       JsonPatch: {
-        ...array(object({
-          op: { enum: ['add', 'remove', 'replace', 'move', 'copy', 'test'] },
-          path: { ...string, description: 'a JSON pointer' },
-          from: { ...string, description: 'a JSON pointer; required for move and copy' },
-          value: { description: 'required for add, replace and test' },
-        }, ['op', 'path'])),
+        ...array(
+          object(
+            {
+              op: { enum: ['add', 'remove', 'replace', 'move', 'copy', 'test'] },
+              path: { ...string, description: 'a JSON pointer' },
+              from: { ...string, description: 'a JSON pointer; required for move and copy' },
+              value: { description: 'required for add, replace and test' },
+            },
+            ['op', 'path'],
+          ),
+        ),
         maxItems: 1000,
         description: 'a JSON patch (RFC 6902)',
       },

@@ -91,9 +91,10 @@ const txnBody: Schema = {
     },
   ],
 };
-const txnResult = object({ revision, deleted: boolean, value: {}, valueBase64: string, contentType: string, expiresAt: string }, [
-  'revision',
-]);
+const txnResult = object(
+  { revision, deleted: boolean, value: {}, valueBase64: string, contentType: string, expiresAt: string },
+  ['revision'],
+);
 
 /** A transaction: compare-and-swap over any number of keys and partitions. */
 export const TXN: Operation<'txn'> = {
