@@ -88,7 +88,7 @@ async function backupFindings(call: ManagementPort): Promise<Finding[]> {
     if (address === null) return [];
     if (warning !== undefined) return [{ check, status: 'warn', detail: warning }];
     if (key !== undefined)
-      return [{ check, status: 'ok', detail: key === 'plain' ? 'unencrypted, as configured' : key }];
+      return [{ check, status: 'ok', detail: key === 'plain' ? 'plain, as chosen' : key }];
     // The node that has answered knows only that it is not encrypted itself.
     const { nodes } = await fetchOverview(call);
     const encrypted = nodes.find(({ encryption }) => (encryption?.key ?? 'plain') !== 'plain');

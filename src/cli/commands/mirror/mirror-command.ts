@@ -192,7 +192,7 @@ function rawText({ prefixes = [], standbys = [], warnings = [], ...members }: Mi
 }
 
 function watermarkText(revision: number): string {
-  return revision === 0 ? 'none until the first copy is complete' : `${revision} (${timeOf(revision)})`;
+  return revision === 0 ? 'none until the first copy is whole' : `${revision} (${timeOf(revision)})`;
 }
 
 function stalenessText(ms: number | undefined): string {
