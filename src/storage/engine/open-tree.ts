@@ -28,7 +28,7 @@ export async function openManifest(
   if (!(await disk.exists(current))) {
     const tables = (await disk.list(tablesDirectory)).filter((name) => parseTableName(name) !== null);
     if (tables.length > 0)
-      throw new CorruptionError(current, 'the name of a manifest', `no such file, but table ${tables[0]}`);
+      throw new CorruptionError(current, 'the name of a manifest', `no such file, although table ${tables[0]} exists`);
   }
   return Manifest.open(disk, directory, keys);
 }
@@ -57,7 +57,7 @@ export async function collectOrphans(
       throw new CorruptionError(
         `${tablesDirectory}/${name}`,
         expected,
-        `one that has reserved tables up to ${version.nextFileNumber - 1}`,
+        `a manifest that has reserved tables up to ${version.nextFileNumber - 1}`,
       );
     }
     orphans.push(name);

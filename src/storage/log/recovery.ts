@@ -318,7 +318,7 @@ class Recovery {
       this.#logId = header.logId;
       this.#seed = checksumSeed(header.logId);
     } else if (compareBytes(this.#logId, header.logId) !== 0) {
-      throw new CorruptionError(path, `a segment of log ${hex(this.#logId)}`, `one of log ${hex(header.logId)}`);
+      throw new CorruptionError(path, `a segment of log ${hex(this.#logId)}`, `a segment of log ${hex(header.logId)}`);
     }
     return header;
   }
@@ -466,7 +466,7 @@ class Recovery {
   #takeItem(path: string, bytes: Uint8Array, at: number, end: number, segment: Segment): number {
     const payloadStart = at + ITEM_HEADER_BYTES;
     if (payloadStart > end || payloadStart + itemPayloadBytes(bytes, at) > end) {
-      this.#badItem = 'one that ends beyond its record';
+      this.#badItem = 'an item that extends beyond its record';
       return -1;
     }
     const payloadLength = itemPayloadBytes(bytes, at);

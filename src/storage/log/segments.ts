@@ -139,7 +139,7 @@ export class Segments {
     const { sizeBytes } = this;
     const { sizeBoundBytes } = this.#sizes;
     if (sizeBytes <= sizeBoundBytes) return;
-    this.#options.onWarning?.(`the log's segments have ${sizeBytes} bytes, expected at most ${sizeBoundBytes}`);
+    this.#options.onWarning?.(`the log has grown to ${sizeBytes} bytes, above its target of ${sizeBoundBytes}`);
   }
 
   /**

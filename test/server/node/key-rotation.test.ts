@@ -198,7 +198,7 @@ test('the rewrite waits for disk space, says so once, and leaves the space of fl
   disk.capacityBytes = disk.usedBytes + 20 * 1024;
   await scheduler.runFor(50 * ROUND_MS);
   assert.ok(engine.keyRewrite.bytesLeft > 0);
-  assert.equal(lines.filter((line) => line.includes('waits for free disk space')).length, 1);
+  assert.equal(lines.filter((line) => line.includes('key rotation is paused')).length, 1);
   disk.capacityBytes = Infinity;
   await node.run(rotated(node));
   assertGone(node.machine, MARK);

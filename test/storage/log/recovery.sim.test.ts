@@ -204,7 +204,7 @@ test('a segment of another log is refused, under its own and under another numbe
   const other = await smallLog(8, 'clean');
   const own = readFile(world.disk, SEGMENT_2);
   writeFile(world.disk, SEGMENT_2, readFile(other.disk, SEGMENT_2));
-  assert.throws(() => world.start(), /expected a segment of log [0-9a-f]{32}, found one of log [0-9a-f]{32}/);
+  assert.throws(() => world.start(), /expected a segment of log [0-9a-f]{32}, found a segment of log [0-9a-f]{32}/);
   writeFile(world.disk, SEGMENT_2, readFile(world.disk, SEGMENT_1));
   assert.throws(() => world.start(), /expected a valid header of log segment 2/);
   writeFile(world.disk, SEGMENT_2, own);

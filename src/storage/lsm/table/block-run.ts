@@ -47,7 +47,7 @@ export class BlockRun {
       this.#keyEnds[count] = keyEnd;
       count++;
     }
-    if (count === 0) throw new CorruptionError(block.where, `a run that ends by ${limit}`, 'an empty one');
+    if (count === 0) throw new CorruptionError(block.where, `a run that ends by ${limit}`, 'an empty run');
     this.index = index;
     this.count = count;
   }

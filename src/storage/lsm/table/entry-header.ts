@@ -51,7 +51,7 @@ export class EntryHeader {
 }
 
 function overrun(block: Block, offset: number): CorruptionError {
-  return new CorruptionError(block.where, `an entry at ${offset} that ends by ${block.entriesEnd}`, 'a longer one');
+  return new CorruptionError(block.where, `an entry at ${offset} that ends by ${block.entriesEnd}`, 'a longer entry');
 }
 
 /** The error for an entry whose shared prefix is longer than the previous key. */

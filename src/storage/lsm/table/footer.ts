@@ -81,7 +81,7 @@ export function parseFooter(fileNumber: number, sizeBytes: number, bytes: Uint8A
   const propertiesEnd = footer.properties.offset + footer.properties.sizeBytes;
   if (footer.index.offset !== filterEnd || footer.properties.offset !== indexEnd || propertiesEnd !== offset) {
     const layout = `ends ${filterEnd}, ${indexEnd}, ${propertiesEnd}`;
-    throw new CorruptionError(where, `filter, index and properties one after the other up to ${offset}`, layout);
+    throw new CorruptionError(where, `filter, index and properties to be contiguous up to ${offset}`, layout);
   }
   return footer;
 }

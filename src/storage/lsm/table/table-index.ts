@@ -105,7 +105,7 @@ export class TableIndex {
       if (shared > keyLength || shared + unshared > MAX_ROW_KEY_BYTES) {
         throw new CorruptionError(
           where,
-          'separators that fit each other',
+          'consistent separator keys',
           `${shared} + ${unshared} after ${keyLength}`,
         );
       }

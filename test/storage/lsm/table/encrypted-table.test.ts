@@ -166,13 +166,13 @@ test('a table whose footer names a key accepts no plain block', () => {
   const bytes = build(MARKED);
   const { sizeBytes } = open(bytes).meta.index.handle(0);
   bytes.set(new BlockEncoder(7, null).encode(0, new Uint8Array(sizeBytes - BLOCK_TRAILER_BYTES), false));
-  const refusal = { code: 'corruption', message: /expected a block under key \w{8}, found a plain one/ };
+  const refusal = { code: 'corruption', message: /expected a block under key \w{8}, found an unencrypted block/ };
   assert.throws(() => scan(open(bytes)), refusal);
   assert.throws(() => open(withFooter(buildTable(MARKED).bytes, 2, KEY.id)), refusal);
 });
 
 test('a table whose footer names no key accepts no encrypted block', () => {
-  assert.throws(() => open(withFooter(build(MARKED), 1, PLAIN)), { code: 'corruption', message: /an encrypted one/ });
+  assert.throws(() => open(withFooter(build(MARKED), 1, PLAIN)), { code: 'corruption', message: /an encrypted block/ });
 });
 
 test('a footer has version 2 if and only if it names a key', () => {
