@@ -17,11 +17,11 @@ const LISTEN_MS = 20;
 /** Logins outlast every jump of a clock. */
 const LOGIN_ENDS_MS = Date.UTC(2026, 11, 1);
 const KEYS_BEGIN_MS = Date.UTC(2025, 11, 1);
-/** So often a client shows an earlier login of its user. */
+/** The share of calls in which a client presents an earlier login of its user. */
 const OLD_LOGIN_SHARE = 0.2;
 /** Prefixes of keys in the workload. */
 const PREFIXES = ['', 'key:', 'order:'];
-/** The last one has a certificate, and so needs no login. */
+/** The user `cert` has a client certificate, and so needs no login. */
 const USERS = ['ann', 'bob', 'cert'] as const;
 const ROLES = ['clerk', 'guest'] as const;
 
@@ -55,9 +55,9 @@ export class AccessChanges {
   readonly #roles = new Map<string, KeyRights>([[ADMIN_ROLE.name, { read: [''], write: [''] }]]);
   /** The roles of each user. */
   readonly #users = new Map<string, readonly string[]>();
-  /** By user. The newest is at the end. */
+  /** The logins of each user, oldest first. */
   readonly #logins = new Map<string, Login[]>();
-  /** By user: the number of the login that counts. It may not have been made yet. */
+  /** The number of each user's valid login. That login may not have been created yet. */
   readonly #valid = new Map<string, number>();
   /** Authentication is being turned on. */
   needsAllNodes = false;
@@ -77,19 +77,19 @@ export class AccessChanges {
     this.#running = this.#run();
   }
 
-  /** No more changes. The administrator may do everything from now on. */
+  /** Stops the changes. The administrator has all rights from now on. */
   async end(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
     while (!this.#logIn()) await this.#options.scheduler.sleep(RETRY_MS);
   }
 
-  /** Whether all nodes know the last set. */
+  /** Whether all nodes have the latest users and roles. */
   get isKnown(): boolean {
     return this.#options.cluster.hosts.every(({ running }) => running?.node.access.known.epoch === this.#epoch);
   }
 
-  /** Returns what is wrong, or null. All nodes must be up and know the last set. */
+  /** Returns what is wrong, or null. All nodes must be up and have the latest users and roles. */
   difference(): string | null {
     const sets = this.#options.cluster.hosts.map(({ running }) => running!.node.access.known.set);
     const [set = null] = sets;
@@ -100,12 +100,12 @@ export class AccessChanges {
     return expected === text ? null : `expected ${expected}, found ${text}`;
   }
 
-  /** Any user, mostly one who may do something. */
+  /** Picks a random user, usually a user who has some rights. */
   anyUser(): string {
     return this.#options.prng.pick([...Array.from({ length: 6 }, () => ADMINISTRATOR), ...USERS, '']);
   }
 
-  /** The node as this user finds it. */
+  /** Returns the node's API, authenticated as this user. */
   enter(running: Running, user: string): ClientCalls {
     const { cluster, history, reached } = this.#options;
     return new FrontDoor({
@@ -229,7 +229,7 @@ export class AccessChanges {
     if (users.includes(ADMINISTRATOR)) this.#options.cluster.loggedInMs = Infinity;
   }
 
-  /** Logs in whoever has to. False if the administrator could not. */
+  /** Logs in each user who has no valid login. Returns false if the administrator could not log in. */
   #logIn(): boolean {
     const { cluster, prng, scheduler } = this.#options;
     const nodes = cluster.hosts.flatMap(({ running }) => {
@@ -262,7 +262,7 @@ export class AccessChanges {
     return { isOn: this.#isOn, users: new Map(users) };
   }
 
-  /** Asks again until the change is stored. Then whoever lost a login gets a new one. */
+  /** Retries until the change is stored. Then each user whose login was revoked logs in again. */
   async #change(by: string, change: AccessChange): Promise<void> {
     const { history, scheduler, reached } = this.#options;
     const seen: Seen = {
@@ -294,7 +294,7 @@ export class AccessChanges {
     }
   }
 
-  /** Nodes that are no members any more, and may not know it. Nobody asks them what they know. */
+  /** The nodes that were removed, perhaps without knowing it. They need not confirm a change. */
   #removed(epoch: number): readonly string[] {
     const { hosts } = this.#options.cluster;
     const areBehind = hosts.filter(({ isLeaving, running }) => {
@@ -303,7 +303,7 @@ export class AccessChanges {
     return areBehind.map(({ name }) => name);
   }
 
-  /** Notes when the first node knows the change. */
+  /** Records the time at which the first node has the change. */
   async #listen(seen: Seen): Promise<void> {
     const { cluster, history, scheduler } = this.#options;
     const before = this.#epoch;

@@ -7,23 +7,21 @@ import type { Reached } from './reached.js';
 import type { SimCluster } from './sim-cluster.js';
 import { STRIKES, type Strike, type StrikeWorld } from './strikes.js';
 
-/** A place of the code where something goes wrong in this run, again and again. */
+/** A failpoint at which this run repeatedly injects a fault, or a detour that the run forces. */
 export type Ambush = PlannedFault<Failpoint | Detour>;
 
 const PLACE_NAMES = Object.keys(FAILPOINTS) as Failpoint[];
 const DETOUR_NAMES = Object.keys(DETOURS) as Detour[];
-/** Some runs have none, so that each other fault is also seen alone. */
+/** How many failpoints a run arms. Some runs arm none, so that the other faults are also tested alone. */
 const COUNTS = [0, 4, 10, 25];
 const DETOUR_SHARE = 0.3;
-/** The mean time between two strikes of a run, if its places are passed all the time. */
+/** The mean time between two injected faults of a run, if nodes reach the armed failpoints constantly. */
 const GAPS_MS = [100, 300, 1000];
-/**
- * A strike waits for a random number of passes up to this, and does not always hit the first one.
- */
+/** A fault that is due skips up to this many passes of its failpoint, so that it does not always hit the first pass. */
 const LONGEST_WAIT_PASSES = 30;
 const DETOUR_PROBABILITIES = [0.01, 0.1, 0.5];
 
-/** The ambushes of one run, numbered from `firstNumber`. */
+/** Chooses the armed failpoints of one run, numbered from `firstNumber`. */
 export function drawAmbushes(prng: Prng, firstNumber: number, durationMs: number): Ambush[] {
   const names = new Set<Failpoint | Detour>();
   const count = prng.pick(COUNTS);
@@ -43,7 +41,7 @@ interface PlacedAmbush {
   passesLeft: number;
 }
 
-/** Watches the places that nodes pass, and strikes at those where this run has an ambush. */
+/** Counts the failpoints that nodes pass, and injects faults at the armed failpoints. */
 export class Ambushes implements FailpointWatcher {
   readonly #cluster: SimCluster;
   readonly #scheduler: Scheduler;
@@ -51,7 +49,7 @@ export class Ambushes implements FailpointWatcher {
   readonly #world: StrikeWorld;
   readonly #places = new Map<Failpoint, PlacedAmbush>();
   readonly #detours = new Map<Detour, { readonly prng: Prng; readonly probability: number }>();
-  /** Strikes whose effect is not undone yet. */
+  /** The injected faults that are not undone yet. */
   readonly #striking = new Set<Promise<void>>();
 
   constructor(cluster: SimCluster, scheduler: Scheduler, reached: Reached) {
@@ -61,7 +59,7 @@ export class Ambushes implements FailpointWatcher {
     this.#world = { cluster, scheduler };
   }
 
-  /** Resolves when the time of all ambushes is over and every effect is undone. */
+  /** Arms the failpoints. Resolves when they are disarmed again, and every fault is undone. */
   async run(plan: readonly Ambush[]): Promise<void> {
     const places = plan.filter(({ fault }) => Object.hasOwn(FAILPOINTS, fault)).length;
     for (const ambush of plan) this.#place(ambush, places);
@@ -74,7 +72,7 @@ export class Ambushes implements FailpointWatcher {
     await Promise.all(this.#striking);
   }
 
-  /** `count` is the number of places with an ambush. */
+  /** `count` is the number of armed failpoints. */
   #place({ fault, durationMs, dice }: Ambush, count: number): void {
     const prng = new Prng(dice);
     if (Object.hasOwn(DETOURS, fault)) {
@@ -121,10 +119,7 @@ export class Ambushes implements FailpointWatcher {
     return true;
   }
 
-  /**
-   * The host whose code is at a place now; undefined if its process ended in the middle of the
-   * event.
-   */
+  /** The node that has just reached a failpoint. Undefined if its process ended in the middle of the event. */
   get #runningHost(): Host | undefined {
     const { process } = this.#scheduler;
     return this.#cluster.hosts.find(({ machine }) => machine.events === process);

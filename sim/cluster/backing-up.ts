@@ -35,13 +35,13 @@ const LONGEST_BREAK_MS = 1500;
 const LONGEST_TWIN_MS = 4000;
 const LONGEST_CUT_OFF_MS = 4000;
 const RETRY_MS = 50;
-/** A new full backup is complete soon, and until then a node may say too much. */
+/** Polls are frequent, because a wrong claim of a node shows only until the next full backup completes. */
 const LISTEN_MS = 10;
-/** A second consumer stays at its checkpoint for so long. */
+/** How long a second consumer of changes stays at its checkpoint. */
 const LAG_MS = 1500;
-/** With the last one there is no second full backup unless changes were lost. */
+/** With the longest interval, there is no second full backup unless changes were lost. */
 const FULL_EVERY_MS = [300, 2500, 3_600_000];
-/** Revisions that are restored from the files of each moment. */
+/** The number of revisions that are restored from each saved state of the target. */
 const RESTORES = 3;
 
 export interface BackingUpOptions {
@@ -51,13 +51,13 @@ export interface BackingUpOptions {
   readonly oracle: Oracle;
   /** As in `AttachOptions`. */
   readonly slowness: number;
-  /** Whether further nodes may write the backup beside its owner. */
+  /** Whether other nodes (twins) may write the backup at the same time as the job owner. */
   readonly mayHaveTwins: boolean;
   /** Nodes that encrypt must be told whether the backup is encrypted too. */
   readonly key?: FirstKey;
 }
 
-/** Somebody who has the cluster keep a backup, and restores it when all is over. */
+/** An operator who starts a continuous backup, and restores it at the end of the run. */
 export class BackingUp {
   readonly #options: BackingUpOptions;
   readonly #target: SharedTarget;
@@ -80,7 +80,7 @@ export class BackingUp {
     void this.#lagBehind();
   }
 
-  /** The terms and epochs of the lost branch come again, with other owners. */
+  /** After a rewind, the terms and epochs of the lost branch are used again, with other owners. */
   rewinding(): void {
     this.#owners = new JobOwners();
   }
@@ -90,7 +90,7 @@ export class BackingUp {
     this.#target.heal();
   }
 
-  /** Resolves when the cluster keeps its backup for good. */
+  /** Resolves when the backup is running, and the operator will not change it again. */
   async end(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
@@ -101,7 +101,7 @@ export class BackingUp {
     return this.#target.spans.at(-1)?.to ?? 0;
   }
 
-  /** Why the job owner does not get on, or null. */
+  /** Why the job owner makes no progress, or null. */
   get trouble(): string | null {
     return (
       this.#options.cluster.hosts.map(({ running }) => running?.node.backups?.progress?.trouble).find(Boolean) ?? null
@@ -140,7 +140,7 @@ export class BackingUp {
     }
   }
 
-  /** Other nodes write too, as one does that has not heard that it leads no longer. */
+  /** Lets other nodes write the backup too, like a former owner that does not know that it was replaced. */
   async #runTwins(baseEveryMs: number): Promise<void> {
     const { cluster, scheduler, prng } = this.#options;
     const target = this.#target;
@@ -189,7 +189,7 @@ export class BackingUp {
     return key === 'plain' ? target : new EncryptedTarget(target, { owner, key, random, clock });
   }
 
-  /** Asks again until it is done. */
+  /** Retries until the cluster has accepted the setting. */
   async #set(address: string, baseEveryMs: number): Promise<void> {
     const named = this.#options.key === undefined ? {} : { key: keyName(this.#keyId) };
     while (!(await this.#ask({ address, settings: {}, keep: KEEP, baseEveryMs, ...named }))) {
@@ -219,7 +219,7 @@ export class BackingUp {
     return answer === true;
   }
 
-  /** Notes whenever a node says that more can be restored than the files have, and who owns the job. */
+  /** Records the job owner, and each case in which a node reports more as restorable than the files contain. */
   async #listen(): Promise<void> {
     const { cluster, scheduler, slowness } = this.#options;
     while (!this.#isStopped) {
@@ -255,7 +255,7 @@ export class BackingUp {
     }
   }
 
-  /** Restores and checks some revisions, from the files of the end and of moments before. */
+  /** Restores and checks some revisions, from the final files and from earlier states of the target. */
   async check(): Promise<void> {
     const { reached } = this.#options.cluster;
     const target = this.#target;
@@ -276,7 +276,7 @@ export class BackingUp {
     await this.#options.oracle.checkBackup(restored, this.#claims);
   }
 
-  /** Often one at which somebody read the whole cluster, or wrote something. */
+  /** Often picks a revision at which a client scanned the whole cluster or wrote a key. */
   #anyRevision(spans: readonly { readonly from: number; readonly to: number }[]): number {
     const { prng, oracle } = this.#options;
     const { from, to } = prng.pick([...spans]);

@@ -9,7 +9,7 @@ import { runZones } from './zones/run-zones.js';
 
 /** This many seeds reach most coverage marks. */
 const LONG_ENOUGH = 100;
-/** Of the calls that clients made; the rest was refused or timed out. */
+/** The minimum share of client calls that must be neither rejected nor timed out. */
 const MIN_ANSWERED_SHARE = 0.3;
 
 export class Totals {
@@ -36,7 +36,10 @@ export class Totals {
     return this.seeds < LONG_ENOUGH ? [] : [...this.#marks].filter((mark) => this.reached.get(mark) === 0);
   }
 
-  /** A store that answers nothing breaks no promise, so a long campaign fails for this reason too. Null if all is well. */
+  /**
+   * A store that answers nothing violates no guarantee, so too few answers also fail a long campaign. Null if there
+   * were enough.
+   */
   get shortfall(): string | null {
     if (this.seeds < LONG_ENOUGH) return null;
     if (this.answered < this.operations * MIN_ANSWERED_SHARE) {

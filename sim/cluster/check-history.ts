@@ -9,7 +9,7 @@ import { checkStaleReads, provenBy } from '../checkers/stale-reads.js';
 import { checkWatches } from '../checkers/watches.js';
 import type { ClientHistory } from './client-history.js';
 
-/** A promise to users was broken. */
+/** The history violates a guarantee to users. */
 export class HistoryViolation extends Error {
   override readonly name = 'HistoryViolation';
   readonly promise:
@@ -47,7 +47,7 @@ export function checkHistory(
   const lag = checkStaleReads(all, staleReads, clockSlack);
   if (lag !== null) throw new HistoryViolation('staleness', lag.message);
   const operations = provenBy(shown, all);
-  // The simple, fast ones first: their messages are the clearer ones.
+  // The simple, fast checkers run first, because their messages are clearer.
   if (final !== undefined) {
     const [lost] = checkDurability(operations, final);
     if (lost !== undefined) throw new HistoryViolation('durability', lost.message);

@@ -12,8 +12,8 @@ import { ADMINISTRATOR, type SimCluster } from './sim-cluster.js';
 const PAGE = 2;
 
 /**
- * Lists the versions of every key on every node. They must be the writes of the key: all that were
- * answered since the begin of the history, and none that nobody sent. Nobody writes meanwhile.
+ * Lists the versions of every key on every node. The list must contain every acknowledged write in the retained
+ * history, and no write that was never sent. No client may write meanwhile.
  */
 export async function checkVersions(
   { hosts }: Pick<SimCluster, 'hosts'>,

@@ -29,7 +29,7 @@ export type StartedScan = Started<ScanRange>;
 export type StartedStaleRead = Started<string>;
 export type StartedTransaction = Started<TransactionCall>;
 
-/** What clients asked for and were told, in the form that the checkers take. */
+/** The requests of clients and their responses, in the form that the checkers read. */
 export class ClientHistory {
   readonly scans: Scan[] = [];
   readonly staleReads: StaleRead[] = [];
@@ -38,7 +38,7 @@ export class ClientHistory {
   readonly accessChanges: AccessChange[] = [];
   readonly accessCalls: AccessCall[] = [];
   readonly restored: Restored[] = [];
-  /** In a run with the etcd keyspace, it takes the keys of the keyspace out of what the clients have seen. */
+  /** In a run with the etcd keyspace, this removes etcd's keys from the results that the clients have seen. */
   etcdViews: NativeViews | null = null;
   /** Answers that were neither 'failed' nor 'unknown'. */
   answered = 0;
@@ -59,8 +59,8 @@ export class ClientHistory {
   }
 
   /**
-   * All operations, the parts of transactions too. Those without an answer are unknown, as they may
-   * still take place.
+   * All operations, including the parts of transactions. An unanswered operation is unknown, because it may still take
+   * effect.
    */
   get operations(): Operation[] {
     return [
@@ -70,7 +70,7 @@ export class ClientHistory {
     ];
   }
 
-  /** All transactions. One without an answer took place if somebody saw what it wrote. */
+  /** All transactions. An unanswered transaction counts as committed if a client has read one of its writes. */
   get transactions(): Transaction[] {
     return settle([...this.#transactions.values()], this.shown);
   }
@@ -145,10 +145,7 @@ export class ClientHistory {
     this.staleReads.push({ id, client, key, found, stalenessMs, invoked, returned: this.point() });
   }
 
-  /**
-   * Microseconds that never repeat. So an operation that began after another had ended has a later
-   * time, also within one event.
-   */
+  /** Returns a strictly increasing time in microseconds, which orders operations even within one scheduler event. */
   point(): number {
     this.#lastMicros = Math.max(Math.round(this.#nowMs() * 1000), this.#lastMicros + 1);
     return this.#lastMicros;

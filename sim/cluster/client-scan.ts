@@ -20,7 +20,7 @@ interface Page {
 /** Asks any node for a page, as clients with a cursor do. Null if it did not answer. */
 export type AskAnyNode = (ask: (service: ClientCalls) => Promise<Page>) => Promise<Page | null>;
 
-/** Reads a range page by page at the instant of the first one, or as one export. */
+/** Reads a range page by page at the read timestamp of the first page, or as one export. */
 export async function scanPages(askAnyNode: AskAnyNode, range: ScanRange, isExport: boolean): Promise<ScanOutcome> {
   const { endKey, pageLimit } = range;
   const items: ScanItem[] = [];
@@ -54,8 +54,8 @@ function rangeOf(startKey: string, endKey: string | null, at: number | null): Sc
 }
 
 /**
- * Reads the range as lines, and counts it at the same timestamp. The checkers of scans judge the
- * lines, and the count must be theirs.
+ * Reads the range as lines, and counts it at the same timestamp. The checkers of scans judge the lines, and the count
+ * must equal their number.
  */
 async function readExport(service: ClientCalls, range: ScanOptions): Promise<Page> {
   const lines = new ByteWriter(1024);

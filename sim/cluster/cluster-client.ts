@@ -9,18 +9,18 @@ export interface BatchEntry {
 
 export interface ScanRange {
   readonly startKey: string;
-  /** Null for no end. */
+  /** Null for a range without an upper bound. */
   readonly endKey: string | null;
   /** A revision to read at; null for an instant that the cluster chooses. */
   readonly at: number | null;
-  /** Items a page. */
+  /** The maximum number of items in a page. */
   readonly pageLimit: number;
 }
 
 export type ScanOutcome =
   /**
-   * All pages were read at one revision. `coveredTo` is the end of the range. If later pages
-   * failed, it is where the others end, exclusive.
+   * All pages were read at one revision. `coveredTo` is the end of the range. If later pages failed, it is the
+   * exclusive end of the pages that were read.
    */
   | {
       readonly kind: 'snapshot';

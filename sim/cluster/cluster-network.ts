@@ -10,11 +10,13 @@ import type { SimMachine } from '../sim-machine.js';
 import type { SwarmLimits } from './swarm.js';
 
 const SHORTEST_DELAY_MS = 0.1;
-/** Each cut takes time; windows cut as well. */
+/**
+ * The probability that a chunk is split. It is low, because each split takes time, and flow control splits chunks too.
+ */
 const CUT_PROBABILITY = 0.1;
-/** Time-outs of elections are a fifth of those of production. */
+/** Parts are small, because election timeouts are a fifth of those in production. */
 const MAX_PART_BYTES = 16 * 1024;
-/** What a message has beside the payload of its entries. */
+/** The size of a message without the payloads of its entries. */
 const FIELDS_BYTES = 256;
 
 export interface NetworkWeather {
@@ -28,16 +30,16 @@ export const FINE_WEATHER: NetworkWeather = { longestDelayMs: 2, lossProbability
 export interface ClusterNetworkOptions {
   readonly scheduler: Scheduler;
   readonly prng: Prng;
-  /**
-   * Raft's messages are lost, come twice and overtake each other before they reach a connection.
-   */
+  /** Raft messages are dropped, duplicated and reordered before they reach a connection. */
   readonly hasMessageFaults: boolean;
   readonly limits: SwarmLimits;
   readonly maxEntryBytes: number;
   readonly maxAppendBytes: number;
-  /** Of all clients' calls at a time. */
+  /** The total size of the calls that all clients can have in flight. */
   readonly callsBytes: number;
-  /** The round trip between two nodes, beside the weather. Null leaves their link as it is: by default in one rack. */
+  /**
+   * The round-trip time between two nodes, without faults. Null keeps their link unchanged, by default as in one rack.
+   */
   readonly roundTripMs?: ((a: string, b: string) => number | null) | undefined;
 }
 
@@ -51,11 +53,14 @@ export class ClusterNetwork {
   readonly #options: ClusterNetworkOptions;
   readonly #prng: Prng;
   readonly #weather: NetworkWeather = { ...FINE_WEATHER };
-  /** How often the weather has changed. Also a short storm can stop a connection for seconds. */
+  /**
+   * How often the weather (the loss and delay on all links) has changed. Even a short storm can stall a connection for
+   * seconds.
+   */
   weathers = 0;
-  /** Pairs of nodes. */
+  /** The pairs of nodes that have had a half-open connection. */
   readonly #halfOpen = new Set<string>();
-  /** Whose processes the connections belong to. */
+  /** The machine of each node, whose process owns the node's connections. */
   readonly #machines = new Map<string, SimMachine>();
   #lostMessages = 0;
 
@@ -102,12 +107,12 @@ export class ClusterNetwork {
     }
   }
 
-  /** It has ended, or the whole machine has: then nobody is told. */
+  /** The node's process has ended. After a power loss, its peers are not notified. */
   detach(nodeId: string, end: 'power-loss' | 'exit'): void {
     this.streams.crashHost(nodeId, end === 'exit' ? 'reset' : 'hang');
   }
 
-  /** What the first sends to the second does not arrive. */
+  /** Drops all traffic in one direction. */
   cut(from: string, to: string): void {
     this.streams.cutLink(from, to);
   }
@@ -116,7 +121,7 @@ export class ClusterNetwork {
     this.streams.healLink(from, to);
   }
 
-  /** The first forgets its connections to the second, which finds out only after some silence. */
+  /** Leaves connections half-open: `host` forgets them, and `other` notices only after a period of silence. */
   forgetConnections(host: string, other: string): void {
     this.streams.forgetConnections(host, other);
     this.#halfOpen.add(pairOf(host, other));
@@ -127,7 +132,7 @@ export class ClusterNetwork {
     return this.#halfOpen.delete(pairOf(a, b));
   }
 
-  /** Whether what the first sends reaches the second whole and as soon as in fine weather. */
+  /** Whether the link delivers without loss or extra delay. */
   isPlain(from: string, to: string): boolean {
     const { lossProbability, longestDelayMs } = this.#weather;
     if (lossProbability > 0 || longestDelayMs > FINE_WEATHER.longestDelayMs) return false;
@@ -140,7 +145,7 @@ export class ClusterNetwork {
   change(weather: Partial<NetworkWeather>): void {
     this.weathers++;
     Object.assign(this.#weather, weather);
-    // Else it is that of single messages.
+    // With message faults, the weather applies to single messages instead of links.
     if (!this.#options.hasMessageFaults) this.#changeLinks();
   }
 
@@ -160,8 +165,7 @@ export class ClusterNetwork {
   }
 
   /**
-   * Harsher to Raft than a connection is: each message may be lost, come twice, or come late, so
-   * that others overtake it.
+   * Wraps the transport so that it drops, duplicates and reorders Raft messages, which a real connection would not do.
    */
   carry(machine: SimMachine, transport: RaftTransport): RaftTransport {
     if (!this.#options.hasMessageFaults) return transport;
@@ -171,7 +175,7 @@ export class ClusterNetwork {
       send: (to, message) => {
         const { lossProbability, duplicateProbability, longestDelayMs } = this.#weather;
         const copies = prng.chance(duplicateProbability) ? 2 : 1;
-        // What is in the message now is what travels: the sender may use its memory again.
+        // The message is copied, because the sender may reuse its memory.
         const travelling = structuredClone(message);
         for (let i = 0; i < copies; i++) {
           if (prng.chance(lossProbability)) {
@@ -192,10 +196,7 @@ export class ClusterNetwork {
     };
   }
 
-  /**
-   * As small as they can be with the largest append, or one call of each client, still finding room
-   * in an empty queue.
-   */
+  /** The smallest limits at which an empty queue still holds the largest append, or one call of each client. */
   get peerLimits(): Partial<PeerLimits> {
     const { callsBytes, limits, maxAppendBytes, maxEntryBytes } = this.#options;
     const largestBytes = Math.max(maxAppendBytes + maxEntryBytes, callsBytes) + FIELDS_BYTES;
@@ -207,13 +208,13 @@ export class ClusterNetwork {
       partBytes: Math.min(limits.windowBytes, MAX_PART_BYTES),
       maxBulkBufferedBytes: limits.windowBytes,
       maxRequests: limits.requestsUnderWay,
-      // In a rack, bad weather is a fault that timeouts must meet unprepared.
+      // Within one rack, network delays are faults, so timeouts must not adapt to them.
       ...(this.#options.roundTripMs === undefined && { nearMs: Infinity }),
     };
   }
 }
 
-/** A synchronous write may be where the machine ends. */
+/** The machine may lose power during a synchronous write. */
 function untilPowerFails({ disk }: SimMachine, call: () => void): void {
   try {
     call();

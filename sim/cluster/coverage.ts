@@ -1,4 +1,4 @@
-// The situations that a long campaign should reach. Its runs show nothing about one that they have missed.
+// The situations that a long campaign should reach. A campaign proves nothing about a situation that it has missed.
 
 import { DETOURS, FAILPOINTS } from '../../src/base/failpoints.js';
 import type { Feature, Features } from './features/features.js';

@@ -13,13 +13,13 @@ export interface PlannedFault<Kind extends string = string> {
 }
 
 const SHORT_MS = 50;
-/** Some within an election's time, most longer. */
+/** Upper bounds for the duration of a fault. Some faults are shorter than an election, and most are longer. */
 const SCALES_MS = [SHORT_MS, 500, 3000, 10_000];
-/** If faults come more often than this, long ones would leave no node to ask. */
+/** If faults are more frequent than this, long faults would leave no node available. */
 const OFTEN_MS = 200;
 const SCALES_OF_MANY_MS = [SHORT_MS, 200, 1000];
 
-/** Comes first, for it takes as long as all the others. */
+/** This fault is planned first, because it lasts as long as all the others together. */
 const LONGEST: Fault = 'long-pause';
 
 /** The faults in the first `durationMs` of a run, in order of time. All are undone by then. */

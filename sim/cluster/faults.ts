@@ -21,12 +21,12 @@ import type { SimCluster } from './sim-cluster.js';
 import type { Fault } from './swarm.js';
 
 const DAY_MS = 86_400_000;
-/** Of a cluster that grows. */
+/** The maximum size of a cluster that grows. */
 const MAX_NODES = 9;
 
 const LONGEST_BACKLOG_MS = 1000;
 
-/** Causes each fault. The result undoes it. */
+/** The function that injects each fault. It returns a function that undoes the fault. */
 const INFLICT: Partial<Record<Fault, Inflict>> = {
   kill: (cluster, prng) => stop(cluster, prng, 'exit'),
   'power-loss': (cluster, prng) => (prng.chance(0.5) ? stop(cluster, prng, 'power-loss') : failInAWrite(cluster, prng)),
@@ -67,7 +67,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     if (leader === undefined) return null;
     const others = cluster.names.filter((name) => name !== leader.name);
     if (prng.chance(0.5)) return cutPairs(cluster, [leader.name], others);
-    // The others still hear it, so it has to notice by itself that nobody answers.
+    // The followers still hear the leader, so the leader itself must notice that it gets no replies.
     for (const other of others) cluster.network.cut(other, leader.name);
     return () => others.forEach((other) => cluster.network.heal(other, leader.name));
   },
@@ -92,7 +92,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
   'narrow-link': (cluster, prng) => {
     const [from, to] = shuffled(prng, cluster.names) as [string, string];
     const streams = cluster.network.streams;
-    // What is on its way when the link heals still takes its time.
+    // Bytes that are in flight when the link heals still arrive at the slow rate.
     const slowest = streams.windowBytes / LONGEST_BACKLOG_MS;
     streams.setLink(from, to, { bytesPerMs: Math.max(slowest, prng.pick([2, 20, 200])) });
     return () => streams.setLink(from, to, { bytesPerMs: Infinity });
@@ -107,7 +107,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     const isSmall = cluster.names.length <= 2;
     const host = isSmall ? (cluster.wrongClock ??= prng.pick([...cluster.hosts])) : prng.pick([...cluster.hosts]);
     const jumpMs = prng.pick([-DAY_MS, -5000, -200, 200, 5000, DAY_MS]);
-    // A node alone follows its clock. It remembers writes that clients repeat for a day and an hour.
+    // A single node follows its own clock, and deduplicates retried writes for only 25 hours.
     const isTooFar = jumpMs === DAY_MS && cluster.names.length === 1 && cluster.hasLeapt;
     if (jumpMs === DAY_MS) cluster.hasLeapt = true;
     host.machine.clock.jumpWall(isTooFar ? 5000 : jumpMs);
@@ -126,7 +126,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     host.mayFail = true;
     const { disk } = host.machine;
     disk.capacityBytes = disk.usedBytes + prng.pick([0, 5000, 100_000]);
-    // A start in between takes the capacity over to the next machine.
+    // After a restart, the host's new machine has inherited the reduced capacity.
     return () => void (host.machine.disk.capacityBytes = Infinity);
   },
   'disk-error': (cluster, prng) => {
@@ -138,8 +138,8 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
   },
   'slow-log': (cluster, prng) => slowDownLog(prng.pick([...cluster.hosts]), prng.pick([50, 300, 1000])),
   'flipped-disk-byte': (cluster, prng) => {
-    // Only one node's disk may lose data, as data that two of three disks have lost are gone. After
-    // a node has left there may be only two voters.
+    // Only one disk may lose data, because Raft cannot recover what two of three disks have lost. After a node has
+    // left, there may be only two voters.
     if (cluster.hasLostDisk || !cluster.hasAllVoters) return null;
     const host = (cluster.damaged ??= prng.pick([...cluster.hosts]));
     if (host.isDown || host.flipped !== null) return null;
@@ -154,7 +154,7 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     const heir = raft?.progress.find(({ caughtUp }) => caughtUp);
     if (heir === undefined) return null;
     raft!.transferLeadership(heir.id);
-    // The heir stops before it can take over.
+    // The transferee is paused before it can take over.
     const events = cluster.hosts.find(({ name }) => name === heir.nodeId)?.machine.events;
     if (events === undefined || events.isPaused || prng.chance(0.5)) return () => {};
     events.pause();
@@ -197,8 +197,8 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
   'long-pause': pauseForLong,
   // A voter becomes a learner, and then a voter again.
   membership: (cluster, prng) => {
-    // With one voter less, the group may need a damaged one to elect the leader that would repair
-    // it. And one of two voters may have lost its disk a moment ago.
+    // With one voter fewer, the group may need the vote of a damaged replica to elect the leader that would repair it.
+    // Or one of the two remaining voters may just have lost its disk.
     if (cluster.damaged !== null || cluster.hasLostDisk) return null;
     const partition = prng.below(cluster.groups);
     const raft = cluster.leaderOf(partition)?.running?.node.host.groups[partition]!.raft;
@@ -265,7 +265,7 @@ function shuffled(prng: Prng, names: readonly string[]): string[] {
   return names.map(() => left.splice(prng.below(left.length), 1)[0]!);
 }
 
-/** Each damages the disk of the one node whose disk forgets in a run. */
+/** The faults that lose data on a disk. Within a run, they all hit the same node. */
 export const DAMAGES = [
   'flipped-disk-byte',
   'flipped-byte-beside-dead-node',
@@ -274,7 +274,7 @@ export const DAMAGES = [
   'disk-set-back',
 ] as const satisfies readonly Fault[];
 
-/** Does what is planned; resolves when everything is undone. */
+/** Injects the planned faults. Resolves when all are undone. */
 export async function inflict(
   cluster: SimCluster,
   scheduler: Scheduler,

@@ -33,8 +33,8 @@ export class FlippedRecord {
   }
 
   /**
-   * Flips a bit in any record that a later one calls durable, or in the last of these. `tail` means
-   * the record behind them, whose damage looks like a torn write. Null if there is no such record.
+   * Flips a bit in a record that a later record confirms as durable: `any` of them, or the `last`. `tail` selects the
+   * record after those, whose damage looks like a torn write. Returns null if there is no such record.
    */
   static in(disk: SimDisk, prng: Prng, which: 'any' | 'last' | 'tail' = 'any'): FlippedRecord | null {
     const { stated, unstated } = allRecords(disk);
@@ -45,12 +45,12 @@ export class FlippedRecord {
     return flipped;
   }
 
-  /** One for each record that a later one calls durable; none is flipped yet. */
+  /** Prepares a flip for each record that a later record confirms as durable, without applying any. */
   static each(disk: SimDisk, prng: Prng): FlippedRecord[] {
     return allRecords(disk).stated.map((record) => FlippedRecord.#of(record, prng));
   }
 
-  /** Flips a bit in each of two neighbours. Then nothing tells what the first one held. */
+  /** Flips a bit in each of two adjacent records, so that the summary of the first record is lost too. */
   static inNeighbours(disk: SimDisk, prng: Prng): FlippedRecord | null {
     const records = allRecords(disk).stated;
     const at = prng.below(Math.max(1, records.length - 1));

@@ -17,9 +17,9 @@ export interface ClientCalls extends Pick<Service, 'partitionCount' | 'get' | 'w
   openWatch(options: WatchOptions): Promise<ClientWatch>;
 }
 
-/** How a client says who it is. */
+/** The credentials of a client. */
 export interface Pass {
-  /** '' for nobody. */
+  /** Empty for an anonymous client. */
   readonly user: string;
   /** Null for a certificate. */
   readonly login: { readonly number: number; readonly token: string } | null;
@@ -30,7 +30,7 @@ export interface FrontDoorOptions {
   readonly nodeName: string;
   readonly pass: Pass;
   readonly point: () => number;
-  /** What all other nodes know of the rights. */
+  /** The epoch of the users and roles that all other nodes have reached. */
   readonly epochElsewhere: () => number;
   readonly record: (call: AccessCall) => void;
 }
@@ -38,8 +38,8 @@ export interface FrontDoorOptions {
 export const MISSING_RIGHTS: ReadonlySet<string> = new Set(['forbidden', 'unauthenticated']);
 
 /**
- * Where a client comes in: it needs a token or a certificate once authentication is on, as over HTTP and TCP.
- * Tells the checker which calls were carried out, and which were refused.
+ * Authenticates a client's calls as the HTTP and binary ports do: with authentication on, they need a token or a
+ * certificate. Tells the checker which calls were executed, and which were rejected.
  */
 export class FrontDoor implements ClientCalls {
   readonly #options: FrontDoorOptions;
@@ -65,7 +65,7 @@ export class FrontDoor implements ClientCalls {
     const epochElsewhere = this.#options.epochElsewhere();
     const term = raft?.role === 'follower' ? raft.term : -1;
     const answered: Done = (outcome) => {
-      // Whoever follows at the begin and at the end of a call, in one term, has not led meanwhile.
+      // A node that is a follower in the same term at the start and the end of a call has not led in between.
       const isForwarded = term !== -1 && group?.raft === raft && raft?.role === 'follower' && raft.term === term;
       if (!(outcome instanceof CairnError) || outcome.code === 'precondition_failed') {
         this.#record(needs, invoked, false, isForwarded ? epochElsewhere : null);
@@ -91,7 +91,7 @@ export class FrontDoor implements ClientCalls {
       get done() {
         return scan.done;
       },
-      // Who began without a token has to begin anew, so a refusal shows nothing here.
+      // A range that was opened without a token must be reopened, so a rejection proves nothing here.
       read: async (limit, maxBytes, take) => {
         const invoked = this.#options.point();
         await scan.read(limit, maxBytes, take);
@@ -109,7 +109,7 @@ export class FrontDoor implements ClientCalls {
       from: watch.from,
       next: async (): Promise<WatchEvent | null> => {
         const news = await watch.next();
-        // Whoever waits for news must not get them any more once the rights are gone.
+        // A waiting watch must receive no more events after its user has lost the right.
         if (news !== null) this.#record(needs, this.#options.point(), false);
         return news;
       },
@@ -169,7 +169,7 @@ function needsOf(command: Command): readonly Need[] {
   }
 }
 
-/** Patches tell of the value that was there. */
+/** A patch reveals the previous value, so it also needs the right to read. */
 function needsOfOperation({ kind, key }: TxnOperation | Extract<Command, { key: Key }>): readonly Need[] {
   if (kind === 'get') return [needOf('read', key)];
   const write = needOf('write', key);

@@ -15,14 +15,14 @@ export interface Running {
 /** One machine of the cluster and the process on it, if one is up. */
 export class Host {
   readonly name: string;
-  /** As `--zone`, from its next start on. '' is none. */
+  /** The value of `--zone` at the next start. Empty for no zone. */
   zone = '';
   machine: SimMachine;
   running: Running | null = null;
   /** The options of the latest start. */
   options: NodeOptions | null = null;
   isStarting = false;
-  /** Ends the waiting for a start when the process is killed. */
+  /** Stops waiting for a start when the process is killed. */
   endOfLife: () => void = () => {};
   /** The longest that a write to the log takes. */
   logWriteMs = DEFAULT_LOG_WRITE_MS;
@@ -34,18 +34,21 @@ export class Host {
   flipped: FlippedRecord | null = null;
   /** The damage to its tables. */
   damagedTables: DamagedTables | null = null;
-  /** Out of service until the others have shown that they go on without it (`faults/outage.ts`). */
+  /** Out of service until the others have shown that they continue without it (`faults/outage.ts`). */
   isOut = false;
-  /** It was added later, or its disk was lost. So its first start has to join the cluster. */
+  /** The node was added later or has lost its disk, so its first start must join the cluster. */
   isJoiner = false;
   hasJoined = false;
-  /** A start has ended well. Before that, nobody was answered, and the next start makes its log anew. */
+  /** True once a start has succeeded. Until then the node has answered nothing, and each start creates a new log. */
   hasBegun = false;
-  /** It was asked to leave, or has to before it can come back. */
+  /** The node was asked to leave the cluster, or must leave before it can rejoin. */
   isLeaving = false;
-  /** It was removed from the cluster and does not come back. */
+  /** The node was removed from the cluster, and does not return. */
   isGone = false;
-  /** Of the release that is installed. If the node refuses to start with an older one, it gets the newest. */
+  /**
+   * The highest cluster version of the installed release. If an older release refuses to start, the node gets the
+   * newest release.
+   */
   highestVersion: number = HIGHEST_VERSION;
 
   constructor(name: string, machine: SimMachine) {

@@ -77,7 +77,8 @@ export class HotKeys {
 
   async #send(burst: number, slot: number, bySession: boolean, isRepeated: boolean): Promise<void> {
     const name = `hot-${burst}-${slot}`;
-    // The tag sends all of them to one leader, which counts the shared key. Some have a third key.
+    // The placement key sends all transactions to one leader, which counts the uses of the shared key. Some have a
+    // third key.
     const keys = [`{cold-${burst}}${slot}`, ...(slot % 4 === 0 ? [name] : []), `hot-${burst}`];
     const answer = await this.#calls.ask(async ({ service }) => {
       const success = keys.map((key) => ({ ...deletionOf(service.partitionCount, key), condition: null }));

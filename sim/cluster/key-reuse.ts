@@ -12,7 +12,7 @@ const TIMEOUT_MS = 1_000;
 const LONGEST_PAUSE_MS = 300;
 const KINDS = ['put', 'patch', 'delete', 'batch', 'txn'] as const;
 const REQUESTS_OF_KEY = 3;
-/** So many keys are sent once more at the end, and so often if no answer comes. */
+/** How many idempotency keys are sent again at the end, and how many attempts each gets. */
 const REPEATED_KEYS = 12;
 const LAST_ATTEMPTS = 3;
 
@@ -32,9 +32,9 @@ interface Request {
 interface Use {
   readonly name: string;
   readonly requests: readonly Request[];
-  /** Those that got an answer of their own. */
+  /** The requests that were executed, and not rejected for reusing the key. */
   readonly executed: Set<Request>;
-  /** An answer was lost, so a fault may have met one of the requests. */
+  /** A response was lost, so a fault may have hit one of the requests. */
   isUncertain: boolean;
 }
 
@@ -59,7 +59,7 @@ export class KeyReuse {
     this.#running = this.#run();
   }
 
-  /** Asks for lost answers. Throws if two requests with one key were executed. */
+  /** Retries requests whose responses were lost. Throws if two requests with one key were executed. */
   async check(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
@@ -94,7 +94,7 @@ export class KeyReuse {
     }
   }
 
-  /** False if no answer has told whether the request has the key. */
+  /** Resolves with false if no response has shown whether this request owns the idempotency key. */
   async #send(use: Use, request: Request): Promise<boolean> {
     const answer = await this.#calls.ask(({ service }) =>
       write(service, withRetry(commandOf(request, service.partitionCount), use.name)),

@@ -11,7 +11,7 @@ export interface OperatorOptions {
   readonly cluster: SimCluster;
   readonly scheduler: Scheduler;
   readonly prng: Prng;
-  /** The operator waits for an answer so long, and then gives up. */
+  /** How long the operator waits for a response. */
   readonly timeoutMs: number;
 }
 
@@ -25,7 +25,7 @@ export class OperatorCalls {
     this.#options = options;
   }
 
-  /** Null: the node has refused the call, or nobody knows whether it has executed it. */
+  /** Resolves with null if the node has rejected the call, or if the outcome is unknown. */
   async ask<T>(call: (node: Node) => Promise<T>): Promise<T | null> {
     const { cluster, scheduler, prng, timeoutMs } = this.#options;
     const host = prng.pick([...cluster.hosts]);

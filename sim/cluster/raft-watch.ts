@@ -33,35 +33,35 @@ export type News = 'elected' | 'log replaced';
 /** Called in the middle of the event. */
 type OnNews = (news: News, nodeId: string) => void;
 
-/** Is told of each entry that a log gets, also several times. */
+/** Called for each entry that is appended to a log, possibly more than once. */
 export type OnEntry = (groupId: number, entry: Entry, previousTerm: number) => void;
 
-/** Is told of each entry that a replica applies while it runs. Such an entry is committed. */
+/** Called for each entry that a replica applies while it runs. Such an entry is committed. */
 export type OnApplied = (groupId: number, index: number, term: number) => void;
 
 export interface Election {
   readonly node: string;
   readonly groupId: number;
   readonly term: number;
-  /** The leader of the term before had asked this member, or another one, to stand. */
+  /** The leader of the previous term had started a leadership transfer, to this member or to another. */
   readonly isHandedOver: boolean;
 }
 
-/** What was seen of one core last. */
+/** The last observed state of one Raft core. */
 interface Seen {
   readonly group: number;
   readonly name: string;
   readonly raft: Raft;
   term: number;
   leaderTerm: number;
-  /** Leaders give no revision at or below what was read before they were elected. */
+  /** A leader must assign only revisions above the timestamps of all reads before its election. */
   lowestRevision: number;
-  /** 0 if the log is whole. */
+  /** 0 if the log needs no repair. */
   repairIndex: number;
   readonly startTerm: number;
   readonly disk: DiskLog;
   commit: number;
-  /** Terms of the log behind `base`. */
+  /** `terms` holds the terms of the entries after this index. */
   base: number;
   readonly terms: number[];
 }
@@ -73,7 +73,7 @@ interface Seen {
 export class RaftWatch {
   /** Null after a rewind. */
   #invariants: RaftInvariants | null = new RaftInvariants();
-  /** By group and term: the latest instant that a confirmed read was told. */
+  /** The highest timestamp of a confirmed read, by group and term. */
   readonly #readClocks = new Map<number, Map<number, number>>();
   /** The newest core of each member, running or not. */
   readonly #cores = new Map<number, Map<string, Raft>>();
@@ -99,7 +99,10 @@ export class RaftWatch {
     this.#onNews = onNews;
   }
 
-  /** A node has read its disk; nothing has reached it yet. `isFirst`: no start before has ended well. */
+  /**
+   * Call this when a node has recovered from its disk, before it receives any message. `isFirst` means that no earlier
+   * start has succeeded.
+   */
   started(host: GroupHost, log: Log, isFirst: boolean): void {
     const groups = host.allGroups.filter(({ isPresent }) => isPresent);
     if (isFirst) for (const { groupId, raft } of groups) this.#invariants?.neverBegan(groupId, String(raft.id));
@@ -140,9 +143,7 @@ export class RaftWatch {
     };
   }
 
-  /**
-   * A start takes all entries before a commit index in the log as committed. Checks that they are.
-   */
+  /** Recovery treats all entries up to a commit index in the log as committed. This checks that they are. */
   #coverLog(groups: readonly Group[], log: Log): void {
     const watched = new Set(groups.map(({ groupId }) => groupId));
     const written = new Map<number, Map<number, number>>();
@@ -381,7 +382,7 @@ export class RaftWatch {
         this.#invariants?.acknowledged(group, name, message.index);
     }
     for (const message of messages) {
-      // An answer of an earlier term may tell of entries that were replaced before it left.
+      // A reply from an earlier term may acknowledge entries that were replaced before it was sent.
       if (message.term === raft.term && (message.type === 'append_reply' || message.type === 'heartbeat_reply')) {
         mustBeOnDisk(seen, 'Rule sync-before-answer', 'acknowledges', message.index);
       }
@@ -407,13 +408,17 @@ export class RaftWatch {
     this.#invariants?.applied(group, name, { index, term, revision, hash: hashOf(data), keys });
   }
 
-  /** What a leader commits is on the disks of a majority, as far as they have told their cores. */
+  /**
+   * Checks that a committed entry is on the disks of a majority, according to what the disks have reported to their
+   * cores.
+   */
   #isOnQuorum({ group, name, raft }: Seen, index: number): void {
     const { voters, outgoingVoters, joint } = raft.configuration;
     const term = raft.termAt(index);
     const isDurable = (id: MemberId): boolean => {
       const core = this.#coresOf(group).get(String(id));
-      // Entries that it acknowledged and lost count too: it elects no leader without them.
+      // A repairing member counts for the entries that it acknowledged and lost, because it votes for no candidate that
+      // lacks them.
       if (core?.repairing === true) return true;
       if (core === undefined) return false;
       // During the install of a repair, the core counts nothing as durable, although its disk keeps the entries.
@@ -439,7 +444,7 @@ export class RaftWatch {
 }
 
 function mustBeOnDisk({ disk, raft, group, name }: Seen, rule: string, does: string, index: number): void {
-  // Of a compacted entry the core knows no term.
+  // The core does not know the term of a compacted entry.
   const isThere = index <= raft.baseIndex ? index <= disk.lastIndex : disk.has(index, raft.termAt(index));
   if (isThere) return;
   const what = `${does} ${index} of term ${raft.termAt(index)} before its disk has it`;

@@ -33,12 +33,12 @@ export class Reached {
     if (missing.length > 0) throw new Error(`never reached: ${missing.join(', ')}\n${this.table()}`);
   }
 
-  /** By name. */
+  /** The counters, sorted by name. */
   counts(): [string, number][] {
     return [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));
   }
 
-  /** One line a counter, by name. */
+  /** One line for each counter, sorted by name. */
   table(): string {
     const rows = this.counts();
     const width = Math.max(0, ...rows.map(([name]) => name.length));

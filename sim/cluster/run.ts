@@ -36,62 +36,60 @@ import { Workload } from './workload.js';
  * before.
  */
 const HEAL_MS = 5_000;
-/** By then replicas have moved to their place, and leaving nodes have left. */
+/** Within this time all replicas must have moved, and leaving nodes must have left. */
 const REPLACE_MS = 40_000;
-/** How long things go wrong, in virtual time. */
+/** How long faults are injected, in virtual time. */
 export const FAULTS_MS = 8_000;
-/** The faults of attached features have the numbers from here on in the plan. */
+/** The number of the first fault of attached features in the plan. */
 export const FIRST_FEATURE_FAULT = 1001;
-/** A run's calls; many more would take long to check. */
+/** The number of calls in a run. Many more would take too long to check. */
 const CALLS = 1_500;
-/** Clients of documents make the other calls of such a run. */
+/** A run with queries has fewer ordinary calls, because the document clients add their own. */
 const CALLS_BESIDE_QUERIES = 400;
-/** So many seeds apart, each partition is on one node only, if there are three. */
+/** In every nth seed, each partition is on one node only, if there are three. */
 const SINGLE_REPLICAS_EVERY = 5;
-/** So many seeds apart, most calls are transactions over several partitions. */
+/** In every nth seed, most calls are transactions over several partitions. */
 const WIDE_TRANSACTIONS_EVERY = 4;
 const IDEMPOTENCY_KEYS_EVERY = 5;
-/** So many seeds apart, leaders defer messages although clients read on all nodes. */
+/** In every nth seed, leaders defer messages although clients read on all nodes. */
 const ALWAYS_DEFERRING_EVERY = 3;
-/** So many seeds apart, most scans are exports and counts that workers read, unless a backup is kept. */
+/** In every nth seed, most scans are exports and counts that workers read, unless a backup is kept. */
 const EXPORTS_EVERY = 3;
 const LOCKS_EVERY = 3;
-/** So many seeds apart, nodes that restart, are added or lose their disks find the cluster with --discover. */
+/** In every nth seed, nodes that restart, are added or lose their disks find the cluster with --discover. */
 const DISCOVERY_EVERY = 4;
-/** So many seeds apart, the ring of the log is as small as it can be. */
+/** In every nth seed, the ring of the log is as small as it can be. */
 const SMALLEST_RING_EVERY = 7;
-/** Calls to a new leader, some of them before it may answer. */
+/** The number of calls that a new leader gets at once, some before it is ready to serve. */
 const PROBES = 4;
 const PROBE_WITHIN_MS = 12;
 const PROBE_CLIENT = 1000;
 /** A clock may run at half of its speed (`clock-drift`). */
 const SLOWEST_CLOCK = 2;
-/** Seeds the ambushes apart from the rest of the run, which is the same with and without them. */
+/** The seed offset for armed failpoints. With their own generator, they do not change the other choices of a run. */
 const AMBUSH_SEEDS = 2 ** 40;
-/** The same for the choice of transactions. */
+/** The seed offset for the choice of transactions. */
 const TRANSACTION_SEEDS = 2 ** 41;
-/** The same for changes of schemas, and the share of runs that have some. */
+/** The seed offset for changes of schemas, and the share of runs that have some. */
 const SCHEMA_SEEDS = 2 ** 43;
 const SCHEMA_SHARE = 0.3;
-/** The same for changes of users and rights. */
+/** The seed offset for changes of users and rights. */
 const ACCESS_SEEDS = 2 ** 44;
 const ACCESS_SHARE = 0.3;
-/** Of --auth-max-age. The first one is so short that it ends in a run. */
+/** Values of --auth-max-age. The short value can expire within a run. */
 const AUTH_MAX_AGES_MS = [1500, 1500, 60_000];
-/** How much later a node may notice it: it looks each second. */
+/** A node checks that age once a second, so it may notice the expiry this much later. */
 const AUTH_AGE_POLL_MS = 1000;
-/** The same for the client that uses its idempotency keys twice. */
+/** The seed offset for the client that uses its idempotency keys twice. */
 const KEY_REUSE_SEEDS = 2 ** 46;
 const HOT_KEY_SEEDS = 2 ** 47;
 const SALVAGE_SEEDS = 2 ** 39;
-/** The same for further slow readers. */
+/** The seed offset for further slow readers. */
 const SLOW_READER_SEEDS = 2 ** 52;
-/** The same for clients that watch. */
+/** The seed offset for clients that watch. */
 const WATCH_SEEDS = 2 ** 42;
 const WATCH_CLIENT = 2000;
-/**
- * If a fault is not undone so long after all should have ended, it may need the node that is out.
- */
+/** A fault that is not undone this long after its planned end may be waiting for the node that is out of service. */
 const UNDONE_MS = 2_000;
 /** No event of a run takes longer than this in virtual time; a run that waits longer is stuck. */
 const STUCK_MS = 60_000;
@@ -104,9 +102,9 @@ export interface RunOptions {
   readonly untilMs?: number;
   /** Two of three clients that watch have a filter, as they have in all runs with queries. */
   readonly filtersWatches?: boolean;
-  /** Turns features on or off. Each kind of run says what it does about the others. */
+  /** Turns features on or off. Each kind of run has its own defaults for the features that are omitted. */
   readonly features?: Partial<Features>;
-  /** Whether it gets the faults of `drawSlowReaders`. By default not; in a campaign it does. */
+  /** Whether the run gets the faults of `drawSlowReaders`. False by default, and true in a campaign. */
   readonly hasSlowReaders?: boolean;
   /** Whether the source of a run with mirrors is rewound. By default not; in a campaign, `mayRewind` decides. */
   readonly hasRewind?: boolean;
@@ -114,7 +112,7 @@ export interface RunOptions {
 
 export interface RunResult {
   readonly seed: number;
-  /** A hash of all events. It is the same each time. */
+  /** A hash of all events. It is the same in each run of a seed. */
   readonly digest: string;
   readonly swarm: Swarm;
   readonly features: Features;
@@ -128,7 +126,7 @@ export interface RunResult {
   readonly operations: number;
   readonly answered: number;
   readonly virtualMs: number;
-  /** What was broken. */
+  /** The violation, or null if the run has passed. */
   readonly failure: Error | null;
 }
 
@@ -165,7 +163,7 @@ export async function runCluster({
   const etcd = features.etcd ? new EtcdWorkload({ cluster, scheduler, history, prng: etcdDice, slowness: 1 }) : null;
   if (seed % LOCKS_EVERY === 0) etcd?.addLocks(etcdDice.fork());
   history.etcdViews = etcd?.views ?? null;
-  // A key belongs to its user, so it does not last when authentication is turned on.
+  // An idempotency key belongs to its user, so it no longer applies after authentication is turned on.
   cluster.discovery = seed % DISCOVERY_EVERY === 3 ? 'after the first start' : 'never';
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
   cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && !features.backups;
@@ -199,7 +197,7 @@ export async function runCluster({
     ? new SchemaChanges({ cluster, scheduler, prng: schemaDice, history, reached })
     : null;
   const access = accessOf(seed, { cluster, scheduler, history, reached });
-  // A clock that jumps by a day ends the claims.
+  // A clock jump of a day expires the claims on idempotency keys.
   const keyReuse =
     cluster.usesIdempotencyKeys && !swarm.faults.has('clock-jump')
       ? new KeyReuse({ cluster, scheduler, prng: new Prng(KEY_REUSE_SEEDS + seed), reached })
@@ -264,12 +262,12 @@ function accessOf(seed: number, options: Omit<AccessChangesOptions, 'prng'>): Ac
   return changes;
 }
 
-/** What the seed's run is like; `prng` is the seed's. */
+/** Draws the configuration of a seed's run. `prng` is that seed's generator. */
 export function swarmOf(seed: number, prng = new Prng(seed)): Swarm {
   const drawn = asSmallCluster(seed, drawSwarm(prng));
   const isSingle = seed % SINGLE_REPLICAS_EVERY === 0 && drawn.nodes === 3;
   const faults = new Set(drawn.faults);
-  // It needs nodes that come, and the one disk that a run may lose.
+  // A long pause needs nodes that join, and uses up the one disk loss that a run allows.
   if (!faults.has('node-change')) faults.delete('long-pause');
   if (faults.has('long-pause')) for (const fault of DAMAGES) faults.delete(fault);
   // The only replica may be on its way to the damaged disk.
@@ -277,8 +275,7 @@ export function swarmOf(seed: number, prng = new Prng(seed)): Swarm {
   const dice = new Prng(TRANSACTION_SEEDS + seed);
   const isWide = seed % WIDE_TRANSACTIONS_EVERY === 2;
   const { limits } = drawn;
-  // Between nodes, a transaction has several questions at a time. With room for fewer, its keys stay
-  // locked for seconds.
+  // A transaction has several requests in flight between nodes. With a lower limit, its keys stay locked for seconds.
   const requestsUnderWay = Math.max(limits.requestsUnderWay, isWide ? 64 : 16);
   return {
     ...drawn,
@@ -290,7 +287,7 @@ export function swarmOf(seed: number, prng = new Prng(seed)): Swarm {
   };
 }
 
-/** Who does something beside the clients that read and write. Null: nobody does this. */
+/** The actors other than the clients that read and write. An actor is null if the run does not have it. */
 interface Others {
   readonly watchings: readonly Watching[];
   readonly schemas: SchemaChanges | null;
@@ -373,7 +370,7 @@ async function live(
   const isWhole = await scheduler.runUntil(() => cluster.isWhole, HEAL_MS);
   if (!isWhole) throw new Error(`liveness: not every group has a leader ${HEAL_MS} ms after everything was healed`);
   if (schemas !== null) {
-    // Every key must take every value again. That waits for all nodes that had the request.
+    // Every key must accept every value again. This waits for all nodes that received a schema change.
     await scheduler.run(schemas.end(), STUCK_MS);
     healedMs = scheduler.nowMs + healMs;
   }
@@ -430,8 +427,8 @@ async function live(
   if (!(await scheduler.runUntil(knowRights, HEAL_MS))) {
     throw new Error(`liveness: a node does not know the rights of users ${HEAL_MS} ms after its start`);
   }
-  // A node that ends in the middle of a check would never answer it. This wait must be the last: replicas may
-  // move in any other.
+  // A node that ends in the middle of a check would never answer it. This wait must come last, because replicas may
+  // move during any other wait.
   const isQuiet = (): boolean => !cluster.hosts.some(({ isLeaving }) => isLeaving) && areLevel(cluster) && knowRights();
   await scheduler.runUntil(isQuiet, REPLACE_MS);
   await scheduler.run(checkSameState(cluster, workload.keys), STUCK_MS);

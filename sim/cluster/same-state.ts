@@ -7,7 +7,7 @@ import { MAX_REVISION } from '../../src/replication/groups/revision-clock.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import type { SimCluster } from './sim-cluster.js';
 
-/** All nodes are up and have applied all that their leaders have. */
+/** Whether all nodes are up, and have applied all entries of their leaders. */
 export function areLevel({ hosts, groups }: SimCluster): boolean {
   if (hosts.some(({ running }) => running === null)) return false;
   return Array.from({ length: groups }, (_, partition) => {

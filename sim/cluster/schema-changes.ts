@@ -11,7 +11,7 @@ const TIMEOUT_MS = 5_000;
 const LONGEST_PAUSE_MS = 600;
 const RETRY_MS = 50;
 
-/** The numbers of the values, which are like `v12...`. */
+/** These schemas restrict the number in a value such as `v12...`. */
 const SCHEMAS: Readonly<Record<Exclude<SchemaRule, 'any'>, string>> = {
   even: '{"type":"string","pattern":"^v\\\\d*[02468](?:\\\\.|$)"}',
   odd: '{"type":"string","pattern":"^v\\\\d*[13579](?:\\\\.|$)"}',
@@ -25,7 +25,7 @@ export interface SchemaChangesOptions {
   readonly reached: Reached;
 }
 
-/** Somebody who changes the schema of a prefix while others write there. */
+/** An operator who changes the schema of a prefix while clients write under it. */
 export class SchemaChanges {
   readonly #options: SchemaChangesOptions;
   readonly #calls: OperatorCalls;
@@ -58,7 +58,7 @@ export class SchemaChanges {
     }
   }
 
-  /** Asks again until all partitions have the change. */
+  /** Retries until all partitions have the change. */
   async #change(rule: SchemaRule): Promise<void> {
     const { history, scheduler, reached } = this.#options;
     const change: { -readonly [Name in keyof SchemaChange]: SchemaChange[Name] } = {

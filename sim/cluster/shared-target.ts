@@ -18,18 +18,18 @@ import type { Scheduler } from '../ports/scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { Reached } from './reached.js';
 
-/** The least that an operator can choose is longer than a run. */
+/** The retention period. Even the shortest allowed period is longer than a run. */
 export const KEEP = '1h';
 const KEEP_REVISIONS = 3_600_000 * REVISIONS_PER_MS;
 const TROUBLES = ['none', 'none', 'none', 'none', 'slow', 'fails', 'fails-when-done', 'is-full'] as const;
 const LONGEST_TROUBLE_MS = 1500;
 const SLOW_MS = 1000;
 const DEFAULT_MS = 20;
-/** About so many writes apart, the files are remembered. */
+/** The state of the target is saved about once in this many writes. */
 const MOMENT_EVERY = 5;
 const MAX_MOMENTS = 4;
 
-/** So small that a run has many files, and a full backup several parts. */
+/** These limits are so small that a run has many files, and a full backup several parts. */
 export const BACKUP_TUNING: BackupTuning = {
   fileMs: 300,
   quietMs: 1500,
@@ -52,7 +52,7 @@ export const BACKUP_TUNING: BackupTuning = {
   leaseTimeoutMs: 400,
 };
 
-/** The files that all nodes see. Tells of each change. */
+/** The files that all nodes share. The map reports each change. */
 class SharedFiles extends Map<string, Uint8Array> {
   onWrite: () => void = () => {};
   onRemove: (before: readonly Restorable[]) => void = () => {};
@@ -81,7 +81,7 @@ export function hasTwoWriters(files: ReadonlyMap<string, Uint8Array>): boolean {
   return withoutParts(changesOf(listed(files))).some(({ from }, i, all) => i > 0 && from < all[i - 1]!.to);
 }
 
-/** Whether incremental files have become one. */
+/** Whether incremental files have been merged. */
 export function hasMerged(files: ReadonlyMap<string, Uint8Array>): boolean {
   const changes = changesOf(listed(files));
   return !hasTwoWriters(files) && withoutParts(changes).length < changes.length;
@@ -99,9 +99,9 @@ export interface SharedTargetOptions {
 
 /** Where the nodes of a run keep their backup. It is slow, fails, and is full now and then. */
 export class SharedTarget {
-  /** What there was at some moments. If everything burns then, only this is left. */
+  /** Earlier states of the target. Each is all that would remain if the cluster were lost at that moment. */
   readonly moments: ReadonlyMap<string, Uint8Array>[] = [];
-  /** The processes of this machine alone can't reach the target. */
+  /** The one machine that cannot reach the target, or null. */
   cutOff: SimMachine | null = null;
   readonly #options: SharedTargetOptions;
   readonly #files = new SharedFiles();
@@ -134,7 +134,7 @@ export class SharedTarget {
     return (this.#spans ??= spansOf(this.#files));
   }
 
-  /** How the processes on a machine reach it. */
+  /** Returns the backup port for the processes of a machine. */
   of(machine: SimMachine): NonNullable<NodeOptions['backups']> {
     const files = this.#files;
     const openTarget = (): MemoryTarget =>
@@ -162,7 +162,7 @@ export class SharedTarget {
   }
 }
 
-/** Whether a revision can no longer be restored that should be kept. Null, or what is lost. */
+/** Describes the revisions that should be retained but can no longer be restored. Null if there are none. */
 function lostBy(before: readonly Restorable[], after: readonly Restorable[]): string | null {
   const oldest = (before.at(-1)?.to ?? 0) - KEEP_REVISIONS;
   const lost = before.find(({ from, to }) => {

@@ -28,7 +28,7 @@ export async function shrink(failed: RunResult, isOver: () => boolean): Promise<
     untilMs = until;
     return true;
   };
-  // Faults after the violation have no part in it, unless it was found only at the end.
+  // Faults after the violation cannot have caused it, unless it was detected only at the end.
   for (const share of [0.1, 0.25, 0.5, 0.75]) {
     if (isOver() || (await attempt(best.plan, wholeMs * share))) break;
   }

@@ -30,7 +30,7 @@ import type { Reached } from './reached.js';
 const TIMEOUT_MS = 4_000;
 const EXPORT_SHARE = 0.8;
 const PATCHED_SHARE = 0.1;
-/** The share of writes that are sent again when their answer is late, and how late that is at first. */
+/** The share of writes that are retried when their response is late, and the initial timeout. */
 const NAMED_SHARE = 0.5;
 const NAMED_TIMEOUT_MS = [10, 100, 1000];
 const LONGEST_PAUSE_MS = 50;
@@ -46,7 +46,7 @@ interface ReachableCluster {
   rangeStart(startKey: string): string;
 }
 
-/** Asks any node, which sends the call on to who can answer it. */
+/** A client that sends each call to a random node, which forwards the call if necessary. */
 export class SimClient implements ClusterClient {
   readonly #cluster: ReachableCluster;
   readonly #scheduler: Scheduler;
@@ -66,7 +66,7 @@ export class SimClient implements ClusterClient {
 
   put(name: string, value: string, condition: Condition | null, ttlSeconds = 0): Promise<Outcome> {
     const options = { ttlSeconds, condition: storeCondition(condition) };
-    // A merge patch that is no object becomes the value, so it does what a put does.
+    // A merge patch that is not an object becomes the value, so it does what a put does.
     const write = this.#prng.chance(PATCHED_SHARE) ? mergeWhole : put;
     return this.#write(
       (service) => write(service, name, JSON.stringify(value), options),
@@ -203,8 +203,8 @@ export class SimClient implements ClusterClient {
   }
 
   /**
-   * Sends some writes once, and others until they have an answer: those have a name, by which nodes
-   * know them again, as those of the real client.
+   * Sends some writes once, and retries others until they are answered. As with the real client, a retried write
+   * carries an id by which nodes deduplicate it.
    */
   async #persist<T extends { readonly kind: string }>(
     ask: (target: WriteTarget) => Promise<T>,
@@ -219,7 +219,7 @@ export class SimClient implements ClusterClient {
       const leftMs = Math.max(0, endMs - this.#scheduler.nowMs);
       if (running === null) await this.#refused();
       else {
-        // The call after this one may have the slot when the node gets this.
+        // The id is copied, because the next call may reuse the slot before the node receives this call.
         const sent = { ...name };
         const answer = this.#ask(running, (service) => ask(isNamed ? this.#withName(service, sent) : service));
         const late = this.#scheduler.sleep(Math.min(leftMs, timeoutMs)).then(() => ({ kind: 'unknown' }) as const);
@@ -246,7 +246,7 @@ export class SimClient implements ClusterClient {
     return keyed(service, `${Buffer.from(name.client).toString('hex')}-${name.slot}-${name.sequence}`);
   }
 
-  /** Comes to the node as this client's user. */
+  /** Calls the node as this client's user. */
   #ask<T>(running: Running, ask: (service: ClientCalls) => Promise<T>): Promise<T> {
     return arriving(running, () => ask(this.#cluster.enter(running, this.#user)));
   }
@@ -273,7 +273,7 @@ export class SimClient implements ClusterClient {
   }
 }
 
-/** A request reaches the node when that runs; never when it has died by then. */
+/** Delivers a request when the node's process next runs. If the process has died by then, the promise never settles. */
 export function arriving<T>({ machine }: Running, ask: () => Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     machine.events.arrive(() => {

@@ -39,13 +39,14 @@ import { roundTripMs, zoneOf, type ZoneLayout } from './zones/zone-layout.js';
 const REQUEST_TIMEOUT_MS = 2_000;
 const MAX_VALUE_BYTES = 14 * 1024;
 const MAX_ENTRY_BYTES = 16 * 1024;
-/** What an operation of a batch has beside its value, and a batch beside its operations. */
+/** The overhead of an operation beyond its value, and of a batch beyond its operations. */
 const OPERATION_BYTES = 64;
 const BATCH_BYTES = 128;
 /** The cluster map is an entry too. */
 const MAP_BYTES = 2048;
 /**
- * For all leaders of a node. A link of 500 bytes/ms needs longer for this than an election timeout.
+ * The limit for all leaders of a node together. At 500 bytes/ms, sending this much takes longer than an election
+ * timeout.
  */
 export const MAX_UNCOMMITTED_BYTES = 1024 * 1024;
 /** The user of clients that must not be refused. */
@@ -55,7 +56,7 @@ export const DATA_DIR = '/data';
 const TINY_PIECES = { ownKeys: 1, outputBytes: 2500, summaryBytes: 200, maxPieceBytes: 8000 };
 const PORT = 9091;
 const DEAD_AFTER_MS = 3000;
-/** Of an append, for each entry that one may have. */
+/** The byte limit of an append is its entry limit times this. */
 const APPEND_BYTES_PER_ENTRY = 500;
 
 /** How far ahead of time the durable bound of a node's clock may be. */
@@ -68,20 +69,20 @@ const MIN_NODES = 3;
 const FASTEST_CLOCK = 2;
 /** After this time a supervisor restarts a process that ended by itself. */
 const SUPERVISOR_MS = 300;
-/** Why a node may refuse its damaged log: a vote is lost, or nothing says that none is. */
+/** The errors with which a node may reject its damaged log: a vote is lost, or may be lost. */
 const LOST_VOTE = /a vote is lost|expected a valid record|all that its only voter has written/;
 
-/** Why a node with a new disk may not come back yet. */
+/** The error for a node with a new disk whose old member has not been removed yet. */
 const OLD_PLACE = /had another data directory/;
 
-/** Why an older release may not start. */
+/** The errors with which an older release may refuse to start. */
 const OLD_RELEASE = /has data format|can run cluster version/;
 
-/** What a cluster needs whose clients also write documents and ask about them (queries/). */
+/** The setup of a cluster whose clients also write and query documents (queries/). */
 export interface QuerySetup {
   /** The ranges of other clients begin here, as their checkers know no documents. */
   readonly firstOrdinaryKey: string;
-  /** An entry has so much more room. */
+  /** The extra room in an entry for index rows. */
   readonly indexRowBytes: number;
   readonly buildStepKeys: number;
   readonly queryStepKeys: number;
@@ -100,7 +101,7 @@ export interface ClusterKeys {
 export interface SiteSetup {
   /** The names of its nodes begin with this instead of `n`. */
   readonly name: string;
-  /** That of the first cluster, which makes its own. */
+  /** The network of the first cluster. Undefined for the first cluster, which creates the network. */
   readonly network: ClusterNetwork | undefined;
   /** How far all its wall clocks are ahead. */
   readonly skewMs: number;
@@ -147,7 +148,7 @@ export class SimCluster {
   hasCopy = false;
   /** As --auth-max-age. */
   authMaxAgeMs = 60_000;
-  /** What a client gets that comes to the node as this user. */
+  /** Returns the node's API, authenticated as this user. */
   enter: (running: Running, user: string) => ClientCalls = ({ node }) => node.service;
   /** What the feeds of a process deliver to. Null: the nodes have no feeds. */
   feeds: ((machine: SimMachine) => { readonly sinks: Sinks; readonly tuning?: Partial<FeedTuning> }) | null = null;
@@ -156,11 +157,11 @@ export class SimCluster {
   backupTuning: BackupTuning;
   /** Null: the nodes don't encrypt. */
   keys: ClusterKeys | null = null;
-  /** There are users, so nodes refuse requests when they can't hear of changes of rights. */
+  /** There are users, so a node rejects requests when it cannot refresh their rights. */
   hasUsers = false;
-  /** Since when the administrator has a login that counts; Infinity without one. */
+  /** The time since which the administrator has had a valid login, or Infinity. */
   loggedInMs = -Infinity;
-  /** Must `look` whenever a clock was moved. */
+  /** Call its `look` method whenever a clock is changed. */
   readonly clocks: ClockCeiling;
   readonly #scheduler: Scheduler;
   readonly #prng: Prng;
@@ -178,11 +179,10 @@ export class SimCluster {
   readonly #reached: Reached;
   readonly #watch: RaftWatch;
   #lastReplaced: string | null = null;
-  /** Messages are dropped now and then though the links carry them. */
+  /** Send queues sometimes drop messages, although the links work. */
   hasFullQueues = false;
   /**
-   * Makes clients ask the node at once. Called when it was just elected, in the middle of that, or
-   * has just woken.
+   * Makes clients call the node immediately. Called while the node becomes a leader, or when it resumes after a pause.
    */
   probe: (node: string, withinMs?: number) => void = () => {};
 
@@ -215,7 +215,7 @@ export class SimCluster {
       },
     );
     this.#hosts = this.#founders.map((name) => this.#newHost(name));
-    // A clock may be set back before anybody asks.
+    // The clocks are recorded now, because a fault may set one back before the first check.
     this.clocks.look();
     this.network = options.site?.network ?? this.#makeNetwork();
   }
@@ -254,7 +254,7 @@ export class SimCluster {
     return longestBatch * (longestValueBytes + OPERATION_BYTES) + BATCH_BYTES;
   }
 
-  /** No more than the clients need, so that queues between nodes can be small. */
+  /** Entries are only as large as the clients need, so that the queues between nodes can be small. */
   get #maxEntryBytes(): number {
     return Math.min(MAX_ENTRY_BYTES, this.#longestCallBytes + MAP_BYTES + (this.#queries?.indexRowBytes ?? 0));
   }
@@ -283,7 +283,7 @@ export class SimCluster {
     return this.hosts.find(({ name }) => name === this.#lastReplaced);
   }
 
-  /** Is told of each new leader. */
+  /** Registers a listener for each new leader. */
   watchElections(hear: (election: Election) => void): void {
     this.#watch.onElection = hear;
   }
@@ -310,7 +310,7 @@ export class SimCluster {
     return this.#swarm.faults.has('clock-drift') ? FASTEST_CLOCK : 1;
   }
 
-  /** Of the logs. */
+  /** The size of a log segment. */
   get segmentBytes(): number {
     return Math.max(64 * 1024, this.#swarm.limits.logSegmentSizeBytes);
   }
@@ -351,7 +351,7 @@ export class SimCluster {
       : { cluster: this.#founders.map(addressOf), join: [], partitions: groups, replicationFactor };
     const discovers = this.discovery === 'always' || (this.discovery !== 'never' && (host.hasBegun || host.isJoiner));
     const discovering = { cluster: [], join: [], partitions: groups, replicationFactor };
-    // An answer fits in an empty queue, as those to other calls do.
+    // A page must fit in an empty send queue, like any other response.
     const pageBytes = Math.ceil(this.#maxEntryBytes / 4);
     const feeds = this.feeds?.(machine);
     // Every second node has a block reader, and a cache so small that its memory is reused all the time.
@@ -402,8 +402,7 @@ export class SimCluster {
       },
       tuning: {
         onRecovered: (groups, log) => {
-          // Else entries would be read back from the log's segments wherever a snapshot could be
-          // needed.
+          // Otherwise leaders would read old entries from the log's segments, and would not send snapshots.
           if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) log.readEntries = () => Promise.resolve(null);
           this.#watch.started(groups, log, !host.hasBegun);
         },
@@ -445,7 +444,7 @@ export class SimCluster {
     this.#site?.onRunning(host, host.running);
   }
 
-  /** The node's groups are open. Whoever was killed or removed meanwhile goes no further. */
+  /** Called when the node's groups are open. The start goes no further if the node was killed or removed meanwhile. */
   #opened(host: Host, machine: SimMachine, node: LocalNode): Promise<void> | void {
     const isRemoved = !node.host.meta.isPresent && node.host.meta.lastMemberId !== 0;
     if (host.machine === machine && isRemoved) this.#removed(host);
@@ -491,7 +490,7 @@ export class SimCluster {
     host.machine = host.machine.next(this.#prng.fork(), disk);
   }
 
-  /** Copies all disks at one instant. The result puts the copies back, for which all nodes must be down. */
+  /** Copies all disks at one instant. Returns a function that restores the copies, for which all nodes must be down. */
   copyDisks(prng: Prng): () => void {
     const copies = this.hosts.map((host) => ({ host, disk: host.machine.disk.crashImage(prng) }));
     this.hasCopy = true;
@@ -643,7 +642,7 @@ export class SimCluster {
     host.endOfLife();
   }
 
-  /** Adds up what the node has done. */
+  /** Adds the node's statistics to the coverage counters. */
   #count({ node }: Running): void {
     const { engine, host, timestamps, parts, scanPool, peers, service, transactions, indexes, queries } = node;
     const { flushedTables, compactions } = engine.stats();
@@ -716,7 +715,7 @@ export class SimCluster {
   get hasAllVoters(): boolean {
     const groups = this.hosts.flatMap(({ running }) => running?.node.host.groups ?? []);
     const replicas = Math.min(this.#swarm.replicationFactor, this.hosts.length);
-    // One of an even number may be a learner.
+    // With an even number of replicas, one may be a learner.
     const most = replicas % 2 === 0 ? replicas - 1 : replicas;
     return groups.every(({ isPresent, raft }) => {
       const { voters, joint } = raft.configuration;

@@ -1,6 +1,6 @@
 import type { Fault, Swarm } from './swarm.js';
 
-/** Every twelfth seed has a cluster of one or two nodes, if streams join them. */
+/** Every twelfth seed has a cluster of one or two nodes. */
 const SMALL_EVERY = 12;
 
 /** Faults come at least this often, so that a clock jumps in most of these runs. */

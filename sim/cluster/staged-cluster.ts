@@ -13,7 +13,7 @@ import type { ZoneLayout } from './zones/zone-layout.js';
 
 const LIMIT_MS = 120_000;
 
-/** Limits that no test reaches unless it makes one small: nothing is flushed, cut or refused. */
+/** Limits so large that nothing is flushed, split or rejected, unless a test lowers them. */
 export const ROOMY: Swarm['limits'] = {
   memtableSizeBytes: 64 * 1024,
   logSegmentSizeBytes: 64 * 1024,
@@ -119,10 +119,7 @@ export class StagedCluster {
     }
   }
 
-  /**
-   * Has the node give its data away and leave the cluster. Asks again until somebody leads the
-   * cluster map.
-   */
+  /** Removes the node from the cluster after its data has moved. Retries until the meta group has a leader. */
   async leave(host: Host): Promise<void> {
     const { cluster } = this;
     for (let tries = 0; tries < 60; tries++) {

@@ -10,8 +10,8 @@ export interface StrikeWorld {
 }
 
 /**
- * A fault that hits a node at a place, in the middle of its code. Resolves when it is undone, which
- * takes at most `leftMs` and the node's start.
+ * A fault that hits a node at a failpoint. Resolves when the fault is undone, which takes at most `leftMs` plus the
+ * time of a restart.
  */
 export type Strike = (world: StrikeWorld, host: Host, prng: Prng, leftMs: number) => Promise<void>;
 
@@ -19,18 +19,18 @@ export type Strike = (world: StrikeWorld, host: Host, prng: Prng, leftMs: number
 const OUTAGES_MS = [20, 300, 1000];
 const LONGEST_DOWN_MS = 500;
 /**
- * Messages that have left the node by then still arrive. Writes that are not on its disk are lost.
+ * Delays before a power loss. Messages that were sent by then still arrive, and writes that were not synced are lost.
  */
 const SOON_MS = [0.5, 5, 30];
 const SLOW_WRITES_MS = [20, 200];
 /** How far behind clocks may be after a power cut. */
 const BEHIND_MS = [0, 200, 5000];
 const POLL_INTERVAL_MS = 3;
-/** Shorter than an election timeout. For so long the replaced leader believes to lead. */
+/** How long a replaced leader still believes that it leads. This is shorter than an election timeout. */
 const SHORT_REIGN_MS = 40;
 const LONGEST_REIGN_MS = 1000;
 
-/** The process ends right there. */
+/** The process exits at the failpoint. */
 const exit: Strike = (world, host, prng, leftMs) => end(world, host, 'exit', prng, leftMs);
 
 const losePower: Strike = (world, host, prng, leftMs) => end(world, host, 'power-loss', prng, leftMs);
@@ -42,7 +42,7 @@ const losePowerSoon: Strike = async (world, host, prng, leftMs) => {
   if (host.machine === machine) await end(world, host, 'power-loss', prng, leftMs);
 };
 
-/** The log's writes take long from now on, and the power fails while one is under way. */
+/** The log's writes take long from now on, and the power fails while one is in progress. */
 const losePowerBehindSlowWrites: Strike = async (world, host, prng, leftMs) => {
   const { machine } = host;
   const writeMs = prng.pick(SLOW_WRITES_MS);
@@ -53,8 +53,8 @@ const losePowerBehindSlowWrites: Strike = async (world, host, prng, leftMs) => {
 };
 
 /**
- * Pauses the process after this event. When it goes on, it reads the calls of clients together with
- * the messages of its peers.
+ * Pauses the process after this event. When it resumes, it reads the calls of clients together with the messages of its
+ * peers.
  */
 const pause: Strike = async ({ cluster, scheduler }, host, prng, leftMs) => {
   const { events } = host.machine;
@@ -109,8 +109,8 @@ const loseAllPower: Strike = async ({ cluster, scheduler }, _host, prng, leftMs)
 };
 
 /**
- * Pauses a leader until another node leads in its place. When it goes on, it hears nobody, does not
- * know that it was replaced, and answers clients. A moment later it gets the leadership back.
+ * Pauses a leader until another node is elected. The old leader resumes cut off from its peers, and answers clients
+ * without knowing that it was replaced. A moment later it gets the leadership back.
  */
 const depose: Strike = async ({ cluster, scheduler }, _host, prng, leftMs) => {
   const partition = prng.below(cluster.groups);
@@ -135,7 +135,7 @@ const depose: Strike = async ({ cluster, scheduler }, _host, prng, leftMs) => {
   events.resume(false, prng);
   await scheduler.sleep(Math.min(restMs(), SHORT_REIGN_MS));
   for (const other of others) healLinks(cluster, former.name, other);
-  // The former leader believes to lead until it hears of the heir.
+  // The former leader believes that it leads until it hears from its successor.
   for (let reigning = heir(); reigning !== undefined && restMs() > 0; reigning = heir()) {
     const raft = reigning.running!.node.host.groups[partition]!.raft;
     const member = raft.progress.find(({ nodeId }) => nodeId === former.name);

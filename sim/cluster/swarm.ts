@@ -59,19 +59,19 @@ export type CallKind = (typeof CALLS)[number] | (typeof TRANSACTION_CALLS)[numbe
 /** With this value followers that are behind get snapshots, whatever the log still holds. */
 export const MIN_KEPT_ENTRIES = 5;
 
-/** So small that flushes, new segments, snapshots and full windows come all the time. */
+/** These limits are so small that flushes, new segments, snapshots and full windows occur constantly. */
 export interface SwarmLimits {
   readonly memtableSizeBytes: number;
   readonly logSegmentSizeBytes: number;
-  /** About so many applied entries stay in memory for followers that are behind. */
+  /** About this many applied entries stay in memory for followers that are behind. */
   readonly snapshotAfterEntries: number;
-  /** Of appends to one follower. */
+  /** The limit on unacknowledged appends to one follower. */
   readonly inFlightBytes: number;
   readonly sendQueueBytes: number;
   readonly windowBytes: number;
   readonly entriesPerMessage: number;
   readonly historyWindowMs: number;
-  /** To one node, from one node or waiting for a leader; more are refused. */
+  /** The limit on requests to one node, from one node, or waiting for a leader. Further requests are rejected. */
   readonly requestsUnderWay: number;
   /** How long leaders defer nothing after a read on another node. Default: as in production. */
   readonly readersStayMs?: number;
@@ -80,7 +80,7 @@ export interface SwarmLimits {
 export interface WorkloadShape {
   readonly clients: number;
   readonly keys: number;
-  /** How often each call comes, relative to the others; those left out do not come. */
+  /** The relative frequency of each kind of call. Omitted kinds never occur. */
   readonly calls: ReadonlyMap<CallKind, number>;
   /** The share of calls that go to one key. */
   readonly hotShare: number;
@@ -96,9 +96,9 @@ export interface WorkloadShape {
 export interface Swarm {
   readonly nodes: number;
   readonly groups: number;
-  /** On so many nodes each group is. */
+  /** The number of nodes that store each group. */
   readonly replicationFactor: number;
-  /** Raft's messages are lost, come twice and overtake each other, not only whole connections. */
+  /** Single Raft messages are dropped, duplicated and reordered, in addition to the faults of whole connections. */
   readonly hasMessageFaults: boolean;
   readonly faults: ReadonlySet<Fault>;
   /** The mean time between two faults. */
@@ -108,21 +108,20 @@ export interface Swarm {
 }
 
 /**
- * One seed's configuration. Each leaves out about half of the faults and some kinds of calls (Groce
- * et al., "Swarm testing"). With all of them, frequent ones would hide what only a few together
- * reach.
+ * One seed's configuration. Each leaves out about half of the faults and some kinds of calls (Groce et al., "Swarm
+ * testing"). If all were enabled, the frequent ones would hide states that only a small combination reaches.
  */
 export function drawSwarm(prng: Prng): Swarm {
   const nodes = prng.chance(0.8) ? 3 : 5;
   const groups = prng.pick([1, 1, 2, 4, 8]);
   const hasMessageFaults = prng.chance(0.4);
-  // Of its own, so that one more kind of fault leaves the rest of a seed as it was.
+  // Faults have their own generator, so that adding a kind of fault does not change the rest of a seed's run.
   const faultDice = prng.fork();
   const faults = new Set(FAULTS.filter(() => faultDice.chance(0.5)));
   return {
     nodes,
     groups,
-    // A node that leaves needs one that takes its place.
+    // A node can leave only if a spare node can take its replicas.
     replicationFactor: hasMessageFaults && !faults.has('node-change') ? nodes : 3,
     hasMessageFaults,
     faults,
@@ -145,7 +144,7 @@ export function drawSwarm(prng: Prng): Swarm {
 function drawWorkload(prng: Prng): WorkloadShape {
   const calls = new Map<CallKind, number>();
   for (const kind of CALLS) if (prng.chance(0.7)) calls.set(kind, prng.between(1, 5));
-  // Without a read and a write nothing can be found.
+  // The checkers need at least one kind of read and one kind of write.
   if (!calls.has('put') && !calls.has('batch')) calls.set('put', 3);
   if (!calls.has('get') && !calls.has('scan')) calls.set('get', 3);
   return {
@@ -172,7 +171,7 @@ export function withTransactions(shape: WorkloadShape, prng: Prng): WorkloadShap
   return { ...shape, calls };
 }
 
-/** Clients that meet in a few keys of several partitions, mostly with transactions. */
+/** A workload, mostly of transactions, whose clients contend for a few keys in several partitions. */
 export function mostlyTransactions(shape: WorkloadShape, prng: Prng): WorkloadShape {
   const calls = new Map<CallKind, number>([
     ['get', 3],

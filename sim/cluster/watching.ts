@@ -18,7 +18,7 @@ import type { SimCluster } from './sim-cluster.js';
 
 const TIMEOUT_MS = 3_000;
 const LONGEST_BACK_OFF_MS = 100;
-/** A client that reads slowly waits up to so long between two parts. */
+/** The longest pause of a slow client between two reads. */
 const LONGEST_PAUSES_MS = [0, 0, 20, 700];
 /** Values are strings such as `v17`. Each filter matches some of the values that follow each other. */
 export const FILTERS: string[] = [
@@ -43,8 +43,8 @@ export interface WatchingOptions {
 type Story = { -readonly [Name in keyof Watched]: Watched[Name] } & { readonly events: WatchedEvent[] };
 
 /**
- * A client that follows a range as the real one does: it goes on at another node behind what it was
- * told, and begins anew if the history is gone.
+ * A client that watches a range as the real client does: it resumes on another node after the last revision that it
+ * received, and starts over if the history is gone.
  */
 export class Watching {
   readonly stories: Story[] = [];
@@ -54,7 +54,7 @@ export class Watching {
   readonly #withPrevious: boolean;
   readonly #filter: { readonly filter?: string };
   #longestPauseMs: number;
-  /** Keys that were told of a revision of which more is to come, by that revision. */
+  /** The keys received from a revision that is still incomplete, each with that revision. */
   readonly #partly = new Map<string, number>();
   #isStopped = false;
 
@@ -74,12 +74,12 @@ export class Watching {
     this.#filter = options.isFiltered ? { filter: prng.pick(FILTERS) } : {};
   }
 
-  /** Everything up to this revision was told. */
+  /** The client has received all changes up to this revision. */
   get told(): number {
     return this.stories.at(-1)?.told ?? 0;
   }
 
-  /** No more pauses: with small pages, a slow client would take minutes to hear all. */
+  /** Stops pausing. With small pages, a slow client would take minutes to catch up. */
   hurry(): void {
     this.#longestPauseMs = 0;
   }
@@ -109,7 +109,7 @@ export class Watching {
     }
   }
 
-  /** Follows changes through one node until that fails, or the client has enough of it. */
+  /** Watches through one node until the watch fails, or the client decides to disconnect. */
   async #connect(running: Running, since: number): Promise<void> {
     const { prng } = this.#options;
     const withState = since === 0 && prng.chance(0.5);
@@ -119,7 +119,7 @@ export class Watching {
     };
     const options = { ranges: [range], since, withState, withPrevious: this.#withPrevious, ...this.#filter };
     const { cluster, history, client, user } = this.#options;
-    // The state that comes first is a scan like others.
+    // The initial snapshot is checked like any other scan.
     const state = history.beginScan(client, {
       startKey: this.#startKey,
       endKey: this.#endKey,
@@ -149,7 +149,7 @@ export class Watching {
     return Promise.race([answer, this.#options.scheduler.sleep(TIMEOUT_MS).then(() => null)]);
   }
 
-  /** Null if the node did not tell all of it. */
+  /** Resolves with null if the node did not send the whole initial snapshot. */
   async #readState(watch: ClientWatch, running: Running, started: StartedScan): Promise<ScanItem[] | null> {
     const items: ScanItem[] = [];
     const take = (item: ItemView): void => {
@@ -184,7 +184,7 @@ export class Watching {
       const toldBefore = story.told;
       for (const change of changes) {
         const event = eventOf(change, toldBefore);
-        // The part of a revision that came before the connection was lost comes again.
+        // After a reconnect, a partly received revision is sent again in full.
         if (this.#partly.get(event.key) === event.revision) continue;
         story.events.push(event);
         reached.count(`watch told ${event.kind}`);

@@ -26,36 +26,36 @@ export interface WorkloadOptions {
    * 0 by default.
    */
   readonly callEveryMs?: number;
-  /** All keys end with it, and every third value has it. None by default. */
+  /** A marker at the end of every key, and in every third value. None by default. */
   readonly mark?: string;
 }
 
-/** After a call that failed a client waits up to this long, as one over a network would. */
+/** After a call that failed a client waits up to this long, as a remote client would. */
 const LONGEST_BACK_OFF_MS = 40;
 /** The most calls that a client without pauses makes in a row. */
 const LONGEST_BURST = 60;
 
 /**
- * Some end while their values are still read. The last two never end in a run, unless a node
- * follows a wrong clock.
+ * Some TTLs expire while clients still read their values. The last two never expire in a run, unless a node follows a
+ * wrong clock.
  */
 const TTLS_SECONDS = [0.005, 0.05, 0.5, 2, 60, 3600];
 
-/** Calls come so close to the end of a ttl. A write takes about as long. */
+/** Calls that race with an expiry are sent within this time of it. A write takes about as long. */
 const AROUND_MS = 12;
 const MEETING_SHARE = 0.3;
-/** The longest ttl whose end a client waits for. */
+/** The longest TTL for whose expiry a client waits. */
 const LONGEST_MEETING_MS = 500;
 
 const MAX_TRANSACTION_KEYS = 5;
 
-/** A stale read that may be older was answered without a quorum. */
+/** A stale read that reports more staleness than this was answered without a quorum. */
 const OLD_MS = 500;
 
 const LULL_EVERY_MS = 2500;
 const LULL_MS = 1200;
 
-/** The most revisions that are remembered, to be named again. */
+/** The maximum number of revisions that are remembered for use in later calls. */
 const REMEMBERED_REVISIONS = 50;
 
 /** Clients that read and write the same few keys at once, each one call at a time. */
@@ -78,12 +78,12 @@ export class Workload {
     this.#calls = [...options.shape.calls].flatMap(([kind, weight]) => Array.from({ length: weight }, () => kind));
   }
 
-  /** Also those that were added. */
+  /** All keys, including those from `addKey`. */
   get keys(): readonly string[] {
     return [...this.#keys, ...this.#added];
   }
 
-  /** A key that the clients' own calls leave alone. */
+  /** Adds a key that the clients' random calls do not use. */
   addKey(key: string): string {
     this.#added.push(key);
     return key;
@@ -227,10 +227,7 @@ export class Workload {
     return { ttlMs: prng.pick(TTLS_SECONDS) * 1000 };
   }
 
-  /**
-   * At about the moment when the value expires, writes it again on the condition that it is there,
-   * and looks for it.
-   */
+  /** Races with the expiry of a value: overwrites it on the condition that it still exists, and reads it. */
   async #meetEnd(number: number, client: ClusterClient, key: string, revision: number, ttlMs: number): Promise<void> {
     const { prng, sleep } = this.#options;
     const around = async (earliestMs: number, call: () => Promise<unknown>): Promise<void> => {
@@ -260,7 +257,7 @@ export class Workload {
     });
   }
 
-  /** Each entry is an operation of its own key; those of one batch have the same bounds. */
+  /** Each entry is recorded as an operation on its own key. The entries of a batch share their start and end times. */
   async #batch(number: number, client: ClusterClient): Promise<void> {
     const { shape, history } = this.#options;
     const entries = this.#someKeys(1, shape.longestBatch).map((key) => ({ key, value: this.#newValue() }));
@@ -288,7 +285,7 @@ export class Workload {
     if (outcome.kind === 'snapshot') this.#remember(outcome.at);
   }
 
-  /** Compares, reads and writes some keys. Most comparisons hold if nobody else came in between. */
+  /** Compares, reads and writes some keys. Most comparisons hold unless another client has written meanwhile. */
   #anyTransaction(): TransactionCall {
     const { prng } = this.#options;
     const compares: { key: string; revision: number }[] = [];
@@ -381,7 +378,7 @@ export class Workload {
     return { key, value: this.#newValue(), ...this.#anyTtl() };
   }
 
-  /** Different keys. With few keys there may be fewer than `least`. */
+  /** Picks distinct keys. With few keys there may be fewer than `least`. */
   #someKeys(least: number, most: number): string[] {
     const count = this.#options.prng.between(least, most);
     return [...new Set(Array.from({ length: count }, () => this.#anyKey()))];
@@ -392,7 +389,7 @@ export class Workload {
     return prng.chance(shape.hotShare) ? this.#keys[0]! : prng.pick(this.#keys);
   }
 
-  /** Mostly one that holds if nobody else came in between. */
+  /** Usually picks a condition that holds unless another client has written meanwhile. */
   #anyCondition(key: string): Condition {
     const { prng } = this.#options;
     const seen = this.#seen.get(key) ?? 0;

@@ -1,5 +1,5 @@
 /**
- * An operator who turns encryption on, rotates keys and turns it off, while all other faults go on. Each change is a
+ * An operator who turns encryption on, rotates keys and turns it off, while all other faults continue. Each change is a
  * restart of one node, and does not wait for the end of the rotation before it. The disks are checked all the time.
  */
 import { keyName, PLAIN } from '../../../src/base/key-id.js';
@@ -20,11 +20,11 @@ export type KeyFault = PlannedFault<(typeof KEY_FAULTS)[number]>;
 
 const FAULT_EVERY_MS = [300, 700, 1500];
 const LONGEST_DOWN_MS = 200;
-/** The last one is that of production. */
+/** Production uses the longest interval. */
 const ROTATION_INTERVALS_MS = [20, 200, 1000];
 /** A slow reader may pin old tables for 30 s. */
 const ROTATED_MS = 60_000;
-/** A disk is searched so soon after the status of its node has changed, and so often while it stays. */
+/** How soon a disk is searched after its node's status has changed, and how often while the status stays the same. */
 const POLL_INTERVAL_MS = 5;
 const SEARCH_EVERY_MS = 500;
 
@@ -58,7 +58,7 @@ export class Encrypting implements ClusterKeys {
   readonly #prng: Prng;
   readonly #slowness: number;
   readonly #disks: EncryptedDisks;
-  /** The processes that get a wrong key, and how often their disk was changed before. */
+  /** The processes that get a wrong key, each with the number of disk mutations before its start. */
   readonly #wrongStarts = new WeakMap<SimMachine, { readonly keys: KeyList; mutations: number }>();
   readonly #searches = new WeakMap<SimMachine, { readonly claim: string; readonly atMs: number }>();
 
@@ -97,7 +97,7 @@ export class Encrypting implements ClusterKeys {
     return true;
   }
 
-  /** Resolves when all is done and undone. */
+  /** Resolves when all planned faults have been injected and undone. */
   async run(plan: readonly KeyFault[]): Promise<void> {
     await Promise.all(plan.map((fault) => this.#inflict(fault)));
   }

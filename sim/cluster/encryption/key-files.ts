@@ -10,7 +10,7 @@ import {
 } from '../../../src/encoding/codec/encryption-keys.js';
 import type { Host } from '../host.js';
 
-/** So few that a node often comes back to a key that it has had. */
+/** There are few keys, so that a node often returns to an earlier key. */
 const KEY_COUNT = 4;
 
 /** The first line of a key file. */
@@ -19,7 +19,7 @@ export type FirstKey = MasterKey | 'plain';
 /** The key file of each node, as a careful operator keeps it. A node reads its file at its next start. */
 export class KeyFiles {
   readonly keys: readonly MasterKey[];
-  /** Every node has it all the time. Null without an encrypted backup. */
+  /** The key of the backup, which every node always has. Null without an encrypted backup. */
   readonly backupKey: MasterKey | null;
   readonly #files = new WeakMap<Host, KeyList>();
   readonly #prng: Prng;
@@ -34,7 +34,7 @@ export class KeyFiles {
     this.backupKey = encryptsBackup ? this.keys[0]! : null;
   }
 
-  /** Unless it was given a file, half of the nodes begin without encryption. */
+  /** Returns the node's key file. By default, half of the nodes start without encryption. */
   of(host: Host): KeyList {
     if (!this.#files.has(host)) this.putFirst(host, this.#prng.chance(0.5) ? 'plain' : this.#prng.pick(this.keys));
     return this.#files.get(host)!;
@@ -45,7 +45,7 @@ export class KeyFiles {
     this.#files.set(host, listOf(first, kept));
   }
 
-  /** Deletes the lines that the running node does not ask for. Returns their number. */
+  /** Deletes the keys that the running node no longer needs. Returns their number. */
   removeUnneeded(host: Host): number {
     const { neededKeys } = host.running!.node.encryption.status();
     const { writingId, keys } = this.of(host);

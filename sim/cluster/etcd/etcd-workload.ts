@@ -26,7 +26,7 @@ const KEY_PAUSE_MS = 50;
 const LEASE_PAUSE_MS = 250;
 const LOCK_CLIENTS = 3;
 const LOCK_PAUSE_MS = 600;
-/** Between two Compacts, and between two flushes. */
+/** The pauses between two Compact requests, and between two flushes. */
 const LONG_PAUSES_MS = [500, 2000, 10_000];
 /** Each wait in a healed cluster ends within this time. It allows for new leaders, which restart all ttls. */
 const FINISH_MS = 20_000;
@@ -107,7 +107,7 @@ export class EtcdWorkload {
     return revision;
   }
 
-  /** Checks the keyspace in the results of Cairn's own reads, and on its replicas. All replicas must be level. */
+  /** Checks the keyspace in the results of Cairn's own reads, and on its replicas. All replicas must have caught up. */
   async checkCopies(): Promise<void> {
     const { rows } = this.#world.timeline();
     this.views.check(rows);

@@ -133,7 +133,7 @@ export class KeyClients {
     return Promise.all(requests.map((request) => world.pause(BURST_MS).then(() => world.send(request))));
   }
 
-  /** It may be compacted, between two entries, or in the future. */
+  /** The revision may be compacted, between two entries, or in the future. */
   #anyRevision(): number {
     const world = this.#world;
     const recent = world.recentRevision();

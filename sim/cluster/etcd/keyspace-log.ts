@@ -12,7 +12,7 @@ export class KeyspaceLog {
   ceiling = 0;
   readonly #cluster: SimCluster;
   readonly #entries = new WrittenEntries();
-  /** By term and revision. */
+  /** The time at which each entry was appended, by term and revision. */
   readonly #appendedMs = new Map<string, number>();
   /** The last process of each node. A response can outlive the process whose history floor has caused it. */
   readonly #processes = new Map<string, Running>();

@@ -5,7 +5,9 @@ import type { SimCluster } from '../sim-cluster.js';
 import { DamagedTables, verifyTables } from './damaged-tables.js';
 import { joinAnew, restart, type Inflict } from './inflict.js';
 
-/** Many faults end sooner than a node starts again, and no client would have read there. */
+/**
+ * The damage lasts at least this long. Many faults would otherwise end before the node has restarted and served a read.
+ */
 const MIN_DAMAGED_MS = 1_000;
 /** Includes the time until all other faults have ended, and the longest pause between two attempts of a repair. */
 const REPAIR_MS = 60_000;
@@ -43,7 +45,7 @@ export const damageTables: Inflict = (cluster, prng) => {
   return async () => {
     await new Promise<void>((resolve) => scheduler.schedule(MIN_DAMAGED_MS, resolve));
     isOver = true;
-    // Its start was refused, and then the tables were repaired.
+    // The node refused to start, and its tables have already been restored.
     if (damage === null || host.damagedTables !== damage || host.isGone) return;
     await awaitRepair(cluster, host, damage);
     if (host.damagedTables === damage && !host.isGone) await repairByHand(cluster, host, prng);

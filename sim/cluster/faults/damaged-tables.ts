@@ -35,8 +35,8 @@ export class DamagedTables {
   readonly #flipped: FlippedBit[] = [];
 
   /**
-   * Mostly flips several bits in the rows of each table. Keys that were written lately are read
-   * from memory, so hardly anybody would notice a single one. Sometimes the bits are anywhere.
+   * Usually flips several bits in the data blocks of each table. Recent keys are read from memory, so a single flip
+   * would rarely be noticed. Sometimes the bits are anywhere in the file.
    */
   constructor(disk: SimDisk, prng: Prng) {
     const isAnywhere = prng.chance(0.2);

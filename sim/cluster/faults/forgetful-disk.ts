@@ -10,8 +10,8 @@ const TIMEOUT_MS = 2000;
 const POLL_INTERVAL_MS = 20;
 
 /**
- * The one node whose disk may lose data in this run, as data that two of three disks have lost are
- * gone. Null if that is not possible now.
+ * Returns the only node whose disk may lose data in this run, because Raft cannot recover what two of three disks have
+ * lost. Null if no disk may lose data now.
  */
 function forgetful(cluster: SimCluster, prng: Prng): Host | null {
   if (cluster.hasLostDisk || !cluster.hasAllVoters) return null;
@@ -39,7 +39,7 @@ export const loseTail: Inflict = (cluster, prng) => {
   const { machine } = host;
   return async () => {
     const isHarmless = await areSoonKnown(cluster, promises);
-    // Another fault may have started it.
+    // Another fault may have restarted the node.
     if (
       isHarmless &&
       host.machine === machine &&
@@ -53,7 +53,7 @@ export const loseTail: Inflict = (cluster, prng) => {
   };
 };
 
-/** Sets a machine back to an earlier state of its disk, as from a snapshot of a virtual machine. */
+/** Rolls a machine's disk back to an earlier state, like restoring the snapshot of a virtual machine. */
 export const setDiskBack: Inflict = (cluster, prng) => {
   const host = forgetful(cluster, prng);
   if (host === null) return null;

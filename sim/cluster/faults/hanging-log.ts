@@ -1,7 +1,7 @@
 import { DEFAULT_LOG_WRITE_MS } from '../host.js';
 import { restart, type Inflict } from './inflict.js';
 
-/** A write that takes so long does not return. */
+/** A write with this duration never returns within a run. */
 export const NEVER_MS = 1e9;
 
 /** Writes to a log no longer return, without an error. Only a new process writes again. */

@@ -4,7 +4,7 @@ import type { ClientHistory } from '../client-history.js';
 import type { Host } from '../host.js';
 import type { SimCluster } from '../sim-cluster.js';
 
-/** Undoes a fault. It may take its time; the run goes on until it is done. */
+/** Undoes a fault. The run continues until the returned promise resolves. */
 export type Undo = () => Promise<void> | void;
 
 /** Causes one fault in a cluster. Null if that is not possible now. */
@@ -15,7 +15,7 @@ export async function restart(cluster: SimCluster, host: Host): Promise<void> {
   if (host.isDown && !host.isOut) await cluster.start(host);
 }
 
-/** Asks the cluster to remove the node until it is out, but at most 100 times. */
+/** Asks the cluster to remove the node until the node has left, but at most 100 times. */
 export async function askToLeave(cluster: SimCluster, host: Host): Promise<void> {
   const nodeId = host.name;
   host.isLeaving = true;
@@ -37,7 +37,7 @@ export async function joinAnew(cluster: SimCluster, host: Host): Promise<void> {
   await restart(cluster, host);
 }
 
-/** Cuts all links between `some` and `others`. The result heals them. */
+/** Cuts all links between `some` and `others`. Returns a function that heals them. */
 export function cutPairs(cluster: SimCluster, some: readonly string[], others: readonly string[]): () => void {
   const pairs = some.flatMap((a) => others.flatMap((b) => [[a, b] as const, [b, a] as const]));
   for (const [from, to] of pairs) cluster.network.cut(from, to);

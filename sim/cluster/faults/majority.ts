@@ -3,12 +3,12 @@ import type { MemberId } from '../../../src/replication/raft/entry.js';
 import type { Raft } from '../../../src/replication/raft/raft.js';
 import type { SimCluster } from '../sim-cluster.js';
 
-/** Whether the other nodes can elect a leader of each group, and so have to go on without these. */
+/** Whether the other nodes can elect a leader for each group, and so must stay available without the named nodes. */
 export function isMajorityWithout({ hosts, groups }: SimCluster, names: readonly string[]): boolean {
   const up = hosts.flatMap(({ name, running }) => {
     return running === null || names.includes(name) ? [] : [running.node.host.allGroups];
   });
-  // Founders vote when they have met all others.
+  // An initial member votes only after it has connected to all other initial members.
   if (hosts.some(({ running }) => running !== null && running.node.host.missingMembers.length > 0)) return false;
   // The cluster map has a group too.
   for (let groupId = 0; groupId <= groups; groupId++) {

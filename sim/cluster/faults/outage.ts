@@ -6,9 +6,8 @@ import { restart, type Inflict } from './inflict.js';
 import { isMajorityWithout } from './majority.js';
 
 /**
- * Keeps one node out when all else is healed: it is dead, or its log hangs from then on. It comes
- * back when the others have shown that they go on without it (rule recovery-within-5-s). Once a
- * run.
+ * Keeps one node dead, or its log hanging, after all other faults have healed. The node returns when the others have
+ * shown that they serve without it (rule recovery-within-5-s). This happens at most once in a run.
  */
 export const beginOutage: Inflict = (cluster, prng) => {
   const host = prng.pick([...cluster.hosts]);
@@ -45,7 +44,8 @@ export function nodeThatIsOut({ hosts }: SimCluster): Host | undefined {
 }
 
 /**
- * To be called when all else is healed. Whether a node stays out: if it is needed, it comes back.
+ * Call this when all other faults have healed. Resolves with whether a node stays out of service. A node that the
+ * majority needs is brought back.
  */
 export async function outlastsHealing(cluster: SimCluster): Promise<boolean> {
   const host = nodeThatIsOut(cluster);
@@ -54,7 +54,7 @@ export async function outlastsHealing(cluster: SimCluster): Promise<boolean> {
     await endOutage(cluster);
     return false;
   }
-  // Not earlier, as a process whose log hangs for long ends by itself. Then it would lead nothing.
+  // The log starts to hang only now. After a long hang the process would have exited, and would lead no group.
   host.logWriteMs = NEVER_MS;
   return true;
 }

@@ -4,14 +4,9 @@ import type { SimCluster } from '../sim-cluster.js';
 import { cutPairs, joinAnew, restart, type Inflict } from './inflict.js';
 import { isMajorityWithout } from './majority.js';
 
-/**
- * With so many nodes a group can go on without the paused one, and then without the one that lost
- * its disk.
- */
+/** With this many nodes, a group can continue without the paused node, and then without the node that lost its disk. */
 const ENOUGH_NODES = 5;
-/**
- * How long to wait until an added node votes, and until the groups go on without the paused node.
- */
+/** How long to wait until an added node votes, and until the groups continue without the paused node. */
 const MOVED_MS = 15_000;
 const POLL_INTERVAL_MS = 50;
 const PROBES = 10;
@@ -66,8 +61,8 @@ async function until(cluster: SimCluster, isSo: () => boolean): Promise<boolean>
 }
 
 /**
- * Leaders, each with a voter of its group that was added. Founders are also told apart by
- * `peers.json`, so a bug would show less there.
+ * Returns leaders, each with a voter of its group that joined later. `peers.json` also identifies the initial members,
+ * which could hide a bug.
  */
 function leadersWithAddedVoters(cluster: SimCluster): { leader: Host; voter: Host }[] {
   const isThere = ({ running, isOut, machine }: Host): boolean =>

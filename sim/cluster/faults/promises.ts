@@ -10,10 +10,10 @@ interface GroupPromise {
 }
 
 /**
- * What a node has told others and they may rely on: terms and votes, entries, instants. If its disk
- * forgets this, Raft breaks, and no store can help it. It does no harm only when all others know as
- * much. Then nobody stands in a term in which this node may vote twice, all other voters hold what
- * it acknowledged, and their clocks are bound to all instants that it confirmed.
+ * The state on which a node's peers rely: its terms, votes, acknowledged entries and confirmed read timestamps. Raft is
+ * unsafe if a disk forgets this state, unless all other nodes already have it. In that case no candidate stands in a
+ * term in which this node could vote twice, all other voters hold the entries that it acknowledged, and their clock
+ * bounds cover the timestamps that it confirmed.
  */
 export class Promises {
   readonly #node: string;
@@ -31,17 +31,17 @@ export class Promises {
       .map(({ groupId, raft: { id, term, lastIndex } }) => ({ groupId, member: id, term, lastIndex }));
   }
 
-  /** The members that the node was, by group. */
+  /** The node's member id in each group. */
   get members(): readonly (readonly [group: number, member: number])[] {
     return this.#groups.map(({ groupId, member }) => [groupId, member]);
   }
 
-  /** Whether the node is still the same members as then. */
+  /** Whether the node still has the same member ids as in `earlier`. */
   hasMembersOf(earlier: Promises): boolean {
     return String(this.members) === String(earlier.members);
   }
 
-  /** Whether all other nodes run and know all this. */
+  /** Whether all other nodes are running and have all of this state. */
   areKnown({ hosts }: { readonly hosts: readonly Host[] }): boolean {
     const others = hosts.filter(({ name }) => name !== this.#node);
     if (others.some(({ running, machine }) => running === null || machine.events.isPaused)) return false;

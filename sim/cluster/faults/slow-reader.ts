@@ -23,15 +23,15 @@ const FURTHER_CUT_MS = 1000;
 /** A run is calm if its faults are at least this far apart. */
 const CALM_MS = 1000;
 
-/** Among many faults a range seldom opens at all. So most calm runs get logs that keep few entries. */
+/** With frequent faults a range read rarely opens at all. So it is the calm runs that usually get short logs. */
 export function perhapsWithShortLogs(prng: Prng, swarm: Swarm): Swarm {
   if (swarm.faultEveryMs < CALM_MS || !prng.chance(0.7)) return swarm;
   return { ...swarm, limits: { ...swarm.limits, snapshotAfterEntries: MIN_KEPT_ENTRIES } };
 }
 
 /**
- * A range meets a snapshot only if logs keep few entries and the cut is long, which few drawn faults
- * achieve. So each run with such logs gets three slow readers beside those that it draws.
+ * A snapshot interrupts a range read only if logs are short and the node is cut off for long, which random faults
+ * rarely achieve. So each run with short logs gets three extra slow readers.
  */
 export function drawSlowReaders(
   prng: Prng,

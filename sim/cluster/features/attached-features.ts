@@ -12,9 +12,9 @@ import type { SimCluster } from '../sim-cluster.js';
 import { diceOf, type Features } from './features.js';
 import type { Oracle } from './oracle.js';
 
-/** Of the backups of clusters that encrypt. */
+/** The share of encrypted backups, among clusters with encryption at rest. */
 const ENCRYPTED_BACKUP_SHARE = 0.7;
-/** A backup lacks at most the writes of this time, multiplied by the slowness. */
+/** The maximum lag of a backup, before it is multiplied by the slowness. */
 const BACKED_UP_MS = 10_000;
 const FED_MS = 40_000;
 
@@ -45,7 +45,7 @@ export class AttachedFeatures {
       ? new Encrypting({ ...options, prng: keyDice.fork(), encryptsBackup })
       : null;
     const key = this.#encrypting && { key: this.#encrypting.files.backupKey ?? ('plain' as const) };
-    // A twin has no lease, and would go on in a cluster that is no longer the source.
+    // A twin (a second backup writer) has no lease, and would keep writing in a cluster that is no longer the source.
     const backup = { ...options, ...key, prng: diceOf('backups', seed), mayHaveTwins: !features.mirrors };
     this.#backingUp = features.backups ? new BackingUp(backup) : null;
     this.#feeding = features.feeds ? new Feeding({ ...options, prng: diceOf('feeds', seed).fork() }) : null;
@@ -86,7 +86,7 @@ export class AttachedFeatures {
     this.#feeding?.heal();
   }
 
-  /** Resolves when the cluster keeps its backup for good. The last write of a run must come later. */
+  /** Resolves when the backup is running and will not be changed again. The last write of a run must come later. */
   async settle(): Promise<void> {
     if (!this.#isRewound) await this.#backingUp?.end();
   }

@@ -10,7 +10,7 @@ import type { Oracle } from './oracle.js';
 
 const CLIENT = 3000;
 
-/** Judges by the calls of the clients of a `Workload`. */
+/** An oracle that knows the writes from the client calls of a `Workload`. */
 export class ClientOracle implements Oracle {
   readonly prefixes: readonly string[] = ['', '', 'key:', 'order:', 'order:{7}:1'];
   readonly filters: readonly string[] = FILTERS;

@@ -20,7 +20,7 @@ const SHARES: Readonly<Record<Feature, number>> = {
   mirrors: 0.15,
   etcd: 0.25,
 };
-/** With those shares all features would meet in one seed of 120,000. So one seed in six has most of them. */
+/** With those shares only one seed in 120,000 would have all features. So one seed in six has most of them. */
 const CROWDED_EVERY = 6;
 const CROWDED_SHARE = 0.75;
 const CROWDED_SEEDS = 2 ** 38;

@@ -2,7 +2,7 @@ import { FEATURES, namesOf, type Feature, type Features } from './features.js';
 
 const COLUMN = Math.max(...FEATURES.map(({ length }) => length)) + 1;
 
-/** Counts how often features have met in the runs of a campaign. */
+/** Counts how often each combination of features has occurred in a campaign. */
 export class Meetings {
   readonly #runs: Features[] = [];
 

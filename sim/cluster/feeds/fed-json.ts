@@ -35,7 +35,7 @@ export function messageOf(body: string, hasPrevious: boolean, isChecked: IsCheck
   return { run: data.run, revision: data.revision, changes };
 }
 
-/** In the order of their names. */
+/** Parses the files of a folder, sorted by name. */
 export function filesOf(folder: ReadonlyMap<string, Uint8Array>, isChecked: IsChecked): FedFile[] {
   return [...folder.keys()].sort().flatMap((name) => {
     const [, from, to] = /^changes\/(\d+)-(\d+)\.ndjson\.gz$/.exec(name) ?? [];

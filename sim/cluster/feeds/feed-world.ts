@@ -10,7 +10,7 @@ import { Receivers } from './receivers.js';
 
 const LISTEN_MS = 20;
 
-/** So short that a run has many retries and checkpoints, and that some feeds lose their history. */
+/** These times are so short that a run has many retries and checkpoints, and that some feeds lose their history. */
 export const FEED_TUNING = {
   checkpointMs: 150,
   firstRetryMs: 20,
@@ -23,11 +23,11 @@ export const FEED_TUNING = {
   probeMs: 300,
 } satisfies Partial<FeedTuning>;
 
-/** The feeds of a simulated cluster, their receivers, and the checks of both. Make it before the nodes start. */
+/** The feeds of a simulated cluster, their receivers, and the checks of both. Create it before the nodes start. */
 export class FeedWorld {
   readonly receivers: Receivers;
   readonly #options: FeedWorldOptions;
-  /** By the address of the sink. Those that were deleted stay. */
+  /** All feeds, including deleted feeds, by the address of their sink. */
   readonly #feeds = new Map<string, OperatedFeed>();
   #owners = new JobOwners();
 
@@ -39,7 +39,10 @@ export class FeedWorld {
     scheduler.schedule(LISTEN_MS, () => this.#listen());
   }
 
-  /** A feed with a receiver of its own, also if an earlier one had its name. It is not created yet. */
+  /**
+   * Prepares a feed without creating it in the cluster. It gets a new receiver, even if an earlier feed had the same
+   * name.
+   */
   add(shape: FeedShape): OperatedFeed {
     const address = `${shape.hasFiles ? '' : 'https://receiver.invalid'}/${shape.name}-${this.#feeds.size + 1}`;
     const feed = new OperatedFeed({ ...this.#options, shape, address, receiver: this.receivers.at(address) });
@@ -54,13 +57,13 @@ export class FeedWorld {
     this.#options.oracle.checkFeeds(runs, folders);
   }
 
-  /** No later check looks at the feeds so far, or at the owners of their job. */
+  /** Excludes the existing feeds, and the owners of their job, from all later checks. */
   abandonAll(): void {
     for (const feed of this.#feeds.values()) feed.isAbandoned = true;
     this.#owners = new JobOwners();
   }
 
-  /** Notes what each node says of the feeds, and checks who runs them and what history is held. */
+  /** Records each node's status of the feeds, and checks their job owner and the retained history. */
   #listen(): void {
     const { cluster, scheduler, slowness } = this.#options;
     for (const { name, running } of cluster.hosts) {
@@ -77,7 +80,7 @@ export class FeedWorld {
   }
 }
 
-/** A hold follows the stored checkpoint. The status shows that one on all nodes but the owner. */
+/** History is retained from the stored checkpoint, which all nodes except the job owner report in their status. */
 function findDroppedHistory(node: Node, { state, revision, lagSeconds, node: owner }: FeedStatus): string | null {
   const mustHold =
     owner === null && state !== 'lost' && revision > 0 && lagSeconds * 1000 < FEED_TUNING.historyMs - 100;

@@ -1,12 +1,12 @@
 import { FeedWorld } from './feed-world.js';
 import type { FeedShape, OperatedFeed, FeedWorldOptions } from './operated-feed.js';
 
-/** With the first one, each revision is a batch of its own. */
+/** With the smallest limit, each revision is a batch of its own. */
 const MAX_BYTES = [1, 400, 4000, 65_536];
 const FILES_SHARE = 0.25;
 const LATEST_BEGIN_MS = 1500;
 const LONGEST_PAUSES_MS = [400, 1500, 3000];
-/** A replay begins behind one of the last so many writes. */
+/** A replay starts after one of this many most recent writes. */
 const REMEMBERED_WRITES = 50;
 const MEND_MS = 200;
 
@@ -57,7 +57,7 @@ export class Feeding {
     return this.#current.size === 0;
   }
 
-  /** Says how far the feeds are that are not finished. */
+  /** Describes the progress of the unfinished feeds. */
   get unfinished(): string {
     return Array.from(this.#current, ([name, feed]) => `${name} is at @${feed?.reach ?? 0}`).join(', ');
   }
@@ -78,7 +78,7 @@ export class Feeding {
     let feed = await this.#create(name);
     while (feed.reach < this.#goal) {
       await scheduler.sleep(this.#isHealed ? MEND_MS : prng.unit() * longestPauseMs);
-      // The feeds of a mirror show as paused, and have to go on by themselves after a promotion.
+      // The feeds of a mirror show as paused, and have to continue by themselves after a promotion.
       if (this.#isMirror) continue;
       const { state } = await feed.status();
       if (state === 'paused' || state === 'lost') feed = await this.#mend(feed);

@@ -19,7 +19,7 @@ const RETRY_MS = 50;
 
 export interface FeedShape {
   readonly name: string;
-  /** Of ASCII characters. */
+  /** The prefix must be ASCII. */
   readonly prefix: string;
   readonly maxBytes: number;
   readonly hasFiles?: boolean;
@@ -42,7 +42,7 @@ export interface OperatedFeedOptions extends FeedWorldOptions {
   readonly receiver: Receiver;
 }
 
-/** What has been seen of a run. It may deliver before the operator has an answer. */
+/** What has been observed of one run of a feed. A run may deliver before the operator's call returns. */
 interface Seen {
   readonly batches: FedBatch[];
   claimed: number;
@@ -54,13 +54,13 @@ interface Seen {
  */
 export class OperatedFeed {
   readonly shape: FeedShape;
-  /** If true, no call of the operator is sent or ends any more. */
+  /** If true, no further call of the operator is sent or completes. */
   isAbandoned = false;
   readonly #options: OperatedFeedOptions;
   readonly #calls: OperatorCalls;
-  /** Of run 1, 2 and so on. */
+  /** The start of each run, beginning with run 1. */
   readonly #starts: Pick<FeedRun, 'start' | 'invoked' | 'returned'>[] = [];
-  /** A call without an answer that may have begun runs. It stays so if its cluster has become a mirror. */
+  /** An unanswered call that may have started runs. It stays pending if its cluster has become a mirror. */
   #pending: Pick<FeedRun, 'start' | 'invoked'> | null = null;
   readonly #seen = new Map<number, Seen>();
   /** When the operator began the last call that has resumed the feed. */
@@ -73,12 +73,12 @@ export class OperatedFeed {
     options.receiver.onMessage = (body) => this.#receive(body);
   }
 
-  /** A node has said that the sink has all of the newest run up to this revision. */
+  /** The highest checkpoint that a node has reported for the newest run. */
   get reach(): number {
     return this.#seenOf(this.#starts.length).claimed;
   }
 
-  /** Those of a webhook. */
+  /** The runs of a feed that delivers to a webhook. */
   get runs(): FeedRun[] {
     const { name, hasFiles, filter } = this.shape;
     if (hasFiles === true) return [];
@@ -144,14 +144,14 @@ export class OperatedFeed {
     return status !== null;
   }
 
-  /** Begins a new run behind this revision, or with the state. Resolves with false if the history is gone. */
+  /** Starts a new run after this revision, or with an initial snapshot. Resolves with false if the history is gone. */
   async replay(since: number | 'initial'): Promise<boolean> {
     const invoked = this.#options.oracle.point();
     const start: FeedStart = since === 'initial' ? { kind: 'initial' } : { kind: 'since', revision: since };
     this.#pending = { start, invoked };
     const request = since === 'initial' ? { initial: true } : { since };
     const status = await this.#insist((feeds, by) => feeds.resume(by, this.shape.name, request), 'history_gone');
-    // An attempt without an answer may have begun a run. It can't any more once the feed has changed.
+    // An unanswered attempt may still start a run, but not after the feed's definition has changed.
     const last = status ?? (await this.resize(this.shape.maxBytes));
     this.#begun(last, start, invoked);
     return status !== null;

@@ -22,7 +22,7 @@ const LONGEST_RETRY_AFTER_MS = 500;
 const LONGEST_SPELL_MS = 700;
 /** The share of the time in which a receiver works. */
 const WELL_SHARE = 0.6;
-/** A clock may run so much faster than the world's (`clock-drift`). */
+/** The factor by which a node's clock may run faster than simulated time (`clock-drift`). */
 const FASTEST_CLOCK = 2;
 
 /** A webhook or a folder. */
@@ -42,9 +42,9 @@ export interface ReceiversOptions {
   readonly reached: Reached;
 }
 
-/** The systems that the feeds of a run deliver to. Each has spells of trouble of its own. */
+/** The systems that the feeds of a run deliver to. Each receiver fails independently from time to time. */
 export class Receivers {
-  /** What all requests meet. Null: chance decides. */
+  /** The failure that every request gets. If null, failures are random. */
   trouble: Trouble | null = null;
   readonly #options: ReceiversOptions;
   readonly #byAddress = new Map<string, Receiver>();
@@ -59,7 +59,7 @@ export class Receivers {
     return receiver;
   }
 
-  /** How the processes on a machine reach them. */
+  /** Returns the `Sinks` port for the processes of a machine. */
   sinksOf(machine: SimMachine): Sinks {
     const connect = (address: string): Connection => {
       const receiver = this.at(address);
@@ -85,7 +85,7 @@ export class Receivers {
   }
 }
 
-/** From one process to one receiver. A request that has left arrives also if the process has ended. */
+/** A connection from one process to one receiver. A sent request arrives even if the process has ended. */
 class Connection {
   readonly receiver: Receiver;
   readonly #options: ReceiversOptions;
@@ -149,7 +149,7 @@ class Connection {
   }
 }
 
-/** It also checks what the port demands of its caller. */
+/** The sink also checks that its caller keeps the contract of the port. */
 function messageSink(connection: Connection, scheduler: Scheduler): MessageSink {
   let isSending = false;
   let failed: { readonly body: string; readonly notBeforeMs: number } | null = null;

@@ -1,5 +1,5 @@
-// The clients of a world with two clusters. Each call goes to any node of a site, and its answer
-// goes to the checker. The scheduler must run while a call is under way.
+// The clients of a world with two clusters. Each call goes to any node of a site, and its answer goes to the checker.
+// The scheduler must run while a call is in progress.
 
 import { CairnError } from '../../../src/base/errors.js';
 import { successorOfPrefix, type KeyRange } from '../../../src/base/key-ranges.js';
@@ -29,7 +29,7 @@ export interface ClientWorld {
   readonly prng: Prng;
   readonly reached: Reached;
   readonly checker: MirrorChecker;
-  /** Those that both sites have. */
+  /** The prefixes that both sites have. */
   readonly prefixes: readonly string[];
   /** A fault has damaged a disk, so a read may fail with `corruption`. */
   readonly hasDamage: boolean;
@@ -37,13 +37,13 @@ export interface ClientWorld {
 
 export type ReadMode = Partial<Pick<ReadOptions, 'at' | 'consistency' | 'minRevision'>>;
 
-/** A read notes the age that its answer admits in `age`. */
+/** A read passes the staleness that its response reports to `age`. */
 type Reader = (service: Service, options: ReadOptions, age: (stalenessMs: number | undefined) => void) => Promise<Read>;
 
 export class Clients {
   operations = 0;
   answered = 0;
-  /** Why the last call without an answer had none. */
+  /** The error of the last call that failed. */
   refusal: CairnError | null = null;
   readonly #world: ClientWorld;
 
@@ -194,8 +194,9 @@ export class Clients {
       const read = await reader(service, { ...mode, at }, (ms = 0) => (stalenessMs = ms));
       const isMirror = wasMirror && mirror.status().role !== 'source';
       reached.count(`${kind} ${name} of a ${isMirror ? 'mirror' : 'source'}`);
-      // A mirror that restarts knows its age only by its wall clock. A source promises no age, but reads
-      // linearizably for a minRevision. That may be one of another branch, which it never reaches.
+      // After a restart, a mirror knows its staleness only from its wall clock. A source promises no staleness bound,
+      // but reads linearizably if there is a minRevision. That revision may belong to another branch, which the source
+      // never reaches.
       const ageMs = isMirror ? stalenessMs + site.setBackMs : minRevision > 0 && !wasMirror ? 0 : Infinity;
       const call = {
         span: [first, mirror.role.state] as const,

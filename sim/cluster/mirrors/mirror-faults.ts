@@ -28,7 +28,7 @@ export type MirrorFault = (typeof MIRROR_FAULTS)[number];
 
 const POLL_MS = 20;
 const COMPACTION_MS = 500;
-/** A mirror that is back begins its copy within this time. */
+/** A mirror that has reconnected starts its copy within this time. */
 const COPY_BEGINS_MS = 3000;
 const SHORTEST_MS = 50;
 
@@ -141,7 +141,7 @@ export class Infliction {
     machine.events.resume(this.#prng.chance(0.5));
   }
 
-  /** The old follower still reaches the source, so two of them run at once. */
+  /** The old `SourceReplicator` still reaches the source, so two replicators run at once. */
   #cutOffFollower(): Promise<void> {
     const { mirror } = this.#world;
     const { name } = this.#victimIn(mirror);
@@ -165,7 +165,7 @@ export class Infliction {
     const { scheduler, source, mirror, swarm } = this.#world;
     const away = async (): Promise<void> => {
       await scheduler.sleep(Math.min(swarm.limits.historyWindowMs, 3000) + 1500);
-      // A full or damaged disk may refuse it.
+      // The compaction may fail on a full or damaged disk.
       await Promise.race([source.compact().catch(() => undefined), scheduler.sleep(COMPACTION_MS)]);
       // A node has recent changes in memory too.
       await this.#crash(source, source.cluster.hosts, () => scheduler.sleep(0));

@@ -16,14 +16,14 @@ const FIRST_BATCH = 10;
 const INDEX_TIMEOUT_MS = 1500;
 
 export interface MirrorWorkloadShape {
-  /** Of each prefix. */
+  /** The number of keys under each prefix. */
   readonly keys: number;
   readonly longestPauseMs: number;
   readonly longestPadding: number;
   readonly ttlShare: number;
   readonly hasIndexes: boolean;
   readonly hasUsers: boolean;
-  /** Values have the mark that must not be found on an encrypted disk. */
+  /** Values contain a marker that must never appear on an encrypted disk. */
   readonly isMarked?: boolean;
 }
 
@@ -56,7 +56,7 @@ export class MirrorWorkload {
     this.users = shape.hasUsers ? new UserChanges(world, prng.fork()) : null;
   }
 
-  /** Gives the first copy something to do. */
+  /** Writes keys, so that the mirror's initial copy is not empty. */
   async fill(): Promise<void> {
     const { source, writers } = this.#world;
     const keys = ALL_PREFIXES.flatMap((prefix) => Array.from({ length: this.#shape.keys }, (_, i) => prefix + i));
@@ -69,7 +69,7 @@ export class MirrorWorkload {
     await this.users?.begin();
   }
 
-  /** Resolves after `stop`, when no call is under way. */
+  /** Resolves after `stop`, when no call is in progress. */
   async run(): Promise<void> {
     const world = this.#world;
     const { users } = this;
@@ -94,7 +94,7 @@ export class MirrorWorkload {
     this.#isOver = true;
   }
 
-  /** Each index of the source must come to answer at every site that has not diverged. */
+  /** Each index of the source must eventually serve queries at every site that has not diverged. */
   async queryAllIndexes(): Promise<void> {
     const world = this.#world;
     const { clients, source, sites } = world;
@@ -135,7 +135,7 @@ export class MirrorWorkload {
     const put = { key, value: JSON.stringify({ n: ++this.#lastValue, color: prng.pick(COLORS), padding }) };
     if (!prng.chance(this.#shape.ttlShare)) return put;
     const { newest } = this.#world.writers;
-    // Such a time may have passed, and then the write itself is an expiry.
+    // The expiry time may already have passed, so that the value expires as it is written.
     if (newest > 0 && prng.chance(0.2)) return { ...put, expiresAtMs: revisionToMs(newest) + prng.between(0, 600) };
     return { ...put, ttlSeconds: prng.pick([0.05, 0.5, 3, 3600]) * (0.1 + prng.unit()) };
   }
@@ -187,7 +187,7 @@ export class MirrorWorkload {
     return this.#prng.pick(this.#world.mirrors);
   }
 
-  /** At most so many, and all different. */
+  /** Picks up to `count` distinct keys. */
   #someKeys(prefixes: readonly string[], count: number): string[] {
     const prng = this.#prng;
     const anyKey = (): string => prng.pick(prefixes) + prng.below(prng.chance(0.5) ? HOT_KEYS : this.#shape.keys);

@@ -35,13 +35,13 @@ export interface WorldShape {
   readonly mirrorNodes?: number;
   /** A standby with as many partitions as its source gets packed changes. Default: for even seeds. */
   readonly hasSourcePartitions?: boolean;
-  /** Of an edge. */
+  /** The prefixes that an edge mirrors. */
   readonly prefixes?: readonly string[];
-  /** A third site is an edge that lists both others. Whoever asks for it starts it. */
+  /** Adds a third site: an edge that lists both other sites as its source. The caller must start it. */
   readonly hasEdge?: boolean;
   /** How far the clocks of `b` are ahead of those of `a`. */
   readonly skewMs?: number;
-  /** Of the source and of a standby. */
+  /** The zones of the source and of a standby. */
   readonly zones?: ZoneLayout;
   readonly roundTripMs?: number;
   readonly historyWindowMs?: number;
@@ -50,11 +50,11 @@ export interface WorldShape {
   readonly tuning?: NodeOptions['tuning'];
 }
 
-/** One site was the source up to this revision. */
+/** A period in which one site was the source. */
 interface Era {
   readonly site: Site;
   readonly lastRevision: number;
-  /** Null if a planned promotion has ended it. */
+  /** Null if the era ended with a planned promotion. */
   readonly fork: Fork | null;
 }
 
@@ -73,7 +73,7 @@ export class MirrorWorld implements ClientWorld {
   readonly clients: Clients = new Clients(this);
   readonly writers: Writers = new Writers(this, this.clients);
   readonly prefixes: readonly string[];
-  /** The shape of `a`. */
+  /** The configuration of site `a`. */
   readonly swarm: Swarm;
   readonly zones: ZoneLayout | undefined;
   /** The first source. */
@@ -81,7 +81,7 @@ export class MirrorWorld implements ClientWorld {
   /** The first mirror. */
   readonly b: Site;
   readonly edge: Site | null = null;
-  /** A world has at most one, and then no forced promotion. */
+  /** A world has at most one rewind, and never both a rewind and a forced promotion. */
   rewind: Rewind | null = null;
   /** Is called when the source is down, before it loses its branch. */
   onRewind: () => void = () => {};
@@ -148,7 +148,7 @@ export class MirrorWorld implements ClientWorld {
     return [this.source, ...this.mirrors];
   }
 
-  /** Of the last forced promotion. */
+  /** The fork that the last forced promotion has caused. */
   get fork(): Fork | null {
     return this.#pastEras.findLast(({ fork }) => fork !== null)?.fork ?? null;
   }
@@ -207,7 +207,10 @@ export class MirrorWorld implements ClientWorld {
     await this.startMirror();
   }
 
-  /** Beside a standby it then restarts with the options that let it follow after a promotion. */
+  /**
+   * Starts the source. If the mirror is a standby, the source then restarts with the options to follow it after a
+   * promotion.
+   */
   async startSource(): Promise<void> {
     await this.#up(this.a);
     if (!this.#isStandby) return;
@@ -216,7 +219,7 @@ export class MirrorWorld implements ClientWorld {
     await this.restart(this.a);
   }
 
-  /** Waits for the end of its first copy. */
+  /** Starts the mirror, and waits until its initial copy is complete. */
   async startMirror(): Promise<void> {
     await this.#up(this.b);
     await this.until('the first copy ends', () => this.b.mark > 0, CATCH_UP_MS);
@@ -271,7 +274,7 @@ export class MirrorWorld implements ClientWorld {
       site.nodes.every(({ mirror }) => mirror.role.isMirror && mirror.status().revision >= newest) &&
       site.status().state === 'following';
     const isDone = (site: Site): boolean => hasAll(site) || (isForked && site.hasDiverged);
-    // A mark of the lost branch may be above the revisions of the source.
+    // A watermark of the lost branch may be above the revisions of the source.
     if (this.rewind !== null) await this.run(this.meet(this.mirrors));
     await this.until(`the mirror reaches ${newest}`, () => this.mirrors.every(isDone), CATCH_UP_MS);
   }
@@ -337,7 +340,7 @@ export class MirrorWorld implements ClientWorld {
     for (const { cluster } of this.sites) cluster.stopAll();
   }
 
-  /** A branch ends with all that its last source has committed, also after another one was forced. */
+  /** A branch ends with all that its last source has committed, even after the forced promotion of another site. */
   #branches(): Branch[] {
     const eras = [...this.#pastEras, { site: this.source, lastRevision: Infinity, fork: null }];
     const branches: Branch[] = [];

@@ -6,7 +6,7 @@ import type { PlannedFault } from '../fault-plan.js';
 import type { MirrorWorld } from './mirror-world.js';
 
 const LONGEST_DOWN_MS = 300;
-/** The mirrors stay cut off for up to this time, so that the source gets past their marks. */
+/** The mirrors stay cut off for up to this time, so that the source gets past their watermarks. */
 const LONGEST_CUT_MS = 2000;
 /** See `outlastToken`. */
 const TOKEN_MS = 3000;
@@ -37,7 +37,10 @@ export async function rewind(world: MirrorWorld, { dice, durationMs }: PlannedFa
   world.healLink();
 }
 
-/** A rewind to snapshots of several running nodes is found only by mirrors that have followed for some seconds more. */
+/**
+ * If the source is rewound to snapshots of several running nodes, a mirror detects that only if it has followed for a
+ * few more seconds.
+ */
 async function outlastToken(world: MirrorWorld): Promise<void> {
   await world.meet(world.mirrors);
   await world.scheduler.sleep(TOKEN_MS);

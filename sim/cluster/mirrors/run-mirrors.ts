@@ -25,16 +25,16 @@ import { drawLayout, drawZoneLoss, loseZone } from './source-zones.js';
 import { checkDiverged, drawSwitches, switchOver, withRewind, type Switch } from './switches.js';
 
 export const MIRROR_FAULTS_MS = 15_000;
-/** Seeds these runs apart from the others. */
+/** The seed offset that makes these runs independent of other runs. */
 const MIRROR_SEEDS = 2 ** 51;
-/** The same for rewinds, and the share of runs that have one. */
+/** The seed offset for rewinds, and the share of runs that have a rewind. */
 const REWIND_SEEDS = 2 ** 37;
 const REWIND_SHARE = 0.35;
 const DAY_MS = 86_400_000;
-/** Clients go on for so long after the faults, so that a mirror that was away answers them too. */
+/** Clients continue for this long after the faults, so that a mirror that was offline also serves them. */
 const CALM_MS = 1500;
 const LOOK_MS = 25;
-/** The faults within the first site have the numbers from here on, and each further site 100 more. */
+/** The number of the first fault within the first site. Each further site starts 100 higher. */
 const FIRST_SITE_NUMBER = 201;
 /** With shorter pauses than this, clients keep a run busy. */
 const BUSY_PAUSE_MS = 100;
@@ -50,7 +50,7 @@ interface Plan {
   readonly faults: readonly PlannedFault<MirrorFault>[];
   readonly switches: readonly Switch[];
   readonly ofSites: readonly SitePlan[];
-  /** At most one. */
+  /** A run loses at most one zone. */
   readonly zoneLosses: readonly PlannedFault<ZoneLoss>[];
 }
 
@@ -226,7 +226,7 @@ async function live(
     await (site === world.source ? attached.finish(newest) : attached.finishAsMirror());
 }
 
-/** A site fails the run when a look finds that its mark has fallen. */
+/** Polls the site's watermark. Reading it fails the run if it has decreased. */
 function watchMarks(world: MirrorWorld, site: Site, wasCopying = false): void {
   const { isCopying = wasCopying, mark } = site;
   if (isCopying && !wasCopying && mark > 0) world.reached.count('copies after an absence');

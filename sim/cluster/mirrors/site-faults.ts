@@ -1,5 +1,4 @@
-// The faults of ordinary runs within one cluster of a world: strikes at failpoints, and disks that fail
-// or lose data.
+// The faults of ordinary runs within one cluster of a world: faults at failpoints, and disks that fail or lose data.
 
 import { FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
 import type { Prng } from '../../prng.js';
@@ -12,11 +11,11 @@ import type { MirrorWorld } from './mirror-world.js';
 import type { Site } from './site.js';
 
 const OF_ANY_DISK = ['power-loss', 'disk-full', 'disk-error', 'slow-log'] as const;
-/** What such a disk loses must be on two others. */
+/** These faults lose data, which two other disks must therefore have. */
 const OF_ONE_DISK_IN_THREE = ['flipped-disk-byte', 'flipped-table-byte', 'lost-log-tail', 'disk-set-back'] as const;
 export const DISK_FAULTS: readonly Fault[] = [...OF_ANY_DISK, ...OF_ONE_DISK_IN_THREE];
 
-/** Each site draws on its own, so most runs have one of the two somewhere. */
+/** Each site draws independently, so most runs have disk faults or armed failpoints at some site. */
 const DISK_SHARE = 0.35;
 const AMBUSH_SHARE = 0.35;
 
@@ -26,7 +25,7 @@ export interface SiteFaults {
   readonly ambushes: readonly Ambush[];
 }
 
-/** They are numbered from `firstNumber`, and are fewer than 100. */
+/** Draws fewer than 100 faults, numbered from `firstNumber`. */
 export function drawSiteFaults(
   prng: Prng,
   site: Site,

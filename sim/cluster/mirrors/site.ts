@@ -41,11 +41,11 @@ export type Following = Omit<NonNullable<NodeOptions['mirrorFrom']>, 'network' |
 export class Site {
   readonly name: string;
   readonly cluster: SimCluster;
-  /** Of the processes that start from now on. */
+  /** The mirror options of the processes that start from now on. */
   following: Following | null = null;
-  /** What its nodes send to their source. */
+  /** The token that the site's nodes send to their source. */
   token = '';
-  /** Of the processes that start from now on. */
+  /** Extra options for the processes that start from now on. */
   moreOptions: Partial<NodeOptions> = {};
   /** Clients do not ask these nodes. */
   avoided: readonly Host[] = [];
@@ -92,12 +92,12 @@ export class Site {
     return this.cluster.names.map((host) => ({ host, port: CLIENT_PORT }));
   }
 
-  /** Those that run. */
+  /** The running nodes. */
   get nodes(): Node[] {
     return this.cluster.hosts.flatMap(({ running }) => running?.node ?? []);
   }
 
-  /** Its node runs the follower of a mirror. */
+  /** The leader of the meta group, which runs a mirror's `SourceReplicator`. */
   get metaLeader(): Host | undefined {
     return this.cluster.hosts.find(({ running }) => running?.node.host.meta.isServing === true);
   }
@@ -130,11 +130,11 @@ export class Site {
     return this.node.mirror.status();
   }
 
-  /** The highest mark that any node has shown. Fails the run if the mark of a process has fallen. */
+  /** The highest watermark that any node has reported. Fails the run if the watermark of a process has decreased. */
   get mark(): number {
     for (const node of this.nodes) {
       const { role, revision } = node.mirror.status();
-      // A source that was just fenced has no mark yet.
+      // A source that was just fenced has no watermark yet.
       if (role === 'source' || revision === 0) continue;
       const before = this.#marks.get(node) ?? 0;
       if (revision < before) {
@@ -147,7 +147,10 @@ export class Site {
     return this.#mark;
   }
 
-  /** No answer of this node may be above it. A strike may have ended the node in the step in which its mark rose. */
+  /**
+   * The upper bound for revisions in this node's responses. A fault may have killed the node in the step in which its
+   * watermark rose.
+   */
   markFor(mirror: Node['mirror']): number {
     return Math.max(this.mark, mirror.status().revision);
   }

@@ -1,6 +1,6 @@
-// An operator promotes the standby while faults go on, and later the former source again (rule
-// planned-promotion-loses-nothing). The last promotion of a run may be forced (rule
-// forced-promotion-keeps-its-mark). Or the source is rewound, after which the operator may try a planned promotion.
+// An operator promotes the standby while faults continue, and later the former source again (rule
+// planned-promotion-loses-nothing). The last promotion of a run may be forced (rule forced-promotion-keeps-its-mark).
+// Or the source is rewound, after which the operator may try a planned promotion.
 
 import assert from 'node:assert/strict';
 import { errorOrThrow } from '../../../src/base/errors.js';
@@ -19,23 +19,26 @@ import type { Site } from './site.js';
 
 export type Switch = PlannedFault<'planned-promotion' | 'forced-promotion' | 'rewind'>;
 
-/** The switches have the numbers from here on in the plan. */
+/** The number of the first switch in the fault plan. */
 const FIRST_NUMBER = 101;
 const REWIND_NUMBER = 111;
-/** A copy is up to this old when it is put back. With the first age, a mirror may have nothing that gets lost. */
+/**
+ * The maximum age of the copy to which the source is rewound. With the smallest age, a mirror may have none of the lost
+ * changes.
+ */
 const COPY_AGES_MS = [20, 1000, 3000, 3000];
 const POLL_MS = 100;
 /** Faults last for a part of this time, and a promotion must end in the rest. */
 const PROMOTION_MS = 60_000;
 const FORCED_SHARE = 0.6;
-/** Of the source, when its standby is promoted by force. */
+/** The longest outage of the source when its standby is promoted by force. */
 const LONGEST_LOSS_MS = 6000;
 const ROWS_WITHIN_MS = 2000;
 const EDGE_LAG_MS = 300;
-/** With the last one the source goes on serving, and the operator has forced by mistake. */
+/** With null the source keeps serving: the operator has forced the promotion by mistake. */
 const LOSSES: readonly (MirrorFault | null)[] = ['source-outage', 'source-outage', 'link-cut', null];
 
-/** None to three, in the first `durationMs` of a run. */
+/** Draws up to three switches in the first `durationMs` of a run. */
 export function drawSwitches(prng: Prng, durationMs: number): Switch[] {
   const times = Array.from(
     { length: durationMs > 0 ? prng.pick([0, 1, 1, 2, 2, 3]) : 0 },
@@ -60,7 +63,7 @@ export function withRewind(switches: readonly Switch[], prng: Prng, durationMs: 
   return [
     ...planned.filter((each) => each.atMs < atMs),
     { number: REWIND_NUMBER, atMs, fault: 'rewind', durationMs: ageMs, dice: prng.uint32() },
-    // The standby may not have met the rewound source by then.
+    // The standby may not have contacted the rewound source by then.
     ...after.map((each) => ({ ...each, atMs })),
   ];
 }
@@ -87,7 +90,7 @@ async function loseSource(world: MirrorWorld, planned: Switch): Promise<void> {
     begun.push(askOnce(world, false));
     await scheduler.sleep(prng.unit() * prng.pick([100, 1000]));
   }
-  // An edge can go on only if it is not ahead of the standby.
+  // An edge can continue only if it is not ahead of the standby.
   if (prng.chance(0.5)) {
     begun.push(cutOffEdge(world, planned.durationMs + EDGE_LAG_MS));
     await scheduler.sleep(EDGE_LAG_MS);
@@ -111,8 +114,8 @@ async function cutOffEdge({ edge, source, scheduler }: MirrorWorld, durationMs: 
 }
 
 /**
- * A mark follows its rows within a millisecond, which a crash would seldom hit. So the follower stops when its
- * next rows are committed. Resolves with its host, which must be killed.
+ * A watermark is stored within a millisecond of its rows, and a random crash would rarely hit that gap. So this stalls
+ * the `SourceReplicator` when its next rows are committed. Resolves with its host, which the caller must kill.
  */
 async function stallBeforeMark({ mirror, scheduler }: MirrorWorld): Promise<Host | undefined> {
   const host = mirror.metaLeader;
@@ -130,7 +133,7 @@ async function stallBeforeMark({ mirror, scheduler }: MirrorWorld): Promise<Host
   return host;
 }
 
-/** Repeats the call until it succeeds. A forced one may find that a planned one has ended meanwhile. */
+/** Repeats the call until it succeeds. A forced promotion may find that a planned promotion has completed meanwhile. */
 async function promote(world: MirrorWorld, force: boolean): Promise<void> {
   const { scheduler, reached, mirror } = world;
   const isRewound = world.rewind !== null;

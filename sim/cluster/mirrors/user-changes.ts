@@ -1,5 +1,5 @@
-// An administrator who makes users with tokens at the source, and removes them again. Once there is a
-// user, each mirror needs a token too. Other clients need none, as authentication stays off.
+// An administrator who creates users with tokens at the source, and removes them again. Once there is a user, each
+// mirror needs a token too. Other clients need none, as authentication stays off.
 
 import { LISTED } from '../../../src/database/access/auth-config.js';
 import type { Role } from '../../../src/base/roles.js';
@@ -12,7 +12,7 @@ import type { MirrorWorld } from './mirror-world.js';
 const CLERK: Role = { name: 'clerk', allow: [{ prefix: 'a/', rights: ['read'] }] };
 /** Tokens expire by each cluster's own clock, which may be a day ahead. */
 const TOKEN_MS = 30 * 86_400_000;
-/** After the last change, each node judges by it within this time. */
+/** Each node must enforce the last change within this time. */
 const KNOWN_MS = 10_000;
 
 /** A user whose last change was answered. */
@@ -65,7 +65,7 @@ export class UserChanges {
     if (token !== null) this.#users.set(name, { token, isRemoved: false, lastLoss });
   }
 
-  /** Each node that has not diverged must come to have the users of the source, with all answered changes. */
+  /** Each node that has not diverged must eventually have the users of the source, with all answered changes. */
   async check(): Promise<void> {
     const world = this.#world;
     const endMs = world.scheduler.nowMs + KNOWN_MS;

@@ -10,7 +10,7 @@ import type { Site } from './site.js';
 
 /** A client that follows some prefixes, and resumes with `since` at whichever site it comes to. */
 export class Watcher {
-  /** It has everything up to here. With 0 it begins with the state. */
+  /** The watcher has all changes up to this revision. With 0 it starts with an initial snapshot. */
   since = 0;
   readonly #world: ClientWorld;
   readonly #clients: Clients;
@@ -24,7 +24,7 @@ export class Watcher {
     this.#withPrevious = withPrevious;
   }
 
-  /** Watches one node of the site for so long, or until the watch fails. */
+  /** Watches one node of the site for `lastsMs`, or until the watch fails. */
   async watch(site: Site, lastsMs: number): Promise<void> {
     const stop = new AbortController();
     const follow = (node: Node): Promise<void> =>

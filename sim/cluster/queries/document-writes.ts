@@ -14,7 +14,7 @@ import { deletionOf, putOf, write } from '../../writing.js';
 import { anyDocument, anyMergePatch } from './documents.js';
 import type { QueryWorld } from './query-world.js';
 
-/** Most end within a run, and the first ones while a transaction has locked their key. */
+/** Most TTLs expire within a run. The shortest can expire while a transaction has locked their key. */
 const TTLS_SECONDS = [0.005, 0.03, 0.2, 1, 3600];
 const MAX_KEYS_OF_WRITE = 5;
 const KINDS = ['put', 'put', 'patch', 'delete', 'batch', 'txn', 'range-delete'] as const;

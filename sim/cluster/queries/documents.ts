@@ -14,16 +14,16 @@ import type { SelectionJson } from '../../checkers/queries/request-json.js';
 import type { Question } from '../../checkers/queries/answers.js';
 
 export const DOCUMENTS = 'doc:';
-/** The keys of all other clients are at or behind this one. */
+/** The keys of all other clients sort at or after this key. */
 export const BEHIND_DOCUMENTS = 'doc;';
-/** The keys of the last one share a partition. */
+/** The keys of the last prefix share a partition. */
 const KEY_PREFIXES = ['doc:a:', 'doc:a:', 'doc:b:', 'doc:a:{7}:'];
 /** With '' the keys of the other clients are indexed and queried too. */
 const PREFIXES = [DOCUMENTS, DOCUMENTS, DOCUMENTS, 'doc:a:', 'doc:a:', 'doc:b:', 'doc:a:{7}:', ''];
 /** A key of more than 1,024 bytes is irregular, and so is a value with more than 100 rows. */
 const LONG_KEY_TAIL = '-'.repeat(1030);
 const MANY_TAGS = JSON.stringify(['x', ...Array.from({ length: 101 }, (_, i) => i)]);
-/** Sorts and index rows look at 256 bytes, so these tie there. */
+/** Sorts and index rows compare only the first 256 bytes, so these texts tie. */
 const LONG_TEXTS = ['a', 'b'].map((end) => 'z'.repeat(260) + end);
 
 /** What filters compare each path with. */
@@ -36,7 +36,7 @@ const OPERANDS: Readonly<Record<string, readonly FilterOperand[]>> = {
 };
 const PATHS = Object.keys(OPERANDS);
 
-/** The texts of each member: its usual ones, and odd ones. */
+/** The JSON texts of each member: typical values, and unusual values. */
 const MEMBERS: Readonly<Record<string, readonly [readonly string[], readonly string[]]>> = {
   status: [
     ['"open"', '"paid"', '"void"'],

@@ -10,12 +10,12 @@ const TIMEOUT_MS = 3_000;
 const RETRY_MS = 50;
 /** A build takes some milliseconds, so other faults seldom change its leader. */
 const HANDOVER_SHARE = 0.5;
-/** A name comes back with other fields, while rows and cursors of its last index are still there. */
+/** Names are reused with other fields, while rows and cursors of the previous index still exist. */
 const NAMES = ['a', 'b', 'c', 'd'];
 
 /** An operator who creates and removes indexes. */
 export class IndexChanges {
-  /** By name. The last change may still be under way. */
+  /** The requested indexes, by name. The last change may still be in progress. */
   readonly wanted = new Map<string, IndexDefinitionJson>();
   readonly #world: QueryWorld;
   readonly #prng: Prng;
@@ -64,7 +64,7 @@ export class IndexChanges {
     return listed.filter(({ state }) => state !== 'ready');
   }
 
-  /** Has the leader of a partition hand over, if its node is building. */
+  /** Transfers the leadership of a partition whose leader is building an index. */
   #handOverBuild(): void {
     const { cluster } = this.#world;
     const partition = this.#prng.below(cluster.groups);

@@ -96,7 +96,7 @@ export class QueryChecks {
     }
   }
 
-  /** The entries that the replica has applied which has come furthest. */
+  /** The applied entries of the most advanced replica. */
   #logOf(groupOf: (node: Node) => Group): WrittenEntry[] {
     const { hosts } = this.#options.world.cluster;
     const groups = hosts.flatMap(({ running }) => (running === null ? [] : [groupOf(running.node)]));
@@ -104,7 +104,7 @@ export class QueryChecks {
     return this.#entries.upTo(groupId, appliedIndex, appliedTerm);
   }
 
-  /** A filter that fixes all its fields fits an index. */
+  /** An index can serve a filter that has an equality on each of its fields. */
   async #unanswered(prefix: string, index: string | false, fields: readonly string[] = []): Promise<string | null> {
     const { querying } = this.#options;
     const filter = Object.fromEntries(fields.map((field) => [field.replace('[]', ''), { $in: [null, 'x', 'open'] }]));

@@ -8,20 +8,20 @@ import { QueryChecks } from './query-checks.js';
 import { QueryWorld, type QueryWorldOptions } from './query-world.js';
 import { Querying, withMembers } from './querying.js';
 
-/** The longest pauses of all writers together, and of all who ask. They keep a run short. */
+/** The longest pauses of all writers together, and of all querying clients. They keep a run short. */
 const WRITE_PAUSE_MS = 25;
 const QUESTION_PAUSE_MS = 50;
 const FILTERED_WRITE_PAUSE_MS = 400;
 const ASKERS = 3;
-/** Between two pages, so that an index is removed meanwhile. */
+/** The pause between two pages, during which an index may be removed. */
 const PAGE_PAUSE_MS = 150;
-/** A question about the past names the revision of one of the last so many writes. */
+/** A historical query uses the revision of one of this many most recent writes. */
 const REMEMBERED_WRITES = 100;
 
 export function drawQuerySetup(prng: Prng): QuerySetup {
   return {
     firstOrdinaryKey: BEHIND_DOCUMENTS,
-    // With the first one, many writes are too large, and steps of a build must be cut.
+    // With the smaller limit, many writes are too large, and steps of a build must be split.
     indexRowBytes: prng.pick([3000, 14_000]),
     buildStepKeys: prng.pick([1, 3, 100]),
     queryStepKeys: prng.pick([2, 5, 1000]),

@@ -34,7 +34,7 @@ export class QueryWorld {
     this.anyNode = () => prng.pick(cluster.hosts).running;
   }
 
-  /** Orders the begins and ends of calls: each point is above all earlier ones. */
+  /** Returns a strictly increasing number, which orders the starts and ends of calls. */
   point(): number {
     return ++this.#points;
   }

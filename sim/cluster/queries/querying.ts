@@ -14,7 +14,7 @@ const INDEX_ERRORS: ReadonlySet<string> = new Set(['index_not_found', 'index_ref
 
 type Page = Partial<QueryPageJson<AnsweredItem> & GroupsJson> & Pick<GroupsJson, 'revision' | 'plan'>;
 
-/** Clients that ask questions. Each page may go to another node. */
+/** Clients that send queries. Each page may go to another node. */
 export class Querying {
   readonly answers: Answer[] = [];
   /** The last error, or null after a call that got no answer. */
@@ -25,7 +25,7 @@ export class Querying {
     this.#world = world;
   }
 
-  /** Asks, and compares an answer that has used an index with a scan at its revision. */
+  /** Runs the query. If it has used an index, compares the result with a scan at the same revision. */
   async askAndScan(question: Question, betweenPages?: () => Promise<unknown>): Promise<Answer | null> {
     const answer = await this.ask(question, betweenPages);
     if (answer === null || answer.plans.every((index) => index === null)) return answer;

@@ -13,7 +13,9 @@ import { RECONNECT_MS, type Health } from './health.js';
  */
 const SILENT_MS = 2_000;
 const PROBE_EVERY_MS = 500;
-/** Without an answer the next node is asked so soon: the others may have no way to the leader. */
+/**
+ * After this time without a response, the probe tries the next node, because a node may be unable to reach the leader.
+ */
 const NEXT_NODE_MS = 200;
 const PROBE_CLIENT = 2000;
 
@@ -34,10 +36,11 @@ export interface AvailabilityOptions {
 }
 
 /**
- * Rule recovery-within-5-s, also while faults last: a partition takes writes if a majority of its
- * voters has worked and could talk to each other for 5 s without a break, whatever happens to the
- * others. If there are users, the same must hold for the meta group, which tells their rights. Clients ask the nodes of that majority in turn. One answer is enough. The keys asked for
- * are in no transaction: one that is locked waits for the transaction's home partition too.
+ * Checks rule recovery-within-5-s while faults last. A partition must accept writes if a majority of its voters has
+ * been healthy and connected for 5 s, whatever happens to the other nodes. If there are users, the meta group needs
+ * such a majority too, because it stores their rights. Clients try the nodes of that majority in turn, and one response
+ * is enough. The probed keys are in no transaction, because a locked key also depends on the transaction's primary
+ * partition.
  */
 export class Availability {
   readonly #options: AvailabilityOptions;
@@ -52,7 +55,7 @@ export class Availability {
     });
   }
 
-  /** Says which promise is broken, or null. */
+  /** Describes the violation, or returns null. */
   look(): string | null {
     const { cluster, health, reached, nowMs } = this.#options;
     const rights = cluster.hasUsers ? steadyMajority(health.workingReplicas(META_GROUP), health.linkSinceMs) : null;
@@ -76,7 +79,7 @@ export class Availability {
     const node = nodes[probed.asked++ % nodes.length]!;
     const probe = workload.write(PROBE_CLIENT, cluster.client(node), probed.key).then((isWritten) => {
       if (isWritten) probed.answeredMs = nowMs();
-      // A node may take only two requests at a time. So clients ask again soon, as the real one does.
+      // A node's limit may be as low as two concurrent requests. So the probe retries soon, as the real client does.
       else probed.askedMs = -Infinity;
     });
     onProbe(probe);

@@ -2,7 +2,7 @@ import { Streaks } from '../../checkers/streaks.js';
 import type { SimCluster } from '../sim-cluster.js';
 import type { Health } from './health.js';
 
-/** Many batch windows, also on the slowest clock. */
+/** This spans many batch windows, even on the slowest clock. */
 const DEFERRED_MS = 500;
 
 /** Rule deferred-messages-follow: a leader that works sends what it has deferred. */

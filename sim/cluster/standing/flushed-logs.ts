@@ -6,8 +6,8 @@ import { isKeptForReaders } from './node-bounds.js';
 const FLUSH_MS = 5_000;
 
 /**
- * When everything is committed and applied, a flush leaves nothing that only the log has. So each
- * node must give back all log segments except a few that it always keeps.
+ * When everything is committed and applied, a flush leaves nothing that only the log has. So each node must release all
+ * log segments except a few that it always keeps.
  */
 export async function checkLogsShrink({ hosts }: SimCluster, scheduler: Scheduler): Promise<void> {
   const nodes = hosts.flatMap(({ name, running }) => (running === null ? [] : [{ name, node: running.node }]));

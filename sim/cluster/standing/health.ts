@@ -8,9 +8,8 @@ import type { SimCluster } from '../sim-cluster.js';
 export const RECONNECT_MS = 3_000;
 
 /**
- * Since when each node of a simulated cluster works, and each pair of nodes can talk. This looks at
- * the simulated machines and links, not at the planned faults, so a new kind of fault changes
- * nothing here.
+ * Tracks since when each node has been healthy, and each pair of nodes connected. This looks at the simulated machines
+ * and links, not at the planned faults, so a new kind of fault changes nothing here.
  */
 export class Health {
   readonly #cluster: SimCluster;
@@ -25,7 +24,7 @@ export class Health {
     this.#nowMs = nowMs;
   }
 
-  /** To be called often: most of what fails and heals between two looks is not seen. */
+  /** Call this often: most faults that start and heal between two calls go unnoticed. */
   look(): void {
     const { hosts, network } = this.#cluster;
     const isSteady = network.weathers === this.#weathers;
@@ -47,14 +46,14 @@ export class Health {
   }
 
   /**
-   * Since when the node works: its process runs, it has met all members of the cluster, and its
-   * disk takes writes at once. Infinity if it does not work.
+   * The time since which the node has been healthy: its process runs, it has connected to all members, and its disk
+   * writes without delay. Infinity if it is unhealthy.
    */
   nodeSinceMs(node: string): number {
     return this.#nodes.sinceMs(node);
   }
 
-  /** Since when messages between the two nodes arrive soon, in both directions. */
+  /** The time since which messages between the two nodes have arrived promptly in both directions. */
   readonly linkSinceMs = (a: string, b: string): number => this.#links.sinceMs(a < b ? linkName(a, b) : linkName(b, a));
 
   /** The group's replicas on nodes that work. */

@@ -6,14 +6,14 @@ import { RECONNECT_MS, type Health } from './health.js';
 const PROBED_MS = 2_000;
 
 /**
- * A leader finds out within 5 s where the log of a member that it can talk to matches its own.
- * Until then the member gets one append at a time (`probe`), and what it has does not count.
+ * Checks that a leader finds the match index of a reachable member within 5 s. Until then the member gets one append at
+ * a time (`probe`), and its entries do not count towards a quorum.
  */
 export class LaggingMembers {
   readonly #cluster: SimCluster;
   readonly #health: Health;
   readonly #nowMs: () => number;
-  /** How far each member that is being probed is known to match. */
+  /** The match index of each member that is being probed. */
   readonly #probed = new Streaks<string>();
 
   constructor(cluster: SimCluster, health: Health, nowMs: () => number) {
@@ -41,7 +41,7 @@ export class LaggingMembers {
     return null;
   }
 
-  /** Since when both work and can talk, and the other one is that member. */
+  /** The time since which both nodes have been healthy and connected, with `other` as member `id`. */
   #sinceMs(leader: string, other: string, groupId: number, id: number): number {
     const replica = this.#health.workingReplicas(groupId).find((each) => each.node === other && each.id === id);
     const sinceMs = replica?.sinceMs ?? Infinity;

@@ -2,7 +2,10 @@ import { steadyMajority } from '../../checkers/steady-majority.js';
 import type { Election } from '../raft-watch.js';
 import { RECONNECT_MS, type Health } from './health.js';
 
-/** A leader that was deposed while nobody heard it has a successor so long after that ended. */
+/**
+ * If a leader was deposed while it was unreachable, its successor may be elected up to this long after it is reachable
+ * again.
+ */
 const ELECTION_MS = 2_000;
 
 /**

@@ -4,11 +4,11 @@ import type { Running } from '../host.js';
 import { MAX_UNCOMMITTED_BYTES, type SimCluster } from '../sim-cluster.js';
 import type { Health } from './health.js';
 
-/** Segments that are written until the flush is done that the log has asked for. */
+/** The segments that may be written between the log's request for a flush and the end of that flush. */
 const SEGMENTS_DURING_FLUSH = 4;
 /** A node that was paused or had a full disk flushes when it can again. */
 const FLUSHED_MS = 2_000;
-/** A leader's own entries don't count, and one entry is always taken. */
+/** The limit does not apply to a leader's own entries, and always admits one entry. */
 const OWN_ENTRIES_BYTES = 8 * 1024;
 
 /**

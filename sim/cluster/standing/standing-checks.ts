@@ -11,10 +11,10 @@ import { LeaderChanges } from './leader-changes.js';
 import { NodeBounds } from './node-bounds.js';
 
 const POLL_INTERVAL_MS = 100;
-/** Faults that were over so long before a promise broke are not named. */
+/** A report omits the faults that ended more than this long before the violation. */
 const NAMED_MS = 5_000;
 
-/** A promise was broken that holds at any time, whatever goes wrong elsewhere. */
+/** The violation of a guarantee that must hold at all times, even during faults. */
 export class StandingViolation extends Error {
   override readonly name = 'StandingViolation';
 }
@@ -30,8 +30,8 @@ export interface StandingChecksOptions {
 }
 
 /**
- * Looks at a running cluster ten times a second, and ends the run when a promise is broken that has
- * to hold while faults last.
+ * Checks a running cluster ten times a second, and ends the run if it violates a guarantee that must hold during
+ * faults.
  */
 export class StandingChecks {
   readonly #options: StandingChecksOptions;

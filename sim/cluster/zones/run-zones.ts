@@ -21,15 +21,15 @@ import { ZONE_SLOWNESS } from './zone-layout.js';
 import { ZoneLossCheck } from './zone-loss.js';
 import { ZonedCluster } from './zoned-cluster.js';
 
-/** Seeds the runs with zones apart from the others. */
+/** The seed offset that makes the runs with zones independent of other runs. */
 const ZONE_SEEDS = 2 ** 52;
 /** The mean time between two calls of all clients together. A run lasts about 40 s. */
 const CALL_EVERY_MS = 80;
 const SHORT_PAUSE_MS = 1000;
 const QUERY_SLOWNESS = 20;
-/** The losses of zones have the numbers from here on in the plan. */
+/** The number of the first zone loss in the fault plan. */
 const FIRST_LOSS = 101;
-/** Between two nodes that get their zone or join. */
+/** The pause before the next node gets its zone or joins. */
 const NODE_PAUSE_MS = 1000;
 const WATCH_CLIENT = 2000;
 const CATCH_UP_MS = 40_000;
@@ -68,7 +68,7 @@ class ZoneRun {
   readonly #watching: Watching;
   readonly #queries: QueryWorkload | null;
   readonly #etcd: EtcdWorkload | null;
-  /** A loss is added when it comes, as its time is not known before. */
+  /** A zone loss is added when it happens, because its time is not known in advance. */
   readonly #plan: PlannedFault[] = [];
   /** Ends the long pauses of clients, which can last a minute. */
   #wakeClients: () => void = () => undefined;

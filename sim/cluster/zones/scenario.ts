@@ -6,14 +6,17 @@ import { ZONE_LOSSES, type ZoneLoss } from './zoned-cluster.js';
 export interface PlannedLoss {
   readonly zone: string;
   readonly loss: ZoneLoss;
-  /** The zone stays away so long after the others have shown that they serve. */
+  /** How long the zone stays down after the other zones have shown that they serve. */
   readonly extraMs: number;
 }
 
 /** One run with zones. */
 export interface ZoneScenario {
   readonly layout: ZoneLayout;
-  /** Its `nodes` found the cluster, and the other nodes of the layout join. Its faults come before the losses. */
+  /**
+   * `swarm.nodes` is the number of initial members. The other nodes of the layout join later. The swarm's faults come
+   * before the zone losses.
+   */
   readonly swarm: Swarm;
   readonly leaderZone: string | null;
   readonly losses: readonly PlannedLoss[];
@@ -22,7 +25,7 @@ export interface ZoneScenario {
 const ZONES = ['abc', 'abc', 'aabbcc', 'abcde', 'aabcd', 'aaabc', 'aabbc'];
 export const ROUND_TRIPS_MS: readonly number[] = [30, 30, 80, 150, 150];
 const MAX_LOSSES = 3;
-/** The others assume fast links, or take a disk that a loss of a zone would add to. */
+/** The other faults assume fast links, or lose a disk, which is too much together with a lost zone. */
 const FAULTS: ReadonlySet<Fault> = new Set([
   'kill',
   'power-loss',
@@ -75,7 +78,7 @@ function drawZoneSwarm(prng: Prng, nodes: number): Swarm {
     hasMessageFaults: false,
     faults: new Set([...drawn.faults].filter((fault) => FAULTS.has(fault))),
     faultEveryMs: Math.max(drawn.faultEveryMs, 1000),
-    // A window of some hundred bytes for each round trip would be no network.
+    // A window of a few hundred bytes per round trip would make slow links unusable.
     limits: {
       ...drawn.limits,
       inFlightBytes: 1 << 20,

@@ -1,4 +1,4 @@
-/** Where the nodes of a simulated cluster stand. Such a cluster has the ticks of production. */
+/** The zones of the nodes of a simulated cluster. Such a cluster has the ticks of production. */
 export interface ZoneLayout {
   /** One letter for each node, n1 first: `aabbcc` is three zones of two nodes. */
   readonly zones: string;
@@ -10,7 +10,7 @@ export interface ZoneLayout {
   readonly deadAfterMs?: number;
 }
 
-/** With zones, the jobs and operators of attached features take so many times as long as in one rack. */
+/** With zones, the jobs and operators of attached features take this many times as long as in one rack. */
 export const ZONE_SLOWNESS = 4;
 
 export function zoneOf({ zones }: ZoneLayout, nodeId: string): string {

@@ -26,7 +26,7 @@ export class ZoneLossCheck {
   readonly #cluster: SimCluster;
   readonly #scheduler: Scheduler;
   readonly #workload: Workload;
-  /** By partition. They are in no transaction. */
+  /** One key for each partition. No transaction uses these keys. */
   readonly #keys: readonly string[];
   readonly #calls: Promise<unknown>[] = [];
 
@@ -63,7 +63,7 @@ export class ZoneLossCheck {
     return servedMs - lostMs;
   }
 
-  /** Resolves when no probe is under way. */
+  /** Resolves when no probe is in progress. */
   ended(): Promise<unknown> {
     return Promise.all(this.#calls);
   }

@@ -11,9 +11,9 @@ export const ZONE_LOSSES = ['zone-kill', 'zone-power-loss', 'zone-cut'] as const
 
 export type ZoneLoss = (typeof ZONE_LOSSES)[number];
 
-/** By then all replicas have moved. */
+/** All replicas must have moved within this time. */
 const SETTLE_MS = 90_000;
-/** By then all leaders have moved to the leader zone, also under load. */
+/** All leaders must have moved to the leader zone within this time, even under load. */
 const LEADERS_MS = 20_000;
 /** Placement is over when no configuration has changed for this long. */
 const CALM_MS = 1_500;
@@ -73,7 +73,7 @@ export class ZonedCluster {
     });
   }
 
-  /** Resolves when zones count and no move is under way. It does not ask where the voters have ended up. */
+  /** Resolves when zones are in use and no replica is moving. It does not check the resulting placement. */
   async settled(): Promise<void> {
     let last: string | null = null;
     let sinceMs = 0;
@@ -107,7 +107,7 @@ export class ZonedCluster {
     return this.#until(`zone ${zone} leads all groups`, limitMs, () => this.leadsAll(zone));
   }
 
-  /** The result brings the zone back. */
+  /** Takes the zone down. Returns a function that brings it back. */
   lose(zone: string, loss: ZoneLoss): Undo {
     const cluster = this.#cluster;
     const lost = this.hostsIn(zone);
