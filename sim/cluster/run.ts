@@ -3,7 +3,7 @@ import { Prng } from '../prng.js';
 import { MARK } from '../checkers/encrypted-disks.js';
 import { Scheduler } from '../ports/scheduler.js';
 import { AccessChanges, type AccessChangesOptions } from './access-changes.js';
-import { Ambushes, drawAmbushes, type Ambush } from './ambushes.js';
+import { FailpointInjector, drawArmedFailpoints, type ArmedFailpoint } from './armed-failpoints.js';
 import { checkHistory } from './check-history.js';
 import { checkVersions } from './check-versions.js';
 import { ClientHistory } from './client-history.js';
@@ -67,7 +67,7 @@ const PROBE_CLIENT = 1000;
 /** A clock may run at half of its speed (`clock-drift`). */
 const SLOWEST_CLOCK = 2;
 /** The seed offset for armed failpoints. With their own generator, they do not change the other choices of a run. */
-const AMBUSH_SEEDS = 2 ** 40;
+const FAILPOINT_SEEDS = 2 ** 40;
 /** The seed offset for the choice of transactions. */
 const TRANSACTION_SEEDS = 2 ** 41;
 /** The seed offset for changes of schemas, and the share of runs that have some. */
@@ -145,10 +145,12 @@ export async function runCluster({
   const prng = new Prng(seed);
   const drawn = swarmOf(seed, prng);
   const faults = drawFaultPlan(prng.fork(), drawn, FAULTS_MS);
-  const ambushes = drawAmbushes(new Prng(AMBUSH_SEEDS + seed), faults.length + 1, FAULTS_MS);
+  const armedFailpoints = drawArmedFailpoints(new Prng(FAILPOINT_SEEDS + seed), faults.length + 1, FAULTS_MS);
   const readerDice = new Prng(SLOW_READER_SEEDS + seed);
-  const swarm = hasSlowReaders && ambushes.length === 0 ? perhapsWithShortLogs(readerDice, drawn) : drawn;
-  const slowReaders = hasSlowReaders ? drawSlowReaders(readerDice, swarm, faults.length + ambushes.length + 1) : [];
+  const swarm = hasSlowReaders && armedFailpoints.length === 0 ? perhapsWithShortLogs(readerDice, drawn) : drawn;
+  const slowReaders = hasSlowReaders
+    ? drawSlowReaders(readerDice, swarm, faults.length + armedFailpoints.length + 1)
+    : [];
   const scheduler = new Scheduler(prng);
   const reached = new Reached();
   const history = new ClientHistory(() => scheduler.nowMs);
@@ -171,7 +173,7 @@ export async function runCluster({
   const attached = new AttachedFeatures({ cluster, scheduler, oracle, features, seed, slowness: 1 });
   const plan = {
     faults: shortened([...faults, ...slowReaders], only, untilMs),
-    ambushes: shortened(ambushes, only, untilMs),
+    armedFailpoints: shortened(armedFailpoints, only, untilMs),
     keyFaults: shortened(attached.drawFaults(FIRST_FEATURE_FAULT, FAULTS_MS), only, untilMs),
   };
   const { workload: shape } = swarm;
@@ -233,7 +235,7 @@ export async function runCluster({
     digest: trace.digest,
     swarm,
     features,
-    plan: [...plan.faults, ...plan.keyFaults, ...plan.ambushes],
+    plan: [...plan.faults, ...plan.keyFaults, ...plan.armedFailpoints],
     reached,
     operations: history.asked,
     answered: history.answered,
@@ -301,7 +303,7 @@ interface Others {
 
 interface Plan {
   readonly faults: readonly PlannedFault<Fault>[];
-  readonly ambushes: readonly Ambush[];
+  readonly armedFailpoints: readonly ArmedFailpoint[];
   readonly keyFaults: readonly KeyFault[];
 }
 
@@ -327,8 +329,8 @@ async function live(
     }
     etcd?.probe(node, withinMs);
   };
-  const ambushes = new Ambushes(cluster, scheduler, reached);
-  watchFailpoints(ambushes);
+  const injector = new FailpointInjector(cluster, scheduler, reached);
+  watchFailpoints(injector);
   const running = Promise.all([
     cluster.startAll(),
     ...Array.from({ length: clients }, (_, number) =>
@@ -345,7 +347,7 @@ async function live(
   if (schemas !== null) etcd?.addSchema();
   const watching = Promise.all(watchings.map((each) => each.run()));
   const onProbe = (probe: Promise<void>): void => void probes.push(probe);
-  const all = [...plan.faults, ...plan.keyFaults, ...plan.ambushes];
+  const all = [...plan.faults, ...plan.keyFaults, ...plan.armedFailpoints];
   const standing = new StandingChecks({ cluster, scheduler, workload, plan: all, reached, onProbe });
   let isUndone = false;
   const endOutageIfStuck = async (): Promise<void> => {
@@ -355,7 +357,7 @@ async function live(
   void scheduler.sleep(untilMs + UNDONE_MS).then(endOutageIfStuck);
   const faulty = [
     inflict(cluster, scheduler, plan.faults, reached, history),
-    ambushes.run(plan.ambushes),
+    injector.run(plan.armedFailpoints),
     attached.inflict(plan.keyFaults),
   ];
   await scheduler.run(Promise.all(faulty), STUCK_MS);

@@ -83,7 +83,13 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
   const ofSites = world.sites.map((site, i): SitePlan => {
     const dice = prng.fork();
     // The faults that damage a disk keep track of it, and could not follow a rewind.
-    const { disks, ambushes } = drawSiteFaults(dice, site, FIRST_SITE_NUMBER + 100 * i, MIRROR_FAULTS_MS, !hasRewind);
+    const { disks, armedFailpoints } = drawSiteFaults(
+      dice,
+      site,
+      FIRST_SITE_NUMBER + 100 * i,
+      MIRROR_FAULTS_MS,
+      !hasRewind,
+    );
     const isEdge = site.following?.standby === '';
     const attached = new AttachedFeatures({
       cluster: site.cluster,
@@ -99,7 +105,7 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
       attached,
       keyFaults,
       disks: shortened(disks, only, untilMs),
-      ambushes: shortened(ambushes, only, untilMs),
+      armedFailpoints: shortened(armedFailpoints, only, untilMs),
     };
   });
   const zoneLosses = shortened(
@@ -129,7 +135,7 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
       ...faults,
       ...switches,
       ...zoneLosses,
-      ...ofSites.flatMap(({ disks, ambushes, keyFaults }) => [...disks, ...ambushes, ...keyFaults]),
+      ...ofSites.flatMap(({ disks, armedFailpoints, keyFaults }) => [...disks, ...armedFailpoints, ...keyFaults]),
     ],
     reached,
     ...counts,

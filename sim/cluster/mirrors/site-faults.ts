@@ -2,7 +2,7 @@
 
 import { FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
 import type { Prng } from '../../prng.js';
-import { Ambushes, drawAmbushes, type Ambush } from '../ambushes.js';
+import { FailpointInjector, drawArmedFailpoints, type ArmedFailpoint } from '../armed-failpoints.js';
 import { ClientHistory } from '../client-history.js';
 import { drawFaultPlan, type PlannedFault } from '../fault-plan.js';
 import { inflict } from '../faults.js';
@@ -17,12 +17,12 @@ export const DISK_FAULTS: readonly Fault[] = [...OF_ANY_DISK, ...OF_ONE_DISK_IN_
 
 /** Each site draws independently, so most runs have disk faults or armed failpoints at some site. */
 const DISK_SHARE = 0.35;
-const AMBUSH_SHARE = 0.35;
+const FAILPOINT_SHARE = 0.35;
 
 export interface SiteFaults {
   readonly site: Site;
   readonly disks: readonly PlannedFault<Fault>[];
-  readonly ambushes: readonly Ambush[];
+  readonly armedFailpoints: readonly ArmedFailpoint[];
 }
 
 /** Draws fewer than 100 faults, numbered from `firstNumber`. */
@@ -39,18 +39,23 @@ export function drawSiteFaults(
     ...fault,
     number: firstNumber + i,
   }));
-  const ambushes = prng.chance(AMBUSH_SHARE) ? drawAmbushes(prng, firstNumber + disks.length, durationMs) : [];
+  const armedFailpoints = prng.chance(FAILPOINT_SHARE)
+    ? drawArmedFailpoints(prng, firstNumber + disks.length, durationMs)
+    : [];
   // That detour cuts the rows of these runs into thousands of tables, and a run then takes ten times as long.
-  return { site, disks, ambushes: ambushes.filter(({ fault }) => fault !== 'engine-slice-ended') };
+  return { site, disks, armedFailpoints: armedFailpoints.filter(({ fault }) => fault !== 'engine-slice-ended') };
 }
 
 /** Resolves when all are undone. The caller ends the watching of failpoints. */
 export async function inflictOnSites({ scheduler, reached }: MirrorWorld, all: readonly SiteFaults[]): Promise<void> {
-  const sites = all.map((faults) => ({ ...faults, watcher: new Ambushes(faults.site.cluster, scheduler, reached) }));
-  const watcherHere = (): Ambushes | undefined =>
+  const sites = all.map((faults) => ({
+    ...faults,
+    watcher: new FailpointInjector(faults.site.cluster, scheduler, reached),
+  }));
+  const watcherHere = (): FailpointInjector | undefined =>
     sites.find(
-      ({ site, ambushes }) =>
-        ambushes.length > 0 && site.cluster.hosts.some(({ machine }) => machine.events === scheduler.process),
+      ({ site, armedFailpoints }) =>
+        armedFailpoints.length > 0 && site.cluster.hosts.some(({ machine }) => machine.events === scheduler.process),
     )?.watcher;
   watchFailpoints({
     passed: (name) => watcherHere()?.passed(name),
@@ -59,9 +64,9 @@ export async function inflictOnSites({ scheduler, reached }: MirrorWorld, all: r
   // None of these faults has a client of its own.
   const history = new ClientHistory(() => scheduler.nowMs);
   await Promise.all(
-    sites.flatMap(({ site, disks, ambushes, watcher }) => [
+    sites.flatMap(({ site, disks, armedFailpoints, watcher }) => [
       inflict(site.cluster, scheduler, disks, reached, history),
-      watcher.run(ambushes),
+      watcher.run(armedFailpoints),
     ]),
   );
   for (const name of Object.keys(FAILPOINTS)) reached.count('strikes at failpoints', reached.get(`struck ${name}`));

@@ -21,12 +21,12 @@ afterEach(() => {
   watchFailpoints(null);
 });
 
-/** Ends the process when it comes to this place. */
-function killAt(place: Failpoint, world: StagedCluster, host: Host, end: 'exit' | 'power-loss'): void {
+/** Ends the process when it reaches this failpoint. */
+function killAt(failpoint: Failpoint, world: StagedCluster, host: Host, end: 'exit' | 'power-loss'): void {
   watchFailpoints({
     takes: () => false,
     passed: (passed) => {
-      if (passed !== place) return;
+      if (passed !== failpoint) return;
       watchFailpoints(null);
       world.scheduler.schedule(0, () => world.cluster.kill(host, end));
     },

@@ -143,8 +143,8 @@ test('Rule index-changes-no-answer: another replica goes on where a node has fai
     world.anyNode = () => asked.running;
     for (const index of ['i', false]) {
       let steps = 0;
-      const passed = (place: string): void => {
-        if (place !== 'server-part-read' || ++steps !== 2) return;
+      const passed = (failpoint: string): void => {
+        if (failpoint !== 'server-part-read' || ++steps !== 2) return;
         for (const name of cluster.names) cluster.network.streams.breakConnections(asked.name, name);
       };
       watchFailpoints({ passed, takes: () => false });

@@ -5,12 +5,12 @@ import type { PlannedFault } from './fault-plan.js';
 import type { Host } from './host.js';
 import type { Reached } from './reached.js';
 import type { SimCluster } from './sim-cluster.js';
-import { STRIKES, type Strike, type StrikeWorld } from './strikes.js';
+import { FAILPOINT_FAULTS, type FailpointFault, type FaultWorld } from './failpoint-faults.js';
 
 /** A failpoint at which this run repeatedly injects a fault, or a detour that the run forces. */
-export type Ambush = PlannedFault<Failpoint | Detour>;
+export type ArmedFailpoint = PlannedFault<Failpoint | Detour>;
 
-const PLACE_NAMES = Object.keys(FAILPOINTS) as Failpoint[];
+const FAILPOINT_NAMES = Object.keys(FAILPOINTS) as Failpoint[];
 const DETOUR_NAMES = Object.keys(DETOURS) as Detour[];
 /** How many failpoints a run arms. Some runs arm none, so that the other faults are also tested alone. */
 const COUNTS = [0, 4, 10, 25];
@@ -22,35 +22,39 @@ const LONGEST_WAIT_PASSES = 30;
 const DETOUR_PROBABILITIES = [0.01, 0.1, 0.5];
 
 /** Chooses the armed failpoints of one run, numbered from `firstNumber`. */
-export function drawAmbushes(prng: Prng, firstNumber: number, durationMs: number): Ambush[] {
+export function drawArmedFailpoints(prng: Prng, firstNumber: number, durationMs: number): ArmedFailpoint[] {
   const names = new Set<Failpoint | Detour>();
   const count = prng.pick(COUNTS);
-  while (names.size < count) names.add(prng.pick(PLACE_NAMES));
+  while (names.size < count) names.add(prng.pick(FAILPOINT_NAMES));
   if (count > 0) for (const name of DETOUR_NAMES) if (prng.chance(DETOUR_SHARE)) names.add(name);
   return Array.from(names, (fault, i) => {
     return { number: firstNumber + i, atMs: 0, fault, durationMs, dice: prng.uint32() };
   });
 }
 
-interface PlacedAmbush {
+/** Decides when an armed failpoint next injects its fault. */
+interface Trigger {
   readonly prng: Prng;
-  readonly strike: Strike;
+  readonly inject: FailpointFault;
   readonly gapMs: number;
   readonly untilMs: number;
   nextMs: number;
   passesLeft: number;
 }
 
-/** Counts the failpoints that nodes pass, and injects faults at the armed failpoints. */
-export class Ambushes implements FailpointWatcher {
+/**
+ * Injects faults at the armed failpoints. The counter `place NAME` counts the passes of a failpoint, and `struck NAME`
+ * its faults. These names are members of the `--json` output, so they must not change.
+ */
+export class FailpointInjector implements FailpointWatcher {
   readonly #cluster: SimCluster;
   readonly #scheduler: Scheduler;
   readonly #reached: Reached;
-  readonly #world: StrikeWorld;
-  readonly #places = new Map<Failpoint, PlacedAmbush>();
+  readonly #world: FaultWorld;
+  readonly #triggers = new Map<Failpoint, Trigger>();
   readonly #detours = new Map<Detour, { readonly prng: Prng; readonly probability: number }>();
   /** The injected faults that are not undone yet. */
-  readonly #striking = new Set<Promise<void>>();
+  readonly #activeFaults = new Set<Promise<void>>();
 
   constructor(cluster: SimCluster, scheduler: Scheduler, reached: Reached) {
     this.#cluster = cluster;
@@ -60,61 +64,61 @@ export class Ambushes implements FailpointWatcher {
   }
 
   /** Arms the failpoints. Resolves when they are disarmed again, and every fault is undone. */
-  async run(plan: readonly Ambush[]): Promise<void> {
-    const places = plan.filter(({ fault }) => Object.hasOwn(FAILPOINTS, fault)).length;
-    for (const ambush of plan) this.#place(ambush, places);
+  async run(plan: readonly ArmedFailpoint[]): Promise<void> {
+    const count = plan.filter(({ fault }) => Object.hasOwn(FAILPOINTS, fault)).length;
+    for (const armed of plan) this.#arm(armed, count);
     this.#cluster.hasFullQueues = this.#detours.has('peers-queue-full');
     const untilMs = Math.max(0, ...plan.map(({ atMs, durationMs }) => atMs + durationMs));
     await this.#scheduler.sleep(untilMs);
-    this.#places.clear();
+    this.#triggers.clear();
     this.#detours.clear();
     this.#cluster.hasFullQueues = false;
-    await Promise.all(this.#striking);
+    await Promise.all(this.#activeFaults);
   }
 
   /** `count` is the number of armed failpoints. */
-  #place({ fault, durationMs, dice }: Ambush, count: number): void {
+  #arm({ fault, durationMs, dice }: ArmedFailpoint, count: number): void {
     const prng = new Prng(dice);
     if (Object.hasOwn(DETOURS, fault)) {
       this.#detours.set(fault as Detour, { prng, probability: prng.pick(DETOUR_PROBABILITIES) });
       return;
     }
-    const ambush: PlacedAmbush = {
+    const trigger: Trigger = {
       prng,
-      strike: prng.pick(STRIKES),
+      inject: prng.pick(FAILPOINT_FAULTS),
       gapMs: prng.pick(GAPS_MS) * count,
       untilMs: this.#scheduler.nowMs + durationMs,
       nextMs: 0,
       passesLeft: 0,
     };
-    this.#wait(ambush);
-    this.#places.set(fault as Failpoint, ambush);
+    this.#wait(trigger);
+    this.#triggers.set(fault as Failpoint, trigger);
   }
 
-  #wait(ambush: PlacedAmbush): void {
-    const { prng, gapMs } = ambush;
-    ambush.nextMs = this.#scheduler.nowMs - Math.log(1 - prng.unit()) * gapMs;
-    ambush.passesLeft = prng.chance(0.5) ? 0 : prng.below(LONGEST_WAIT_PASSES);
+  #wait(trigger: Trigger): void {
+    const { prng, gapMs } = trigger;
+    trigger.nextMs = this.#scheduler.nowMs - Math.log(1 - prng.unit()) * gapMs;
+    trigger.passesLeft = prng.chance(0.5) ? 0 : prng.below(LONGEST_WAIT_PASSES);
   }
 
   passed(name: Failpoint): void {
     this.#reached.count(`place ${name}`);
-    const ambush = this.#places.get(name);
-    if (ambush === undefined || this.#scheduler.nowMs < ambush.nextMs || ambush.passesLeft-- > 0) return;
+    const trigger = this.#triggers.get(name);
+    if (trigger === undefined || this.#scheduler.nowMs < trigger.nextMs || trigger.passesLeft-- > 0) return;
     const host = this.#runningHost;
     if (host === undefined) return;
     this.#reached.count(`struck ${name}`);
-    const leftMs = Math.max(0, ambush.untilMs - this.#scheduler.nowMs);
-    const striking = ambush.strike(this.#world, host, ambush.prng, leftMs);
-    this.#striking.add(striking);
-    void striking.finally(() => this.#striking.delete(striking));
-    this.#wait(ambush);
+    const leftMs = Math.max(0, trigger.untilMs - this.#scheduler.nowMs);
+    const undone = trigger.inject(this.#world, host, trigger.prng, leftMs);
+    this.#activeFaults.add(undone);
+    void undone.finally(() => this.#activeFaults.delete(undone));
+    this.#wait(trigger);
   }
 
   takes(name: Detour): boolean {
     this.#reached.count(`place ${name}`);
-    const ambush = this.#detours.get(name);
-    if (ambush === undefined || !ambush.prng.chance(ambush.probability)) return false;
+    const detour = this.#detours.get(name);
+    if (detour === undefined || !detour.prng.chance(detour.probability)) return false;
     this.#reached.count(`struck ${name}`);
     return true;
   }

@@ -2,22 +2,22 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { DETOURS, FAILPOINTS, watchFailpoints } from '../../../src/base/failpoints.js';
 import { Prng } from '../../../sim/prng.js';
-import { Ambushes, drawAmbushes } from '../../../sim/cluster/ambushes.js';
+import { FailpointInjector, drawArmedFailpoints } from '../../../sim/cluster/armed-failpoints.js';
 import { Reached } from '../../../sim/cluster/reached.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
-import { STRIKES } from '../../../sim/cluster/strikes.js';
+import { FAILPOINT_FAULTS } from '../../../sim/cluster/failpoint-faults.js';
 
 afterEach(() => watchFailpoints(null));
 
-test('every place has an ambush in some runs, and some runs have none', () => {
-  const seeds = Array.from({ length: 200 }, (_, seed) => drawAmbushes(new Prng(seed), 7, 8000));
+test('every failpoint is armed in some runs, and some runs have none', () => {
+  const seeds = Array.from({ length: 200 }, (_, seed) => drawArmedFailpoints(new Prng(seed), 7, 8000));
   const names = new Set(seeds.flatMap((plan) => plan.map(({ fault }) => fault)));
   assert.deepEqual([...names].sort(), [...Object.keys(FAILPOINTS), ...Object.keys(DETOURS)].sort());
   assert.ok(seeds.some(({ length }) => length === 0));
   for (const plan of seeds) plan.forEach(({ number }, i) => assert.equal(number, 7 + i));
 });
 
-test('the simulator knows which node has come to a place', async () => {
+test('the simulator knows which node has reached a failpoint', async () => {
   const world = new StagedCluster(1, { nodes: 3, groups: 4 });
   const { cluster, scheduler } = world;
   const elected: string[] = [];
@@ -37,8 +37,8 @@ test('the simulator knows which node has come to a place', async () => {
   cluster.stopAll();
 });
 
-for (const strike of STRIKES) {
-  test(`${strike.name}: a leader is struck at a place, and nothing of it is left`, async () => {
+for (const fault of FAILPOINT_FAULTS) {
+  test(`${fault.name}: the fault hits a leader at a failpoint, and is undone completely`, async () => {
     for (const hasMessageFaults of [false, true]) {
       const world = new StagedCluster(2, { nodes: 3, groups: 1, hasMessageFaults });
       await world.start();
@@ -49,12 +49,12 @@ for (const strike of STRIKES) {
       watchFailpoints({
         passed: (name) => {
           if (name !== 'raft-committed' || undone !== null) return;
-          undone = strike({ cluster, scheduler }, leader, prng, 1000);
+          undone = fault({ cluster, scheduler }, leader, prng, 1000);
         },
         takes: () => false,
       });
       void world.put(leader, 'key', 'value');
-      await world.until('the leader is struck', () => undone !== null);
+      await world.until('the fault is injected', () => undone !== null);
       await world.run(undone!);
       assert.ok(!leader.isDown && !leader.machine.events.isPaused);
       await world.until('somebody leads', () => cluster.isWhole, 5000);
@@ -66,7 +66,7 @@ for (const strike of STRIKES) {
   });
 }
 
-test('a process that ends in the middle of an event sends nothing behind that place', async () => {
+test('a process that ends in the middle of an event sends nothing after the failpoint', async () => {
   for (const hasMessageFaults of [false, true]) {
     const world = new StagedCluster(2, { nodes: 3, groups: 1, hasMessageFaults });
     await world.start();
@@ -90,20 +90,20 @@ test('a process that ends in the middle of an event sends nothing behind that pl
   }
 });
 
-test('an ambush strikes again and again, until its time is over', async () => {
+test('an armed failpoint injects faults repeatedly, until its time is over', async () => {
   const world = new StagedCluster(1, { nodes: 3, groups: 1 });
   const { cluster, scheduler } = world;
   await world.start();
   const reached = new Reached();
-  const ambushes = new Ambushes(cluster, scheduler, reached);
-  watchFailpoints(ambushes);
+  const injector = new FailpointInjector(cluster, scheduler, reached);
+  watchFailpoints(injector);
   const fault = 'cluster-tick-set';
-  await world.run(ambushes.run([{ number: 1, atMs: 0, fault, durationMs: 3000, dice: 1 }]));
-  const struck = reached.get(`struck ${fault}`);
-  assert.ok(struck > 1, `${struck} times`);
-  assert.ok(reached.get(`place ${fault}`) > struck);
+  await world.run(injector.run([{ number: 1, atMs: 0, fault, durationMs: 3000, dice: 1 }]));
+  const injected = reached.get(`struck ${fault}`);
+  assert.ok(injected > 1, `${injected} times`);
+  assert.ok(reached.get(`place ${fault}`) > injected);
   await scheduler.runFor(3000);
-  assert.equal(reached.get(`struck ${fault}`), struck);
+  assert.equal(reached.get(`struck ${fault}`), injected);
   assert.ok(cluster.isWhole);
   cluster.stopAll();
 });

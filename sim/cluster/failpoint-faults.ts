@@ -4,7 +4,7 @@ import { restart } from './faults/inflict.js';
 import { DEFAULT_LOG_WRITE_MS, type Host } from './host.js';
 import type { SimCluster } from './sim-cluster.js';
 
-export interface StrikeWorld {
+export interface FaultWorld {
   readonly cluster: SimCluster;
   readonly scheduler: Scheduler;
 }
@@ -13,7 +13,7 @@ export interface StrikeWorld {
  * A fault that hits a node at a failpoint. Resolves when the fault is undone, which takes at most `leftMs` plus the
  * time of a restart.
  */
-export type Strike = (world: StrikeWorld, host: Host, prng: Prng, leftMs: number) => Promise<void>;
+export type FailpointFault = (world: FaultWorld, host: Host, prng: Prng, leftMs: number) => Promise<void>;
 
 /** Around an election time-out (100 to 200 ms) in the simulator, and well beyond it. */
 const OUTAGES_MS = [20, 300, 1000];
@@ -31,19 +31,19 @@ const SHORT_REIGN_MS = 40;
 const LONGEST_REIGN_MS = 1000;
 
 /** The process exits at the failpoint. */
-const exit: Strike = (world, host, prng, leftMs) => end(world, host, 'exit', prng, leftMs);
+const exit: FailpointFault = (world, host, prng, leftMs) => end(world, host, 'exit', prng, leftMs);
 
-const losePower: Strike = (world, host, prng, leftMs) => end(world, host, 'power-loss', prng, leftMs);
+const losePower: FailpointFault = (world, host, prng, leftMs) => end(world, host, 'power-loss', prng, leftMs);
 
 /** The power fails a little later. */
-const losePowerSoon: Strike = async (world, host, prng, leftMs) => {
+const losePowerSoon: FailpointFault = async (world, host, prng, leftMs) => {
   const { machine } = host;
   await world.scheduler.sleep(Math.min(leftMs, prng.unit() * prng.pick(SOON_MS)));
   if (host.machine === machine) await end(world, host, 'power-loss', prng, leftMs);
 };
 
 /** The log's writes take long from now on, and the power fails while one is in progress. */
-const losePowerBehindSlowWrites: Strike = async (world, host, prng, leftMs) => {
+const losePowerBehindSlowWrites: FailpointFault = async (world, host, prng, leftMs) => {
   const { machine } = host;
   const writeMs = prng.pick(SLOW_WRITES_MS);
   host.logWriteMs = writeMs;
@@ -56,7 +56,7 @@ const losePowerBehindSlowWrites: Strike = async (world, host, prng, leftMs) => {
  * Pauses the process after this event. When it resumes, it reads the calls of clients together with the messages of its
  * peers.
  */
-const pause: Strike = async ({ cluster, scheduler }, host, prng, leftMs) => {
+const pause: FailpointFault = async ({ cluster, scheduler }, host, prng, leftMs) => {
   const { events } = host.machine;
   if (events.isPaused) return;
   const pauseMs = Math.min(leftMs, prng.unit() * prng.pick(OUTAGES_MS));
@@ -70,7 +70,7 @@ const pause: Strike = async ({ cluster, scheduler }, host, prng, leftMs) => {
  * Cuts the links from the node to the others, or to one of them. In half of the cases it hears
  * nothing from them either.
  */
-const cutOff: Strike = async ({ cluster, scheduler }, host, prng, leftMs) => {
+const cutOff: FailpointFault = async ({ cluster, scheduler }, host, prng, leftMs) => {
   const { network, names } = cluster;
   const all = names.filter((name) => name !== host.name);
   if (all.length === 0) return;
@@ -90,13 +90,13 @@ const cutOff: Strike = async ({ cluster, scheduler }, host, prng, leftMs) => {
 };
 
 /** The next timer that the process sets fires late. */
-const delayTimer: Strike = (_world, host, prng, leftMs) => {
+const delayTimer: FailpointFault = (_world, host, prng, leftMs) => {
   host.machine.clock.delayNextTimer(Math.min(leftMs, prng.unit() * prng.pick(OUTAGES_MS)));
   return Promise.resolve();
 };
 
 /** All machines lose power, and their clocks are behind when they are back. */
-const loseAllPower: Strike = async ({ cluster, scheduler }, _host, prng, leftMs) => {
+const loseAllPower: FailpointFault = async ({ cluster, scheduler }, _host, prng, leftMs) => {
   const behindMs = prng.pick(BEHIND_MS);
   const up = cluster.hosts.filter(({ isDown }) => !isDown);
   for (const host of up) {
@@ -112,7 +112,7 @@ const loseAllPower: Strike = async ({ cluster, scheduler }, _host, prng, leftMs)
  * Pauses a leader until another node is elected. The old leader resumes cut off from its peers, and answers clients
  * without knowing that it was replaced. A moment later it gets the leadership back.
  */
-const depose: Strike = async ({ cluster, scheduler }, _host, prng, leftMs) => {
+const depose: FailpointFault = async ({ cluster, scheduler }, _host, prng, leftMs) => {
   const partition = prng.below(cluster.groups);
   const untilMs = scheduler.nowMs + Math.min(leftMs, LONGEST_REIGN_MS);
   const restMs = (): number => Math.max(0, untilMs - scheduler.nowMs);
@@ -145,7 +145,7 @@ const depose: Strike = async ({ cluster, scheduler }, _host, prng, leftMs) => {
   cluster.probe(former.name, POLL_INTERVAL_MS);
 };
 
-export const STRIKES: readonly Strike[] = [
+export const FAILPOINT_FAULTS: readonly FailpointFault[] = [
   exit,
   losePower,
   losePowerSoon,
@@ -158,7 +158,7 @@ export const STRIKES: readonly Strike[] = [
 ];
 
 async function end(
-  { cluster, scheduler }: StrikeWorld,
+  { cluster, scheduler }: FaultWorld,
   host: Host,
   how: 'exit' | 'power-loss',
   prng: Prng,
