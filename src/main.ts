@@ -104,9 +104,9 @@ const CLOSING_MS = 500;
 /** An edge ends the threads of a pool that has had no job for this long. */
 const EDGE_IDLE_MS = 5000;
 const OPEN_SINCE_FORMAT_1 =
-  'THIS NODE IS OPEN TO THE NETWORK: it has no TLS, and without users whoever reaches a port may read, change and ' +
-  'delete all data. It starts so only because its data directory comes from format 1. Turn on TLS and users ' +
-  '(docs/operate/security.md), or confirm with --insecure that you trust the network';
+  'THIS NODE IS OPEN TO THE NETWORK: it has no TLS, and without users anyone who reaches a port may read, ' +
+  'change and delete all data. This is allowed only because its data directory comes from format 1. ' +
+  'Turn on TLS and users (docs/operate/security.md), or confirm with --insecure that you trust the network';
 const LSM_WORKER = new URL('../bundle/workers/lsm-worker.js', import.meta.url);
 
 /**
@@ -198,7 +198,7 @@ export async function startNode(
       onOpened: () => executor.loaded,
       onFatal: (error) => void executor.loaded.then(() => onFatal(error)),
       onHangingDisk: () => {
-        logger.error({}, 'a write to the log has not returned for 30 s: the disk hangs, and the node ends');
+        logger.error({}, 'a write to the log has not returned for 30 s: the disk hangs, so the node exits');
         // The system keeps the sockets open until the thread that hangs has ended, which may be
         // never.
         clients?.close();
@@ -342,7 +342,7 @@ async function prepareFastPaths(logger: Logger): Promise<void> {
   if (paths.ticks && paths.sockets) return;
   logger.warn(
     { ...paths, nodeJs: process.version },
-    'an optimisation does not work here, so requests cost more CPU time',
+    'an optimisation is unavailable on this system, so requests cost more CPU time',
   );
 }
 
@@ -360,7 +360,7 @@ async function openAuditLog({ auditLog, nodeId }: Config, clock: NodeClock, logg
   try {
     return new AuditLog({ nodeId, file: await NodeAppendFile.open(auditLog), clock, logger });
   } catch (error) {
-    const problem = `--audit-log ${auditLog}: expected a file that can be written, found: ${(error as Error).message}`;
+    const problem = `--audit-log ${auditLog}: cannot open the file for writing: ${(error as Error).message}`;
     throw new CairnError('configuration', problem, { cause: error });
   }
 }

@@ -94,7 +94,7 @@ function run(start: StartMessage): PluginRuntime {
     exit,
   });
   // A forgotten `await` leaves the other calls unharmed. An exception may have left any state behind.
-  process.on('unhandledRejection', (error) => log.error({ error }, 'a promise was rejected, and nobody awaits it'));
+  process.on('unhandledRejection', (error) => log.error({ error }, 'unhandled promise rejection'));
   process.on('uncaughtException', (error) => started.fail('an exception was not caught', error));
   void started.start();
   return started;

@@ -84,7 +84,7 @@ test('a node does not start if it can not write the audit log, and leaves the da
   const missing = join(directory, 'missing', 'audit.log');
   assert.match(
     await refusal(dataDir, ['--audit-log', missing]),
-    /^--audit-log .*missing\/audit\.log: expected a file that can be written, found: ENOENT/,
+    /^--audit-log .*missing\/audit\.log: cannot open the file for writing: ENOENT/,
   );
   assert.match(await refusal(dataDir, ['--audit-log', join(directory, 'folder')]), /found: EISDIR/);
   assert.equal(existsSync(dataDir), false);

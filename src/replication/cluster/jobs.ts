@@ -182,7 +182,10 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
       assignment.run = null;
       assignment.lastError = error.message;
       assignment.restartMs = clock.monotonicMs() + backOffMs(random, ...RESTART_PAUSES_MS, ++assignment.failures);
-      logger.error({ reason: error.message, ...this.#spec.logFields?.(plan) }, `the ${this.#spec.name} can not go on`);
+      logger.error(
+        { reason: error.message, ...this.#spec.logFields?.(plan) },
+        `the ${this.#spec.name} has failed, and will be restarted`,
+      );
     }
   }
 
@@ -238,7 +241,7 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
     const peer = candidates[random.uint32() % candidates.length]!;
     if (movesLeader) host.leadership.give(host.meta, peer);
     else await this.#assign(epoch, peer);
-    const problem = leavesSlowOwner ? 'is too slow for' : 'can not run';
+    const problem = leavesSlowOwner ? 'is too slow for' : 'cannot run';
     const text = `node ${owner} ${problem} the ${this.#spec.name}, so node ${peer} takes over`;
     logger.warn({ peer, ...this.#spec.logFields?.(plan) }, text);
   }
@@ -271,7 +274,7 @@ export function everyWhenIdle(
   let busy: Promise<unknown> | undefined;
   const failed = (error: unknown): void => {
     if (!(error instanceof CairnError)) throw error;
-    logger.debug({ reason: error.message }, 'a periodic task has failed and will be repeated');
+    logger.debug({ reason: error.message }, 'a periodic task has failed and will be retried');
   };
   return every(clock, intervalMs, () => {
     busy ??= work()

@@ -159,7 +159,7 @@ export class Settings {
     const setting = this.#byName.get(name);
     // Settings with a `backup` option have their own validation and rights, which this generic restore would bypass.
     if (setting === undefined || setting.definition.backup !== undefined) {
-      throw new CairnError('name_not_found', `this release has no setting "${name}" that is restored as a whole`);
+      throw new CairnError('name_not_found', `this release cannot restore the setting "${name}"`);
     }
     if (!isObject(document)) throw new CairnError('invalid_request', '"document": expected an object');
     await setting.update(() => document);

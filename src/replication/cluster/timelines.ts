@@ -200,7 +200,7 @@ export class Timelines {
       await this.renew();
       this.#deliveredAtRenewal = delivered;
     } catch (error) {
-      logger.debug({ reason: errorOrThrow(error).message }, 'the timeline was not stored');
+      logger.debug({ reason: errorOrThrow(error).message }, 'could not store the timeline');
     }
   }
 }

@@ -23,5 +23,5 @@ export async function unlessDamaged<T>(groups: readonly Group[], read: T | Promi
 }
 
 export function beingRepaired({ name }: Group): CairnError {
-  return new CairnError('not_ready', `a replica of ${name} is damaged and waits for its repair; retry`);
+  return new CairnError('not_ready', `a replica of ${name} is damaged and is waiting to be repaired; retry`);
 }

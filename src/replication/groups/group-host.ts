@@ -229,8 +229,9 @@ export class GroupHost {
 
   /** Receives a snapshot stream from another node. */
   receiveBulk(header: Uint8Array, source: BulkSource): void {
-    if (this.#stopped) source.refuse('the receiving node shuts down');
-    else if (this.missingMembers.length > 0) source.refuse('the receiving node has not met all members yet');
+    if (this.#stopped) source.refuse('the receiving node is shutting down');
+    else if (this.missingMembers.length > 0)
+      source.refuse('the receiving node has not connected to all initial members yet');
     else this.snapshots.receive((groupId) => this.allGroups[groupId], header, source);
   }
 

@@ -93,7 +93,7 @@ export class SnapshotStreams {
         if (error instanceof AssertionFailure) return this.#options.onFatal(error);
         const reason = error instanceof Error ? error.message : String(error);
         if (error instanceof CairnError && error.code === 'overloaded') wasBegun = false;
-        this.#options.logger.warn({ partition: group.partition, to: to.nodeId, reason }, 'snapshot not sent');
+        this.#options.logger.warn({ partition: group.partition, to: to.nodeId, reason }, 'could not send a snapshot');
       })
       .finally(() => {
         this.#sending.delete(name);
@@ -197,7 +197,7 @@ export class SnapshotStreams {
     } catch (error) {
       if (error instanceof AssertionFailure) return onFatal(error);
       const reason = error instanceof Error ? error.message : String(error);
-      logger.warn({ partition: group.partition, reason }, 'snapshot not received');
+      logger.warn({ partition: group.partition, reason }, 'could not receive a snapshot');
       source.refuse(reason);
       await importer?.abort();
     } finally {

@@ -98,7 +98,7 @@ export class BulkReceiver implements SocketOwner, BulkStream {
       const refusal = refusalOf(error);
       this.#host.counters.refusedConnections++;
       const fields = { peer: this.#peer.nodeId, ...refusal };
-      this.#host.warnings.warn(`bulk ${this.#peer.nodeId} ${refusal.code}`, fields, 'a bulk stream is refused');
+      this.#host.warnings.warn(`bulk ${this.#peer.nodeId} ${refusal.code}`, fields, 'refused a bulk stream');
       this.#fail(error);
       this.#socket.refuse(refusal);
     }
@@ -107,7 +107,9 @@ export class BulkReceiver implements SocketOwner, BulkStream {
   #frame(frames: PeerFrameSplitter): void {
     const { bulkOpen, bulkChunk, bulkEnd, refusal } = decodePeerFrame(frames.bytes, frames.start, frames.end);
     if (refusal) {
-      this.#fail(new CairnError('unavailable', `node ${this.#peer.nodeId} gave up: ${refusal.text ?? ''}`));
+      this.#fail(
+        new CairnError('unavailable', `node ${this.#peer.nodeId} aborted the bulk stream: ${refusal.text ?? ''}`),
+      );
       this.#socket.destroy('given up');
     } else if (bulkOpen) {
       if (this.#isOpened) throw misplaced('one opening');
@@ -117,7 +119,7 @@ export class BulkReceiver implements SocketOwner, BulkStream {
       if (!this.#isOpened || this.#isEnded) throw misplaced('chunks between the opening and the end');
       if (bulkChunk.data && bulkChunk.data.length > 0) this.#chunk(bulkChunk.data);
     } else if (bulkEnd) {
-      if (!this.#isOpened || this.#isEnded) throw misplaced('one end behind the opening');
+      if (!this.#isOpened || this.#isEnded) throw misplaced('exactly one end frame after the opening frame');
       if ((bulkEnd.totalBytes ?? 0) !== this.#totalBytes) {
         throw misplaced(`${bulkEnd.totalBytes ?? 0} bytes, counted ${this.#totalBytes}`);
       }

@@ -171,7 +171,7 @@ export class BulkSender implements SocketOwner {
     this.#lastBuffered = buffered;
     const limitMs = this.#responseWaiting === null || buffered > 0 ? bulkStallMs : bulkResponseMs;
     if (this.#waitSweeps * sweepMs < limitMs) return;
-    const problem = `the bulk stream to ${this.#peer.nodeId} has not moved for ${limitMs} ms`;
+    const problem = `the bulk stream to ${this.#peer.nodeId} made no progress for ${limitMs} ms`;
     this.#fail(new CairnError('deadline_exceeded', problem));
     this.#socket.refuse({ code: 'late', text: problem });
   }

@@ -169,7 +169,7 @@ export class FrameReader extends FieldReader {
     switch (type) {
       case RaftMessageType.APPEND:
       case RaftMessageType.TAIL: {
-        if (entries !== null && firstEntry !== index + 1) throw malformed('the index in front of entries', 'it behind');
+        if (entries !== null && firstEntry !== index + 1) throw malformed('the index before the entries', 'it behind');
         const prevIndex = checkedPrevIndex(index);
         const prevTerm = logTerm;
         entries ??= [];
@@ -428,5 +428,5 @@ function clockNear(base: number, zigzagged: number): number {
 }
 
 function rowsBehind(): CairnError {
-  return malformed('heartbeat rows behind their shared fields', 'rows in front');
+  return malformed('heartbeat rows after their shared fields', 'rows before them');
 }

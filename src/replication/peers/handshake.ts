@@ -108,14 +108,14 @@ export function checkHello(
   if (clusterId !== self.clusterId && !isJoining) {
     return {
       code: 'cluster',
-      text: `expected a node of cluster ${self.clusterId}, found one of ${clusterId || 'none'}`,
+      text: `expected a node of cluster ${self.clusterId}, found a node of cluster ${clusterId || 'none'}`,
     };
   }
   if (!nodeId || !incarnation || nodeId.length > MAX_ID_CHARS || incarnation.length > MAX_ID_CHARS) {
     return { code: 'protocol', text: `expected a node id and an incarnation of 1 to ${MAX_ID_CHARS} characters` };
   }
   if (certifiedNodes !== undefined && !certifiesNode(certifiedNodes, nodeId)) {
-    const found = certifiedNodes.length === 0 ? 'one for no node' : `one for ${certifiedNodes.join(', ')}`;
+    const found = certifiedNodes.length === 0 ? 'one that names no node' : `one for ${certifiedNodes.join(', ')}`;
     return { code: 'certificate', text: `expected a certificate for node ${nodeId}, found ${found}` };
   }
   if (nodeId === self.nodeId) {

@@ -234,7 +234,7 @@ export class PeerTransport implements IncomingHost {
     if (this.addressOf(nodeId) === undefined) return Promise.reject(failed('it has no address'));
     if (header.length > this.limits.maxFrameBytes / 2) {
       return Promise.reject(
-        new CairnError('too_large', `expected a shorter header of a bulk stream, found ${header.length} bytes`),
+        new CairnError('too_large', `the header of a bulk stream is too large: ${header.length} bytes`),
       );
     }
     return new Promise((resolve, reject) => {
@@ -398,7 +398,9 @@ export class PeerTransport implements IncomingHost {
     if (unwanted !== null) return unwanted;
     const present = this.#incarnations.get(nodeId);
     if (present !== undefined && present.incarnation !== incarnation) {
-      const text = `node ${nodeId} is connected with data directory ${present.incarnation}, found ${incarnation}`;
+      const text =
+        `node ${nodeId} is already connected with data directory ${present.incarnation}, ` +
+        `but this peer has ${incarnation}`;
       return { code: 'incarnation', text };
     }
     const connected = this.#outgoing.get(nodeId)?.peer ?? null;
@@ -424,7 +426,7 @@ export class PeerTransport implements IncomingHost {
     const { addresses, admit } = this.#options;
     if (admit !== undefined) return admit(peer);
     if (addresses().has(peer.nodeId)) return null;
-    return { code: 'not_admitted', text: `expected a node of this cluster, found ${peer.nodeId}` };
+    return { code: 'not_admitted', text: `node ${peer.nodeId} is not a member of this cluster` };
   }
 
   linked(peer: PeerIdentity): void {
@@ -444,7 +446,7 @@ export class PeerTransport implements IncomingHost {
     const { nodeId } = peer;
     const earlier = this.#accepted.get(nodeId);
     this.#accepted.set(nodeId, link);
-    earlier?.destroy('the peer has made a new connection');
+    earlier?.destroy('the peer has opened a new connection');
     this.#outgoing.get(nodeId)?.peerCalled(peer, link.remoteHost);
   }
 

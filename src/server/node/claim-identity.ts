@@ -135,7 +135,7 @@ function removeLeftovers(disk: SyncDisk, dataDir: string, known: NodeIdentity | 
   if (known === null && leftovers.length > 0) {
     throw new CorruptionError(
       `${dataDir}/${IDENTITY_FILE}`,
-      `the identity of a directory with ${leftovers[0]}`,
+      `an identity file, because the directory contains ${leftovers[0]}`,
       'no file',
     );
   }

@@ -442,7 +442,7 @@ async function groupStates(engine: Engine, identity: NodeIdentity): Promise<Grou
   return ids.map((groupId, i) => {
     const state = isNew ? emptyGroupState(groupId, replicaIds[i]!) : known.get(groupId);
     if (state === undefined) {
-      throw new CorruptionError('manifest', `the replicas of ${ids.length} groups`, `none of group ${groupId}`);
+      throw new CorruptionError('manifest', `the replicas of ${ids.length} groups`, `no replica of group ${groupId}`);
     }
     return state;
   });

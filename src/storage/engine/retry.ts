@@ -100,7 +100,10 @@ export class Retry {
             if (!isWaiting) this.#full++;
             isWaiting = true;
           }
-          this.#log.warn({ work: what, delayMs, error: String(error) }, 'a storage task has failed, and will be retried');
+          this.#log.warn(
+            { work: what, delayMs, error: String(error) },
+            'a storage task has failed, and will be retried',
+          );
         }
         await (isWaiting ? this.#moreSpace(delayMs) : this.sleep(delayMs));
         delayMs = Math.min(delayMs * 2, LONGEST_DELAY_MS);

@@ -87,8 +87,7 @@ async function backupFindings(call: ManagementPort): Promise<Finding[]> {
     const { address, key, warning } = await callManagement(call, calls.getBackup);
     if (address === null) return [];
     if (warning !== undefined) return [{ check, status: 'warn', detail: warning }];
-    if (key !== undefined)
-      return [{ check, status: 'ok', detail: key === 'plain' ? 'plain, as chosen' : key }];
+    if (key !== undefined) return [{ check, status: 'ok', detail: key === 'plain' ? 'plain, as chosen' : key }];
     // The node that has answered knows only that it is not encrypted itself.
     const { nodes } = await fetchOverview(call);
     const encrypted = nodes.find(({ encryption }) => (encryption?.key ?? 'plain') !== 'plain');

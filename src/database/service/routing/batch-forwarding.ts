@@ -98,9 +98,9 @@ export class BatchForwarding {
     }
     try {
       const outcome = outcomeOf(batch, decodeResponse(response, 0, response.length));
-      return outcome ?? unknownOutcome('the leader gave an answer of another kind');
+      return outcome ?? unknownOutcome('the leader sent a response of the wrong type');
     } catch (error) {
-      return unknownOutcome(`node ${nodeId} gave an unreadable answer (${String(error)})`);
+      return unknownOutcome(`node ${nodeId} sent an unreadable response (${String(error)})`);
     }
   }
 }

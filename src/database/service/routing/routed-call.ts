@@ -102,7 +102,7 @@ export function isPeerRefusal(error: CairnError): boolean {
 
 /** The error of a response without the body that the request asks for. */
 export function answerError(fields: ErrorFields | null | undefined): CairnError {
-  return fields ? errorFromWire(fields) : unknownOutcome('the leader gave an answer of another kind');
+  return fields ? errorFromWire(fields) : unknownOutcome('the leader sent a response of the wrong type');
 }
 
 export function unknownOutcome(reason: string): CairnError {

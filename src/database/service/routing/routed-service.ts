@@ -211,7 +211,8 @@ export class RoutedService implements Service {
 
   query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
     const { queries } = this.#options;
-    if (queries === undefined) return Promise.reject(new CairnError('not_implemented', 'this node has no queries'));
+    if (queries === undefined)
+      return Promise.reject(new CairnError('not_implemented', 'this node does not serve queries'));
     const guard = this.#guardOf(options);
     // A spread that adds a member takes V8's slow path.
     return queries.run(request, guard === undefined ? options : Object.assign({}, options, { refusal: guard.refusal }));
@@ -219,7 +220,7 @@ export class RoutedService implements Service {
 
   async openWatch(options: WatchOptions): Promise<Watch> {
     const { watches } = this.#options;
-    if (watches === undefined) throw new CairnError('not_implemented', 'this node has no watches');
+    if (watches === undefined) throw new CairnError('not_implemented', 'this node does not serve watches');
     const open = (): Promise<Watch> => watches.open(options);
     return this.#guardOf(options)?.openWatch(open) ?? open();
   }

@@ -37,7 +37,8 @@ export class RoutedWrite extends RoutedCall {
   }
 
   answered(response: ResponseFields): CairnError | null {
-    const outcome = outcomeOf(this.#command, response) ?? unknownOutcome('the leader gave an answer of another kind');
+    const outcome =
+      outcomeOf(this.#command, response) ?? unknownOutcome('the leader sent a response of the wrong type');
     if (outcome instanceof CairnError && isPeerRefusal(outcome)) return outcome;
     this.#end(outcome);
     return null;

@@ -100,7 +100,10 @@ export class Router {
     const isFull = this.stats.heldCalls >= maxCalls || this.stats.heldBytes + bytes > maxBytes;
     if (!isFull || this.stats.heldCalls === 0) return null;
     const held = `${this.stats.heldCalls} calls with ${this.stats.heldBytes} bytes`;
-    return new CairnError('overloaded', `${held} are under way to other nodes or wait for a leader; retry`);
+    return new CairnError(
+      'overloaded',
+      `too many requests are being forwarded or are waiting for a leader (${held}); retry`,
+    );
   }
 
   /** Returns a function that releases the capacity. */
@@ -164,7 +167,7 @@ export class Router {
       const isPut = this.#reader.read(bytes, 0, length) === 'put';
       response = isPut ? { put: { revision: this.#reader.revision } } : decodeResponse(bytes, 0, length);
     } catch (error) {
-      this.#notTaken(call, nodeId, unknownOutcome(`node ${nodeId} gave an unreadable answer (${String(error)})`));
+      this.#notTaken(call, nodeId, unknownOutcome(`node ${nodeId} sent an unreadable response (${String(error)})`));
       return;
     }
     const refusal = call.answered(response, underWayMs);
@@ -238,13 +241,14 @@ export class Router {
   }
 
   #notAnswered(call: RoutedCall): CairnError {
-    const problem = `partition ${call.partition} gave no answer within ${this.#options.requestTimeoutMs} ms`;
+    const problem = `partition ${call.partition} did not respond within ${this.#options.requestTimeoutMs} ms`;
     return call.isRead ? new CairnError('unavailable', problem) : unknownOutcome(problem);
   }
 
   #noLeaderError(call: RoutedCall): CairnError {
     const tried = call.lastError === null ? 'no leader is known' : call.lastError.message;
-    const problem = `no leader of partition ${call.partition} took the request within ${this.#options.requestTimeoutMs} ms`;
+    const { requestTimeoutMs } = this.#options;
+    const problem = `no leader of partition ${call.partition} accepted the request within ${requestTimeoutMs} ms`;
     return new CairnError('unavailable', `${problem}, and nothing was executed: ${tried}`, {
       extra: { partition: call.partition },
     });

@@ -118,7 +118,8 @@ export function withNode(map: ClusterMap, node: NodeDescriptor): ClusterMap | nu
   if (known === undefined) {
     const wasRemoved = map.removed.some(({ incarnation }) => incarnation === node.incarnation);
     if (wasRemoved) throw refusal(nonMemberReason(map, node)!);
-    if (map.nodes.length >= MAX_NODES) throw refusal(`expected at most ${MAX_NODES} nodes, found one more`);
+    if (map.nodes.length >= MAX_NODES)
+      throw refusal(`the cluster has reached its limit of ${MAX_NODES} nodes; remove a node first`);
     refuseTakenAddress(map, node);
     refuseUnreachable(map, node);
     if (zone === undefined) refuseWithoutZone(map, node);
@@ -160,7 +161,7 @@ export function withLeaderZone(map: ClusterMap, zone: string | null): ClusterMap
   if (zone === leaderZone) return null;
   if (zone === null) return { ...rest, epoch: map.epoch + 1 };
   if (!zonesApply(map)) {
-    const found = `found none for ${nodesWithoutZone(map).join(', ')}`;
+    const found = `but none is set for ${nodesWithoutZone(map).join(', ')}`;
     throw refusal(`a leader zone needs a zone for every node, ${found}: restart these nodes with --zone`);
   }
   const zones = zonesOf(map);
@@ -205,13 +206,15 @@ export function mustKnow(map: ClusterMap, nodeId: string): MapNode {
   const node = nodeOf(map, nodeId);
   if (node !== undefined) return node;
   const known = map.nodes.map((other) => other.nodeId).join(', ');
-  throw new CairnError('node_not_found', `there is no node "${nodeId}" in this cluster; there are ${known}`);
+  throw new CairnError('node_not_found', `there is no node "${nodeId}" in this cluster; its nodes are ${known}`);
 }
 
 function refuseTakenAddress(map: ClusterMap, { nodeId, host, port }: Pick<MapNode, 'nodeId' | 'host' | 'port'>): void {
   const other = map.nodes.find((node) => node.nodeId !== nodeId && node.host === host && node.port === port);
   if (other !== undefined)
-    throw refusal(`node "${other.nodeId}" has the address ${host}:${port} already; "${nodeId}" needs another one`);
+    throw refusal(
+      `node "${other.nodeId}" already has the address ${host}:${port}; give "${nodeId}" a different address`,
+    );
 }
 
 function refuseWithoutZone(map: ClusterMap, { nodeId }: NodeDescriptor): void {
@@ -235,8 +238,9 @@ function refuseUnreachable(map: ClusterMap, { nodeId, host }: Pick<MapNode, 'nod
   if (other === undefined) return;
   const [local, remote] = isLocal ? [{ nodeId, host }, other] : [other, { nodeId, host }];
   throw refusal(
-    `node "${local.nodeId}" has the address ${local.host}, which means another machine to node "${remote.nodeId}" ` +
-      `(${remote.host}): start it with --advertise-host and a name that all nodes know`,
+    `node "${local.nodeId}" has the address ${local.host}, ` +
+      `which cannot be reached from node "${remote.nodeId}" (${remote.host}): ` +
+      'start it with --advertise-host and a name that all nodes can resolve',
   );
 }
 

@@ -77,7 +77,7 @@ export class ClusterVersion implements Features {
     const format = Math.max(this.#format, formatOfVersion(version));
     // If the disk is full, the next start learns the version from the map again.
     this.#store((stored) => ({ ...stored, format, clusterVersion: version }));
-    this.#options.logger.info({ clusterVersion: version }, 'the cluster version has risen');
+    this.#options.logger.info({ clusterVersion: version }, 'the cluster version was raised');
   }
 
   /**
@@ -90,7 +90,10 @@ export class ClusterVersion implements Features {
     if (version >= this.#current || bugPlanted('version-founder-ignored')) return true;
     if (!this.#store((stored) => atVersion(stored, version))) return false;
     this.#current = version;
-    this.#options.logger.info({ clusterVersion: version }, 'the cluster begins at the version of an older node');
+    this.#options.logger.info(
+      { clusterVersion: version },
+      'the new cluster starts at a lower cluster version, because a node runs an older release',
+    );
     return true;
   }
 

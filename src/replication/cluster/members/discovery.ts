@@ -75,7 +75,10 @@ function ask({ network, clock }: DiscoveryOptions, self: PeerSelf, other: Member
 function reasonToWait(response: PeerHello | string, { clusterId }: PeerSelf): string | null {
   if (typeof response === 'string') return response;
   if (response.clusterId === clusterId) return null;
-  return 'that node has another --discover, --partitions or --replication-factor; restart all nodes with the same options';
+  return (
+    'that node has a different --discover, --partitions or --replication-factor; ' +
+    'restart all nodes with the same options'
+  );
 }
 
 function logWait(warnings: ThrottledWarnings, other: Member, reason: string): void {

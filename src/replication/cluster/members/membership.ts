@@ -180,7 +180,7 @@ export class Membership {
   #lead(partition: number, nodeId: string): LeadResponse {
     const { host, nodeId: self } = this.#options;
     const group = host.groups[partition];
-    if (group === undefined) throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
+    if (group === undefined) throw new CairnError('protocol_error', `partition ${partition} does not exist`);
     if (nodeId === self) host.leadership.keep(group);
     if (!group.isServing) throw host.notServing(group);
     if (nodeId === self) return { leader: nodeId };
@@ -266,7 +266,7 @@ export class Membership {
       await task();
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      this.#options.logger.debug({ reason: error.message }, 'a membership task has failed and will be repeated');
+      this.#options.logger.debug({ reason: error.message }, 'a membership task has failed and will be retried');
     }
   }
 
@@ -346,5 +346,8 @@ function changeOf(request: MapRequest, map: ClusterMap | null): ClusterMap | nul
 }
 
 function noMapYet(): CairnError {
-  return new CairnError('unavailable', 'the nodes that the cluster begins with have not all met yet; retry');
+  return new CairnError(
+    'unavailable',
+    'the initial members of the cluster have not all connected to each other yet; retry',
+  );
 }

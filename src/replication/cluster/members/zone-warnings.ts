@@ -24,8 +24,8 @@ export function zoneWarnings(nodeId: string, zone: string, logger: Logger): (map
       logger.warn({ zone: is }, `${text}: if that is a mistake, start it with --zone ${was}`);
     }
     if (leaderZone !== undefined && !zonesOf(map).includes(leaderZone)) {
-      const text = `the leader zone "${leaderZone}" has no node any more, so any node may lead`;
-      logger.warn({ zone: leaderZone }, `${text}: name another one with "cairn cluster leader-zone"`);
+      const text = `the leader zone "${leaderZone}" has no nodes left, so any node may lead`;
+      logger.warn({ zone: leaderZone }, `${text}: choose another zone with "cairn cluster leader-zone"`);
     }
   };
 }

@@ -15,10 +15,10 @@ const MIN_ZONES = 3;
 /** Says in plain sentences which zones may fail. */
 export function summaryOf(facts: ZoneFacts): string {
   const { state, nodesWithoutZone, items } = facts;
-  if (nodesWithoutZone.length > 0) return `Zones do not count yet: ${withoutZone(facts)}.`;
+  if (nodesWithoutZone.length > 0) return `Zones are not in use yet: ${withoutZone(facts)}.`;
   const down = items.filter(isDown);
   return [
-    ...(state === 'needs_upgrade' ? ['Zones do not count until `cairn cluster upgrade`.'] : []),
+    ...(state === 'needs_upgrade' ? ['Zones are not in use until `cairn cluster upgrade`.'] : []),
     ...(down.length === 0 ? [] : [`${silent(down)}.`]),
     lossSentence(facts),
   ].join(' ');
@@ -56,7 +56,10 @@ function needsUpgrade({ state }: ZoneFacts): string | null {
 
 function lacksZones(facts: ZoneFacts): string {
   const ids = facts.nodesWithoutZone;
-  return `Zones count once every node has one, and ${withoutZone(facts)}. Restart ${ids.length === 1 ? 'it' : 'them'} with --zone.`;
+  return (
+    `Zones take effect once every node has one, and ${withoutZone(facts)}. ` +
+    `Restart ${ids.length === 1 ? 'it' : 'them'} with --zone.`
+  );
 }
 
 function zoneDown({ items }: ZoneFacts): string | null {
@@ -103,7 +106,10 @@ function slowRoundTrip({ roundTrips }: ZoneFacts): string | null {
   );
   const links = slow.flatMap(({ ms }, i) => (pairs.indexOf(pairs[i]!) < i ? [] : `${Math.ceil(ms)} ms ${pairs[i]!}`));
   if (links.length === 0) return null;
-  return `A round trip takes ${links.join(', ')}. Cairn is made for at most ${MAX_ROUND_TRIP_MS} ms: check the network, or choose nearer sites.`;
+  return (
+    `A round trip takes ${links.join(', ')}. Cairn is designed for at most ${MAX_ROUND_TRIP_MS} ms: ` +
+    'check the network, or choose nearer sites.'
+  );
 }
 
 function isDown({ nodes, down }: ZoneEntry): boolean {

@@ -148,7 +148,9 @@ export class Leadership {
     }
     const successor = raft.progress.find(({ id }) => id === voter.id);
     if (successor === undefined || !canLeadSoon(successor) || raft.transferLeadership(voter.id) !== null) {
-      throw refusal(`node "${nodeId}" is away or has not caught up with partition ${partition}: try again when it has`);
+      throw refusal(
+        `node "${nodeId}" is unreachable or has not caught up with partition ${partition}: retry when it has caught up`,
+      );
     }
     this.#kept.delete(group);
     this.#turns.schedule(group);

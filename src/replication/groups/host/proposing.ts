@@ -140,7 +140,7 @@ export class Proposing {
     if (engine.pressure === 'stop') {
       const reason = engine.pressureReason;
       if (reason === 'disk_full') return diskFull('tables');
-      return new CairnError('overloaded', `writes wait for the storage engine (${reason}); retry`);
+      return new CairnError('overloaded', `the storage engine has stalled writes (${reason}); retry`);
     }
     return null;
   }
@@ -159,16 +159,19 @@ export class Proposing {
       this.#fullMs = this.#options.clock.monotonicMs();
       return diskFull('the log');
     }
-    return new CairnError('overloaded', 'more writes wait for the disk than the log can hold; retry');
+    return new CairnError('overloaded', 'too many writes are waiting for the disk; retry');
   }
 }
 
 function refusalOf(refusal: ProposalRefusal): CairnError {
   return refusal === 'overloaded'
-    ? new CairnError('overloaded', 'more writes wait for a quorum than this node may hold; retry')
+    ? new CairnError('overloaded', 'too many writes are waiting for a quorum; retry')
     : new CairnError('not_ready', 'the leadership of the partition is being handed over; retry');
 }
 
 function diskFull(what: string): CairnError {
-  return new CairnError('disk_full', `no space left for ${what}; reads go on, writes resume when there is space`);
+  return new CairnError(
+    'disk_full',
+    `no space left for ${what}; reads continue, and writes resume when you free disk space`,
+  );
 }

@@ -47,7 +47,7 @@ export class SnapshotInstalls {
     const install = this.#installs.get(group)!;
     // The core would ignore the message, and the unfinished import would block all later imports.
     if (group.raft.id !== message.to)
-      throw new CairnError('unavailable', 'this node left the group while the snapshot came');
+      throw new CairnError('unavailable', 'this node left the group while it was receiving the snapshot');
     if (group.isInstalling || install.imported !== null) {
       throw new CairnError('unavailable', `partition ${group.partition} is installing another snapshot`);
     }

@@ -342,7 +342,7 @@ class Recovering {
   /** Throws a CorruptionError if entries are lost that no other node has. */
   result(): RecoveredGroup {
     if (this.isOnlyVoter && this.#lost !== null) {
-      const where = `log, group ${this.groupId}, behind entry ${this.lastIndex}`;
+      const where = `log, group ${this.groupId}, after entry ${this.lastIndex}`;
       const found = `damage, up to entry ${this.#lost.index} at most`;
       throw new CorruptionError(where, 'all that its only voter has written', found);
     }

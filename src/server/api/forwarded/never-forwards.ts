@@ -71,7 +71,7 @@ export class NeverForwards implements KeyCalls {
     };
     const timer = clock.setTimer(waitMs, () => {
       for (const partition of unanswered.keys()) {
-        answer(partition, unknownOutcome(`partition ${partition} gave no answer within ${waitMs} ms`));
+        answer(partition, unknownOutcome(`partition ${partition} did not respond within ${waitMs} ms`));
       }
     });
     const write = (partition: number, part: Command, partDone: Done): void => {

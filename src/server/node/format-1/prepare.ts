@@ -133,7 +133,7 @@ function noSpace(dataDir: string, problem: string): CairnError {
   return new CairnError(
     'disk_full',
     `${dataDir} can't be upgraded from data format 1: ${problem}. The upgrade writes a second copy of the data. ` +
-      'Nothing was changed: free some space and start again, or go on with the release that wrote it',
+      'Nothing was changed: free some space and start again, or continue with the release that wrote it',
   );
 }
 

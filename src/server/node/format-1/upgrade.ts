@@ -57,7 +57,7 @@ export async function upgradeFormat1(options: UpgradeOptions, old: OldIdentity):
   }
   const identity: NodeIdentity = { ...kept, format: UPGRADED, upgradedFrom: 1 };
   writeIdentity(disk.blocking, dataDir, identity);
-  logger.info({ dataDir, elapsedMs: Math.round(clock.monotonicMs() - startedMs) }, 'the data has format 2');
+  logger.info({ dataDir, elapsedMs: Math.round(clock.monotonicMs() - startedMs) }, 'the data was upgraded to format 2');
   return identity;
 }
 

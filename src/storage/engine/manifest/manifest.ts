@@ -239,7 +239,11 @@ function applyRead(version: Version, edit: VersionEdit, where: string): Version 
   try {
     return applyEdit(version, edit);
   } catch (error) {
-    throw new CorruptionError(where, 'an edit that is consistent with the earlier edits', error instanceof Error ? error.message : '?');
+    throw new CorruptionError(
+      where,
+      'an edit that is consistent with the earlier edits',
+      error instanceof Error ? error.message : '?',
+    );
   }
 }
 
@@ -253,7 +257,11 @@ async function refuseTraces(disk: Disk, directory: string, names: readonly strin
     if (number === null) continue;
     if (number === 1 && !(await holdsEdits(disk, directory))) await disk.remove(`${directory}/${name}`);
     else
-      throw new CorruptionError(`${directory}/${CURRENT_NAME}`, 'the name of a manifest', `no such file, although ${name} exists`);
+      throw new CorruptionError(
+        `${directory}/${CURRENT_NAME}`,
+        'the name of a manifest',
+        `no such file, although ${name} exists`,
+      );
   }
   if (names.includes(CURRENT_TEMPORARY_NAME)) await disk.remove(`${directory}/${CURRENT_TEMPORARY_NAME}`);
 }
@@ -297,9 +305,13 @@ async function pointCurrentTo(disk: Disk, directory: string, number: number): Pr
   } catch (cause) {
     // From here on a crash may leave the old name or the new one, so neither manifest may be
     // written to. The new error code keeps callers from treating this as a full disk.
-    throw new CairnError('disk_error', `${directory}: could not make the switch to a new manifest durable; check the disk, and restart the node`, {
-      cause,
-    });
+    throw new CairnError(
+      'disk_error',
+      `${directory}: could not make the switch to a new manifest durable; check the disk, and restart the node`,
+      {
+        cause,
+      },
+    );
   }
 }
 

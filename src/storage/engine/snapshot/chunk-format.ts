@@ -141,7 +141,8 @@ export function readChunkHeader(chunk: Uint8Array, sequence: number, previous: n
     throw new CorruptionError(where, `${chunk.length - CHUNK_HEADER_BYTES} bytes of entries`, `${bodyBytes}`);
   }
   const checksum = readUint32(chunk, CHECKSUM_AT);
-  if (checksum !== checksumOf(chunk, previous)) throw new CorruptionError(where, 'a valid checksum', 'a checksum mismatch');
+  if (checksum !== checksumOf(chunk, previous))
+    throw new CorruptionError(where, 'a valid checksum', 'a checksum mismatch');
   const found = readUint32(chunk, 4);
   if (found !== sequence) throw new CorruptionError(where, `sequence ${sequence}`, `${found}`);
   const flags = chunk[1]!;

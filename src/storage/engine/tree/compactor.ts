@@ -261,7 +261,12 @@ export class Compactor {
         } catch (cause) {
           if (isCorruption(cause)) refusal = cause;
           else if (!isOutOfSpace(cause)) throw cause;
-          else refusal = new CairnError('disk_full', 'not enough disk space to rewrite all tables; free some space and retry', { cause });
+          else
+            refusal = new CairnError(
+              'disk_full',
+              'not enough disk space to rewrite all tables; free some space and retry',
+              { cause },
+            );
         } finally {
           for (const done of waiters) done(refusal);
         }

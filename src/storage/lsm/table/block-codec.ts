@@ -132,7 +132,8 @@ export function decodeBlock(
   let payload = bytes.subarray(0, trailerAt);
   if (cipher !== null) {
     // Anybody can compute a checksum, so a plain block could have been put here without the key.
-    if (!isEncrypted) throw new CorruptionError(where(), `a block under key ${keyName(cipher.keyId)}`, 'an unencrypted block');
+    if (!isEncrypted)
+      throw new CorruptionError(where(), `a block under key ${keyName(cipher.keyId)}`, 'an unencrypted block');
     payload = cipher.decrypt(payload, associatedData(offset, encoding), where());
   } else if (isEncrypted) {
     throw new CorruptionError(where(), 'an unencrypted block, because the footer names no key', 'an encrypted block');

@@ -43,7 +43,7 @@ test('a node that joins again changes nothing, or its address', () => {
   assert.equal(nodeOf(withNode(joined, { ...NEW, port: 9191, clientPort: 0 })!, 'n3')!.port, 9191);
   assert.throws(() => withNode(MAP, { ...NEW, host: 'a' }), {
     code: 'membership_refused',
-    message: /"n1" has the address a:9091/,
+    message: /"n1" already has the address a:9091/,
   });
 });
 
@@ -80,7 +80,7 @@ test('a node that leaves goes on leaving, whoever calls it lost', () => {
 test('weights are whole numbers, and nodes are known by name', () => {
   assert.equal(nodeOf(withWeight(MAP, 'n1', 3)!, 'n1')!.weight, 3);
   assert.throws(() => withWeight(MAP, 'n1', 0.5), { code: 'invalid_request' });
-  assert.throws(() => withWeight(MAP, 'n9', 2), { code: 'node_not_found', message: /there are n1, n2/ });
+  assert.throws(() => withWeight(MAP, 'n9', 2), { code: 'node_not_found', message: /its nodes are n1, n2/ });
 });
 
 test('a map is read as it was written, and refused when it is none', () => {

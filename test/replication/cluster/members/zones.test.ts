@@ -86,7 +86,7 @@ test('the leader zone must be a zone of the cluster, and zones must count', () =
   assert.throws(() => withLeaderZone(map, 'x'), { code: 'membership_refused', message: /\(a, b, c\), found "x"/ });
   assert.throws(() => withLeaderZone(withNode(unzonedMap(['a1', 'b1']), descriptor('a1', 'a'))!, 'a'), {
     code: 'membership_refused',
-    message: /found none for b1: restart these nodes with --zone/,
+    message: /but none is set for b1: restart these nodes with --zone/,
   });
 });
 

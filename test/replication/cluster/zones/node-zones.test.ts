@@ -63,6 +63,6 @@ test('of the replica here and the report of a leader, the later configuration co
 test('before the upgrade the zones come from the connections', () => {
   assert.equal(
     summaryOf(groupOf(SPREAD), null, FEATURE_VERSIONS.zones - 1),
-    'Zones do not count until `cairn cluster upgrade`. Any one zone may fail.',
+    'Zones are not in use until `cairn cluster upgrade`. Any one zone may fail.',
   );
 });

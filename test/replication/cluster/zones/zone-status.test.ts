@@ -102,13 +102,13 @@ test('no zone may fail while the voters of a group are not known', () => {
 test('a node without a zone may fail with any zone', () => {
   const status = statusOf({ changed: { c1: { zone: null } } });
   assert.deepEqual([status.state, mayFail(status), codes(status)], ['incomplete', 'c', ['nodes_without_zone']]);
-  assert.equal(status.summary, 'Zones do not count yet: c1 has no zone.');
+  assert.equal(status.summary, 'Zones are not in use yet: c1 has no zone.');
 });
 
 test('zones wait for the upgrade', () => {
   const status = statusOf({ isUpgraded: false });
   assert.deepEqual([status.state, codes(status)], ['needs_upgrade', ['needs_upgrade']]);
-  assert.match(status.summary, /^Zones do not count until `cairn cluster upgrade`\. /);
+  assert.match(status.summary, /^Zones are not in use until `cairn cluster upgrade`\. /);
 });
 
 test('two zones and unequal zones are warned of; a drained zone does not count', () => {

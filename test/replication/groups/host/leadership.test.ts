@@ -166,7 +166,7 @@ test('a group is not given to who has no vote, nor to who has not caught up or r
   asksForRepair(hosts[0]!, 2);
   assert.throws(() => leadership.give(group, 'n2'), { code: 'leadership_refused', message: /not caught up/ });
   raft.reportUnreachable(3);
-  assert.throws(() => leadership.give(group, 'n3'), { code: 'leadership_refused', message: /away/ });
+  assert.throws(() => leadership.give(group, 'n3'), { code: 'leadership_refused', message: /unreachable/ });
   assert.equal(raft.transferee, NO_MEMBER);
 });
 

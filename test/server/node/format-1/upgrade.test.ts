@@ -189,7 +189,7 @@ test('the log tells when the upgrade begins, how far it is, and when it ends', a
   const lines: string[] = [];
   const logger: Logger = { ...SILENT_LOGGER, info: (_fields, message) => lines.push(message) };
   await machine.scheduler.run(upgrade(machine, logger));
-  assert.match(lines.join('\n'), /from format 1 to format 2\n.*100% of the tables\n.*has format 2$/);
+  assert.match(lines.join('\n'), /from format 1 to format 2\n.*100% of the tables\n.*was upgraded to format 2$/);
 });
 
 /** The upgrade fails after `harm`, and leaves the old directory without a new file. */

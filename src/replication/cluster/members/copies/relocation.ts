@@ -39,7 +39,7 @@ export async function detectRelocation(state: RunsState, options: RelocationOpti
   state.incumbents = [];
   logger.info(
     { previousAddress: addressText(previous) },
-    'this node no longer calls the addresses at which its cluster ran before; ' +
+    'this node no longer connects to the previous addresses of its cluster; ' +
       'every node needs the new addresses in --cluster, --join or --discover',
   );
 }
