@@ -23,6 +23,8 @@ export interface ReadOptions {
   readonly text?: readonly string[];
   /** The columns whose cells are JSON, in the notation of `text`. */
   readonly json?: readonly string[];
+  /** The columns of formatted or missing numbers, in the notation of `text`. */
+  readonly number?: readonly string[];
   /** The names for a table without a header, between commas. */
   readonly columns?: string;
   readonly literalQuotes?: true;

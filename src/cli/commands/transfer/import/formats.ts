@@ -4,7 +4,7 @@ import type { Format, Item, ReadOptions, Source } from './format.js';
 import { readArray, readObject } from './json-collections.js';
 import { readJsonLines } from './json-lines.js';
 
-const TABLE_OPTIONS = ['key', 'decimal', 'text', 'json', 'columns', 'literalQuotes'] as const;
+const TABLE_OPTIONS = ['key', 'decimal', 'text', 'json', 'number', 'columns', 'literalQuotes'] as const;
 
 /** What `--format` takes. recognise.ts chooses without it. */
 export const FORMATS = {

@@ -33,7 +33,7 @@ export function defineImport(command: Command, terminal: Terminal): void {
         Object.keys(FORMATS),
       ),
     )
-    .option('--key <template>', "build the key of each plain record from its members, as in 'user:{id}'")
+    .option('--key <template>', "build the key of each plain record from its members, as in 'user:{id}'; {#row} is its number")
     .addOption(
       new Option(
         '--duplicates <rule>',
@@ -69,6 +69,7 @@ export function defineImport(command: Command, terminal: Terminal): void {
       'for tables: these columns hold booleans or other JSON, as in active,tags',
       repeated(String),
     )
+    .option('--number <columns>', 'for tables: these columns hold numbers such as (3), $5 or 7%; cells without digits become null', repeated(String))
     .option('--columns <names>', 'for a table without a header: the names of its columns, as in id,name')
     .option('--literal-quotes', 'for tables: treat quotes as ordinary characters')
     .option('--dry-run', 'check the file and show its first keys; write nothing')
@@ -96,6 +97,7 @@ Examples:
   cairn import users.json --key 'user:{id}' --dry-run
   cairn import prices.csv --key 'price:{sku}' --decimal comma
   cairn import users.csv --key 'user:{id}' --json active,tags
+  cairn import birds.csv --key 'bird:{#row}'
   mongoexport -d shop -c orders | cairn import --key 'order:{_id}' --extended-json unwrap
   consul kv export app/ | cairn import
   cairn import all.ndjson.gz --from-line 120001  continue where an import has stopped

@@ -55,7 +55,13 @@ function looseParser({ warn }: Source): ParseItem {
 
 function recordParser(template: string, source: Source): ParseItem {
   const keyOf = recordKeys(template, source);
-  return ({ text }) => ({ operation: jsonPut(keyOf(text), text), revision: 0 });
+  let records = 0;
+  return ({ text }) => {
+    const operation = jsonPut(keyOf(text, records + 1), text);
+    // A failed attempt does not count, because the caller may parse the same text again.
+    records++;
+    return { operation, revision: 0 };
+  };
 }
 
 export function jsonPut(key: string, bytes: Uint8Array): OperationLine['operation'] {

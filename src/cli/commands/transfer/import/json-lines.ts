@@ -8,6 +8,7 @@ import { PlainLine } from '../plain-line.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { itemOf, itemParser, type ParseItem } from './json-items.js';
 import { JsonStream, type Piece } from './json-stream.js';
+import { KeyTemplate } from './key-template.js';
 
 /** How the last line of an export begins. No operation has this member. */
 const EXPORT_END = Buffer.from('{"done":');
@@ -19,8 +20,11 @@ export async function* readJsonLines(source: Source, options: ReadOptions): Asyn
   const json = new JsonStream(source);
   const parse = itemParser(source, options);
   const exports = new ExportCheck();
+  // A resumed import must give each record the same number, so it has to count the earlier records.
+  const isNumbered = options.key !== undefined && new KeyTemplate(options.key).hasRowNumber;
+  const firstParsedLine = isNumbered ? 1 : options.fromLine;
   // These lines are not parsed, so a mistake in them does not matter.
-  while ((await json.peek()) !== END && json.line < options.fromLine) {
+  while ((await json.peek()) !== END && json.line < firstParsedLine) {
     const line = await json.restOfLine();
     if (options.key === undefined && !isBlank(line)) exports.skipped(line.text);
     else exports.isEmpty = false;

@@ -8,6 +8,9 @@ export interface KeyMember {
   readonly path: readonly string[];
 }
 
+/** Stands for the number of the record, from 1. A member with this name takes precedence. */
+export const ROW_NUMBER = '#row';
+
 /** A doubled brace, a member, a single brace, or plain text. */
 const TOKEN = /\{\{|\}\}|\{([^{}]+)\}|[{}]|[^{}]+/g;
 
@@ -38,6 +41,10 @@ export class KeyTemplate {
     if (members.length === 0) throw refuse('a name in braces, so that each record gets a key of its own');
     this.members = members;
     this.#texts = texts;
+  }
+
+  get hasRowNumber(): boolean {
+    return this.members.some(({ name }) => name === ROW_NUMBER);
   }
 
   /**

@@ -122,7 +122,7 @@ function refuseDuplicate(seen: SeenKeys, item: Item, source: Source): void {
   if (earlier !== null) {
     throw new UsageError(
       `${positionOf(item)}: the key ${JSON.stringify(keyCell(key))} already appears in line ${earlier}. ` +
-        'Make the keys unique, for example with another member in --key, ' +
+        "Make the keys unique with another member in --key or with the record's number, {#row}, " +
         'or keep the last value with --duplicates last',
     );
   }

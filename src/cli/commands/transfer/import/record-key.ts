@@ -4,7 +4,7 @@ import { UsageError } from '../../../exit-code.js';
 import { dottedNameWarning } from './column-paths.js';
 import type { Source } from './format.js';
 import { excerpt, membersOf, stringOf } from './json-members.js';
-import { KeyTemplate, type KeyMember } from './key-template.js';
+import { KeyTemplate, ROW_NUMBER, type KeyMember } from './key-template.js';
 
 /** MongoDB's Extended JSON wraps these types in an object of one string. */
 const WRAPPED_TEXTS = ['$oid', '$numberLong', '$numberInt', '$numberDecimal', '$uuid'];
@@ -12,14 +12,14 @@ const UUID_SUBTYPE = '04';
 const MAX_NAMED_MEMBERS = 20;
 
 /** The function checks the record too. It throws a UsageError or a CairnError without a line. */
-export function recordKeys(text: string, { warn }: Source): (record: Buffer) => string {
+export function recordKeys(text: string, { warn }: Source): (record: Buffer, rowNumber: number) => string {
   const template = new KeyTemplate(text);
-  return (record) => {
+  return (record, rowNumber) => {
     const members = membersOf(record);
     for (const { name, path } of template.members) {
       if (path.length > 1 && members.has(name)) warn(`dotted ${name}`, dottedNameWarning(name));
     }
-    return template.keyOf((member) => textOf(member, find(members, member)));
+    return template.keyOf((member) => member.name === ROW_NUMBER && !members.has(ROW_NUMBER) ? String(rowNumber) : textOf(member, find(members, member)));
   };
 }
 

@@ -17,6 +17,9 @@ type Cells = readonly string[];
 type Put = Extract<BatchOperation, { readonly bytes: Uint8Array }>;
 type Expiry = Pick<Put, 'ttlSeconds' | 'expiresAt'>;
 
+/** `rowNumber` counts the rows of data from 1. */
+export type FromRow<Result> = (cells: Cells, rowNumber: number) => Result;
+
 /** Its functions throw a UsageError, to which the caller adds the line. */
 export interface RowReader {
   /** The columns whose type is decided by all of their cells. */
@@ -24,14 +27,18 @@ export interface RowReader {
   /** The columns that are not stored. */
   readonly unused: readonly number[];
   /** Finds the mistakes that need no types, before anything is written. */
-  readonly check: (cells: Cells) => unknown;
+  readonly check: FromRow<unknown>;
   /** `types`: of the columns that are kept. */
-  readonly with: (types: ReadonlyMap<number, ToJson>) => (cells: Cells) => Put;
+  readonly with: (types: ReadonlyMap<number, ToJson>) => FromRow<Put>;
 }
 
-function rowKeys(names: Cells, template: KeyTemplate, textOf: (cell: string) => string): (cells: Cells) => string {
+function rowKeys(names: Cells, template: KeyTemplate, textOf: (cell: string) => string): FromRow<string> {
   const columns = new Map(template.members.map((member) => [member, columnOf(names, member.name)]));
-  return (cells) => template.keyOf((member) => textOf(cells[columns.get(member)!] ?? ''));
+  return (cells, rowNumber) => template.keyOf((member) => {
+ const column = columns.get(member)!;
+ // The header has a column for every member except the row's number.
+ return column === -1 ? String(rowNumber) : textOf(cells[column] ?? '');
+});
 }
 
 export function recordReader(names: Cells, paths: readonly Path[], template: KeyTemplate): RowReader {
@@ -44,7 +51,7 @@ export function recordReader(names: Cells, paths: readonly Path[], template: Key
       const jsonOf = objectJson(
         [...types].map(([column, toJson]) => [paths[column]!, (cells) => toJson(cells[column] ?? '')]),
       );
-      return (cells) => jsonPut(keyOf(cells), jsonOf(cells));
+      return (cells, rowNumber) => jsonPut(keyOf(cells, rowNumber), jsonOf(cells));
     },
   };
 }
@@ -91,12 +98,12 @@ export function exportReader(names: Cells, decimal: Decimal | undefined, templat
     if (number !== null) return number;
     throw new UsageError(`"${cell}" is ambiguous: --decimal comma reads it as a number, and '${cell} is text`);
   };
-  const putOf = (cells: Cells): Put => {
+  const putOf = (cells: Cells, rowNumber: number): Put => {
     const cell = (name: ExportColumn): string => cells[columns.get(name)!] ?? '';
     const text = (name: ExportColumn): string => textOfCell(cell(name));
     const bytesOf = (name: ExportColumn): Buffer => fromBase64(text(name)) ?? refuse(`base64 in ${name}`, cell(name));
     if ((cell('key') === '') === (cell('keyBase64') === '')) refuse('either key or keyBase64', cell('key'));
-    const put = newKeyOf?.(cells) ?? (cell('key') === '' ? bytesOf('keyBase64') : text('key'));
+    const put = newKeyOf?.(cells, rowNumber) ?? (cell('key') === '' ? bytesOf('keyBase64') : text('key'));
     const found = members.flatMap(({ column, label }) => (cells[column] ? label + jsonOf(cells[column]) : []));
     const kinds = [found.length > 0, cell('value') !== '', cell('valueBase64') !== ''].filter(Boolean).length;
     if (kinds !== 1) {
@@ -115,9 +122,9 @@ export function exportReader(names: Cells, decimal: Decimal | undefined, templat
   return {
     typed: [],
     unused: [...names.keys()].filter((column) => !used.has(column)),
-    check(cells) {
+    check(cells, rowNumber) {
       // The revision is the last cell of a row, so the cells before it are whole.
-      if (cells.length > columns.get('revision')!) return putOf(cells);
+      if (cells.length > columns.get('revision')!) return putOf(cells, rowNumber);
       throw new UsageError('the row ends before its revision cell: the export was cut off');
     },
     with: () => putOf,

@@ -4,20 +4,25 @@
  */
 import { UsageError } from '../../../exit-code.js';
 import { Spool } from '../spool.js';
-import { asJson, asText, ColumnType, type ToJson } from '../table/column-type.js';
+import { asJson, asText, ColumnType, numberOf, type ToJson } from '../table/column-type.js';
 import { columnOf, findLayout, LAYOUT_BYTES, listOf, type Layout, type LayoutOptions } from '../table/layout.js';
 import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.js';
 import { unwrappedCell } from './extended-json.js';
 import type { Item, ReadOptions, Source } from './format.js';
-import { KeyTemplate } from './key-template.js';
-import { exportReader, hasKeyAndValue, isExport, keyValueReader, recordReader, type RowReader } from './table-rows.js';
+import { KeyTemplate, ROW_NUMBER } from './key-template.js';
+import { exportReader, hasKeyAndValue, isExport, keyValueReader, recordReader, type FromRow, type RowReader } from './table-rows.js';
 import { hasApostrophe } from '../table/cells.js';
 import { columnPaths } from './column-paths.js';
 
 type Text = () => AsyncIterable<Buffer>;
 
+interface DataRow extends Row {
+  /** Counts the rows of data from 1. */
+  readonly number: number;
+}
+
 /** The options that set the type of columns. */
-const TYPE_FLAGS = ['text', 'json'] as const;
+const TYPE_FLAGS = ['text', 'json', 'number'] as const;
 const ONLY_ONCE = 'Further lines like it get no warning';
 
 export async function* readTable(source: Source, options: ReadOptions): AsyncGenerator<Item> {
@@ -26,8 +31,10 @@ export async function* readTable(source: Source, options: ReadOptions): AsyncGen
   try {
     if (source.again === null) for await (const chunk of source.chunks) await spool.add(chunk, chunk.length);
     const text = source.again ?? (() => spool.items());
-    const layout = await findLayout(await headOf(text), layoutOptions(template, options));
+    const search = layoutOptions(template, options);
+    const layout = await findLayout(await headOf(text), search);
     if (layout === null) return await refuseUnlessEmpty(text, options);
+    if (search.isByShape && options.columns === undefined) warnOfDataInHeader(layout, source);
     const reader = await readerOf(text, layout, template, source, options);
     const putOf = reader.with(await checkRows(text, layout, reader, source, options));
     // The cells of Cairn's own export tell their types, so an unwrapped id of digits would become a number.
@@ -36,7 +43,7 @@ export async function* readTable(source: Source, options: ReadOptions): AsyncGen
     for await (const rows of dataRows(source.again === null ? text() : source.chunks, layout, source)) {
       for (const row of rows) {
         if (row.line < options.fromLine) continue;
-        const operation = inRow(row, (cells) => putOf(cells.map(unwrap)));
+        const operation = inRow(row, (cells) => putOf(cells.map(unwrap), row.number));
         yield { number: row.line, operation, bytes: operation.put.length + operation.bytes.length };
       }
     }
@@ -57,19 +64,20 @@ async function headOf(text: Text): Promise<Buffer> {
 }
 
 function layoutOptions(template: KeyTemplate | null, options: ReadOptions): LayoutOptions {
-  const wanted = template?.members.map(({ name }) => name);
+  const wanted = template?.members.map(({ name }) => name).filter((name) => name !== ROW_NUMBER);
   const remedy = '--columns names the columns of a table without a header, and --delimiter sets the delimiter';
   const exportRemedy = '--key takes only whole columns of an export, not members inside a cell';
   return {
     delimiter: options.delimiter ?? (options.format === 'tsv' ? '\t' : undefined),
     hasQuotes: options.literalQuotes !== true,
     columns: options.columns?.split(',').map((name) => name.trim()),
+    isByShape: wanted?.length === 0,
     fits: (names) =>
       wanted?.every((name) => columnOf(names, name) !== -1) ?? (isExport(names) || hasKeyAndValue(names)),
     refusal: (found, names) =>
       wanted === undefined
         ? `expected JSON, or a table with the columns "key" and "value"; found ${found}. ` +
-          `Other columns need a key, as in --key 'user:{id}'. ${remedy}`
+          `Other columns need a key, as in --key 'user:{id}', or 'row:{${ROW_NUMBER}}' to number the rows. ${remedy}`
         : `expected the columns of --key, ${listOf(wanted)}; found ${found}. ${isExport(names) ? exportRemedy : remedy}`,
   };
 }
@@ -136,7 +144,11 @@ async function checkRows(
   const { names, header, titles, headerLine } = layout;
   const given = givenTypes(layout, reader, options);
   const jsonColumns = [...given].filter(([, toJson]) => toJson !== asText);
-  const columns = reader.typed.map((column) => ({ column, type: new ColumnType(names[column]!) }));
+  const numeric = listedNames(names, options.number).map((name) => typedColumn(name, 'number', layout, reader));
+  const twice = numeric.filter((column) => given.has(column)).map((column) => names[column]!);
+  if (twice.length > 0) throw new UsageError(`${listOf(twice)} cannot be in both --number and --text or --json`);
+  const role = options.key === undefined ? 'value' : 'member';
+  const columns = reader.typed.map((column) => ({ column, type: new ColumnType(names[column]!, numeric.includes(column) ? 'number' : role) }));
   if (titles.length > 0) {
     const first = JSON.stringify(titles[0]!.cells.join(layout.delimiter).slice(0, 60));
     source.warn('title', `the header is in line ${headerLine}. The rows above it are left out, from ${first} on`);
@@ -166,8 +178,7 @@ async function checkRows(
     const typeOptions = {
       decimal: options.decimal,
       suspectsComma: layout.delimiter === ';',
-      takesJson: options.key === undefined,
-      warn: (message: string) => source.warn(`type ${column}`, message),
+      warn: (message: string) => source.warn(message, message),
     };
     types.set(column, given.get(column) ?? type.decide(typeOptions));
   }
@@ -196,7 +207,7 @@ function typedColumn(name: string, flag: string, { names }: Layout, { typed }: R
 }
 
 /** Yields the rows below the header, without the repeated headers of concatenated files. */
-async function* dataRows(chunks: AsyncIterable<Buffer>, layout: Layout, { warn }: Source): AsyncGenerator<Row[]> {
+async function* dataRows(chunks: AsyncIterable<Buffer>, layout: Layout, { warn }: Source): AsyncGenerator<DataRow[]> {
   const { header, headerLine } = layout;
   const isData = ({ line, cells }: Row): boolean => {
     // A table that was copied from Markdown ends with its fence.
@@ -205,7 +216,13 @@ async function* dataRows(chunks: AsyncIterable<Buffer>, layout: Layout, { warn }
     warn('header', `line ${line} repeats the header, and is left out. ${ONLY_ONCE}`);
     return false;
   };
-  for await (const rows of readRows(chunks, layout)) yield rows.filter(isData);
+  let count = 0;
+  for await (const rows of readRows(chunks, layout)) yield rows.filter(isData).map((row) => ({ number: ++count, ...row }));
+}
+
+function warnOfDataInHeader({ header, headerLine }: Layout, { warn }: Source): void {
+  if (header.every((name) => (numberOf(name, 'point') ?? numberOf(name, 'comma')) === null)) return;
+  warn('data', `line ${headerLine} is read as the header: ${listOf(header)}. If it is data, pass --columns`);
 }
 
 function warnOfQuotes({ line, cells, hasStrayQuote }: Row, { typed }: RowReader, { warn }: Source): void {
@@ -238,9 +255,9 @@ function checkWidth({ line, cells }: Row, { header, delimiter }: Layout, { warn 
   }
 }
 
-function inRow<Result>({ line, cells }: Row, read: (cells: readonly string[]) => Result): Result {
+function inRow<Result>({ line, cells, number }: DataRow, read: FromRow<Result>): Result {
   try {
-    return read(cells);
+    return read(cells, number);
   } catch (error) {
     throw error instanceof UsageError ? new UsageError(`line ${line}: ${error.message}`, { cause: error }) : error;
   }

@@ -5,6 +5,7 @@
  */
 import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
+import { isMissingMarker, standardSpelling, withoutFormatting } from './number-spellings.js';
 
 export type Decimal = 'point' | 'comma';
 /** `plain`: as JSON writes them. The other two may have thousands separators. */
@@ -20,10 +21,15 @@ export interface TypeOptions {
    * thousand.
    */
   readonly suspectsComma: boolean;
-  /** Objects and arrays are JSON, if the column has nothing else. */
-  readonly takesJson: boolean;
   readonly warn: (text: string) => void;
 }
+
+/**
+ * - `member`: a member of a record. A marker such as NA among numbers is null.
+ * - `value`: a whole value. Objects and arrays are JSON, if the column has nothing else.
+ * - `number`: a column in `--number`. Formatting is removed, and a cell without digits is null.
+ */
+export type ColumnRole = 'member' | 'value' | 'number';
 
 interface CellAt {
   readonly line: number;
@@ -38,6 +44,8 @@ const NOTATIONS: Readonly<Record<Notation, RegExp>> = {
   comma: /^(-?(?:0|[1-9]\d*|[1-9]\d{0,2}(?:[.'’\p{Zs}]\d{3})+))(?:,(\d+))?([eE](?:[+-]|(?<=,\d+.))\d+)?$/u,
 };
 const SMALL_INTEGER = /^(?:0|-?[1-9]\d{0,14})$/;
+/** Only signs come before the first digit. */
+const NUMBER_START = /^[^\p{L}\d]*\d/u;
 /** Spreadsheets write TRUE, and Python writes True. */
 const BOOLEAN = /^(?:true|false)$/i;
 const MAX_NUMBER_LENGTH = 400;
@@ -79,8 +87,13 @@ function digitsOf(number: string): string {
 
 export class ColumnType {
   readonly #name: string;
+  readonly #role: ColumnRole;
   #cells = 0;
+  /** The cells that look like numbers, with or without formatting. */
   #numbers = 0;
+  #missing = 0;
+  #firstMissing: CellAt | undefined;
+  #isRespelled = false;
   #isAllJson = true;
   #isAllBoolean = true;
   /** For each notation, the first cell that is no number in it. */
@@ -88,7 +101,8 @@ export class ColumnType {
   /** The first cell that is a number with either decimal sign, but has a different value with each. */
   #ambiguous: CellAt | undefined;
 
-  constructor(name: string) {
+  constructor(name: string, role: ColumnRole) {
+    this.#role = role;
     this.#name = JSON.stringify(name);
   }
 
@@ -103,45 +117,86 @@ export class ColumnType {
     this.#isAllJson &&= isJsonContainer(cell);
     this.#isAllBoolean &&= BOOLEAN.test(cell);
     if (SMALL_INTEGER.test(cell)) return void this.#numbers++;
-    const mayBeNumber = /^-?\d/.test(cell);
+    if (this.#isMissing(cell)) {
+      this.#firstMissing ??= { line, cell };
+      this.#missing++;
+      return;
+    }
+    const mayBeNumber = cell.length <= MAX_NUMBER_LENGTH && NUMBER_START.test(cell);
+    const spelled = mayBeNumber ? this.#spelling(cell) : cell;
+    this.#isRespelled ||= spelled !== cell;
     const read = (notation: Notation): string | null => {
-      const number = mayBeNumber ? numberOf(cell, notation) : null;
+      const number = mayBeNumber ? numberOf(spelled, notation) : null;
       if (number === null) this.#misfits[notation] ??= { line, cell };
       return number;
     };
     const [, point, comma] = [read('plain'), read('point'), read('comma')];
-    if (point !== null || comma !== null) this.#numbers++;
+    if (point !== null || comma !== null || (mayBeNumber && isFormattedNumber(cell))) this.#numbers++;
     if (point !== null && comma !== null && point !== comma) this.#ambiguous ??= { line, cell };
   }
 
   /** Call this after the last cell. Throws a UsageError if the notation of the numbers is ambiguous. */
-  decide({ decimal, suspectsComma, takesJson, warn }: TypeOptions): ToJson {
-    if (this.isEmpty) return asText;
-    if (takesJson && this.#isAllJson) return (cell) => cell.trim() || 'null';
-    if (this.#isAllJson || this.#isAllBoolean) {
+  decide({ decimal, suspectsComma, warn }: TypeOptions): ToJson {
+    if (this.#missing === this.#cells && this.#role !== 'number') return asText;
+    if (this.#role === 'value' && this.#isAllJson) return (cell) => cell.trim() || 'null';
+    if (this.#role !== 'number' && (this.#isAllJson || this.#isAllBoolean)) {
       const kind = this.#isAllJson ? 'JSON' : 'booleans';
       warn(`the column ${this.#name} is stored as text. --json ${this.#name} stores it as ${kind}`);
     }
     const { plain, point, comma } = this.#misfits;
     if (decimal === undefined && plain !== undefined && (point === undefined || comma === undefined)) {
-      throw new UsageError(this.#doubt(plain));
+      return this.#inDoubt(plain, warn);
     }
     if (decimal === undefined && comma === undefined && this.#ambiguous !== undefined) {
-      if (suspectsComma) throw new UsageError(this.#doubt(this.#ambiguous));
+      if (suspectsComma) return this.#inDoubt(this.#ambiguous, warn);
       warn(
         `${this.#positionOf(this.#ambiguous)} is read with a decimal point. If it marks thousands, use --decimal comma`,
       );
     }
     const notation = decimal ?? 'plain';
     const misfit = this.#misfits[notation];
-    if (misfit === undefined) return (cell) => (cell.trim() === '' ? 'null' : this.#number(cell.trim(), notation));
-    if (this.#numbers * 2 >= this.#cells)
-      warn(`${this.#positionOf(misfit)} can't be stored as a number, so the column stays text`);
+    if (misfit !== undefined) return this.#withMisfit(misfit, warn);
+    if (this.#firstMissing !== undefined) {
+      const remedy = this.#role === 'number' ? '' : `. --text ${this.#name} keeps the column as text`;
+      const count = `${this.#missing} in this column`;
+      warn(`${this.#positionOf(this.#firstMissing)} is a missing number (${count}), and is stored as null${remedy}`);
+    }
+    return (cell) => this.#number(cell.trim(), notation);
+  }
+
+  #isMissing(cell: string): boolean {
+    return this.#role === 'number' ? !/\p{N}/u.test(cell) : this.#role === 'member' && isMissingMarker(cell);
+  }
+
+  #spelling(cell: string): string {
+    return this.#role === 'number' ? withoutFormatting(cell).replace(/(?<=^-?)0+(?=\d)/, '') : standardSpelling(cell);
+  }
+
+  #withMisfit(misfit: CellAt, warn: TypeOptions['warn']): ToJson {
+    const problem = `${this.#positionOf(misfit)} can't be stored as a number`;
+    if (this.#role === 'number') throw new UsageError(`${problem}. Correct the cell, or leave out --number`);
+    if (this.#numbers * 2 < this.#cells - this.#missing) return asText;
+    let remedy = '';
+    if (!/\p{N}/u.test(misfit.cell)) remedy = `. --number ${this.#name} stores such cells as null`;
+    else if (isFormattedNumber(misfit.cell)) {
+      remedy = `. --number ${this.#name} reads it as ${withoutFormatting(misfit.cell)}`;
+    }
+    warn(`${problem}, so the column stays text${remedy}`);
+    return asText;
+  }
+
+  /** Release 0.3.0 imports a column with markers or other spellings as text, so such a column must not be refused. */
+  #inDoubt(found: CellAt, warn: TypeOptions['warn']): ToJson {
+    const mayStayText = this.#role !== 'number' && (this.#missing > 0 || this.#isRespelled);
+    if (!mayStayText) throw new UsageError(this.#doubt(found));
+    warn(`${this.#doubt(found)}. The column stays text`);
     return asText;
   }
 
   #number(cell: string, notation: Notation): string {
-    const number = numberOf(cell, notation);
+    if (SMALL_INTEGER.test(cell)) return cell;
+    if (cell === '' || this.#isMissing(cell)) return 'null';
+    const number = numberOf(this.#spelling(cell), notation);
     if (number !== null) return number;
     throw new UsageError(`expected a number in the column ${this.#name}: the file has changed while it was read`);
   }
@@ -149,13 +204,18 @@ export class ColumnType {
   #doubt(found: CellAt): string {
     const readings = (['comma', 'point'] as const)
       .filter((decimal) => this.#misfits[decimal] === undefined)
-      .map((decimal) => `--decimal ${decimal} reads it as ${numberOf(found.cell, decimal)}`);
+      .map((decimal) => `--decimal ${decimal} reads it as ${numberOf(this.#spelling(found.cell), decimal)}`);
     return `${this.#positionOf(found)} is ambiguous: ${readings.join(', ')}, and --text ${this.#name} keeps it as text`;
   }
 
   #positionOf({ line, cell }: CellAt): string {
     return `line ${line}: ${JSON.stringify(cell.slice(0, 60))} in the column ${this.#name}`;
   }
+}
+
+function isFormattedNumber(cell: string): boolean {
+  const bare = withoutFormatting(cell);
+  return bare !== cell && (numberOf(bare, 'point') ?? numberOf(bare, 'comma')) !== null;
 }
 
 function isJsonContainer(cell: string): boolean {

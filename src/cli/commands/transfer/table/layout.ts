@@ -3,9 +3,10 @@
  *
  * Counting commas goes wrong with titles, decimal commas and commas in names. But the caller knows
  * which columns it needs, so nothing is guessed: the header is the first row that has these names,
- * under the delimiter that shows them.
+ * under the delimiter that shows them. If the caller needs no column, header-by-shape.ts decides.
  */
 import { UsageError } from '../../../exit-code.js';
+import { likelyHeaderLine, regularRows } from './header-by-shape.js';
 import { readRows, type Dialect, type Row } from './rows.js';
 
 export interface LayoutOptions {
@@ -15,6 +16,8 @@ export interface LayoutOptions {
   readonly columns?: readonly string[] | undefined;
   /** Whether the table has the columns that are needed. */
   readonly fits: (names: readonly string[]) => boolean;
+  /** No column is needed, so every row fits. */
+  readonly isByShape: boolean;
   /** Makes the message for a table that lacks them. `found` describes its columns, which are `names`. */
   readonly refusal: (found: string, names: readonly string[]) => string;
 }
@@ -59,16 +62,24 @@ export async function findLayout(head: Buffer, options: LayoutOptions): Promise<
     }
   }
   if (readings.length === 0) return null;
-  if (columns === undefined) return withHeader(readings, options);
+  if (columns === undefined) return withHeader(options.isByShape ? mostRegular(readings) : readings, options);
   const names = uniqueNames(columns);
   if (!options.fits(names)) throw new UsageError(options.refusal(`${listOf(columns)} in --columns`, names));
   const { dialect } = readingOfWidth(readings, names.length);
   return { ...dialect, width: names.length, header: columns, names, headerLine: sepLine, titles: [] };
 }
 
-function withHeader(readings: readonly Reading[], { fits, refusal }: LayoutOptions): Layout {
+/** The readings with the delimiter that splits the rows most evenly. A tie keeps several delimiters. */
+function mostRegular(readings: readonly Reading[]): readonly Reading[] {
+  const most = Math.max(...readings.map(({ rows }) => regularRows(rows)));
+  const best = readings.filter(({ rows }) => regularRows(rows) === most);
+  return readings.filter(({ dialect }) => best.some((each) => each.dialect.delimiter === dialect.delimiter));
+}
+
+function withHeader(readings: readonly Reading[], { fits, refusal, isByShape }: LayoutOptions): Layout {
   const candidates = readings.flatMap(({ dialect, rows }) =>
     rows.flatMap(({ line, cells }, index): Layout[] => {
+      if (isByShape && line !== likelyHeaderLine(rows)) return [];
       // Spaces after every delimiter of the header are padding. The padded dialect finds this row too.
       if (!dialect.isPadded && cells.length > 1 && cells.slice(1).every((cell) => cell.startsWith(' '))) return [];
       const header = cells.map((cell) => cell.trim());

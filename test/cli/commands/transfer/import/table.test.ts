@@ -234,3 +234,57 @@ test('--json reads booleans and JSON cells, which otherwise stay text with a war
   assert.match(await refusalOf(table, ...KEY, '--json', 'on', '--text', 'on'), /cannot be in both/);
   assert.match(await refusalOf(table, ...KEY, '--json', 'off'), /for --json, found "off"/);
 });
+
+test('a fraction without its zero and a typographic minus are numbers', async () => {
+  assert.equal(await columnOf(['.097', '-.5', '−3', '–.25', '1e−3']), '0.097 -0.5 -3 -0.25 1e-3');
+  assert.equal(await columnOf([',5', '−1.234,5'], '--decimal', 'comma'), '0.5 -1234.5');
+});
+
+test('a marker of a missing value is null only among the numbers of a record', async () => {
+  assert.equal(await columnOf(['1', 'NA', '\\N', '#N/A', 'null', 'NaN']), '1 null null null null null');
+  assert.match((await dryRun('id,n\n1,5\n2,NA\n', ...KEY)).err, /line 3: "NA" .* stored as null\. --text "n"/);
+  assert.equal(await columnOf(['EU', 'NA']), '"EU" "NA"');
+  assert.equal(await columnOf(['NA']), '"NA"');
+  assert.equal(await columnOf(['1', 'NA'], '--text', 'n'), '"1" "NA"');
+  assert.deepEqual(pairsOf(await dryRun('key,value\na,1\nb,none\n')), ['a "1"', 'b "none"']);
+});
+
+test('an ambiguous column with a marker or another spelling stays text, and is not refused', async () => {
+  for (const cell of ['NA', '−3', ',5']) assert.equal(await columnOf(['1,5', cell]), `"1,5" "${cell}"`);
+  assert.match((await dryRun('id;n\n1;1.234\n2;NA\n', ...KEY)).err, /^warning.*--decimal comma.*stays text/m);
+});
+
+test('formatted numbers get a warning that names --number, which converts them', async () => {
+  const cells = ['(3)', '3-', '+5', '5.', '-$5', '($.5)', '5 €', '7%', '?'];
+  for (const cell of cells) assert.match((await dryRun(`id,n\n1,${cell}\n2,1\n`, ...KEY)).err, /--number "n"/, cell);
+  assert.match((await dryRun('id,n\n1,(3)\n', ...KEY)).err, /stays text\. --number "n" reads it as -3/);
+  assert.equal(await columnOf([...cells, '007'], '--number', 'n'), '-3 -3 5 5 -5 -0.5 5 7 null 7');
+  for (const cell of ['5 kg', '(-3)', '2$50', '1-2', '9007199254740993', '$1,234']) {
+    assert.match(await refusalOf(`id\tn\n1\t${cell}\n`, ...KEY, '--number', 'n'), /line 2: /);
+  }
+});
+
+test('{#row} numbers the records of every format, and keeps their numbers when an import resumes', async () => {
+  const record = '{"kind":"gull","grams":9}';
+  const forms = [
+    'kind,grams\ngull,9\n\nkind,grams\ngull,9',
+    'Birds, all\n\nkind;grams\ngull;9\ngull;9',
+    'Birds,,\nkind,grams,\ngull,9,\ngull,9,',
+    'kind, grams\ngull, 9\ngull, 9',
+    `${record}\n\n${record}`,
+    `${record.replace(',', ',\n')}\n${record}`,
+    `[${record}]\n[${record}]`,
+  ];
+  for (const form of forms) {
+    assert.deepEqual(pairsOf(await dryRun(form, '--key', '{#row}')), [`1 ${record}`, `2 ${record}`], form);
+    const lastLine = String(form.split('\n').length);
+    assert.deepEqual(pairsOf(await dryRun(form, '--key', '{#row}', '--from-line', lastLine)), [`2 ${record}`], form);
+  }
+});
+
+test('{#row} yields to a member of that name, and warns of a header that looks like data', async () => {
+  for (const form of ['#row\n7\n', '{"#row":7}']) {
+    assert.deepEqual(pairsOf(await dryRun(form, '--key', '{#row}')), ['7 {"#row":7}']);
+  }
+  assert.match((await dryRun('5.1,setosa\n4.9,setosa\n', '--key', '{#row}')).err, /line 1 is read as the header/);
+});
