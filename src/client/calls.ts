@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { Semaphore } from '../base/semaphore.js';
 import { ReadConsistency } from './consistency.js';
 import { ConflictError, type UnavailableError, unavailable, atCaller, invalid } from './errors.js';
 import { found } from './found.js';
@@ -15,6 +16,8 @@ import { SessionSlots } from './session-slots.js';
 const DEFAULT_DEADLINE_MS = 15_000;
 /** The client disconnects from a silent node after twice this time, as the node's peers do. */
 const DEFAULT_SILENCE_MS = 1500;
+/** After a reconnect, thousands of watches resume. Other calls would wait behind them if all resumed at once. */
+const MAX_RESUMING_WATCHES = 256;
 /** The default of every `options`. A call that has it skips their check. */
 export const NO_OPTIONS = {};
 /** The `Calls` of each client, for bulk.ts. A member of the client would be in its published types. */
@@ -31,6 +34,8 @@ export class Calls {
   readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
   readonly isStrict: boolean;
   readonly consistency: ReadConsistency;
+  /** A watch holds a permit from its attempt to resume until its first part. */
+  readonly resumingWatches = new Semaphore(MAX_RESUMING_WATCHES);
   readonly #names: SessionSlots;
   readonly #underWay = new Set<Promise<unknown>>();
   isClosed = false;

@@ -85,7 +85,7 @@ export class Channel {
   ) {
     this.openedMs = options.clock.monotonicMs();
     this.#silence = new SilenceWatch(options, {
-      hasCalls: () => this.#calls.size > 0,
+      hasCalls: () => this.hasCalls,
       ping: () => this.#ping(),
       giveUp: () => this.destroy(new Error(`${endpoint} has not answered a ping for ${options.silenceMs} ms`)),
     });
@@ -97,6 +97,10 @@ export class Channel {
     stream.onData = (chunk) => this.#receive(chunk);
     stream.onEnd = () => this.destroy(new Error('the server closed the connection'));
     stream.onClose = (error) => this.destroy(error ?? new Error('the connection closed'));
+  }
+
+  get hasCalls(): boolean {
+    return this.#calls.size > 0;
   }
 
   /** Connects and says hello. */

@@ -45,6 +45,8 @@ export class EndpointPool implements Channels {
   readonly #ports: ClientPorts;
   readonly #options: PoolOptions;
   #channel: Channel | null = null;
+  /** Channels that the pool has left. Their watches go on until the client closes. */
+  #left: Channel[] = [];
   #connecting: Promise<Channel> | null = null;
   #attempt: FirstChannel | TokenRequest | null = null;
   /** The endpoint to try next. */
@@ -83,6 +85,7 @@ export class EndpointPool implements Channels {
     if (this.#channel !== channel || this.#options.endpoints.length === 1) return;
     this.#channel = null;
     channel.end();
+    this.#left = [...this.#left, channel].filter(({ hasCalls }) => hasCalls);
   }
 
   /** Pings the node, and disconnects if it stays silent. A client with one endpoint stays connected. */
@@ -96,6 +99,7 @@ export class EndpointPool implements Channels {
     const cause = new Error('the client was closed');
     this.#attempt?.cancel(cause);
     this.#channel?.destroy(cause);
+    for (const channel of this.#left) channel.destroy(cause);
   }
 
   async #round(): Promise<Channel> {

@@ -1,5 +1,6 @@
 import { type ResponseFields, encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
 import type { Clock, Timer } from '../ports/clock.js';
+import { onAbort } from './abort-listeners.js';
 import type { Call, Channel } from './channel.js';
 import { type ClientError, DeadlineError, unavailable, clientError } from './errors.js';
 import type { CallLimits } from './unary-call.js';
@@ -34,18 +35,17 @@ export class PageLimit {
     work.catch(() => undefined);
     signal?.throwIfAborted();
     let timer: Timer | undefined;
-    let onAbort: (() => void) | undefined;
+    let stopListening: (() => void) | undefined;
     const end = new Promise<never>((_, reject) => {
       const leftMs = this.startedMs + this.#limits.deadlineMs - this.#clock.monotonicMs();
       timer = this.#clock.setTimer(leftMs, () => reject(this.#late()));
-      onAbort = () => reject(signal!.reason as Error);
-      signal?.addEventListener('abort', onAbort);
+      if (signal) stopListening = onAbort(signal, () => reject(signal.reason as Error));
     });
     try {
       return await Promise.race([work, end]);
     } finally {
       timer?.cancel();
-      if (onAbort !== undefined) signal?.removeEventListener('abort', onAbort);
+      stopListening?.();
     }
   }
 

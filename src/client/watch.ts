@@ -1,6 +1,8 @@
 import { keyBehind, disjoint, successorOfPrefix, type KeyRange } from '../base/key-ranges.js';
+import type { Semaphore } from '../base/semaphore.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import type { Calls } from './calls.js';
+import { onAbort } from './abort-listeners.js';
+import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
 import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, isWorthFailover, retryAfterMs, UnavailableError, invalid } from './errors.js';
@@ -113,7 +115,7 @@ async function* watchParts(
   request: WatchRequest,
   received: Received,
   limits: CallLimits,
-  { pool, ports }: Calls,
+  { pool, ports, resumingWatches }: Calls,
 ): AsyncGenerator<Part, void, undefined> {
   let { since } = request;
   /** Null when no state is left to read. */
@@ -125,7 +127,14 @@ async function* watchParts(
   for (;;) {
     const stream = new PageStream(pagedWatch({ ...request, since }, stateFrom, received));
     let channel: Channel | null = null;
+    let hasPermit = false;
     try {
+      if (hasBegun) {
+        await acquire(resumingWatches, limits.signal);
+        hasPermit = true;
+        if (pool.isClosed) throw closedError();
+        limit.startAgain();
+      }
       channel = pool.ready ?? (await limit.waitFor(pool.connect()));
       if (request.filter !== null) requireQueries(channel);
       received.left?.throwIfAborted();
@@ -134,6 +143,8 @@ async function* watchParts(
       for (let timeline = ''; ;) {
         limits.signal?.throwIfAborted();
         const part = await stream.next(limit);
+        if (hasPermit) resumingWatches.release();
+        hasPermit = false;
         left.throwIfAborted();
         timeline = part.timeline ?? timeline;
         received.left = left;
@@ -149,6 +160,7 @@ async function* watchParts(
         limit.startAgain();
       }
     } catch (error) {
+      if (hasPermit) resumingWatches.release();
       if (channel?.isOutdated(error, limit.startedMs) === true) continue;
       const isLost = error instanceof UnavailableError || error instanceof DeadlineError;
       if (!isLost || pool.isClosed || (!hasBegun && limit.hasPassed)) throw error;
@@ -156,7 +168,6 @@ async function* watchParts(
       if (channel !== null && isWorthFailover(error)) pool.leave(channel);
       limit.lastError = error;
       await unlessAborted(pool.pause(++failures, retryAfterMs(error)), limits.signal);
-      if (hasBegun) limit.startAgain();
     } finally {
       stream.stop();
     }
@@ -174,15 +185,26 @@ function stateBehind({ events, live }: Part, from: Uint8Array): Uint8Array | nul
   return live === true ? null : last ? keyBehind(last) : from;
 }
 
+/** Waits for a permit. If the signal aborts, rejects and passes the permit on. */
+async function acquire(permits: Semaphore, signal: AbortSignal | undefined): Promise<void> {
+  const acquired = permits.acquire();
+  if (acquired === null) return;
+  try {
+    await unlessAborted(acquired, signal);
+  } catch (error) {
+    void acquired.then(() => permits.release());
+    throw error;
+  }
+}
+
 /** Waits for `work`, but rejects as soon as the signal aborts. */
 async function unlessAborted(work: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
   if (signal === undefined) return work;
   signal.throwIfAborted();
-  let onAbort = (): void => undefined;
-  const aborted = new Promise<void>((resolve) => (onAbort = resolve));
-  signal.addEventListener('abort', onAbort);
+  let stopListening = (): void => undefined;
+  const aborted = new Promise<void>((resolve) => (stopListening = onAbort(signal, resolve)));
   await Promise.race([work, aborted]);
-  signal.removeEventListener('abort', onAbort);
+  stopListening();
   signal.throwIfAborted();
 }
 

@@ -123,13 +123,22 @@ export class Contender {
    */
   async #passNeighbours(): Promise<void> {
     for (;;) {
-      const queueKey = this.#queueKey ?? '';
-      const ahead = Array.from(this.#neighbours).find(
-        (other) => other.#keys.lock === this.#keys.lock && other.#queueKey !== null && other.#queueKey < queueKey,
-      );
-      if (ahead === undefined) return;
+      const ahead = this.#nearestNeighbour();
+      if (ahead === null) return;
       await ahead.#left;
     }
+  }
+
+  /** The last contender of this client that is ahead in the queue. */
+  #nearestNeighbour(): Contender | null {
+    if (this.#queueKey === null) return null;
+    let nearest: Contender | null = null;
+    for (const other of this.#neighbours) {
+      const otherKey = other.#queueKey;
+      if (other.#keys.lock !== this.#keys.lock || otherKey === null || otherKey >= this.#queueKey) continue;
+      if (nearest === null || otherKey > nearest.#queueKey!) nearest = other;
+    }
+    return nearest;
   }
 
   /** Takes the lock if it is free, or if its holder is certainly gone. */

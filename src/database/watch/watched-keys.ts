@@ -4,8 +4,14 @@ import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { RangeIndex, type HasRanges } from './range-index.js';
 
-/** The limit on ranges that are neither a key nor a prefix. They are sorted again after each addition or removal. */
-const MAX_OTHER_RANGES = 1000;
+/** Ranges that are neither a key nor a prefix are indexed in blocks, so an addition or removal sorts only one block. */
+const BLOCK_WATCHES = 1000;
+
+interface Block<T extends HasRanges> {
+  readonly watches: Set<T>;
+  /** The interval tree of `watches`; null until a change needs it. */
+  index: RangeIndex<T> | null;
+}
 
 /** Watches by the hash of their key or prefix. Most buckets contain one watch. */
 type ByHash<T> = Map<number, readonly Watched<T>[]>;
@@ -25,24 +31,25 @@ export class WatchedKeys<T extends HasRanges> {
   readonly #prefixes = new Map<number, ByHash<T>>();
   /** The entries of `#prefixes` as an array, because iterating over a Map would allocate on each write. */
   #byLength: readonly (readonly [number, ByHash<T>])[] = [];
-  readonly #others = new Set<T>();
-  /** The interval tree of `#others`; null until a change needs it. */
-  #index: RangeIndex<T> | null = null;
+  /** The watches of other ranges. No block is empty. */
+  readonly #blocks: Block<T>[] = [];
 
-  /** Returns false if the watch would exceed `MAX_OTHER_RANGES`. */
-  add(watch: T): boolean {
-    const isOther = watch.ranges.some((range) => this.#mapOf(range) === null);
-    if (isOther && this.#others.size >= MAX_OTHER_RANGES) return false;
-    if (isOther) {
-      this.#others.add(watch);
-      this.#index = null;
-    } else for (const range of watch.ranges) addTo(this.#mapOf(range)!, range.startKey, watch);
-    return true;
+  add(watch: T): void {
+    if (watch.ranges.every((range) => this.#mapOf(range) !== null)) {
+      for (const range of watch.ranges) addTo(this.#mapOf(range)!, range.startKey, watch);
+      return;
+    }
+    let block = this.#blocks.find(({ watches }) => watches.size < BLOCK_WATCHES);
+    if (block === undefined) this.#blocks.push((block = { watches: new Set(), index: null }));
+    block.watches.add(watch);
+    block.index = null;
   }
 
   remove(watch: T): void {
-    if (this.#others.delete(watch)) {
-      this.#index = null;
+    for (const [position, block] of this.#blocks.entries()) {
+      if (!block.watches.delete(watch)) continue;
+      block.index = null;
+      if (block.watches.size === 0) this.#blocks.splice(position, 1);
       return;
     }
     for (const range of watch.ranges) {
@@ -60,7 +67,7 @@ export class WatchedKeys<T extends HasRanges> {
     for (const each of this.#byLength) {
       if (each[0] <= length) findIn(each[1], bytes, start, each[0], found);
     }
-    if (this.#others.size > 0) (this.#index ??= new RangeIndex(this.#others)).find(bytes, start, length, found);
+    for (const block of this.#blocks) (block.index ??= new RangeIndex(block.watches)).find(bytes, start, length, found);
   }
 
   /** Returns the hash table for a range, or null if the range is neither a key nor a prefix. */

@@ -262,12 +262,7 @@ export class Watches implements WatchHost {
       const isConsumer = consumer !== '';
       const partitions = isEtcd ? this.etcd.partitions : this.#partitionsOf(ranges);
       topic = new Topic(this.clock, name, { ranges, partitions, withPrevious, isConsumer });
-      if (!this.#keys.add(topic)) {
-        throw new CairnError(
-          'overloaded',
-          'this node watches too many ranges that are neither a key nor a prefix; watch a prefix, or use another node',
-        );
-      }
+      this.#keys.add(topic);
       this.#topics.set(name, topic);
       if (isConsumer) this.#consumerTopics.add(topic);
       if (isConsumer && isPrompt === true) topic.demand = new RoundDemand(this.feed, this.clock, isPacked);

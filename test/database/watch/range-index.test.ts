@@ -50,8 +50,8 @@ test('ranges cover others if they have all their keys', () => {
   );
 });
 
-test('a change is compared with few of 1,000 watched ranges, also after some have come and gone', () => {
-  const watches = Array.from({ length: 1000 }, (_, i) => {
+test('a change is compared with few of 2,500 watched ranges, also after some have come and gone', () => {
+  const watches = Array.from({ length: 2500 }, (_, i) => {
     return { ranges: [{ startKey: Buffer.from(`${1000 + i}a`), endKey: Buffer.from(`${1000 + i}z`) }] };
   });
   const keys = new WatchedKeys<(typeof watches)[number]>();
@@ -62,9 +62,11 @@ test('a change is compared with few of 1,000 watched ranges, also after some hav
     keys.find(counted, 0, text.length, (watch) => found.push(watches.indexOf(watch)));
     return found;
   };
-  for (const watch of watches) assert.ok(keys.add(watch));
+  for (const watch of watches) keys.add(watch);
   assert.deepEqual(watchesOf('1700m'), [700]);
   assert.ok(bytesRead < 200, `${bytesRead} bytes were compared`);
+  for (const watch of watches.slice(1000, 2000)) keys.remove(watch);
+  assert.deepEqual([watchesOf('2500m'), watchesOf('3400m')], [[], [2400]]);
   keys.remove(watches[700]!);
   assert.deepEqual(watchesOf('1700m'), []);
   keys.add(watches[700]!);

@@ -45,6 +45,7 @@ import { keyText, type Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
 import type { WriterPool } from '../writer-pool.js';
 import { ConnectionOutput, type OutputHost } from './connection-output.js';
+import { ConnectionStreams } from './connection-streams.js';
 import { ConnectionTimeouts } from './connection-timeouts.js';
 import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
 import type { PageFrame, PageStream } from './page-stream.js';
@@ -97,7 +98,7 @@ export class ClientConnection implements Session {
   #inFlight = 0;
   #waitingReads = 0;
   /** Ranges, watches and queries. */
-  readonly #streams = new Map<number, PageStream>();
+  readonly #streams: ConnectionStreams;
   #reading = false;
   #paused = false;
   #peerEnded = false;
@@ -115,6 +116,7 @@ export class ClientConnection implements Session {
     this.#underWay = new RequestsUnderWay(host, stream.peer);
     this.#network = networkOf(this.#underWay.address);
     this.#output = new ConnectionOutput(stream, host, this.#underWay);
+    this.#streams = new ConnectionStreams(host.limits);
     this.#timeouts = new ConnectionTimeouts(host.limits, nowMs);
     stream.onData = (chunk) => this.#receive(chunk);
     stream.onDrain = () => this.#drained();
@@ -363,21 +365,15 @@ export class ClientConnection implements Session {
   }
 
   addStream(stream: PageStream): boolean {
-    const { limits } = this.host;
     const { id } = stream;
-    if (this.#streams.has(id)) {
+    if (this.#streams.get(id) !== undefined) {
       const problem = `request id ${id} is in use by an open range or watch`;
       this.fail(id, new CairnError('protocol_error', problem));
       return false;
     }
-    if (this.#streams.size >= limits.maxRanges) {
-      const problem =
-        `a connection may have at most ${limits.maxRanges} open ranges, watches and queries; ` + 'close one first';
-      this.answerError(id, new CairnError('overloaded', problem, { extra: { maxRanges: limits.maxRanges } }));
-      return false;
-    }
-    this.#streams.set(id, stream);
-    return true;
+    const refusal = this.#streams.add(stream, this.#splitter.end - this.#splitter.start);
+    if (refusal !== null) this.answerError(id, refusal);
+    return refusal === null;
   }
 
   continueStream(id: number, credits: number): void {
@@ -387,8 +383,8 @@ export class ClientConnection implements Session {
 
   endStream(id: number): void {
     this.#underWay.forget();
-    if (this.#streams.has(id)) this.#underWay.answered(id, OK);
-    this.#stopStream(id);
+    if (this.#streams.get(id) !== undefined) this.#underWay.answered(id, OK);
+    this.#streams.remove(id);
   }
 
   leaveUnrecorded(id: number): void {
@@ -397,11 +393,6 @@ export class ClientConnection implements Session {
 
   allowSlowLink(): void {
     this.#timeouts.isLinkSlow = true;
-  }
-
-  #stopStream(id: number): void {
-    this.#streams.get(id)?.stop();
-    this.#streams.delete(id);
   }
 
   get isDraining(): boolean {
@@ -416,6 +407,10 @@ export class ClientConnection implements Session {
     const { maxFrameBytes, maxValueBytes } = this.host.limits;
     this.answer({ id, watch }, maxWatchFrameBytes(maxFrameBytes, maxValueBytes));
     this.#output.flush();
+  }
+
+  defer(bytes: number, send: () => void): Promise<void> {
+    return this.#output.defer(bytes, send);
   }
 
   sendProgress(id: number, revision: number): void {
@@ -438,7 +433,7 @@ export class ClientConnection implements Session {
   }
 
   streamEnded(id: number, error: CairnError | null): void {
-    this.#streams.delete(id);
+    this.#streams.remove(id);
     if (error !== null) this.answerError(id, error);
     else this.#underWay.answered(id, OK);
     this.#wake();
@@ -499,6 +494,8 @@ export class ClientConnection implements Session {
     if (!this.#output.drained()) return;
     for (const range of this.#streams.values()) range.resume();
     if (this.#paused) this.#readRequests();
+    // Watches come last, because they may fill the output again.
+    this.#output.sendDeferred();
   }
 
   // --- The end ---
@@ -517,7 +514,7 @@ export class ClientConnection implements Session {
     if (this.#state === 'closing' || this.#state === 'closed') return;
     this.#output.flush();
     this.#state = 'closing';
-    this.#stopStreams();
+    this.#streams.clear();
     this.#stream.end();
   }
 
@@ -532,7 +529,7 @@ export class ClientConnection implements Session {
 
   #endWhenDone(): void {
     if (!this.#peerEnded || this.#paused) return;
-    for (const stream of this.#streams.values()) if (stream.endsWithInput) this.#stopStream(stream.id);
+    for (const stream of this.#streams.values()) if (stream.endsWithInput) this.#streams.remove(stream.id);
     if (this.#isIdle) this.#close();
   }
 
@@ -563,13 +560,8 @@ export class ClientConnection implements Session {
     this.#output.close();
     this.#splitter.drop();
     this.#underWay.abort();
-    this.#stopStreams();
-    this.host.closed(this);
-  }
-
-  #stopStreams(): void {
-    for (const range of this.#streams.values()) range.stop();
     this.#streams.clear();
+    this.host.closed(this);
   }
 
   /** Checks all timeouts. Called every `sweepMs`. */
@@ -604,9 +596,8 @@ export class ClientConnection implements Session {
   }
 
   #abandon(range: PageStream): void {
-    this.#stopStream(range.id);
     const problem = `the client did not request the next page within ${this.host.limits.rangeTimeoutMs} ms`;
-    this.answerError(range.id, new CairnError('deadline_exceeded', problem));
+    range.end(new CairnError('deadline_exceeded', problem));
   }
 }
 

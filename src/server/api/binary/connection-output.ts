@@ -3,6 +3,7 @@
 // stops reading requests, and large responses count against a budget that all connections share.
 
 import { CairnError } from '../../../base/errors.js';
+import { Fifo } from '../../../base/fifo.js';
 import {
   MAX_PROGRESS_FRAME_BYTES,
   MAX_PUT_ANSWER_FRAME_BYTES,
@@ -53,6 +54,9 @@ export class ConnectionOutput {
   #frames: Uint8Array[] = [];
   /** What this connection has added to `unreadBytes` of the host. */
   #unreadBytes = 0;
+  /** Changes of watches that are encoded only when the output has room. */
+  readonly #deferred = new Fifo<() => void>();
+  #deferredBytes = 0;
   #isClosed = false;
 
   constructor(stream: Connection, host: OutputHost, underWay: RequestsUnderWay) {
@@ -182,6 +186,26 @@ export class ConnectionOutput {
     this.isFull = false;
     this.#countUnread(0);
     return true;
+  }
+
+  /** See `WatchOwner.defer`. */
+  defer(bytes: number, send: () => void): Promise<void> {
+    if (this.#deferredBytes >= this.#host.limits.maxDeferredBytes) {
+      const problem = 'the client reads the changes of its watches too slowly; resume this watch';
+      return Promise.reject(new CairnError('overloaded', problem));
+    }
+    this.#deferredBytes += bytes;
+    return new Promise((resolve) => {
+      this.#deferred.push(() => {
+        this.#deferredBytes -= bytes;
+        send();
+        resolve();
+      });
+    });
+  }
+
+  sendDeferred(): void {
+    while (!this.isFull && this.#deferred.length > 0) this.#deferred.shift()!();
   }
 
   close(): void {

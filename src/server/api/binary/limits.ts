@@ -12,7 +12,16 @@ export const DEFAULT_TCP_LIMITS = {
   maxInFlight: 1024,
   /** Reads of one connection that wait for the disk or other nodes. Each may hold a whole value. */
   maxWaitingReads: 64,
+  /** The open ranges, watches and queries of one connection. */
+  maxStreams: 200_000,
+  /** The ranges of one connection that read pages at the same time. As many queries may run beside them. */
   maxRanges: 64,
+  /** The ranges and queries of one connection that wait for their turn. */
+  maxQueuedStreamBytes: 32 << 20,
+  /** The ranges of one connection that wait for credits. */
+  maxPausedRanges: 1024,
+  /** The changes that the watches of one connection hold while its output is full. */
+  maxDeferredBytes: 64 << 20,
   maxBatchKeys: MAX_BATCH_KEYS,
   /** Output that waits for the peer. At this size the server stops reading requests. */
   maxBufferedBytes: 1 << 20,

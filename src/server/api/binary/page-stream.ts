@@ -19,11 +19,26 @@ export interface StreamOwner {
   unexpected(error: unknown, id: number): CairnError;
 }
 
+/** The kinds of work that need a permit. */
+export type Workload = 'scan' | 'query';
+
+/** Limits how many streams work at the same time (connection-streams.ts). */
+export interface StreamScheduler {
+  /** Takes a permit. Returns null if the stream need not wait. `bytes` is the memory of the waiting stream. */
+  acquire(stream: PageStream, workload: Workload, bytes: number): Promise<void> | null;
+  release(workload: Workload): void;
+  /** The stream keeps a scan open, and waits for credits. */
+  paused(stream: PageStream): void;
+}
+
 /** A request with a paged response and credit-based flow control. Each page needs a credit and `acceptsPages`. */
 export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
   readonly id: number;
   protected readonly owner: Owner;
   protected isStopped = false;
+  #scheduler: StreamScheduler | null = null;
+  #bytes = 0;
+  #permit: Workload | null = null;
   #credits: number;
   #isOpen = false;
   #running = true;
@@ -36,6 +51,16 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
     this.#credits = Math.max(1, credits);
   }
 
+  /** The permit that the next page needs. Null for a stream that mostly waits for changes. */
+  get workload(): Workload | null {
+    return null;
+  }
+
+  scheduleBy(scheduler: StreamScheduler, bytes: number): void {
+    this.#scheduler = scheduler;
+    this.#bytes = bytes;
+  }
+
   /** Sends a page, unless `isStopped` by then. Returns whether it was the last one. */
   protected abstract sendPage(): Promise<boolean>;
 
@@ -45,7 +70,7 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
   /** `open` prepares the first page. */
   protected begin(open: () => Promise<void>): void {
     // Called here, so that the stream does not keep `open` with the request.
-    const opening = open();
+    const opening = this.#withPermit(open);
     void this.#guarded(async () => {
       await opening;
       this.#isOpen = true;
@@ -71,7 +96,7 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
   resume(): void {
     if (this.#running || this.isStopped || !this.#isOpen || !this.#mayRead()) return;
     this.#running = true;
-    void this.#guarded(() => this.#sendPages());
+    void this.#guarded(() => this.#withPermit(() => this.#sendPages()));
   }
 
   /** Whether the stream ends when the client closes its sending side, after which no credits can arrive. */
@@ -84,7 +109,7 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
     if (this.isStopped) return;
     this.isStopped = true;
     // A page being read finds `isStopped`, and the stream is closed after that.
-    if (!this.#running) this.close();
+    if (!this.#running) this.#settle();
   }
 
   /** True when the stream has waited longer than `timeoutMs`. */
@@ -97,6 +122,31 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
     return nowMs - this.#waitingSinceMs > timeoutMs;
   }
 
+  /** Runs `work` once the stream has the permit that it needs, unless the stream has stopped by then. */
+  #withPermit(work: () => Promise<void>): Promise<void> {
+    const { workload } = this;
+    if (workload === null || this.#permit !== null) return work();
+    this.#permit = workload;
+    const acquired = this.#scheduler?.acquire(this, workload, this.#bytes) ?? null;
+    return acquired === null ? work() : acquired.then(() => (this.isStopped ? undefined : work()));
+  }
+
+  #releasePermit(): void {
+    if (this.#permit !== null) this.#scheduler?.release(this.#permit);
+    this.#permit = null;
+  }
+
+  /** Frees what a stream does not need between pages. A full output keeps the permit, so that no more scans open. */
+  #settle(): void {
+    if (this.isStopped) {
+      this.#releasePermit();
+      this.close();
+    } else if (this.#credits <= 0 && this.#permit !== null) {
+      this.#releasePermit();
+      this.#scheduler?.paused(this);
+    }
+  }
+
   #mayRead(): boolean {
     return this.#credits > 0 && this.owner.acceptsPages;
   }
@@ -106,7 +156,8 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
       this.#waitingSinceMs = 0;
       const isLast = await this.sendPage();
       this.#credits--;
-      if (isLast && !this.isStopped) this.#end(null);
+      if (this.workload === null) this.#releasePermit();
+      if (isLast && !this.isStopped) this.end(null);
     }
   }
 
@@ -115,15 +166,16 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
     try {
       await work();
     } catch (error) {
-      if (!this.isStopped) this.#end(error instanceof CairnError ? error : this.owner.unexpected(error, this.id));
+      if (!this.isStopped) this.end(error instanceof CairnError ? error : this.owner.unexpected(error, this.id));
     } finally {
       this.#running = false;
-      if (this.isStopped) this.close();
+      this.#settle();
     }
   }
 
-  #end(error: CairnError | null): void {
-    this.isStopped = true;
+  /** Ends the stream after its last page, or with an error for the client. */
+  end(error: CairnError | null): void {
+    this.stop();
     this.owner.streamEnded(this.id, error);
   }
 }

@@ -11,7 +11,7 @@ import type { Scan } from '../../../database/reads/scan.js';
 import { shortBound } from '../../../database/reads/user-keys.js';
 import type { Service } from '../../../database/service/service.js';
 import type { TcpLimits } from './limits.js';
-import { PageStream, type PageFrame, type StreamOwner } from './page-stream.js';
+import { PageStream, type PageFrame, type StreamOwner, type Workload } from './page-stream.js';
 import { checkBounds, readOptionsOf, stalenessField } from './requests.js';
 
 const TAG_LINES = 0x2a;
@@ -46,6 +46,10 @@ export class RangeStream extends PageStream<RangeOwner> {
     this.#countOnly = fields.countOnly ?? false;
     this.#lines = fields.lines ? { keysOnly: fields.keysOnly ?? false } : null;
     this.#remaining = fields.limit && !this.#countOnly ? fields.limit : Number.MAX_SAFE_INTEGER;
+  }
+
+  override get workload(): Workload {
+    return 'scan';
   }
 
   start(service: Service, fields: RangeFields): void {

@@ -1,6 +1,6 @@
 import type { Caller } from '../../../database/reads/scan.js';
 import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
-import { PageStream, type StreamOwner } from './page-stream.js';
+import { PageStream, type StreamOwner, type Workload } from './page-stream.js';
 
 interface Owner extends StreamOwner {
   answer(response: ResponseFields): void;
@@ -27,6 +27,10 @@ export class SinglePageStream extends PageStream<Owner> implements Caller {
   /** The work ends when the client closes its sending side, because a killed client looks the same. */
   override get endsWithInput(): boolean {
     return true;
+  }
+
+  override get workload(): Workload {
+    return 'query';
   }
 
   start(): void {

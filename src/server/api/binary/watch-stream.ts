@@ -6,7 +6,7 @@ import { RecordView } from '../../../database/reads/record-view.js';
 import type { Service } from '../../../database/service/service.js';
 import type { Change, ChangeKind } from '../../../database/watch/change.js';
 import type { Watch } from '../../../database/watch/watch.js';
-import { PageStream, type StreamOwner } from './page-stream.js';
+import { PageStream, type StreamOwner, type Workload } from './page-stream.js';
 import { checkBounds, NO_BYTES } from './requests.js';
 
 export type WatchFields = NonNullable<Request['watch']>;
@@ -16,6 +16,8 @@ type EventFields = NonNullable<Part['events']>[number];
 const MAX_RANGES = 100;
 /** One revision can have more than a frame may hold. */
 const PART_BYTES = 1 << 20;
+/** The approximate memory of a change, without its key and values. */
+const CHANGE_OVERHEAD_BYTES = 128;
 const STATE_ITEMS = 1000;
 const STATE_BYTES = 128 << 10;
 
@@ -32,6 +34,8 @@ export interface WatchOwner extends StreamOwner {
   /** The watch has begun. It may go on for days, so it counts as answered. */
   watchBegan(id: number): void;
   sendPart(id: number, part: Part): void;
+  /** Calls `send` when the full output has room again. Rejects with `overloaded` if too many bytes wait already. */
+  defer(bytes: number, send: () => void): Promise<void>;
   /**
    * Everything up to this revision was delivered. The watches of a connection share one write for
    * this.
@@ -52,6 +56,10 @@ export class WatchStream extends PageStream<WatchOwner> {
     super(id, fields.credits ?? 0, owner);
     this.#keysOnly = fields.keysOnly ?? false;
     this.#isLive = fields.state !== true;
+  }
+
+  override get workload(): Workload | null {
+    return this.#isLive ? null : 'scan';
   }
 
   start(service: Service, fields: WatchFields): void {
@@ -96,8 +104,17 @@ export class WatchStream extends PageStream<WatchOwner> {
     if (this.owner.isDraining) throw shuttingDown();
     if (event.kind === 'stalled') this.#sendPart({ revision: before, stalled: [...event.partitions] });
     else if (event.kind === 'progress') this.#sendProgress(event.revision);
-    else this.#sendChanges(event.changes, watch.deliveredRevision);
+    else if (this.owner.acceptsPages) this.#sendChanges(event.changes, watch.deliveredRevision);
+    else await this.#deferChanges(event.changes, watch.deliveredRevision);
     return false;
+  }
+
+  /** One write can wake thousands of watches, which must not all copy its value into the output at once. */
+  #deferChanges(changes: readonly Change[], deliveredRevision: number): Promise<void> {
+    const bytes = changes.reduce((sum, change) => sum + CHANGE_OVERHEAD_BYTES + sizeOf(change), 0);
+    return this.owner.defer(bytes, () => {
+      if (!this.isStopped) this.#sendChanges(changes, deliveredRevision);
+    });
   }
 
   /** A part without events shows that the node is alive while a filter finds nothing. */
@@ -131,7 +148,7 @@ export class WatchStream extends PageStream<WatchOwner> {
         bytes = 0;
       }
       events.push(eventFields(change, this.#keysOnly));
-      bytes += change.keyLength + change.recordLength + (change.previous?.value.length ?? 0);
+      bytes += sizeOf(change);
     }
     this.#sendPart({ events, revision: deliveredRevision });
   }
@@ -156,6 +173,10 @@ export class WatchStream extends PageStream<WatchOwner> {
   protected override close(): void {
     this.#watch?.close();
   }
+}
+
+function sizeOf(change: Change): number {
+  return change.keyLength + change.recordLength + (change.previous?.value.length ?? 0);
 }
 
 function shuttingDown(): CairnError {

@@ -17,10 +17,10 @@ test('a wrong query costs only its request', async (t) => {
 });
 
 test('queries that run hold up no other request, and end with their connection', async (t) => {
-  const { server, service } = await startServer(t, { maxRanges: 2, maxWaitingReads: 1 });
+  const { server, service } = await startServer(t, { maxRanges: 2, maxQueuedStreamBytes: 1, maxWaitingReads: 1 });
   const held = heldQueries(service);
   const client = await RawClient.open(t, server.port);
-  client.send(...[2, 3, 4].map((id) => ({ id, query: { json } })), { id: 5, ping: {} });
+  client.send(...[2, 3, 6, 4].map((id) => ({ id, query: { json } })), { id: 5, ping: {} });
   assert.deepEqual(
     (await client.take(2)).map(({ id, error }) => [id, error?.code]),
     [
@@ -31,6 +31,21 @@ test('queries that run hold up no other request, and end with their connection',
   await until('both run', () => held.openPrefixes().length === 2);
   client.socket.destroy();
   await until('both have ended', () => held.openPrefixes().length === 0);
+});
+
+test('queries beyond the limit run in their order, unless they were stopped, and delay no range', async (t) => {
+  const { server, service } = await startServer(t, { maxRanges: 1 });
+  const held = heldQueries(service);
+  const client = await RawClient.open(t, server.port);
+  client.send(...[2, 3, 4, 5].map((id) => ({ id, query: { json: bytes(`{"prefix":"${id}"}`) } })));
+  client.send({ id: 3, rangeStop: { rangeId: 3 } }, { id: 6, range: {} });
+  assert.equal((await client.next())!.body, 'rangePage');
+  assert.deepEqual(held.openPrefixes(), ['2']);
+  for (const id of [2, 4, 5]) {
+    (await held.next()).resolve('{}');
+    const response = (await client.next())!;
+    assert.deepEqual([response.id, response.body], [id, 'query']);
+  }
 });
 
 test('the audit log has the prefix of a query once, and not its filter', async (t) => {

@@ -364,8 +364,8 @@ test('ranges that are stopped, or whose connection goes, give their scans back',
   assert.equal(service.openScans, 0);
 });
 
-test('more ranges than allowed are refused', async (t) => {
-  const { server } = await startServer(t, { maxRanges: 1 });
+test('more open ranges than allowed are refused', async (t) => {
+  const { server } = await startServer(t, { maxStreams: 1 });
   const client = await RawClient.open(t, server.port);
   client.send({
     id: 2,
@@ -375,6 +375,19 @@ test('more ranges than allowed are refused', async (t) => {
   client.send({ id: 3, range: { pageItems: 1 } }, { id: 4, range: { pageItems: 1 } });
   const answers = await client.take(2);
   assert.equal(answers.find(({ id }) => id === 4)!.error!.code, 'overloaded');
+});
+
+test('ranges without credits block no other range, and the oldest ends when there are too many', async (t) => {
+  const { server, service } = await startServer(t, { maxRanges: 1, maxPausedRanges: 2 });
+  const client = await RawClient.open(t, server.port);
+  client.send({ id: 2, batch: { operations: ['a', 'b'].map((name) => ({ put: { key: bytes(name), value } })) } });
+  await client.next();
+  client.send(...[3, 4, 5].map((id) => ({ id, range: { pageItems: 1 } })));
+  const responses = (await client.take(4)).map(({ id, error, body }) => `${id} ${error?.code ?? body}`);
+  assert.deepEqual(responses, ['3 rangePage', '4 rangePage', '5 rangePage', '3 deadline_exceeded']);
+  assert.equal(service.openScans, 2);
+  client.send({ id: 4, rangeMore: { rangeId: 4, credits: 1 } });
+  assert.equal((await client.next())!.rangePage!.items!.length, 1);
 });
 
 test('a ttl may have fractions of a second; one that is out of range is refused', async (t) => {
