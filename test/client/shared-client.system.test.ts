@@ -21,10 +21,16 @@ test('one client holds more watches than a connection has requests, beside other
   const watches = keys.map((key) => client.watch({ startKey: key, endKey: `${key}z`, since, signal }));
   for (const value of [1, 2]) {
     const events = Promise.all(watches.map(async (watch) => (await watch.next()).value));
-    assert.equal(await client.lock('job', {}, async () => (await client.query({ prefix: 'user:' }).next()).done), false);
+    assert.equal(
+      await client.lock('job', {}, async () => (await client.query({ prefix: 'user:' }).next()).done),
+      false,
+    );
     assert.ok(getEventListeners(signal, 'abort').length <= 1);
     await client.batch(keys.map((put) => ({ put, value })));
-    assert.deepEqual((await events).map((event) => event && [event.key, event.value]), keys.map((key) => [key, value]));
+    assert.deepEqual(
+      (await events).map((event) => event && [event.key, event.value]),
+      keys.map((key) => [key, value]),
+    );
     relay.cut();
   }
   assert.equal(getEventListeners(signal, 'abort').length, 0);
@@ -44,7 +50,10 @@ test('the readers of many open ranges can run queries, and none needs a retry', 
 test('one client waits for many locks at once', async (t) => {
   const client = node.client(t, { deadlineMs });
   const holders = await Promise.all(times(240, (i) => client.lock(`lock${i % 80}`, {}, () => Promise.resolve(i))));
-  assert.deepEqual(holders, times(240, (i) => i));
+  assert.deepEqual(
+    holders,
+    times(240, (i) => i),
+  );
 });
 
 test('a large change for many watches of a client that does not read is sent or refused, and not all buffered', async (t) => {
@@ -52,7 +61,7 @@ test('a large change for many watches of a client that does not read is sent or 
   const watch = { ranges: [{ startKey: bytes('large'), endKey: bytes('large\0') }], credits: 1000 };
   const ids = times(200, (i) => i + 2);
   raw.send(...ids.map((id) => ({ id, watch })));
-  for (const begun = new Set<number>(); begun.size < ids.length; ) begun.add((await raw.next())!.id);
+  for (const begun = new Set<number>(); begun.size < ids.length;) begun.add((await raw.next())!.id);
   raw.socket.pause();
   const client = node.client(t);
   const { revision } = await client.put('large', 'x'.repeat(1_000_000));

@@ -33,7 +33,10 @@ export function defineImport(command: Command, terminal: Terminal): void {
         Object.keys(FORMATS),
       ),
     )
-    .option('--key <template>', "build the key of each plain record from its members, as in 'user:{id}'; {#row} is its number")
+    .option(
+      '--key <template>',
+      "build the key of each plain record from its members, as in 'user:{id}'; {#row} is its number",
+    )
     .addOption(
       new Option(
         '--duplicates <rule>',
@@ -69,7 +72,11 @@ export function defineImport(command: Command, terminal: Terminal): void {
       'for tables: these columns hold booleans or other JSON, as in active,tags',
       repeated(String),
     )
-    .option('--number <columns>', 'for tables: these columns hold numbers such as (3), $5 or 7%; cells without digits become null', repeated(String))
+    .option(
+      '--number <columns>',
+      'for tables: these columns hold numbers such as (3), $5 or 7%; cells without digits become null',
+      repeated(String),
+    )
     .option('--columns <names>', 'for a table without a header: the names of its columns, as in id,name')
     .option('--literal-quotes', 'for tables: treat quotes as ordinary characters')
     .option('--dry-run', 'check the file and show its first keys; write nothing')

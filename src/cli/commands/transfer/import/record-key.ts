@@ -19,7 +19,11 @@ export function recordKeys(text: string, { warn }: Source): (record: Buffer, row
     for (const { name, path } of template.members) {
       if (path.length > 1 && members.has(name)) warn(`dotted ${name}`, dottedNameWarning(name));
     }
-    return template.keyOf((member) => member.name === ROW_NUMBER && !members.has(ROW_NUMBER) ? String(rowNumber) : textOf(member, find(members, member)));
+    return template.keyOf((member) =>
+      member.name === ROW_NUMBER && !members.has(ROW_NUMBER)
+        ? String(rowNumber)
+        : textOf(member, find(members, member)),
+    );
   };
 }
 

@@ -34,11 +34,12 @@ export interface RowReader {
 
 function rowKeys(names: Cells, template: KeyTemplate, textOf: (cell: string) => string): FromRow<string> {
   const columns = new Map(template.members.map((member) => [member, columnOf(names, member.name)]));
-  return (cells, rowNumber) => template.keyOf((member) => {
- const column = columns.get(member)!;
- // The header has a column for every member except the row's number.
- return column === -1 ? String(rowNumber) : textOf(cells[column] ?? '');
-});
+  return (cells, rowNumber) =>
+    template.keyOf((member) => {
+      const column = columns.get(member)!;
+      // The header has a column for every member except the row's number.
+      return column === -1 ? String(rowNumber) : textOf(cells[column] ?? '');
+    });
 }
 
 export function recordReader(names: Cells, paths: readonly Path[], template: KeyTemplate): RowReader {

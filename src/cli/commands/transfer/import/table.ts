@@ -10,7 +10,15 @@ import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.js';
 import { unwrappedCell } from './extended-json.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { KeyTemplate, ROW_NUMBER } from './key-template.js';
-import { exportReader, hasKeyAndValue, isExport, keyValueReader, recordReader, type FromRow, type RowReader } from './table-rows.js';
+import {
+  exportReader,
+  hasKeyAndValue,
+  isExport,
+  keyValueReader,
+  recordReader,
+  type FromRow,
+  type RowReader,
+} from './table-rows.js';
 import { hasApostrophe } from '../table/cells.js';
 import { columnPaths } from './column-paths.js';
 
@@ -148,7 +156,10 @@ async function checkRows(
   const twice = numeric.filter((column) => given.has(column)).map((column) => names[column]!);
   if (twice.length > 0) throw new UsageError(`${listOf(twice)} cannot be in both --number and --text or --json`);
   const role = options.key === undefined ? 'value' : 'member';
-  const columns = reader.typed.map((column) => ({ column, type: new ColumnType(names[column]!, numeric.includes(column) ? 'number' : role) }));
+  const columns = reader.typed.map((column) => ({
+    column,
+    type: new ColumnType(names[column]!, numeric.includes(column) ? 'number' : role),
+  }));
   if (titles.length > 0) {
     const first = JSON.stringify(titles[0]!.cells.join(layout.delimiter).slice(0, 60));
     source.warn('title', `the header is in line ${headerLine}. The rows above it are left out, from ${first} on`);
@@ -217,7 +228,8 @@ async function* dataRows(chunks: AsyncIterable<Buffer>, layout: Layout, { warn }
     return false;
   };
   let count = 0;
-  for await (const rows of readRows(chunks, layout)) yield rows.filter(isData).map((row) => ({ number: ++count, ...row }));
+  for await (const rows of readRows(chunks, layout))
+    yield rows.filter(isData).map((row) => ({ number: ++count, ...row }));
 }
 
 function warnOfDataInHeader({ header, headerLine }: Layout, { warn }: Source): void {

@@ -19,5 +19,11 @@ export function withoutFormatting(cell: string): string {
     .replace(/(?<!\d)\p{Sc}|[\p{Sc}%](?=\)?$)/u, '')
     .trim();
   const signed = bare.replace(/^\((.*)\)$/, '-$1').replace(/^(.*)-$/, '-$1');
-  return standardSpelling(signed.replace(/^-\s+/, '-').replace(/^\+(?!-)/, '').replace(/\.$/, '').trim());
+  return standardSpelling(
+    signed
+      .replace(/^-\s+/, '-')
+      .replace(/^\+(?!-)/, '')
+      .replace(/\.$/, '')
+      .trim(),
+  );
 }
