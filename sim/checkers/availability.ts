@@ -18,6 +18,8 @@ import { put } from '../writing.js';
 
 const PREFIX = 'available:';
 const RANGE = { startKey: Buffer.from(PREFIX), endKey: Buffer.from(`${PREFIX}~`) };
+/** The longest that a request of a burst may take. */
+const BURST_MS = 5000;
 const LEASE = { ID: 0x7a11n, TTL: 3600 };
 
 /** Rejects unless the node serves the request. Consecutive rounds use consecutive partitions. */
@@ -109,6 +111,19 @@ export class AvailabilityChecker {
     const examples = failures.slice(0, 5).join('; ');
     assert.ok(failures.length === 0, `Rule healthy-majority-serves: ${failures.length} requests failed: ${examples}`);
     return served;
+  }
+
+  /** Sends `count` requests of each kind to each node at the same instant, and throws unless all of them succeed. */
+  async checkBurst(hosts: readonly Host[], kinds: readonly RequestKind[], count: number): Promise<void> {
+    const served: Served = { failures: [], durationsMs: new Map(kinds.map((kind) => [kind, []])) };
+    const requests: Promise<void>[] = [];
+    for (let i = 0; i < count; i++) {
+      this.#round++;
+      for (const host of hosts) for (const kind of kinds) requests.push(this.#request(host, kind, BURST_MS, served));
+    }
+    await this.#world.run(Promise.all(requests));
+    const { failures } = served;
+    assert.ok(failures.length === 0, `Rule busy-nodes-queue: ${failures.length} requests failed: ${failures[0]}`);
   }
 
   /** Runs the simulation under requests that may fail. */

@@ -1,5 +1,4 @@
 import { assert } from './assert.js';
-import { Fifo } from './fifo.js';
 
 /**
  * A fair counting semaphore. It limits how many tasks use a resource at the same time.
@@ -12,7 +11,7 @@ export class Semaphore {
   readonly #permits: number;
   #available: number;
   /** The queues that have waiters, in the order in which they are served. */
-  readonly #queues = new Map<string, Fifo<() => void>>();
+  readonly #queues = new Map<string, Set<() => void>>();
 
   constructor(permits: number) {
     this.#permits = permits;
@@ -21,6 +20,10 @@ export class Semaphore {
 
   get hasWaiters(): boolean {
     return this.#queues.size > 0;
+  }
+
+  hasWaitersIn(queue: string): boolean {
+    return this.#queues.has(queue);
   }
 
   /** Takes a permit if one is available, and never waits. */
@@ -35,20 +38,22 @@ export class Semaphore {
     return this.tryAcquire() ? null : new Promise((resolve) => this.request(resolve, queue));
   }
 
-  /** Like `acquire`, but can be cancelled. Calls `onAcquired` at once, or from a later `release`. */
+  /**
+   * Like `acquire`, but can be cancelled. Calls `onAcquired` at once, or from a later `release`. The function
+   * identifies the request, so two waiting requests must not share a function.
+   */
   request(onAcquired: () => void, queue = ''): void {
     if (this.tryAcquire()) return onAcquired();
-    const waiters = this.#queues.get(queue) ?? new Fifo();
-    waiters.push(onAcquired);
+    const waiters = this.#queues.get(queue) ?? new Set();
+    waiters.add(onAcquired);
     this.#queues.set(queue, waiters);
   }
 
   /** Withdraws a request. Does nothing if the request already has its permit. */
-  cancel(onAcquired: () => void): void {
-    for (const [queue, waiters] of this.#queues) {
-      waiters.removeWhere((waiter) => waiter === onAcquired);
-      if (waiters.length === 0) this.#queues.delete(queue);
-    }
+  cancel(onAcquired: () => void, queue = ''): void {
+    const waiters = this.#queues.get(queue);
+    waiters?.delete(onAcquired);
+    if (waiters?.size === 0) this.#queues.delete(queue);
   }
 
   release(): void {
@@ -58,9 +63,10 @@ export class Semaphore {
       return;
     }
     const [queue, waiters] = this.#queues.entries().next().value!;
-    const onAcquired = waiters.shift()!;
+    const onAcquired = waiters.values().next().value!;
+    waiters.delete(onAcquired);
     this.#queues.delete(queue);
-    if (waiters.length > 0) this.#queues.set(queue, waiters);
+    if (waiters.size > 0) this.#queues.set(queue, waiters);
     onAcquired();
   }
 

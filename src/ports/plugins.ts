@@ -1,5 +1,6 @@
 import type { PluginJson } from '../base/plugin-json.js';
 import type { FromPlugin, StartMessage, ToPlugin } from '../base/plugin-messages.js';
+import type { QueueStats } from './admission-queue.js';
 
 /** A plugin as the operator has named it. */
 export interface PluginDefinition {
@@ -53,6 +54,7 @@ export type CallOutcome = (typeof CALL_OUTCOMES)[number];
 
 /** What the plugins of this node tell operators. */
 export interface PluginStatus {
+  readonly queues?: readonly QueueStats[];
   status(): readonly PluginJson[];
   /** Has every outcome of every plugin, also those that have not happened. */
   calls(): readonly { readonly plugin: string; readonly outcome: CallOutcome; readonly count: number }[];

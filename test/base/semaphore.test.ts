@@ -86,7 +86,7 @@ test('random requests, releases and cancellations keep the limit, lose no permit
       } else if (waiters.size > 0 && prng.chance(0.2)) {
         const waiter = prng.pick([...waiters]);
         waiters.delete(waiter);
-        semaphore.cancel(waiter.onAcquired);
+        semaphore.cancel(waiter.onAcquired, waiter.queue);
       } else if (held > 0) {
         held--;
         semaphore.release();

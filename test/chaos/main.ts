@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Prng } from '../../sim/prng.js';
 import { mutationOf } from '../../sim/mutation-option.js';
+import { busyMain } from './busy/main.js';
 import { Campaign } from './campaign.js';
 import { degradedMain } from './degraded/main.js';
 import { measureFailovers } from './failovers.js';
@@ -22,6 +23,7 @@ import { zonesMain } from './zones/main.js';
 const USAGE = `npm run chaos -- [--minutes M | --seconds S] [--seed K] [--faults kill,stop,...] [--nodes 3] [--clients 8] [--relay] [--keep]
 npm run chaos -- --failovers 50
 npm run chaos -- --grow
+npm run chaos -- --busy
 npm run chaos -- --degraded
 npm run chaos -- --zones
 npm run chaos -- --standby
@@ -43,6 +45,7 @@ partitions, the cluster must recover after each fault, and no node may end by it
   --mutation NAME  plant a bug in the nodes (npm run sim -- --list-mutations); the run should fail
   --failovers N   instead: kill a leading node N times, and measure how long its partitions take no writes
   --grow          instead: grow from one node to five and shrink to three, while nodes are killed and paused
+  --busy          instead: load each data route through 1,000 connections; --busy --help has its options
   --degraded      instead: slow down one node, and flip bits on all nodes; --degraded --help has its options
   --zones         instead: lose whole zones that are 30 to 150 ms apart; --zones --help has its options
   --standby       instead: switch between a source and its standby cluster; --standby --help has its options
@@ -72,6 +75,7 @@ const NEEDS_SMALL_DISK: FaultName = 'disk-full';
 
 /** Returns the exit code. */
 export async function main(parameters: readonly string[], out: Say): Promise<number> {
+  if (parameters.includes('--busy')) return busyMain(parameters, out);
   if (parameters.includes('--degraded')) return degradedMain(parameters, out);
   if (parameters.includes('--zones')) return zonesMain(parameters, out);
   if (parameters.includes('--standby')) return standbyMain(parameters, out);

@@ -50,6 +50,9 @@ import { MAX_VERSIONS } from '../../src/plugins/models/store/write-version.js';
 import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
 import { MAX_UNION_BRANCHES } from '../../src/database/queries/planner/unions.js';
 import { MAX_WARNINGS } from '../../src/encoding/json/filter/position-warnings.js';
+import { MAX_QUEUED_BYTES } from '../../src/ports/admission-queue.js';
+import { MAX_CONCURRENT_READS } from '../../src/database/reads/parts/part-server.js';
+import { MAX_CONCURRENT_STEPS } from '../../src/database/queries/step-server.js';
 import { MAX_RUNNING_QUERIES } from '../../src/database/queries/queries.js';
 import {
   MAX_INDEX_FIELDS,
@@ -144,6 +147,9 @@ test('limits.md has the limits and defaults of the code', () => {
     'model file': MAX_MODEL_BYTES,
     'versions per model': MAX_VERSIONS,
     'model versions in memory': MAX_LOADED_MODELS,
+    'size of an admission queue': MAX_QUEUED_BYTES,
+    'concurrent reads for other nodes': MAX_CONCURRENT_READS,
+    'concurrent query steps for other nodes': MAX_CONCURRENT_STEPS,
     'concurrent queries per node': MAX_RUNNING_QUERIES,
     indexes: MAX_INDEXES,
     'indexes that cover the same key': MAX_INDEXES_OVER_KEY,

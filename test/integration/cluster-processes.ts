@@ -24,6 +24,8 @@ export interface ClusterOptions {
   readonly partitions?: number;
   /** The default is so long that a busy machine does not reach it. */
   readonly requestTimeout?: string;
+  /** Default: 1, so that little data reaches the tables. */
+  readonly memtableSizeMb?: number;
   /** For the nodes that `start` starts. */
   readonly environment?: Readonly<Record<string, string>>;
   /** The zone of each node that has one. */
@@ -42,6 +44,7 @@ export class Cluster {
   readonly #host: string;
   readonly #firstPort: number;
   readonly #requestTimeout: string;
+  readonly #memtableSizeMb: number;
   readonly #zones: Readonly<Record<string, string>>;
 
   private constructor(directory: string, host: string, firstPort: number, options: ClusterOptions) {
@@ -51,6 +54,7 @@ export class Cluster {
     this.#host = host;
     this.#firstPort = firstPort;
     this.#requestTimeout = options.requestTimeout ?? '30s';
+    this.#memtableSizeMb = options.memtableSizeMb ?? 1;
     this.#zones = options.zones ?? {};
   }
 
@@ -86,7 +90,13 @@ export class Cluster {
     // A node whose client port has changed tells the cluster before it logs "listening". Without a
     // majority that takes the whole request timeout.
     const clientPort = String(this.#peerPort(name) + this.names.length);
-    const flags = [...this.flags(name), '--client-port', clientPort, '--memtable-size-mb', '1'];
+    const flags = [
+      ...this.flags(name),
+      '--client-port',
+      clientPort,
+      '--memtable-size-mb',
+      String(this.#memtableSizeMb),
+    ];
     this.servers.set(name, await startServer(this.directory(name), flags, environment, this.#host));
   }
 

@@ -1,4 +1,5 @@
 import { invalidRequest, CairnError } from '../../base/errors.js';
+import { AdmissionQueue, type Caller } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Passwords } from '../../ports/passwords.js';
 import { LOGGED_IN, LOGIN_MS, type User } from './auth-config.js';
@@ -30,34 +31,28 @@ const FREE_FAILURES = 3;
 const FIRST_WAIT_MS = 250;
 /** With a longer delay, an anonymous client could lock users out. */
 const LONGEST_WAIT_MS = 8000;
-/** Passwords that are being checked: each takes some 30 ms. */
-const MAX_CHECKS = 32;
-/** Logins that wait for earlier ones of their user or address. */
-const MAX_QUEUED = 256;
+/** A check takes some 30 ms, so a few hundred logins can wait in this time. */
+const MAX_WAIT_MS = 10_000;
 const MAX_REMEMBERED = 10_000;
 const MAX_PASSWORD_BYTES = 1024;
 /** No user with a password has a longer name. */
 const MAX_NAME_LENGTH = 301;
 
 /**
- * Checks passwords, with exponential backoff for the user and the address after wrong passwords. Any
- * running check may fail, so only as many checks run concurrently as may fail without a delay. Further
- * logins are queued. They proceed if the earlier passwords were right, and are rejected otherwise.
+ * Checks passwords, with exponential backoff for the user and the address after wrong passwords. Any check may fail
+ * and so forbid the next attempt. Checks therefore run one at a time, and the waiting addresses take turns.
  */
 export class Logins {
+  readonly queue: AdmissionQueue;
   readonly #access: Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>;
   readonly #passwords: Passwords;
   readonly #clock: Clock;
   readonly #failures = new Map<string, Failures>();
   /** The addresses from which users have logged in. */
   readonly #knownOrigins = new Set<string>();
-  /** How many checks are in progress, by the same names as `#failures`. */
-  readonly #checksOf = new Map<string, number>();
-  #checks = 0;
-  /** Logins that wait for a free slot. Each resumes when a check has ended. */
-  readonly #queued: (() => void)[] = [];
 
   constructor(access: Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>, passwords: Passwords, clock: Clock) {
+    this.queue = new AdmissionQueue('logins', 1, clock);
     this.#access = access;
     this.#passwords = passwords;
     this.#clock = clock;
@@ -67,8 +62,8 @@ export class Logins {
    * `address`: where the client is, as `networkOf` names it. Rejects with `unauthenticated`,
    * `rate_limited`, `overloaded` or `read_only`.
    */
-  async login(name: string, password: string, address: string): Promise<Login> {
-    const { since } = await this.check(name, password, address);
+  async login(name: string, password: string, address: string, caller?: Caller): Promise<Login> {
+    const { since } = await this.check(name, password, address, caller);
     const expiresAtMs = this.#access.known.nowMs + LOGIN_MS;
     const token = this.#access.known.tokenFor(name, LOGGED_IN + this.#access.randomText(12), expiresAtMs, since);
     return { token, expiresAtMs };
@@ -88,16 +83,18 @@ export class Logins {
   }
 
   /** Resolves with the user as it was when the password was compared. It may have changed since. */
-  async check(name: string, password: string, address: string): Promise<User> {
+  async check(name: string, password: string, address: string, caller?: Caller): Promise<User> {
     this.#access.refuseOnEdge();
     // Names are remembered, so long names would fill the memory.
     if (name.length > MAX_NAME_LENGTH) throw wrongPassword();
-    for (;;) {
-      const counters = this.#countersOf(name, address);
-      this.#mustNotWait(counters.names);
-      if (counters.names.every((each) => this.#hasRoom(each))) return this.#verify(name, password, counters);
-      if (this.#queued.length >= MAX_QUEUED) throw manyLogins();
-      await new Promise<void>((resolve) => this.#queued.push(resolve));
+    if (!this.queue.tryAcquire()) {
+      this.#mustNotWait(this.#countersOf(name, address).names);
+      await this.queue.wait({ bytes: password.length, maxWaitMs: MAX_WAIT_MS, user: address, caller });
+    }
+    try {
+      return await this.#verify(name, password, this.#countersOf(name, address));
+    } finally {
+      this.queue.release();
     }
   }
 
@@ -122,39 +119,19 @@ export class Logins {
     throw new CairnError('rate_limited', text, { extra: { retryAfter } });
   }
 
-  #hasRoom(name: string): boolean {
-    const checks = this.#checksOf.get(name) ?? 0;
-    return checks === 0 || checks + (this.#failures.get(name)?.count ?? 0) <= FREE_FAILURES;
-  }
-
   async #verify(name: string, password: string, { origin, names, alsoCounted }: Counters): Promise<User> {
-    if (this.#checks >= MAX_CHECKS) throw manyLogins();
+    this.#mustNotWait(names);
     const user = this.#userOf(name);
-    this.#countChecks(names, 1);
-    try {
-      const fits = await this.#passwords.verify(user?.password ?? '', password.slice(0, MAX_PASSWORD_BYTES));
-      if (fits && user !== undefined) {
-        for (const each of names) this.#failures.delete(each);
-        if (this.#knownOrigins.size >= MAX_REMEMBERED) this.#knownOrigins.clear();
-        this.#knownOrigins.add(origin);
-        return user;
-      }
-      for (const each of names) this.#failed(each);
-      if (alsoCounted !== null) this.#failed(alsoCounted, false);
-      throw wrongPassword();
-    } finally {
-      this.#countChecks(names, -1);
-      for (const resume of this.#queued.splice(0)) resume();
+    const fits = await this.#passwords.verify(user?.password ?? '', password.slice(0, MAX_PASSWORD_BYTES));
+    if (fits && user !== undefined) {
+      for (const each of names) this.#failures.delete(each);
+      if (this.#knownOrigins.size >= MAX_REMEMBERED) this.#knownOrigins.clear();
+      this.#knownOrigins.add(origin);
+      return user;
     }
-  }
-
-  #countChecks(names: readonly string[], change: 1 | -1): void {
-    this.#checks += change;
-    for (const name of names) {
-      const checks = (this.#checksOf.get(name) ?? 0) + change;
-      if (checks === 0) this.#checksOf.delete(name);
-      else this.#checksOf.set(name, checks);
-    }
+    for (const each of names) this.#failed(each);
+    if (alsoCounted !== null) this.#failed(alsoCounted, false);
+    throw wrongPassword();
   }
 
   #failed(name: string, waits = true): void {
@@ -180,10 +157,6 @@ export class Logins {
 export function passwordProblem({ length }: string): string | null {
   if (length >= 8 && length <= MAX_PASSWORD_BYTES) return null;
   return `expected 8 to ${MAX_PASSWORD_BYTES} characters, found ${length}`;
-}
-
-function manyLogins(): CairnError {
-  return new CairnError('overloaded', 'too many logins are in progress; retry');
 }
 
 function wrongPassword(): CairnError {

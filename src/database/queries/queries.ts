@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
+import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
 import { CursorPermits } from './cursor-permits.js';
 import type { PointQueryOptions } from './index-reads/point-query.js';
@@ -17,7 +18,7 @@ export interface QueriesOptions
   readonly tuning?: { readonly queries?: Partial<StepLimits> };
 }
 
-/** This bounds memory: each query may hold a page of items or its groups. */
+/** This bounds memory: each query may hold a page of items or its groups. Further queries wait. */
 export const MAX_RUNNING_QUERIES = 64;
 const DRAIN_MS = 1000;
 
@@ -26,6 +27,7 @@ export class Queries {
   readonly stats: QueryStats = { running: 0, byScan: 0, byIndex: 0, examined: 0, timeouts: 0, replans: 0 };
   /** The caller serves QUERY_STEP with it, after a check of the reader's rights. */
   readonly steps: StepServer;
+  readonly queue: AdmissionQueue;
   readonly #options: QueryRunOptions;
   readonly #running = new Set<QueryRun>();
   #isClosed = false;
@@ -39,25 +41,35 @@ export class Queries {
       slices: new QuerySlices(options.clock),
       allPartitions: options.host.groups.map(({ partition }) => partition),
     };
+    this.queue = new AdmissionQueue('queries', MAX_RUNNING_QUERIES, options.clock);
     this.steps = new StepServer({ ...this.#options, limits: options.tuning?.queries });
   }
 
   /** See `Service.query`. */
   async run(request: AnyRequest, client: QueryOptions): Promise<Uint8Array> {
     if (this.#isClosed) throw shuttingDown();
-    if (this.#running.size >= MAX_RUNNING_QUERIES) {
-      throw new CairnError('overloaded', `${MAX_RUNNING_QUERIES} queries already run on this node; retry`);
-    }
     const run = new QueryRun(this.#options, request, client);
-    const timer = this.#options.clock.setTimer(request.timeoutMs, () => void run.timeOut());
+    const waitedMs = this.queue.tryAcquire() ? 0 : await this.#waitForPermit(request, client);
+    const timer = this.#options.clock.setTimer(request.timeoutMs - waitedMs, () => void run.timeOut());
     this.stats.running = this.#running.add(run).size;
     try {
+      if (this.#isClosed) throw shuttingDown();
       return await run.answer();
     } finally {
       timer.cancel();
       this.#running.delete(run);
       this.stats.running = this.#running.size;
+      this.queue.release();
     }
+  }
+
+  /** Resolves with the part of the query's timeout that the wait has used. */
+  async #waitForPermit(request: AnyRequest, { user, caller }: QueryOptions): Promise<number> {
+    const { clock } = this.#options;
+    const arrivedMs = clock.monotonicMs();
+    const maxWaitMs = request.timeoutMs * WAIT_SHARE;
+    await this.queue.wait({ bytes: JSON.stringify(request).length, maxWaitMs, user, caller });
+    return Math.min(maxWaitMs, clock.monotonicMs() - arrivedMs);
   }
 
   /**
@@ -72,6 +84,7 @@ export class Queries {
   close(): void {
     this.#isClosed = true;
     this.steps.close();
+    this.queue.rejectAll(shuttingDown());
     for (const run of this.#running) run.end(shuttingDown());
   }
 }

@@ -1,13 +1,13 @@
 import { CairnError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
-import { Semaphore } from '../../base/semaphore.js';
+import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import { readReplicas } from '../reads/parts/part-server.js';
 import { PinCache } from '../reads/parts/pin-cache.js';
 import { collectorOf, GroupCollector, type Collector } from './collector.js';
 import type { QueryStats } from './query-options.js';
 import type { QuerySlices } from './query-slices.js';
 import { KEYS_AT_ONCE, openCandidates, type ReplicaReadsOptions } from './replica-reads.js';
-import type { StepRequest, StepResponse } from './step-rpc.js';
+import { QUERY_STEP, type StepRequest, type StepResponse } from './step-rpc.js';
 
 /** A step ends when it reaches either limit, or after STEP_MS. */
 export interface StepLimits {
@@ -26,40 +26,39 @@ export interface StepServerOptions extends ReplicaReadsOptions {
 const DEFAULT_LIMITS: StepLimits = { stepKeys: Infinity, stepBytes: 1 << 20 };
 /** A step may then wait a second for a worker, and must be answered within two. */
 const STEP_MS = 250;
-/** This bounds memory: each step holds a partial result. Further steps are rejected with `overloaded`. */
-const MAX_CONCURRENT_STEPS = 128;
+/** This bounds memory: each step holds a partial result. Further steps wait. */
+export const MAX_CONCURRENT_STEPS = 128;
 
 /**
  * Filters, sorts and aggregates the local replicas for a query that runs on another node. It keeps
  * nothing of the query between two steps, so any replica can take the next one.
  */
 export class StepServer {
+  readonly queue: AdmissionQueue;
   readonly #options: StepServerOptions;
   readonly #limits: StepLimits;
   readonly #pins: PinCache;
-  readonly #permits = new Semaphore(MAX_CONCURRENT_STEPS);
   #isClosed = false;
 
   constructor(options: StepServerOptions) {
+    this.queue = new AdmissionQueue('query steps', MAX_CONCURRENT_STEPS, options.clock);
     this.#options = options;
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.#pins = new PinCache(options.engine, options.clock);
   }
 
   /** Rejects as `PartServer.handle` does, or with the error of the query. */
-  async handle(step: StepRequest): Promise<StepResponse> {
-    if (!this.#permits.tryAcquire()) {
-      throw new CairnError(
-        'overloaded',
-        `this node is already running ${MAX_CONCURRENT_STEPS} query steps for other nodes; retry`,
-      );
+  async handle(step: StepRequest, timeoutMs: number): Promise<StepResponse> {
+    if (!this.queue.tryAcquire()) {
+      const bytes = QUERY_STEP.request.encode(step).length;
+      await this.queue.wait({ bytes, maxWaitMs: timeoutMs * WAIT_SHARE, user: step.user });
     }
     let collector: Collector | undefined;
     try {
       collector = collectorFor(step);
       return await readReplicas(this.#options, step, () => this.#read(step, collector!));
     } finally {
-      this.#permits.release();
+      this.queue.release();
       this.#options.stats.examined += collector?.examined ?? 0;
     }
   }

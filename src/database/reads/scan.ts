@@ -2,12 +2,9 @@
 import type { Revision } from '../../base/times.js';
 import type { PartRange } from '../../encoding/codec/part-protocol.js';
 import type { ItemView, PastVersion, StoredVersion } from '../../encoding/codec/versions.js';
+import type { Caller } from '../../ports/admission-queue.js';
 
-/** The client that waits for the answer. */
-export interface Caller {
-  /** False once it is gone. A read that still waits for a leader is then dropped. */
-  readonly isOpen: boolean;
-}
+export type { Caller };
 
 export interface ReadOptions {
   /**

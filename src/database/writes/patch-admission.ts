@@ -3,8 +3,6 @@ import { Fifo } from '../../base/fifo.js';
 import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.js';
 import { SLICE_MS } from '../../ports/slice.js';
 
-/** When the oldest patch has waited this long, more patches arrive than the node can evaluate. */
-const MAX_WAIT_MS = 1000;
 const MAX_WAITING_BYTES = 64 << 20;
 
 /**
@@ -13,13 +11,16 @@ const MAX_WAITING_BYTES = 64 << 20;
  */
 export class PatchAdmission {
   readonly #clock: SchedulerClock;
+  /** When the oldest patch has waited this long, more patches arrive than the node can evaluate. */
+  readonly #maxWaitMs: number;
   readonly #scheduler: SliceScheduler;
   /** When each waiting patch arrived, oldest first. */
   readonly #arrivalsMs = new Fifo<number>();
   #waitingBytes = 0;
   #startedMs = 0;
 
-  constructor(clock: SchedulerClock) {
+  constructor(clock: SchedulerClock, maxWaitMs: number) {
+    this.#maxWaitMs = maxWaitMs;
     this.#clock = clock;
     this.#scheduler = new SliceScheduler(clock, { budgetMs: SLICE_MS, accounting: 'charged' });
   }
@@ -33,8 +34,8 @@ export class PatchAdmission {
   wait(bytes: number): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const waitedMs = Math.round(nowMs - (this.#arrivalsMs.peek() ?? nowMs));
-    if (waitedMs >= MAX_WAIT_MS || this.#waitingBytes >= MAX_WAITING_BYTES) {
-      const expected = `the queue of patches is full (its limits are ${MAX_WAIT_MS} ms and ${MAX_WAITING_BYTES} bytes)`;
+    if (waitedMs >= this.#maxWaitMs || this.#waitingBytes >= MAX_WAITING_BYTES) {
+      const expected = `the queue of patches is full (its limits are ${this.#maxWaitMs} ms and ${MAX_WAITING_BYTES} bytes)`;
       throw new CairnError(
         'overloaded',
         `${expected}: the wait is ${waitedMs} ms, with ${this.#waitingBytes} bytes queued; retry`,

@@ -26,6 +26,7 @@ import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { EntryDone, Group } from '../../replication/groups/group.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import { WAIT_SHARE } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import { CheckLatches, type WriteLatches } from './check-latches.js';
 import { EvaluationState } from './evaluation-state.js';
@@ -81,7 +82,7 @@ export class Writer {
     this.#engine = engine;
     this.#clock = clock;
     this.#state = new EvaluationState(engine, validator, host);
-    this.#patches = new PatchAdmission(clock);
+    this.#patches = new PatchAdmission(clock, locks.maxWaitMs * WAIT_SHARE);
     this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs);
     this.#locks = locks;
     this.#validator = validator;

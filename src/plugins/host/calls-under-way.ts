@@ -3,13 +3,17 @@
 // (rule plugins-cost-only-their-calls).
 
 import type { CallDone, PluginCall } from '../../server/api/operations/data-calls.js';
+import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import type { AnswerMessage } from '../../base/plugin-messages.js';
+import { AdmissionQueue, WAIT_SHARE, type Caller } from '../../ports/admission-queue.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { CALL_OUTCOMES, type CallOutcome, type PluginProcess } from '../../ports/plugins.js';
 import { statusOfProblem } from '../../server/api/operations/plugins.js';
 
+/** Further calls wait. */
 export const MAX_PLUGIN_CALLS = 256;
+/** Includes the bodies of queued calls. */
 export const MAX_PLUGIN_CALL_BYTES = 64 << 20;
 /**
  * A call whose caller has left keeps running, and still counts against the limits for this long. Without this timeout,
@@ -25,18 +29,22 @@ interface Waiting {
 
 export class CallsUnderWay {
   readonly counts = Object.fromEntries(CALL_OUTCOMES.map((outcome) => [outcome, 0])) as Record<CallOutcome, number>;
+  readonly queue: AdmissionQueue;
   readonly #name: string;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #send: PluginProcess['send'];
   /** All calls have the same timeout, so the map is ordered by deadline and needs only one timer. */
   readonly #waiting = new Map<number, Waiting>();
+  /** The calls of `#waiting` that have no permit yet, and have not been sent. */
+  readonly #queued = new Map<number, Caller & { isOpen: boolean }>();
   readonly #abandoned = new Map<number, { readonly bytes: number; readonly timer: Timer }>();
   #timer: Timer | null = null;
   #bytes = 0;
   #lastId = 0;
 
   constructor(name: string, clock: Clock, timeoutMs: number, send: PluginProcess['send']) {
+    this.queue = new AdmissionQueue(`calls of plugin ${name}`, MAX_PLUGIN_CALLS, clock);
     this.#name = name;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
@@ -45,28 +53,60 @@ export class CallsUnderWay {
 
   /** Counts and returns the refusal if there is no room for a call with a body of `bytes`. */
   refusal(bytes: number): CairnError | null {
-    const isFull = this.#waiting.size + this.#abandoned.size >= MAX_PLUGIN_CALLS;
-    if (!isFull && this.#bytes + bytes <= MAX_PLUGIN_CALL_BYTES) return null;
+    if (this.#bytes + bytes <= MAX_PLUGIN_CALL_BYTES) return null;
     this.counts.overloaded++;
-    const limit = isFull ? `${MAX_PLUGIN_CALLS} calls` : `${MAX_PLUGIN_CALL_BYTES >> 20} MiB of bodies`;
+    const limit = `${MAX_PLUGIN_CALL_BYTES >> 20} MiB of bodies`;
     return new CairnError('overloaded', `plugin ${this.#name} is busy: at most ${limit} may be in progress; retry`);
   }
 
-  add({ method, path, query, body, bytes, user, token }: PluginCall, done: CallDone): number {
+  /** Throws `overloaded` if the queue is full. */
+  add(call: PluginCall, done: CallDone): number {
+    const { bytes } = call;
     const id = ++this.#lastId;
-    this.#send({ type: 'call', id, method, path, query, body, user, token });
+    if (this.queue.tryAcquire()) this.#start(id, call);
+    else this.#enqueue(id, call, done);
     this.#waiting.set(id, { bytes, deadlineMs: this.#clock.monotonicMs() + this.#timeoutMs, done });
     this.#bytes += bytes;
     this.#timer ??= this.#clock.setTimer(this.#timeoutMs, this.#expire);
     return id;
   }
 
+  #start(id: number, { method, path, query, body, user, token }: PluginCall): void {
+    this.#send({ type: 'call', id, method, path, query, body, user, token });
+  }
+
+  #enqueue(id: number, call: PluginCall, done: CallDone): void {
+    const { body, bytes, path, query, token, user } = call;
+    const copy = body instanceof Uint8Array ? { ...call, body: copyBytes(body) } : call;
+    const caller = { isOpen: true };
+    const onDequeued = (refusal: CairnError | null): void => {
+      this.#queued.delete(id);
+      if (refusal === null) return this.#start(id, copy);
+      this.#waiting.delete(id);
+      this.#bytes -= bytes;
+      if (!caller.isOpen) return;
+      this.counts[refusal.code === 'overloaded' ? 'overloaded' : 'unavailable']++;
+      done(refusal);
+    };
+    const requestBytes = bytes + path.length + query.length + token.length;
+    const maxWaitMs = this.#timeoutMs * WAIT_SHARE;
+    try {
+      this.queue.enqueue({ bytes: requestBytes, maxWaitMs, user: user ?? '', caller }, onDequeued);
+    } catch (error) {
+      this.counts.overloaded++;
+      throw error;
+    }
+    this.#queued.set(id, caller);
+  }
+
   answer(answer: AnswerMessage): void {
+    if (this.#queued.has(answer.id)) return;
     const call = this.#waiting.get(answer.id);
     if (call === undefined) return this.#forget(answer.id);
     this.#waiting.delete(answer.id);
     this.#bytes -= call.bytes;
     this.counts['json' in answer ? 'ok' : statusOfProblem(answer.problem) < 500 ? 'refused' : 'failed']++;
+    this.queue.release();
     call.done(answer);
   }
 
@@ -75,8 +115,15 @@ export class CallsUnderWay {
     if (call !== undefined) this.#abandon(id, call, 'cancelled');
   }
 
+  /** The process takes no more calls. */
+  rejectQueued(): void {
+    const message = `plugin ${this.#name} stopped while the call was queued, so nothing was executed; retry`;
+    this.queue.rejectAll(new CairnError('plugin_unavailable', message));
+  }
+
   /** The process has ended. */
   loseAll(): void {
+    this.rejectQueued();
     const lost = [...this.#waiting.values()];
     this.#waiting.clear();
     for (const id of this.#abandoned.keys()) this.#forget(id);
@@ -85,7 +132,10 @@ export class CallsUnderWay {
     this.#timer = null;
     this.counts.lost += lost.length;
     const message = `the process of plugin ${this.#name} ended during the call, which may have taken effect`;
-    for (const { done } of lost) done(new CairnError('deadline_exceeded', message));
+    for (const { done } of lost) {
+      this.queue.release();
+      done(new CairnError('deadline_exceeded', message));
+    }
   }
 
   readonly #expire = (): void => {
@@ -105,6 +155,11 @@ export class CallsUnderWay {
 
   #abandon(id: number, { bytes }: Waiting, outcome: CallOutcome): void {
     this.counts[outcome]++;
+    const caller = this.#queued.get(id);
+    if (caller !== undefined) {
+      caller.isOpen = false;
+      return caller.onAborted?.();
+    }
     this.#waiting.delete(id);
     this.#abandoned.set(id, { bytes, timer: this.#clock.setTimer(ABANDONED_MS, () => this.#forget(id)) });
     this.#send({ type: 'cancel', id });
@@ -116,5 +171,6 @@ export class CallsUnderWay {
     call.timer.cancel();
     this.#abandoned.delete(id);
     this.#bytes -= call.bytes;
+    this.queue.release();
   }
 }

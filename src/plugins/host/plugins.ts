@@ -1,6 +1,7 @@
 import type { PluginCalls } from '../../server/api/operations/data-calls.js';
 import type { PluginJson } from '../../base/plugin-json.js';
 import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.js';
+import type { QueueStats } from '../../ports/admission-queue.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { CALL_OUTCOMES, type PluginDefinition, type PluginStatus } from '../../ports/plugins.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
@@ -30,6 +31,10 @@ export class Plugins implements PluginCalls, PluginStatus {
 
   status(): readonly PluginJson[] {
     return Array.from(this.#supervisors.values(), (supervisor) => supervisor.status());
+  }
+
+  get queues(): readonly QueueStats[] {
+    return Array.from(this.#supervisors.values(), ({ queue }) => queue);
   }
 
   calls(): ReturnType<PluginStatus['calls']> {

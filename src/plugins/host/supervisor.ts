@@ -9,6 +9,7 @@ import type { Logger } from '../../base/logger.js';
 import type { PluginJson, PluginState, TriggerJson } from '../../base/plugin-json.js';
 import type { FromPlugin } from '../../base/plugin-messages.js';
 import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role.js';
+import type { QueueStats } from '../../ports/admission-queue.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { CallOutcome, PluginDefinition, PluginProcess, PluginProcesses } from '../../ports/plugins.js';
 import { CallsUnderWay } from './calls-under-way.js';
@@ -63,6 +64,10 @@ export class Supervisor implements ServedPlugin {
 
   get counts(): Readonly<Record<CallOutcome, number>> {
     return this.#calls.counts;
+  }
+
+  get queue(): QueueStats {
+    return this.#calls.queue;
   }
 
   status(): PluginJson {
@@ -134,6 +139,7 @@ export class Supervisor implements ServedPlugin {
 
   #beginStop(): void {
     this.#isStopping = true;
+    this.#calls.rejectQueued();
     this.#timer?.cancel();
   }
 
@@ -186,6 +192,7 @@ export class Supervisor implements ServedPlugin {
     this.#state = 'failed';
     this.#cause ??= cause.slice(0, MAX_ERROR_LENGTH);
     this.#error = this.#cause;
+    this.#calls.rejectQueued();
   }
 
   #exited(reason: string): void {

@@ -1,5 +1,6 @@
 // Connects the parts of a node to its Prometheus metrics, and to the history that the console plots.
 
+import type { Logins } from '../../database/access/logins.js';
 import type { Clock } from '../../ports/clock.js';
 import type { PluginStatus } from '../../ports/plugins.js';
 import type { AuditLog } from '../observability/audit-log.js';
@@ -31,6 +32,7 @@ import {
   type ObservedProcess,
 } from '../observability/process-metrics.js';
 import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
+import { observeQueues } from '../observability/queue-metrics.js';
 import { observeZones } from '../observability/zone-metrics.js';
 import type { Node } from './node.js';
 
@@ -68,7 +70,7 @@ export function startHistory(
   });
 }
 
-export function registerMetrics(node: Node, options: ObserveOptions): void {
+export function registerMetrics(node: Node, logins: Logins, options: ObserveOptions): void {
   const { metrics, audit, loopDelay, clock, startedAtMs, diskSpace } = options;
   observePeers(metrics, () => node.peers.stats());
   observeReadTimestamps(metrics, node.timestamps, node.fences);
@@ -79,6 +81,14 @@ export function registerMetrics(node: Node, options: ObserveOptions): void {
   observeLeases(metrics, node.etcd.lessor);
   observeSchemas(metrics, node.schemas.known);
   observeQueries(metrics, node.queries);
+  observeQueues(metrics, {
+    queries: [node.queries.queue],
+    query_steps: [node.queries.steps.queue],
+    replica_reads: [node.partServer.queue],
+    logins: [logins.queue],
+    mirror_writes: [node.mirror.service.forwarding.queue],
+    plugin_calls: options.plugins?.queues ?? [],
+  });
   observeIndexes(metrics, node.indexes);
   if (node.backups !== null) observeBackup(metrics, node.identity.clusterId, node.backups);
   if (node.feeds !== null) observeFeeds(metrics, node.identity.clusterId, node.feeds);

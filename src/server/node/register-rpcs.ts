@@ -51,13 +51,13 @@ export function registerRpcs(handlers: RpcHandlers): void {
   serve(CLAIM, claims.answer);
   serve(WRITE_CLAIM, claims.answer);
   serve(FIND_RECORD, claims.findRecord);
-  serve(PART, async (part) => {
+  serve(PART, async (part, _from, timeoutMs) => {
     throwIf(partRefusal(access.known, part));
-    return partServer.handle(part);
+    return partServer.handle(part, timeoutMs);
   });
-  serve(QUERY_STEP, async (step) => {
+  serve(QUERY_STEP, async (step, _from, timeoutMs) => {
     throwIf(stepRefusal(access.known, step));
-    return queries.steps.handle(step);
+    return queries.steps.handle(step, timeoutMs);
   });
   serve(CHANGES, (request) => watches.elsewhere.handle(request));
   const { participants, coordinator } = transactions;

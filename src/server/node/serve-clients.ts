@@ -98,10 +98,11 @@ interface Servers {
 export async function serveClients(node: Node, options: ClientOptions): Promise<ClientListeners> {
   const { clock, logger, adminPassword } = options;
   const monitors = startMonitors(node, options);
-  registerMetrics(node, options);
+  const logins = new Logins(node.access, options.passwords, clock);
+  registerMetrics(node, logins, options);
   const slowRequestLog = new SlowRequests({ thresholdMs: options.slowRequestMs || Infinity, clock, logger });
   const ports: PortNumbers = {};
-  const shared = sharedOptions(node, options, ports, slowRequestLog);
+  const shared = sharedOptions(node, logins, options, ports, slowRequestLog);
   const history = startHistory(node, options);
   node.peers.serve(HISTORY, async () => ({ nodeId: node.service.nodeId, samples: history.samples }));
   const open: { close(): void }[] = [...monitors, slowRequestLog, history];
@@ -134,9 +135,14 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
 }
 
 /** The options that all ports share. The caller fills in `ports` as each port opens. */
-function sharedOptions(node: Node, options: ClientOptions, ports: PortNumbers, slowRequestLog: SlowRequests) {
+function sharedOptions(
+  node: Node,
+  logins: Logins,
+  options: ClientOptions,
+  ports: PortNumbers,
+  slowRequestLog: SlowRequests,
+) {
   const { host, clock, random, logger, metrics, maxValueBytes, corsOrigins, audit, plugins = null } = options;
-  const logins = new Logins(node.access, options.passwords, clock);
   const onChanged = (change: RecordedChange): void => recordChange(change, options);
   return {
     openPorts: { clusterId: node.identity.clusterId, ports },

@@ -1,5 +1,5 @@
 // A mirror executes no write. It sends each one to the source, once, with its user and its idempotency key or session.
-// While the source is out of reach, writes are rejected and nothing is queued.
+// While the source is out of reach, writes are rejected and none is stored for later.
 //
 // The client must be able to trust the error: `unavailable` means that nothing was executed, and a write that may have
 // arrived is `deadline_exceeded`. If the source rejects the mirror itself, the error is `unavailable` too, as the
@@ -10,6 +10,7 @@ import { decodeResponse } from '../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../encoding/codec/frame.js';
 import { encodeCommandFrame, outcomeOf } from '../../database/commands/command-codec.js';
 import type { Command, Done, Outcome } from '../../database/commands/command.js';
+import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import { ONLY_ID, unknownOutcome } from '../../database/service/routing/routed-call.js';
 import type { SourceConnection, SourceLink } from './link.js';
@@ -25,6 +26,7 @@ export interface ForwardingOptions {
 
 /** Forwarded writes are limited, because heartbeats share their connection and must not queue for long. */
 export const MAX_FORWARDED_WRITES = 4096;
+/** Includes the writes that wait for a permit. */
 export const MAX_FORWARDED_BYTES: number = 32 << 20;
 /** A write waits this long for a connection at most. */
 const MAX_CONNECT_WAIT_MS = 3000;
@@ -34,29 +36,35 @@ const MAX_CONNECT_WAIT_MS = 3000;
 const ANSWER_GRACE_MS = 1000;
 
 export class Forwarding {
+  readonly queue: AdmissionQueue;
   readonly #options: ForwardingOptions;
-  #writes = 0;
   #bytes = 0;
 
   constructor(options: ForwardingOptions) {
+    this.queue = new AdmissionQueue('forwarded writes', MAX_FORWARDED_WRITES, options.clock);
     this.#options = options;
   }
 
   write(command: Command, done: Done): void {
     const write = encodeCommandFrame(ONLY_ID, command).subarray(FRAME_HEADER_BYTES);
-    const isFull = this.#writes >= MAX_FORWARDED_WRITES || this.#bytes + write.length > MAX_FORWARDED_BYTES;
-    if (isFull && this.#writes > 0) {
-      const text = `too many writes are being forwarded to the source (${this.#writes}, with ${this.#bytes} bytes); retry`;
+    if (this.#bytes > 0 && this.#bytes + write.length > MAX_FORWARDED_BYTES) {
+      const text = `too many writes are being forwarded to the source (${this.#bytes} bytes); retry`;
       return queueMicrotask(() => done(new CairnError('overloaded', text)));
     }
-    this.#writes++;
     this.#bytes += write.length;
     const end = (outcome: Outcome): void => {
-      this.#writes--;
       this.#bytes -= write.length;
       done(outcome);
     };
-    this.#send(command, write).then(end, (error: unknown) => end(errorOrThrow(error)));
+    this.#sendInTurn(command, write).then(end, (error: unknown) => end(errorOrThrow(error)));
+  }
+
+  /** A write is sent in the step in which it gets its permit, so the writes keep their order. */
+  #sendInTurn(command: Command, write: Uint8Array): Promise<Outcome> {
+    const send = (): Promise<Outcome> => this.#send(command, write).finally(() => this.queue.release());
+    if (this.queue.tryAcquire()) return send();
+    const request = { bytes: write.length, maxWaitMs: this.#options.requestTimeoutMs * WAIT_SHARE };
+    return new Promise((resolve) => this.queue.enqueue(request, (refusal) => resolve(refusal ?? send())));
   }
 
   /**

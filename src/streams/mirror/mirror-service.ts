@@ -48,10 +48,10 @@ const MAX_ATTEMPTS = 3;
 export class MirrorService implements Service {
   readonly nodeId: string;
   stalenessMs = 0;
+  readonly forwarding: Forwarding;
   readonly #context: MirrorContext;
   readonly #routed: RoutedService;
   readonly #role: Role;
-  readonly #forwarding: Forwarding;
   readonly #maxStalenessMs: number;
   readonly #found = new RecordView();
   #triedPartition = 0;
@@ -61,7 +61,7 @@ export class MirrorService implements Service {
     this.#context = context;
     this.#routed = context.routed;
     this.#role = context.role;
-    this.#forwarding = new Forwarding(context);
+    this.forwarding = new Forwarding(context);
     this.#maxStalenessMs = context.mirrorFrom?.maxStalenessMs ?? Infinity;
   }
 
@@ -237,7 +237,7 @@ export class MirrorService implements Service {
     }
     const keys = specOf(command).keys(command);
     const refusal = this.#keyRefusal(keys.map(({ bytes }) => bytes)) ?? this.#noWatermarkRefusal();
-    if (refusal === null) this.#forwarding.write(command, done);
+    if (refusal === null) this.forwarding.write(command, done);
     else queueMicrotask(() => done(refusal));
   }
 

@@ -69,9 +69,10 @@ test('many right passwords at once all succeed, also behind wrong ones that cost
   assert.deepEqual(new Set(codes.slice(3)), new Set(['ok']));
 });
 
-test('the queue of logins is bounded, and keeps out nobody else', async () => {
+test('a burst of logins waits, and another address does not wait behind the burst', async () => {
   const { logins } = countedLogins();
-  const flood = Array.from({ length: 300 }, () => codeOf(logins.check('ann', ADMIN_PASSWORD, 'a')));
+  const burst = Array.from({ length: 300 }, () => codeOf(logins.check('ann', ADMIN_PASSWORD, 'a')));
   assert.equal(await codeOf(logins.check('root', ADMIN_PASSWORD, 'b')), 'ok');
-  assert.equal((await Promise.all(flood)).filter((code) => code === 'overloaded').length, 300 - 4 - 256);
+  assert.ok(logins.queue.length > 290);
+  assert.deepEqual(new Set(await Promise.all(burst)), new Set(['ok']));
 });

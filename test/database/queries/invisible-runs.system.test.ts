@@ -40,9 +40,9 @@ function slowDown(world: QueryWorld, { engine }: Node, restMs: number): { rests:
 function watchSteps({ queries: { steps } }: Node, count: { rests: number }): () => number[] {
   const handle = steps.handle.bind(steps);
   const restsOfSteps: number[] = [];
-  steps.handle = async (step) => {
+  steps.handle = async (step, timeoutMs) => {
     const before = count.rests;
-    return handle(step).finally(() => restsOfSteps.push(count.rests - before));
+    return handle(step, timeoutMs).finally(() => restsOfSteps.push(count.rests - before));
   };
   return () => restsOfSteps.splice(0);
 }

@@ -122,14 +122,24 @@ test('a query ends at its timeout, when its client is gone, and when the node st
   assert.deepEqual(stats, { running: 0, byScan: 0, byIndex: 0, timeouts: 1, replans: 0 });
 });
 
-test('a node runs 64 queries at a time, also if the pool has room for only a few', async () => {
+test('a node runs 64 queries at a time and queues the others, also if the pool has room for only a few', async () => {
   const world = await nodeWith(30, { tuning: TINY });
   const { service, queries } = world.nodes[0]!;
-  const running = Array.from({ length: MAX_RUNNING_QUERIES }, () => aggregate(service, ORDERS));
+  const running = Array.from({ length: MAX_RUNNING_QUERIES + 3 }, () => aggregate(service, ORDERS));
   assert.equal(queries.stats.running, 64);
-  await assert.rejects(query(service, ORDERS), { code: 'overloaded' });
+  assert.equal(queries.queue.length, 3);
   for (const { groups } of await world.run(Promise.all(running))) assert.equal(groups[0]!.count, 30);
   assert.equal((await world.run(query(service, ORDERS))).items.length, 30);
+});
+
+test('a queued query is rejected as overloaded within its timeout, and at once when the node stops', async () => {
+  const world = await nodeWith(1, { tuning: TINY });
+  const { service, queries } = world.nodes[0]!;
+  for (let i = 0; i < MAX_RUNNING_QUERIES; i++) assert.ok(queries.queue.tryAcquire());
+  const patient = query(service, ORDERS);
+  await assert.rejects(world.run(query(service, { ...ORDERS, timeout: 1 })), { code: 'overloaded', message: /500 ms/ });
+  queries.close();
+  await assert.rejects(patient, { code: 'shutting_down' });
 });
 
 test('a query ends within its timeout although no worker answers', async () => {

@@ -100,13 +100,13 @@ test('patches that take no time are evaluated in the step in which they come', a
   await node.run(Promise.all(answers));
 });
 
-test('a patch is refused as overloaded while others have waited for a second', async () => {
-  const { node, patch } = await nodeWithSlowPatches(SECOND_MS);
+test('a patch is refused as overloaded while others have waited for four seconds', async () => {
+  const { node, patch } = await nodeWithSlowPatches(4 * SECOND_MS);
   const taken = [patch('a'), patch('b')];
   const refused = await patch('c');
   assert.ok(refused instanceof CairnError);
   assert.equal(refused.code, 'overloaded');
-  assert.match(refused.message, /the queue of patches is full \(its limits are 1000 ms .* the wait is 1000 ms/);
+  assert.match(refused.message, /the queue of patches is full \(its limits are 4000 ms .* the wait is 4000 ms/);
   await node.run(Promise.all(taken));
   assert.equal(await node.run(node.get('key')), '{"a":1,"b":1}');
 });

@@ -113,13 +113,41 @@ test('a cancelled call keeps its place among the 256 until it ends, or for 10 s'
   const process = world.processes[0]!.ready();
   const ids = Array.from({ length: MAX_PLUGIN_CALLS }, () => call(world));
   for (const id of ids) world.plugins.named('bank')!.cancel(id);
-  assert.throws(() => call(world), { code: 'overloaded', message: /256 calls/ });
-  process.say({ type: 'answer', id: ids[0]!, json: '1' });
+  const { queue } = world.plugins.named('bank')!;
   call(world);
-  assert.throws(() => call(world), { code: 'overloaded' });
+  assert.equal(queue.length, 1);
+  process.say({ type: 'answer', id: ids[0]!, json: '1' });
+  assert.equal(queue.length, 0);
+  call(world);
   await world.scheduler.runFor(ABANDONED_MS + 1);
   call(world);
-  assert.deepEqual(world.counts(), { overloaded: 2, timeout: 1, cancelled: MAX_PLUGIN_CALLS });
+  assert.equal(queue.length, 0);
+  assert.deepEqual(world.counts(), { overloaded: 1, timeout: 1, cancelled: MAX_PLUGIN_CALLS });
+});
+
+test('a queued call keeps a copy of its body, and a cancelled call is never sent', () => {
+  const world = pluginWorld();
+  const process = world.processes[0]!.ready();
+  const bank = world.plugins.named('bank')!;
+  const [first] = Array.from({ length: MAX_PLUGIN_CALLS }, () => call(world));
+  bank.cancel(call(world));
+  const body = Uint8Array.of(7);
+  const id = bank.call({ ...CALL, body, bytes: 1 }, () => {});
+  body.fill(0);
+  process.say({ type: 'answer', id: first!, json: '1' });
+  assert.deepEqual(process.received.at(-1), { ...CALL, type: 'call', id, body: Uint8Array.of(7) });
+});
+
+test('when the process ends, queued calls are reported as not executed, and the next process has all permits', async () => {
+  const world = pluginWorld();
+  const process = world.processes[0]!.ready();
+  for (let i = 0; i <= MAX_PLUGIN_CALLS; i++) call(world);
+  process.exit('its process exited with code 1');
+  assert.deepEqual(world.counts(), { lost: MAX_PLUGIN_CALLS, unavailable: 1 });
+  await world.scheduler.runFor(200);
+  world.processes[1]!.ready();
+  for (let i = 0; i <= MAX_PLUGIN_CALLS; i++) call(world);
+  assert.equal(world.plugins.named('bank')!.queue.length, 1);
 });
 
 test('the bodies under way have at most 64 MiB', () => {

@@ -64,19 +64,27 @@ test('a mirror that has diverged sends no write', async () => {
   assert.deepEqual([await codeOf(put()), held.calls.length], ['unavailable', 0]);
 });
 
-test('writes beyond the limits are refused until others have ended', async () => {
-  for (const [count, bytes] of [
-    [MAX_FORWARDED_WRITES, 1],
-    [1, MAX_FORWARDED_BYTES],
-  ] as const) {
-    const { held, put } = world();
-    const [first] = Array.from({ length: count }, () => put(bytes));
-    assert.deepEqual([await codeOf(put()), held.calls.length], ['overloaded', count]);
-    held.calls[0]!.reject(new CairnError('unavailable', 'no leader'));
-    await first;
-    void put();
-    assert.equal(held.calls.length, count + 1);
-  }
+test('writes beyond the limit of bytes are refused until others have ended', async () => {
+  const { held, put } = world();
+  const first = put(MAX_FORWARDED_BYTES);
+  assert.deepEqual([await codeOf(put()), held.calls.length], ['overloaded', 1]);
+  held.calls[0]!.reject(new CairnError('unavailable', 'no leader'));
+  await first;
+  void put();
+  assert.equal(held.calls.length, 2);
+});
+
+test('a write waits for a permit, and is never sent after its wait has timed out', async () => {
+  const { held, clock, put } = world();
+  const writes = Array.from({ length: MAX_FORWARDED_WRITES + 2 }, () => put());
+  assert.equal(held.calls.length, MAX_FORWARDED_WRITES);
+  held.calls[0]!.resolve({});
+  await writes[0];
+  clock.advance(5000);
+  assert.equal(await codeOf(writes.at(-1)!), 'overloaded');
+  held.calls[1]!.resolve({});
+  await writes[1];
+  assert.equal(held.calls.length, MAX_FORWARDED_WRITES + 1);
 });
 
 test('an answer that is missing, of another kind or unreadable leaves the outcome unknown', async () => {

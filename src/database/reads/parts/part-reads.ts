@@ -159,7 +159,7 @@ export class PartReads {
       read,
       maxBytes: Math.min(maxBytes, this.pageBytes),
     };
-    if (nodeId === self) return server.handle(request);
+    if (nodeId === self) return server.handle(request, this.options.requestTimeoutMs);
     this.requests++;
     return ask(nodeId, request, this.responseMs);
   }

@@ -2,14 +2,19 @@ import { compareBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { bugPlanted } from '../../../base/mutations.js';
-import { Semaphore } from '../../../base/semaphore.js';
+import { AdmissionQueue, WAIT_SHARE } from '../../../ports/admission-queue.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { allReached, TIMEOUT_MS } from '../timestamps/all-reached.js';
 import { refusalIfDamaged } from '../../../replication/groups/damage-refusal.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 import { partitionOf } from '../../../base/placement.js';
 import { failpoint } from '../../../base/failpoints.js';
-import type { PartResponse, PartPage, PartRequest } from '../../../encoding/codec/part-protocol.js';
+import {
+  encodePartRequest,
+  type PartResponse,
+  type PartPage,
+  type PartRequest,
+} from '../../../encoding/codec/part-protocol.js';
 import type { StoredItem } from '../../../encoding/codec/versions.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { pinHistory } from '../history-gone.js';
@@ -31,8 +36,8 @@ export interface PartServerOptions extends Pick<ClusterContext, 'engine' | 'roun
 /** The partitions of a read, its timestamp, and the log index that each replica must have applied. */
 export type PartReplicas = Pick<PartRequest, 'revision' | 'partitions' | 'indexes'>;
 
-/** This bounds memory: each request holds a page. Further requests are rejected with `overloaded`. */
-const MAX_CONCURRENT_READS = 256;
+/** This bounds memory: each request holds a page. Further requests wait. */
+export const MAX_CONCURRENT_READS = 256;
 const KEYS_AT_ONCE = 16;
 const ABSENT: StoredItem = {
   key: new Uint8Array(0),
@@ -44,11 +49,12 @@ const ABSENT: StoredItem = {
 
 /** Serves reads of the local replicas for other nodes, at a read timestamp that those nodes have chosen. */
 export class PartServer {
+  readonly queue: AdmissionQueue;
   readonly #options: PartServerOptions;
   readonly #pins: PinCache;
-  readonly #permits = new Semaphore(MAX_CONCURRENT_READS);
 
   constructor(options: PartServerOptions) {
+    this.queue = new AdmissionQueue('replica reads', MAX_CONCURRENT_READS, options.clock);
     this.#options = options;
     this.#pins = new PinCache(options.engine, options.clock);
   }
@@ -58,12 +64,9 @@ export class PartServer {
    * behind, and `history_gone` or `unavailable` if the history is gone. Another node may serve it
    * then.
    */
-  async handle(request: PartRequest): Promise<PartResponse> {
-    if (!this.#permits.tryAcquire()) {
-      throw new CairnError(
-        'overloaded',
-        `this node is already running ${MAX_CONCURRENT_READS} reads for other nodes; retry`,
-      );
+  async handle(request: PartRequest, timeoutMs: number): Promise<PartResponse> {
+    if (!this.queue.tryAcquire()) {
+      await this.queue.wait({ bytes: encodePartRequest(request).length, maxWaitMs: timeoutMs * WAIT_SHARE });
     }
     const { read, partitions } = request;
     const own = bugPlanted('server-part-before-applied') ? { ...request, indexes: partitions.map(() => 0) } : request;
@@ -73,7 +76,7 @@ export class PartServer {
         return 'range' in read ? this.#page(own, read) : this.#keys(own, read.keys);
       });
     } finally {
-      this.#permits.release();
+      this.queue.release();
     }
   }
 

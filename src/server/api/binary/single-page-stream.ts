@@ -13,6 +13,7 @@ type Work = (caller: Caller) => Promise<ResponseFields>;
  * and takes no slot of the reads that wait for the disk.
  */
 export class SinglePageStream extends PageStream<Owner> implements Caller {
+  onAborted: (() => void) | null = null;
   readonly #work: Work;
 
   constructor(id: number, owner: Owner, work: Work) {
@@ -35,6 +36,11 @@ export class SinglePageStream extends PageStream<Owner> implements Caller {
 
   start(): void {
     this.begin(() => Promise.resolve());
+  }
+
+  override stop(): void {
+    super.stop();
+    this.onAborted?.();
   }
 
   protected async sendPage(): Promise<boolean> {

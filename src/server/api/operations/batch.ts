@@ -14,7 +14,7 @@ import { receiveJson } from '../http/request/body.js';
 import { errorText } from '../http/request/key-list.js';
 import { clip } from '../http/request/key.js';
 import { booleanParameter, type Query } from '../http/request/query.js';
-import type { AnswerTarget } from '../http/response/answer.js';
+import { retryAfterHeader, type AnswerTarget } from '../http/response/answer.js';
 import { prefixed } from '../problem.js';
 import { commandRequest, NO_NAMES } from './binary-request.js';
 import { deleteProblem } from './delete.js';
@@ -142,8 +142,18 @@ function write(exchange: Exchange, body: BatchBody, isAtomic: boolean): void {
       command.kind === 'txn'
         ? `${context.jsonHead(-1)}${outcome.revision}"`
         : `application/json${context.dataHeaders(-1)}`;
-    exchange.answer(hasFailed ? 207 : 200, headers, writer.view());
+    if (hasFailed) exchange.answer(207, headers + retryAfterOf(outcome.results!), writer.view());
+    else exchange.answer(200, headers, writer.view());
   });
+}
+
+/** The `Retry-After` header of the first key that the client should send again, or ''. */
+function retryAfterOf(results: readonly Outcome[]): string {
+  for (const result of results) {
+    const header = result instanceof CairnError ? retryAfterHeader(result) : '';
+    if (header !== '') return header;
+  }
+  return '';
 }
 
 type OperationFields = NonNullable<FieldsOf<'batch'>['operations']>[number];

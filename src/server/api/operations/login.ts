@@ -73,7 +73,7 @@ function handleLogin(target: AnswerTarget, request: HttpRequest, _query: Query, 
     const [user, password] = [members.text('user'), members.text('password')];
     const wantsCookie = members.has('cookie') && members.flag('cookie');
     const { audited } = exchange;
-    const { token, expiresAtMs } = await logins.login(user, password, network).catch((error: unknown) => {
+    const { token, expiresAtMs } = await logins.login(user, password, network, exchange).catch((error: unknown) => {
       // Only a known name is recorded: some people type their password instead of their name.
       if (audited !== null && logins.knows(user)) audited.names['triedUser'] = user;
       throw error;

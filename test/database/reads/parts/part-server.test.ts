@@ -39,7 +39,7 @@ class World {
   }
 
   ask(revision: number, read: PartRequest['read'], options: Partial<PartRequest> = {}): Promise<PartResponse> {
-    return this.server.handle({ revision, partitions: [0], indexes: [0], read, maxBytes: 1 << 20, ...options });
+    return this.server.handle({ revision, partitions: [0], indexes: [0], read, maxBytes: 1 << 20, ...options }, 2000);
   }
 
   run<T>(promise: Promise<T>): Promise<T> {

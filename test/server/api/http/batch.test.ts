@@ -68,6 +68,17 @@ test('an error of the service is the error of each key', async (t) => {
   assert.equal(results['a']?.error?.code, 'disk_full');
 });
 
+test('a 207 has Retry-After only if a key should be sent again', async (t) => {
+  const { fetch, service } = await startFixture(t);
+  const send = async (): Promise<unknown[]> => {
+    const response = await fetch('/api/v1/kv/batch', { method: 'POST', headers: JSON_TYPE, body: '{"":1,"a":1}' });
+    return [response.status, response.headers.get('retry-after')];
+  };
+  assert.deepEqual(await send(), [207, null]);
+  service.writeError = new CairnError('overloaded', 'busy');
+  assert.deepEqual(await send(), [207, '1']);
+});
+
 test('an atomic batch has one revision, which is also its ETag', async (t) => {
   const { fetch } = await startFixture(t);
   const atomic = async (path: string, body: unknown): Promise<{ etag: string | null; results: Results['results'] }> => {

@@ -178,7 +178,8 @@ export function reportUnexpected({ context, requestId }: AnswerTarget, error: un
   }
 }
 
-function problemHeaders(error: CairnError): string {
+/** The header with its line break, or '' if the request should not be repeated. */
+export function retryAfterHeader(error: CairnError): string {
   switch (error.code) {
     case 'overloaded':
     case 'key_locked':
@@ -191,6 +192,13 @@ function problemHeaders(error: CairnError): string {
       return `\r\nRetry-After: ${RETRY_AFTER_SECONDS}`;
     case 'rate_limited':
       return `\r\nRetry-After: ${Number(error.extra?.['retryAfter'])}`;
+    default:
+      return '';
+  }
+}
+
+function problemHeaders(error: CairnError): string {
+  switch (error.code) {
     case 'unauthenticated':
       return '\r\nWWW-Authenticate: Bearer realm="cairn"';
     case 'method_not_allowed': {
@@ -206,6 +214,6 @@ function problemHeaders(error: CairnError): string {
       return typeof revision === 'number' && revision > 0 ? `\r\nETag: "${revision}"` : '';
     }
     default:
-      return '';
+      return retryAfterHeader(error);
   }
 }

@@ -1,0 +1,20 @@
+import { QUEUE_OUTCOMES, type QueueStats } from '../../ports/admission-queue.js';
+import type { Metrics } from './metrics.js';
+
+/** `queues` maps each value of the label `queue` to the admission queues whose counts are summed. */
+export function observeQueues(metrics: Metrics, queues: Readonly<Record<string, readonly QueueStats[]>>): void {
+  const entries = Object.entries(queues);
+  const waiting = `Requests that wait at a limit on concurrency, by queue: ${Object.keys(queues).join(', ')}`;
+  metrics.gauge('cairn_queue_length', waiting, ['queue'], () =>
+    entries.map(([queue, stats]) => ({ labels: { queue }, value: stats.reduce((sum, { length }) => sum + length, 0) })),
+  );
+  const queued = `Requests that met a limit on concurrency, by outcome: ${QUEUE_OUTCOMES.join(', ')}`;
+  metrics.counter('cairn_queued_requests_total', queued, ['queue', 'outcome'], () =>
+    entries.flatMap(([queue, stats]) =>
+      QUEUE_OUTCOMES.map((outcome) => ({
+        labels: { queue, outcome },
+        value: stats.reduce((sum, { outcomes }) => sum + outcomes[outcome], 0),
+      })),
+    ),
+  );
+}

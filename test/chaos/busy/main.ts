@@ -1,0 +1,76 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { loadAverage, type Say } from '../reporting.js';
+import { wholeNumber } from '../whole-number.js';
+import { BusyCluster } from './load.js';
+import { REQUESTS } from './requests.js';
+
+const ROUTES = Object.keys(REQUESTS);
+const USAGE = `npm run chaos -- --busy [--nodes 3] [--connections 1000] [--rounds 10] [--routes A,B]
+
+For each data route in turn, all connections repeat a small request at one node. No request may fail.
+
+Routes: ${ROUTES.join(', ')}`;
+
+interface Options {
+  readonly nodes: number;
+  readonly connections: number;
+  readonly rounds: number;
+  readonly routes: readonly string[];
+}
+
+/** `npm run chaos -- --busy`. Returns the exit code. */
+export async function busyMain(parameters: readonly string[], out: Say): Promise<number> {
+  if (parameters.includes('--help')) {
+    out(`${USAGE}\n`);
+    return 0;
+  }
+  let options: Options;
+  try {
+    options = readOptions(parameters);
+  } catch (error) {
+    out(`${(error as Error).message}\n\n${USAGE}\n`);
+    return 2;
+  }
+  const directory = mkdtempSync(join(tmpdir(), 'cairn-busy-'));
+  const cluster = await BusyCluster.start(directory, { ...options, partitions: 64, requestTimeout: '10s' });
+  let failed = 0;
+  try {
+    await cluster.prepare();
+    for (const route of options.routes) {
+      const { requests, errors, slowestMs } = await cluster.repeat(route, options.rounds);
+      out(`${route.padEnd(16)} ${requests} requests, ${errors.length} errors, slowest ${slowestMs.toFixed(0)} ms\n`);
+      if (errors.length > 0) out(`  ${errors[0]}\n`);
+      failed += errors.length;
+    }
+  } finally {
+    await cluster.stop();
+    rmSync(directory, { recursive: true, force: true });
+  }
+  out(`${loadAverage()}\n${failed} requests failed\n`);
+  return failed === 0 ? 0 : 1;
+}
+
+function readOptions(parameters: readonly string[]): Options {
+  const { values } = parseArgs({
+    args: [...parameters],
+    options: {
+      busy: { type: 'boolean' },
+      nodes: { type: 'string', default: '3' },
+      connections: { type: 'string', default: '1000' },
+      rounds: { type: 'string', default: '10' },
+      routes: { type: 'string', default: ROUTES.join() },
+    },
+  });
+  const routes = values.routes.split(',');
+  const unknown = routes.find((route) => !ROUTES.includes(route));
+  if (unknown !== undefined) throw new Error(`--routes: there is no route "${unknown}"`);
+  return {
+    nodes: wholeNumber('nodes', values.nodes, 1, 9),
+    connections: wholeNumber('connections', values.connections, 1, 10_000),
+    rounds: wholeNumber('rounds', values.rounds, 1, 10_000),
+    routes,
+  };
+}
