@@ -4,6 +4,8 @@ import { deletionOf, putOf, write } from '../../../sim/writing.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Allowance, RateLimit } from '../../../src/database/access/rate-limits.js';
 import type { Patch } from '../../../src/database/commands/command.js';
+import { DELETE } from '../../../src/database/commands/delete.js';
+import { hashKey } from '../../../src/database/commands/key.js';
 import {
   FilteredWriteStep,
   type RunPosition,
@@ -200,4 +202,12 @@ test('a delete retries a write whose outcome is unknown, and says that its count
   const first = await step(world, {}, async (key) => key === orderKey(2) && LOST);
   const second = await step(world, {}, undefined, first.next);
   assert.deepEqual([first.changed, first.mayHaveChangedMore, second.changed], [4, true, 1]);
+});
+
+test('a delete whose condition has a filter needs the read right, because its outcome reveals the value', () => {
+  const forbidden = new CairnError('forbidden', 'no read right');
+  const writer = { keyRefusal: (right: string) => (right === 'read' ? forbidden : null), rangeRefusal: () => null };
+  const deletion = { kind: 'delete', key: hashKey(Buffer.from('a'), PARTITIONS) } as const;
+  assert.equal(DELETE.rights({ ...deletion, condition: { revisions: [1] } }, writer), null);
+  assert.equal(DELETE.rights({ ...deletion, condition: { revisions: [1], orFilter: '{"n":1}' } }, writer), forbidden);
 });

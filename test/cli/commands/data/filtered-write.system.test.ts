@@ -3,7 +3,14 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { test } from 'node:test';
 import { CairnClient } from '../../../../src/client/index.js';
-import { encodeResponseFrame, PROTOCOL_MAGIC } from '../../../../src/encoding/codec/client-protocol.js';
+import {
+  decodeRequest,
+  encodeResponseFrame,
+  PROTOCOL_MAGIC,
+  PROTOCOL_MINOR,
+  type ResponseFields,
+} from '../../../../src/encoding/codec/client-protocol.js';
+import { FRAME_HEADER_BYTES } from '../../../../src/encoding/codec/frame.js';
 import { proxy } from '../../../client/proxy.js';
 import { afterwards, until } from '../../../integration/data-directory.js';
 import { GuardedNode } from '../../../server/node/guarded-node.js';
@@ -177,4 +184,39 @@ test('a step covers at most 4 MiB of values, and 4 MiB of copies of its patch', 
   await cairn.patchMany({ ...selection, patch: { text: 'x'.repeat(60_000) } });
   await cairn.deleteMany(selection);
   assert.deepEqual(totals, [69, 80, 69, 80]);
+});
+
+test('the totals include the counts of a failed step, and say when they may be too low', async (t) => {
+  const counts = { matched: 5, changed: 5, skipped: 0, failed: 0, failures: [], revision: 1, lastRevision: 2 };
+  const stepWith = (cursor?: string): ResponseFields => ({
+    query: { json: Buffer.from(JSON.stringify({ ...counts, cursor })) },
+  });
+  const responses: ResponseFields[] = [
+    { hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: PROTOCOL_MINOR, maxFrameBytes: 1 << 20 } },
+    { error: { code: 'deadline_exceeded' } },
+    stepWith(),
+    stepWith('next'),
+    { error: { code: 'deadline_exceeded', extra: [{ name: 'changed', number: 2 }] } },
+  ];
+  const server = net.createServer((socket) => {
+    socket.on('error', () => socket.destroy());
+    socket.on('data', (frame: Buffer) => {
+      const { id } = decodeRequest(frame, FRAME_HEADER_BYTES, frame.length);
+      socket.write(encodeResponseFrame({ id, ...responses.shift() }));
+    });
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  afterwards(t, () => void server.close());
+  const endpoints = [`127.0.0.1:${(server.address() as net.AddressInfo).port}`];
+  const cairn = node.client(t, { endpoints, routing: false });
+  const selection = { prefix: '', filter: { n: 1 } };
+  assert.equal((await cairn.deleteMany(selection)).mayHaveChangedMore, true);
+  const totals: unknown[] = [];
+  const patching = cairn.patchMany({
+    ...selection,
+    patch: [APPEND],
+    onProgress: (total) => totals.push(total.changed, total.mayHaveChangedMore),
+  });
+  await assert.rejects(patching, { outcome: 'unknown' });
+  assert.deepEqual(totals, [5, undefined, 7, true]);
 });
