@@ -3,7 +3,7 @@ import type { Clock } from '../../../ports/clock.js';
 import type { Http, HttpRoute } from '../../../ports/http.js';
 import { consoleRedirect } from '../operations/console-redirect.js';
 import type { DataCalls } from '../operations/data-calls.js';
-import { OPENAPI } from '../operations/openapi.js';
+import { servedOpenApi } from '../operations/openapi.js';
 import { ALL_OPERATIONS } from '../operations/table.js';
 import { HttpContext, type HttpContextOptions } from './context.js';
 import { Routes } from './routes.js';
@@ -76,7 +76,7 @@ export type HttpServerOptions = OpenServerOptions &
  */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   const context = new HttpContext(options);
-  const routes = new Routes<DataCalls>(context, { ...options, portName: 'http', openapi: OPENAPI });
+  const routes = new Routes<DataCalls>(context, { ...options, portName: 'http', openapi: servedOpenApi });
   const redirect = consoleRedirect(options.host, options.managementHost ?? options.host);
   for (const operation of [...ALL_OPERATIONS, redirect]) routes.add(operation, operation.routes);
   routes.others('keys are under /api/v1/kv/, and the health checks /readyz and /livez are on the management port');

@@ -2,7 +2,7 @@ import { HttpContext } from '../http/context.js';
 import { openServer, type HttpServerOptions, type HttpServer } from '../http/http-server.js';
 import { Routes } from '../http/routes.js';
 import type { ManagementCalls } from '../operations/management/calls.js';
-import { OPENAPI } from '../operations/openapi.js';
+import { servedOpenApi } from '../operations/openapi.js';
 import { ALL_OPERATIONS } from '../operations/table.js';
 
 export type ManagementServerOptions = Omit<HttpServerOptions, 'access' | 'logins'> &
@@ -19,7 +19,12 @@ const MAX_BODIES_BYTES = 64 << 20;
 export async function startManagementServer(options: ManagementServerOptions): Promise<HttpServer> {
   const { access, logins } = options.accessCalls;
   const context = new HttpContext({ maxBodiesBytes: MAX_BODIES_BYTES, ...options, access: access.known });
-  const routes = new Routes<ManagementCalls>(context, { ...options, logins, portName: 'management', openapi: OPENAPI });
+  const routes = new Routes<ManagementCalls>(context, {
+    ...options,
+    logins,
+    portName: 'management',
+    openapi: servedOpenApi,
+  });
   for (const operation of ALL_OPERATIONS)
     routes.add(operation, [...operation.routes, ...(operation.managementRoutes ?? [])]);
   routes.others(

@@ -55,6 +55,6 @@ export interface DataCalls {
   readonly portName: HttpPortName;
   /** By default the node reports no ports. */
   readonly openPorts?: OpenPorts;
-  /** The document at /openapi.json. */
-  readonly openapi: Schema;
+  /** Returns the document at /openapi.json. */
+  readonly openapi: () => Schema;
 }

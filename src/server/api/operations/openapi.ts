@@ -4,7 +4,7 @@ import type { Route } from './operation.js';
 import { ALL_OPERATIONS } from './table.js';
 
 /** The OpenAPI 3.1 description of both ports. */
-export const OPENAPI: Schema = withExplicitTypes({
+export const OPENAPI: Schema = {
   openapi: '3.1.0',
   info: {
     title: 'Cairn',
@@ -76,7 +76,15 @@ export const OPENAPI: Schema = withExplicitTypes({
       },
     },
   },
-});
+};
+
+let served: Schema | undefined;
+
+/** The document at /openapi.json. The first request completes it, so that a node starts without this work. */
+export function servedOpenApi(): Schema {
+  served ??= withExplicitTypes(OPENAPI);
+  return served;
+}
 
 function describePaths(): Schema {
   const paths: Record<string, Record<string, unknown>> = {};

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Schema } from '../../../../src/server/api/operations/openapi-parts.js';
 import { withExplicitTypes } from '../../../../src/server/api/operations/openapi-types.js';
-import { OPENAPI } from '../../../../src/server/api/operations/openapi.js';
+import { servedOpenApi } from '../../../../src/server/api/operations/openapi.js';
 
 function* partsOf(value: unknown, path = ''): Generator<[path: string, part: Schema]> {
   if (typeof value !== 'object' || value === null) return;
@@ -13,13 +13,13 @@ function* partsOf(value: unknown, path = ''): Generator<[path: string, part: Sch
 }
 
 function schemasOf(type: string): [path: string, schema: Schema][] {
-  const schemas = [...partsOf(OPENAPI)].filter(([, part]) => [part['type']].flat().includes(type));
+  const schemas = [...partsOf(servedOpenApi())].filter(([, part]) => [part['type']].flat().includes(type));
   assert.ok(schemas.length > 0);
   return schemas;
 }
 
 test('every operation has its own id and a summary of one short line', () => {
-  const operations = [...partsOf(OPENAPI)].filter(([, part]) => 'responses' in part);
+  const operations = [...partsOf(servedOpenApi())].filter(([, part]) => 'responses' in part);
   assert.ok(operations.length > 50);
   for (const [path, { summary }] of operations) assert.match(summary as string, /^[A-Z].{5,79}$/, path);
   assert.equal(new Set(operations.map(([, { operationId }]) => operationId)).size, operations.length);

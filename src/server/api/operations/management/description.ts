@@ -15,7 +15,7 @@ export const DESCRIPTION: HttpOperation = {
       summary: 'Get this OpenAPI description',
       responses: { 200: described('this document', { type: 'object' }) },
       ignoresQuery: true,
-      handle: (target, _request, _query, { openapi }) => writeJson(target, openapi),
+      handle: (target, _request, _query, { openapi }) => writeJson(target, openapi()),
     },
   ],
 };
