@@ -43,10 +43,12 @@ export type RouteHandler = (response: HttpResponse, request: HttpRequest) => voi
 
 /**
  * A connection is closed when a head takes this long, counted from the last answer, or when the
- * client reads nothing for this long. A request that waits for its answer has no time-out.
+ * socket stays full for this long. A request that waits for its answer has no time-out.
  * uWebSockets.js can't change this time, and looks at it every 4 seconds.
  */
 export const HTTP_TIMEOUT_MS = 10_000;
+/** How long a response may wait for room in its socket. Until the response ends, that takes calls of `resume`. */
+export const READER_TIMEOUT_MS = 600_000;
 /** So much of a body must arrive within each `HTTP_TIMEOUT_MS`. */
 export const MIN_BODY_PROGRESS_BYTES = 160 << 10;
 /**
@@ -121,6 +123,10 @@ export interface HttpResponse {
   onAborted(handler: () => void): HttpResponse;
   /** Must be called inside the route's handler. `chunk` is valid only until `handler` returns. */
   onData(handler: (chunk: ArrayBuffer, isLast: boolean) => void): HttpResponse;
+  /** Stops reading the request's body. */
+  pause(): void;
+  /** Must follow `pause`. Starts `HTTP_TIMEOUT_MS` anew, in uWebSockets.js even if no timeout was running. */
+  resume(): void;
   /** What `write` writes leaves in one system call. */
   cork(write: () => void): HttpResponse;
 }

@@ -166,13 +166,16 @@ export function httpConformance(server: TestedServer): void {
       [{}, body],
       [{ 'Transfer-Encoding': 'chunked' }, body],
       [{ Expect: '100-continue', 'Content-Length': body.length }, body],
+      [{ Expect: '100-Continue', 'Content-Length': body.length }, body],
       [{ Connection: 'Upgrade', Upgrade: 'h2c' }, body],
     ] as const) {
       const answer = await ask(await server.connect(port), { method: 'PUT', headers }, sent);
       assert.ok(sent.equals(await readSlowly(answer)), JSON.stringify(headers));
     }
-    const head = 'PUT / HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n';
-    assert.match(await converse(await server.connect(port), [head], /\r\n\r\n/), /^HTTP\/1\.1 100 Continue/);
+    for (const spelling of ['100-continue', '100-Continue']) {
+const head = `PUT / HTTP/1.1\r\nHost: localhost\r\nExpect: ${spelling}\r\nContent-Length: 1\r\n\r\n`;
+    assert.match(await converse(await server.connect(port), [head], /\r\n\r\n/), /^HTTP\/1\.1 100 Continue\r\n\r\n$/);
+}
   });
 
   it('a large answer waits for a slow reader, who gets every byte', async (t) => {

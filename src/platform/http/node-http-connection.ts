@@ -10,7 +10,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { HTTP_TIMEOUT_MS, MAX_HEAD_BYTES, MAX_HEADERS, MIN_BODY_PROGRESS_BYTES } from '../../ports/http.js';
+import { HTTP_TIMEOUT_MS, MAX_HEAD_BYTES, MAX_HEADERS, MIN_BODY_PROGRESS_BYTES, READER_TIMEOUT_MS } from '../../ports/http.js';
 import { STATUS_CODES } from './node-http-library.js';
 import { NodeRequest } from './node-request.js';
 import { NodeResponse } from './node-response.js';
@@ -103,7 +103,9 @@ export class NodeHttpConnection extends Duplex {
     const serving = this.#serving;
     const waitsForClient = serving === null || !serving.message.complete || this.writableLength > 0;
     this.#stalledMs = waitsForClient ? this.#stalledMs + ms : 0;
-    if (this.#stalledMs > HTTP_TIMEOUT_MS) this.destroy();
+    // A handler cannot restart the timeout for the last bytes of a response that it has ended.
+    const isFlushing = serving?.answer.writableEnded === true;
+    if (this.#stalledMs > (isFlushing ? READER_TIMEOUT_MS : HTTP_TIMEOUT_MS)) this.destroy();
   }
 
   #receive(chunk: Buffer): void {
@@ -138,7 +140,8 @@ export class NodeHttpConnection extends Duplex {
   }
 
   #throttle(): void {
-    if (this.#isParserFull || this.#waiting.length > 0) this.#socket.pause();
+    const isBusy = this.#isParserFull || this.#waiting.length > 0;
+    if (isBusy && !this.writableEnded) this.#socket.pause();
     else this.#socket.resume();
   }
 
@@ -161,7 +164,7 @@ export class NodeHttpConnection extends Duplex {
       return;
     }
     request.parameters = route.parameters;
-    const response = new NodeResponse(message, answer, this.#address);
+    const response = new NodeResponse(message, answer, this.#address, () => (this.#stalledMs = 0));
     this.#serving = { message, answer, response };
     // The server's own listener comes first. It has ended the connection if this answer was the
     // last.
@@ -198,8 +201,12 @@ export class NodeHttpConnection extends Duplex {
     socket.uncork();
   }
 
+  /**
+   * Closing a socket with unread input resets the connection, and the client may lose the response. So input is
+   * discarded until the client closes its half, or the timeout ends (RFC 9112, section 9.6).
+   */
   override _final(done: Done): void {
-    this.#socket.destroySoon();
+    this.#socket.end().resume();
     done();
   }
 

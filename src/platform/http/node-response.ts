@@ -16,6 +16,9 @@ export class NodeResponse implements HttpResponse {
   readonly #message: IncomingMessage;
   readonly #answer: ServerResponse;
   readonly #address: string;
+  readonly #restartTimeout: () => void;
+  /** The part of the request's declared length that `onData` has not delivered. */
+  #missingBytes: number;
   #status = '200 OK';
   /** Names and values in turn. */
   readonly #headers: string[] = [];
@@ -26,10 +29,12 @@ export class NodeResponse implements HttpResponse {
   #onWritable: ((offset: number) => boolean) | null = null;
   #onAborted: (() => void) | null = null;
 
-  constructor(message: IncomingMessage, answer: ServerResponse, address: string) {
+  constructor(message: IncomingMessage, answer: ServerResponse, address: string, restartTimeout: () => void) {
     this.#message = message;
     this.#answer = answer;
     this.#address = address;
+    this.#restartTimeout = restartTimeout;
+    this.#missingBytes = Number(message.headers['content-length'] ?? 0);
   }
 
   writeStatus(status: string | Uint8Array): this {
@@ -104,15 +109,24 @@ export class NodeResponse implements HttpResponse {
   onData(handler: (chunk: ArrayBuffer, isLast: boolean) => void): this {
     const message = this.#message;
     // With a length the last chunk is known, so a body in one chunk needs no second call.
-    let missingBytes = Number(message.headers['content-length'] ?? Infinity) || Infinity;
+    const hasLength = this.#missingBytes > 0;
     message.on('data', (chunk: Buffer) => {
-      missingBytes -= chunk.length;
-      if (this.#isOpen) handler(new Uint8Array(chunk).buffer, missingBytes === 0);
+      if (hasLength) this.#missingBytes -= chunk.length;
+      if (this.#isOpen) handler(new Uint8Array(chunk).buffer, hasLength && this.#missingBytes === 0);
     });
     message.on('end', () => {
-      if (this.#isOpen && missingBytes > 0) handler(new ArrayBuffer(0), true);
+      if (this.#isOpen && !hasLength) handler(new ArrayBuffer(0), true);
     });
     return this;
+  }
+
+  pause(): void {
+    this.#message.pause();
+  }
+
+  resume(): void {
+    this.#message.resume();
+    this.#restartTimeout();
   }
 
   /** Node.js sends what is written in one tick together anyway. */
@@ -130,6 +144,9 @@ export class NodeResponse implements HttpResponse {
 
   #writeHead(): void {
     if (this.#answer.headersSent) return;
+    // After an offer to upgrade, the parser drops a request that arrives together with the end of this body.
+    const { complete, headers } = this.#message;
+    if (headers.upgrade !== undefined && !complete && this.#missingBytes > 0) this.#answer.shouldKeepAlive = false;
     this.#answer.writeHead(Number.parseInt(this.#status, 10), this.#status.slice('200 '.length), this.#headers);
   }
 

@@ -1,6 +1,7 @@
 import { HTTP_TIMEOUT_MS, type Http, type HttpListener, type HttpRoute } from '../../ports/http.js';
 import type { HttpOptions } from './http-options.js';
 import { portTaken } from './port-taken.js';
+import { withContinue } from './uws-continue.js';
 import type { App, ListenSocket, UwsModule } from './uws-library.js';
 
 /** HTTP over uWebSockets.js. The handlers get the library's own objects. */
@@ -88,8 +89,10 @@ class UwsListener implements HttpListener {
         : this.#uws.SSLApp({ cert_file_name: files.certFile, key_file_name: files.keyFile });
     app.setIdleTimeout?.(HTTP_TIMEOUT_MS / 1000);
     app.setResponseTimeout?.(HTTP_TIMEOUT_MS / 1000);
-    for (const { method, pattern, handler } of this.#routes)
-      app[method === 'delete' ? 'del' : method](pattern, handler);
+    for (const { method, pattern, handler } of this.#routes) {
+      const isRead = method === 'get' || method === 'head';
+      app[method === 'delete' ? 'del' : method](pattern, isRead ? handler : withContinue(handler));
+    }
     this.#apps.push(app);
   }
 

@@ -14,6 +14,7 @@ import type { Service } from '../../../database/service/service.js';
 import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
 import type { AuditedCall, Right } from '../admission.js';
 import type { HttpContext } from './context.js';
+import type { BodyState, ChunkListener } from './request/discard-body.js';
 import type { RequestId } from './request/request-id.js';
 import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type AnswerTarget } from './response/answer.js';
 
@@ -40,6 +41,8 @@ export class Exchange implements AnswerTarget {
   readonly headOnly: boolean;
   readonly cors: string;
   readonly isLast: boolean;
+  bodyState: BodyState;
+  onDiscardedChunk: ChunkListener | null = null;
   /** A copy, because the context has the headers of another request by the time the body arrives. */
   readonly idempotencyKey: string;
   /** The request has `Prefer: return=representation`. */
@@ -67,6 +70,7 @@ export class Exchange implements AnswerTarget {
     this.headOnly = target.headOnly;
     this.cors = target.cors;
     this.isLast = target.isLast;
+    this.bodyState = target.bodyState;
     this.idempotencyKey = target.context.headers.idempotencyKey;
     this.wantsValue = target.context.headers.wantsValue;
     this.context.begin();

@@ -16,6 +16,7 @@ import type { Parameter } from '../operations/openapi-parts.js';
 import type { Route } from '../operations/operation.js';
 import { tokenOf } from './authentication.js';
 import type { HttpContext } from './context.js';
+import type { BodyState } from './request/discard-body.js';
 import { EMPTY_QUERY, parseQuery, type Query } from './request/query.js';
 import { headerName } from './request/request-headers.js';
 import type { RequestId } from './request/request-id.js';
@@ -126,7 +127,10 @@ export class Routes<Calls extends DataCalls> {
     try {
       if (kind === 'other' && route.isRead !== true) checkWrite(checks, target);
       if (!checks.takesBody && headers.hasBody) mistakes.warnOnce('body', target.requestId);
-      route.handle(target, request, queryOf(route, checks, target, request.getQuery()), this.#calls);
+      const query = queryOf(route, checks, target, request.getQuery());
+      // Such a handler may fail after the body has passed unnoticed.
+      if (!checks.takesBody) target.bodyState = 'complete';
+      route.handle(target, request, query, this.#calls);
     } catch (error) {
       writeProblem(target, error);
     }
@@ -146,6 +150,7 @@ export class Routes<Calls extends DataCalls> {
     // uWebSockets hides all headers after one without a name, perhaps also the length.
     const isUnsized = checks.takesBody && headers.contentLength === -1;
     target.isLast = framingProblem !== null || headers.isChunked || isUnsized;
+    if (framingProblem === null && headers.hasBody) target.bodyState = 'unread';
     let refusal: unknown = framingProblem ?? guard.refusal(headers, request, response, admission.needsUser(FOR_KEYS));
     if (refusal === null && admission.needsUser(checks)) {
       try {
@@ -243,6 +248,7 @@ class HandledRequest implements AnswerTarget {
   headOnly = false;
   cors = '';
   isLast = false;
+  bodyState: BodyState = 'complete';
 
   /** The context must have the headers of this request. */
   constructor(context: HttpContext, response: HttpResponse, route: Required<Demand> & { series: RequestSeries }) {

@@ -66,7 +66,7 @@ test('wherever the socket gets full, little is buffered, and the last bytes leav
   for (const readBytes of [1000, 16_000, 17_000, 40_000, 104_000, 200_000]) {
     const response = new StrictResponse();
     const deferred: (() => void)[] = [];
-    const context = { clock: { defer: (callback: () => void) => deferred.push(callback) } };
+    const context = { clock: { defer: (callback: () => void) => deferred.push(callback), setTimer() {} } };
     const exchange = { isOpen: true, response, context } as unknown as Exchange;
     const sent = new BodyStream(exchange, { begin: () => HEADERS, filler: Buffer.from('\n') }).send(body);
     response.isInHandler = false;

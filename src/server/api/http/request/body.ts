@@ -5,18 +5,13 @@ import { Exchange } from '../exchange.js';
 import type { AnswerTarget } from '../response/answer.js';
 import { requireJson } from './content-type.js';
 
-/** A body without a declared length is cut off when it exceeds the limit by this much. */
-const MAX_DROPPED_BYTES = 16 << 20;
-
 /**
  * Collects the body of a request and passes it to `use`. The bytes are valid only during that call.
  * An error that `use` throws becomes the answer. Must be called inside the route handler.
  *
  * The body is JSON, and loses its byte order mark, unless it `isRaw`.
  *
- * A body over `limitBytes` is answered with 413, at once when the request declares its length.
- * uWebSockets drops the bytes that still arrive. The connection stays open: closing it would reset
- * it, and a client that is still sending might never see the answer.
+ * A body over `limitBytes` is answered with 413.
  *
  * A body that arrives in one chunk is not copied. Others take room in the budget of all bodies, and
  * are answered with 503 when there is none.
@@ -29,14 +24,15 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
   }
   let collected: CollectedBody | null = null;
   let received = 0;
+  exchange.bodyState = 'reading';
   exchange.response.onData((chunk, isLast) => {
-    if (!exchange.isOpen) return;
+    if (!exchange.isOpen) return exchange.onDiscardedChunk?.(chunk, isLast);
+    if (isLast) exchange.bodyState = 'complete';
     const before = received;
     received += chunk.byteLength;
     if (received > limitBytes) {
       collected?.giveBack();
-      if (isLast) exchange.fail(tooLarge(limitBytes, received));
-      else if (received > limitBytes + MAX_DROPPED_BYTES) exchange.fail(tooLarge(limitBytes, -1));
+      exchange.fail(tooLarge(limitBytes, isLast ? received : -1));
       return;
     }
     if (isLast && before === 0) {

@@ -8,16 +8,16 @@ import type { Service } from '../../../../database/service/service.js';
 import type { AdmittedRequest, Right } from '../../admission.js';
 import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
 import type { HttpContext } from '../context.js';
+import { discardBody, type IncomingBody } from '../request/discard-body.js';
 import { stalenessHeader } from '../request/query.js';
+import { ReaderTimeout } from './reader-timeout.js';
 import { NOT_STALE, type HeadFields } from './revision-head.js';
 
 /**
  * The state that is needed to respond to one request. A synchronous handler uses this object directly. A handler that
  * responds later creates an `Exchange` from it.
  */
-export interface AnswerTarget extends AdmittedRequest, HeadFields {
-  readonly context: HttpContext;
-  readonly response: HttpResponse;
+export interface AnswerTarget extends AdmittedRequest, HeadFields, IncomingBody {
   /** Who sends the request; null while authentication is off. */
   readonly identity: Identity | null;
   /** What the route demands. */
@@ -136,10 +136,14 @@ function sendBody(context: HttpContext, response: HttpResponse, body: string | U
 function sendRest(context: HttpContext, response: HttpResponse, body: string | Uint8Array, sizeBytes: number): void {
   const sentBytes = response.getWriteOffset();
   const rest = copyBytes(typeof body === 'string' ? Buffer.from(body) : body, sentBytes);
+  // Stalled clients must not use up the memory that the responses of other clients need.
+  const hasRoom = (): boolean => context.unreadBytes <= context.limits.maxBodiesBytes / 2;
+  const timeout = new ReaderTimeout(context.clock, response, hasRoom);
   let isOpen = true;
   const finish = (): void => {
     if (!isOpen) return;
     isOpen = false;
+    timeout.cancel();
     context.unreadBytes -= rest.length;
     context.end();
   };
@@ -149,11 +153,18 @@ function sendRest(context: HttpContext, response: HttpResponse, body: string | U
   response.onWritable((offset) => {
     const [, isSent] = response.tryEnd(rest.subarray(offset - sentBytes), sizeBytes);
     if (isSent) finish();
+    else timeout.progressed(true);
     return isSent;
   });
 }
 
 export function writeProblem(target: AnswerTarget, error: unknown): void {
+  if (target.bodyState !== 'complete') {
+    const write = (): void => writeProblem(target, error);
+    const respond = target.isLast ? write : (): void => void target.response.cork(write);
+    discardBody(target, respond, () => requestEnded(target, 'aborted'));
+    return;
+  }
   reportUnexpected(target, error);
   const known = asCairnError(error);
   const repeated = target.series.label === PLUGIN_LABEL ? { error: known.message } : null;

@@ -10,6 +10,7 @@
  */
 import { MAX_CORKED_BYTES } from '../../../../ports/http.js';
 import type { Exchange } from '../exchange.js';
+import { ReaderTimeout } from './reader-timeout.js';
 
 /**
  * Leaves room for the size of the chunk, and for the status line and the headers that the server
@@ -44,14 +45,18 @@ export class BodyStream {
   #rest: Uint8Array = NO_BYTES;
   /** The maximum size of the next piece. */
   #nextBytes = PIECE_BYTES;
+  #endsWithSingleByte = false;
   /** Nothing may be written until `#resume`. */
   #isBlocked = true;
   #onSent: (() => void) | null = null;
+  /** Null until the socket may be full, so that an idle watch needs no timer. */
+  #timeout: ReaderTimeout | null = null;
 
   constructor(exchange: Exchange, options: BodyStreamOptions) {
     this.#exchange = exchange;
     this.#options = options;
     exchange.onAborted = () => {
+      this.#timeout?.cancel();
       options.onAborted?.();
       this.#settle();
     };
@@ -78,7 +83,11 @@ export class BodyStream {
 
   /** Sends the last bytes. A stream has at least one byte. */
   async end(bytes: Uint8Array): Promise<void> {
+    // Bytes that are buffered at the end get only the server's short timeout. A separate write reveals such bytes.
+    this.#endsWithSingleByte = this.#timeout !== null || bytes.length > PIECE_BYTES;
     await this.send(bytes);
+    if (this.#isBlocked && this.#exchange.isOpen) await new Promise<void>((resolve) => (this.#onSent = resolve));
+    this.#timeout?.cancel();
     const { isOpen, response } = this.#exchange;
     if (!isOpen) return;
     this.#exchange.streamed(200);
@@ -99,6 +108,7 @@ export class BodyStream {
 
   #resume(): void {
     this.#isBlocked = false;
+    this.#timeout?.progressed(false);
     this.#writePieces();
     if (this.#rest.length === 0) this.#settle();
   }
@@ -110,7 +120,7 @@ export class BodyStream {
   }
 
   readonly #writePiece = (): void => {
-    const { response } = this.#exchange;
+    const { context, response } = this.#exchange;
     let maxBytes = this.#nextBytes;
     this.#nextBytes = PIECE_BYTES;
     if (this.#headers !== '') {
@@ -119,10 +129,15 @@ export class BodyStream {
       this.#headers = '';
     }
     const rest = this.#rest;
+    if (this.#endsWithSingleByte && rest.length > 1) maxBytes = Math.min(maxBytes, rest.length - 1);
     const isLast = rest.length <= maxBytes;
     this.#rest = isLast ? NO_BYTES : rest.subarray(maxBytes);
     this.#isBlocked = !response.write(isLast ? rest : rest.subarray(0, maxBytes));
+    if (this.#isBlocked || !isLast) this.#timeout ??= new ReaderTimeout(context.clock, response, this.#isOpen);
+    this.#timeout?.progressed(this.#isBlocked);
   };
+
+  readonly #isOpen = (): boolean => this.#exchange.isOpen;
 
   #settle(): void {
     const onSent = this.#onSent;

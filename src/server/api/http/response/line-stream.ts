@@ -10,8 +10,8 @@ export const CHUNK_BYTES = 128 << 10;
 /**
  * Sends JSON objects, one a line, as fast as the client reads. `write` puts them into the writer
  * and calls `flush` now and then; when that resolves with false, the client has gone. The last line
- * has `"done":true`. A stream without it is incomplete. The server closes the connection of a
- * client that reads nothing for about 10 s, so no client can keep a scan open.
+ * has `"done":true`. A stream without it is incomplete. `ReaderTimeout` disconnects a client that
+ * has stopped reading, which ends its scan.
  */
 export async function streamLines(
   exchange: Exchange,
