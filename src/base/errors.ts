@@ -132,9 +132,14 @@ export class CorruptionError extends CairnError {
 
   readonly #parts: readonly [where: string, expected: string, found: string];
 
-  constructor(where: string, expected: string, found: string) {
-    super('corruption', `${where}: expected ${expected}, found ${found}`);
+  constructor(where: string, expected: string, found: string, remedy = '') {
+    super('corruption', `${where}: expected ${expected}, found ${found}${remedy && `. ${remedy}`}`);
     this.#parts = [where, expected, found];
+  }
+
+  /** The same error, which also tells the operator what to do. */
+  withRemedy(remedy: string): CorruptionError {
+    return new CorruptionError(...this.#parts, remedy);
   }
 
   /** The same error, which also names the file. */

@@ -23,6 +23,8 @@ export interface DamagedReplicaJson {
   readonly partition: number | null;
   /** `waiting`: no intact replica is available. `needs_upgrade`: the cluster version is too low for repairs. */
   readonly state: 'repairing' | 'waiting' | 'needs_upgrade';
+  /** True if the group has no other member, so that waiting cannot help. */
+  readonly isOnlyReplica: boolean;
 }
 
 export interface VerificationJson {

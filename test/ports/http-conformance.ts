@@ -173,9 +173,9 @@ export function httpConformance(server: TestedServer): void {
       assert.ok(sent.equals(await readSlowly(answer)), JSON.stringify(headers));
     }
     for (const spelling of ['100-continue', '100-Continue']) {
-const head = `PUT / HTTP/1.1\r\nHost: localhost\r\nExpect: ${spelling}\r\nContent-Length: 1\r\n\r\n`;
-    assert.match(await converse(await server.connect(port), [head], /\r\n\r\n/), /^HTTP\/1\.1 100 Continue\r\n\r\n$/);
-}
+      const head = `PUT / HTTP/1.1\r\nHost: localhost\r\nExpect: ${spelling}\r\nContent-Length: 1\r\n\r\n`;
+      assert.match(await converse(await server.connect(port), [head], /\r\n\r\n/), /^HTTP\/1\.1 100 Continue\r\n\r\n$/);
+    }
   });
 
   it('a large answer waits for a slow reader, who gets every byte', async (t) => {

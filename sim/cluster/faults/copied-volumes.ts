@@ -40,6 +40,10 @@ export class CopiedHost {
     this.#machine = SimMachine.inWorld(machine.scheduler, prng.fork()).next(prng, machine.disk.crashImage(prng));
   }
 
+  get disk(): SimMachine['disk'] {
+    return this.#machine.disk;
+  }
+
   start(changes: Partial<NodeOptions>): void {
     const machine = this.#machine;
     const { clock, disk, random, nonces } = machine;

@@ -32,8 +32,9 @@ function damageProblems(id: string, { damagedTables, damagedReplicas }: Integrit
   const waiting = damagedReplicas.filter(({ state }) => state === 'waiting');
   if (waiting.length > 0) {
     const summary = `${id} has damaged data in ${groupNames(waiting)}, and no intact replica to copy from`;
-    const advice =
-      'Start any nodes that are down. If no intact replica exists, restore a backup or use `cairn salvage`.';
+    const advice = waiting.every(({ isOnlyReplica }) => isOnlyReplica)
+      ? 'Restore a backup, or stop the node and save the readable data with `cairn salvage`.'
+      : 'Start any nodes that are down. If no intact replica exists, restore a backup or use `cairn salvage`.';
     return [{ kind: 'damaged', summary, advice }];
   }
   if (damagedReplicas.length + damagedTables.length === 0) return [];

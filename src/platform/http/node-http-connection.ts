@@ -10,7 +10,13 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { HTTP_TIMEOUT_MS, MAX_HEAD_BYTES, MAX_HEADERS, MIN_BODY_PROGRESS_BYTES, READER_TIMEOUT_MS } from '../../ports/http.js';
+import {
+  HTTP_TIMEOUT_MS,
+  MAX_HEAD_BYTES,
+  MAX_HEADERS,
+  MIN_BODY_PROGRESS_BYTES,
+  READER_TIMEOUT_MS,
+} from '../../ports/http.js';
 import { STATUS_CODES } from './node-http-library.js';
 import { NodeRequest } from './node-request.js';
 import { NodeResponse } from './node-response.js';

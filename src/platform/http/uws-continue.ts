@@ -15,7 +15,8 @@ const WRITING_METHODS = ['writeHeader', 'write', 'end', 'tryEnd', 'endWithoutBod
 export function withContinue(handler: RouteHandler): RouteHandler {
   return (response, request) => {
     const expectation = request.getHeader(EXPECT);
-    if (expectation !== '' && expectation !== CONTINUE && expectation.toLowerCase() === CONTINUE) sendContinue(response);
+    if (expectation !== '' && expectation !== CONTINUE && expectation.toLowerCase() === CONTINUE)
+      sendContinue(response);
     handler(response, request);
   };
 }

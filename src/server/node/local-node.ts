@@ -60,6 +60,7 @@ const TICK_MS = 50;
 const KEPT_ENTRIES_BYTES = 32 << 20;
 /** The limit for uncommitted entries of all leaders on this node. Above it, writes fail with `overloaded`. */
 const MAX_UNCOMMITTED_BYTES = 64 << 20;
+const REPLACE_NODE = 'If other nodes have the data, replace this node. Otherwise ';
 /** How often the node checks whether damaged groups are whole again. */
 const REPAIR_CHECK_MS = 1000;
 const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
@@ -149,12 +150,16 @@ export interface LocalNode {
 export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNode> {
   const { clock, disk, dataDir, identity, tuning } = options;
   const parts: Parts = { log: null, host: null, revisionClock: null, logRelease: null, watching: null, groups: [] };
-  const engine = await openEngine(options, parts);
+  const engine = await openEngine(options, parts).catch((error: unknown) => {
+    // A salvage needs the manifest too.
+    throw withRemedy(error, `${REPLACE_NODE}restore a backup into a new data directory`);
+  });
+  let isRepairable = true;
   try {
     const states = await groupStates(engine, identity);
     const firstReplicas = initialReplicas(identity);
     const replay = new GroupRecovery(engine, identity.nodeId, firstReplicas, states);
-    const isRepairable = states.some(({ configuration }, i) => isShared(configuration, firstReplicas[i]!));
+    isRepairable = states.some(({ configuration }, i) => isShared(configuration, firstReplicas[i]!));
     const log = openLog(options, parts, engine, replay, isRepairable);
     parts.log = log;
     const logWatch = new LogMonitor(log, options.onHangingDisk);
@@ -220,8 +225,13 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     await parts.log?.close().catch(() => undefined);
     parts.watching?.cancel();
     await engine.close().catch(() => undefined);
-    throw error;
+    const recovery = `restore a backup, or save the readable data with \`cairn salvage --data-dir ${dataDir} TARGET\``;
+    throw withRemedy(error, `${isRepairable ? REPLACE_NODE : 'No other node has this data, so '}${recovery}`);
   }
+}
+
+function withRemedy(error: unknown, remedy: string): unknown {
+  return error instanceof CorruptionError ? error.withRemedy(`The data directory is damaged. ${remedy}`) : error;
 }
 
 /**

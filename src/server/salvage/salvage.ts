@@ -18,6 +18,7 @@ import { LineWriter } from '../../streams/backup/format/line-writer.js';
 import { completeName, partName, settingsName } from '../../streams/backup/format/names.js';
 import { DEFAULT_TUNING } from '../../streams/backup/write/tuning.js';
 import { MIRROR_STATE, servedPrefixes } from '../../streams/mirror/state.js';
+import { refuseCopies } from './copies.js';
 import { finding, keyMember, keyText, type Finding, type FindingKind } from './findings.js';
 import { differentClusters, GroupLog } from './group-log.js';
 import { GroupRows, type FoundRow } from './group-rows.js';
@@ -56,7 +57,7 @@ export class Salvage {
   readonly #revision: Revision;
   #outdated = 0;
 
-  /** Verifies the tables and reads the logs. Throws `configuration` for directories of different clusters. */
+  /** Verifies the tables and reads the logs. Throws `configuration` for directories of different clusters or copies. */
   constructor(directories: readonly StoppedDirectory[]) {
     const { clusterId, partitions } = directories[0]!.identity;
     const foreign = directories.find(({ identity }) => identity.clusterId !== clusterId);
@@ -143,7 +144,8 @@ function readReplicas(directories: readonly StoppedDirectory[], findings: Findin
   const groupsWithHoles = new Set(replicas.filter(hasHoles).map(({ state }) => state.groupId));
   const affected = replicas.filter(({ state }) => groupsWithHoles.has(state.groupId));
   for (const replica of affected) replica.maxFlushedBytes = MAX_FLUSHED_BYTES / affected.length;
-  for (const [i, directory] of directories.entries()) readLog(directory, byDirectory[i]!, findings);
+  const logEnds = directories.map((directory, i) => readLog(directory, byDirectory[i]!, findings));
+  refuseCopies(directories, logEnds);
   return replicas.filter(({ state, lastIndex }) => state.appliedIndex > 0 || lastIndex > 0);
 }
 
@@ -218,12 +220,16 @@ function findingsOfMirror(settings: GroupRows): Finding[] {
 }
 
 function lostRange(groupId: number, { startKey, endKey }: KeyRange, keepsOutdated: boolean): Finding {
-  const bounds = `${startKey.length === 0 ? 'the start' : keyText(startKey)} to ${endKey === null ? 'the end' : keyText(endKey)}`;
-  const text = `keys from ${bounds} may be missing${keepsOutdated ? ' or outdated' : ''}, because a table is damaged`;
+  const text = `${rangeText({ startKey, endKey })} may be missing${keepsOutdated ? ' or outdated' : ''}, because a table is damaged`;
   return finding('key-range', [groupId], text, {
     ...keyMember('startKey', startKey),
     ...(endKey && keyMember('endKey', endKey)),
   });
+}
+
+function rangeText({ startKey, endKey }: KeyRange): string {
+  if (startKey.length === 0) return endKey === null ? 'any key' : `keys before ${keyText(endKey)}`;
+  return `keys from ${keyText(startKey)} ${endKey === null ? 'onwards' : `to ${keyText(endKey)}`}`;
 }
 
 function timeOf(revision: Revision): string {

@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import { keyName, PLAIN } from '../../base/key-id.js';
+import { SILENT_LOGGER } from '../../base/logger.js';
 import { HIGHEST_VERSION, versionOfFormat } from '../../base/versions.js';
 import { readCheckedJson } from '../../encoding/codec/checked-json.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
@@ -7,6 +8,7 @@ import { Keyring } from '../../encoding/codec/keyring.js';
 import type { Disk } from '../../ports/disk.js';
 import type { Random } from '../../ports/random.js';
 import { initialReplicas } from '../../replication/cluster/members/bootstrap.js';
+import { RunsFile, type RunsState } from '../../replication/cluster/members/copies/runs-file.js';
 import { DATA_FORMAT, IDENTITY_FILE, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
 import { readRepairBounds } from '../../replication/groups/recovery/repairs.js';
 import { initialConfiguration } from '../../replication/raft/configuration.js';
@@ -33,6 +35,8 @@ export interface StoppedDirectory {
   readonly keyring: Keyring;
   readonly isEncrypted: boolean;
   readonly version: Version;
+  /** The content of runs.json. Empty if that file is missing or damaged. */
+  readonly history: RunsState;
 }
 
 /** Reads the identity and the manifest. Rejects with `corruption` if either is damaged, or with `configuration`. */
@@ -50,7 +54,8 @@ export async function openDirectory(
       throw refusal(path, `is encrypted; pass key ${missing.join(' and key ')} with --key-file or --key-command`);
     const keyring = new Keyring({ ...keys, incarnation: identity.incarnation });
     const version = await readVersion(disk, path, new ManifestKeys(keyring.keys, random));
-    return { disk, path, identity, keyring, isEncrypted: needed.length > 0, version };
+    const history = new RunsFile(disk, path, SILENT_LOGGER, []).state;
+    return { disk, path, identity, keyring, isEncrypted: needed.length > 0, version, history };
   } catch (cause) {
     if (!isDamage(cause)) throw cause;
     const problem = `${path} cannot be salvaged without its identity and manifest (${cause.message})`;
@@ -74,7 +79,7 @@ function refusal(path: string, problem: string): CairnError {
   return new CairnError('configuration', `${path} ${problem}`);
 }
 
-/** Verifies all tables, and returns the directory's replicas without their entries. */
+/** Verifies all tables, and returns the directory's replicas without their entries. Returns the position at which the log ends. */
 export function readTables(
   { disk, path, identity, keyring, version }: StoppedDirectory,
   findings: Finding[],
@@ -106,7 +111,7 @@ export function readLog(
   { disk, path, identity, keyring }: StoppedDirectory,
   replicas: readonly Replica[],
   findings: Finding[],
-): void {
+): number {
   const byId = new Map(replicas.map((replica) => [replica.state.replicaId, replica]));
   const sink: LogScanSink = {
     entry: (replicaId, entry) => byId.get(replicaId)?.addEntry(entry),
@@ -121,7 +126,7 @@ export function readLog(
     },
   };
   const log = { disk: disk.blocking, directory: logDirectory(path), logId: Buffer.from(identity.logId, 'hex') };
-  new LogScan({ ...log, keyring, hasSummaries: !isOfFormat1(identity) }, sink).run(
+  const logEnd = new LogScan({ ...log, keyring, hasSummaries: !isOfFormat1(identity) }, sink).run(
     logFiles(disk.blocking, path, 'segment'),
   );
 
@@ -136,6 +141,7 @@ export function readLog(
       repairs === null || (repairs.get(state.groupId)?.repairIndex ?? 0) > Math.max(lastIndex, state.appliedIndex);
     replica.mayLackEnd ||= isRepairing || (lacksStart && lastIndex === 0);
   }
+  return logEnd;
 }
 
 /** Returns null if it is unknown which replicas had lost entries before the last start. */

@@ -10,6 +10,7 @@ import { segmentPath } from './file-names.js';
 import * as format from './format.js';
 import { recordItems, segmentCipher } from './record-cipher.js';
 import { readContents } from './record-contents.js';
+import { endPosition } from './start.js';
 
 export interface LogScanSink {
   /** `entry.data` is a view of the whole segment. */
@@ -39,6 +40,7 @@ export class LogScan {
   #recordCount = Number.NaN;
   /** True from damage until the sink has heard which replicas it affects. */
   #isAfterDamage = false;
+  #position = 0;
 
   constructor(options: LogScanOptions, sink: LogScanSink) {
     this.#options = options;
@@ -46,8 +48,8 @@ export class LogScan {
     this.#seed = format.checksumSeed(options.logId);
   }
 
-  /** `segments` has the numbers in the directory, ascending. */
-  run(segments: readonly number[]): void {
+  /** `segments` has the numbers in the directory, ascending. Returns the position behind the last valid record. */
+  run(segments: readonly number[]): number {
     const { directory } = this.#options;
     if (segments.length === 0) this.#damaged(directory, 'all log segments are missing');
     for (const [i, number] of segments.entries()) {
@@ -57,6 +59,7 @@ export class LogScan {
         this.#damaged(segmentPath(directory, number + 1), 'the file is missing');
     }
     if (this.#isAfterDamage) this.#sink.lost(null);
+    return this.#position;
   }
 
   #previousEnd(number: number): number | null {
@@ -81,6 +84,7 @@ export class LogScan {
       if (at > end) this.#damaged(path, `bytes ${end} to ${at} are invalid`);
       this.#takeRecord(path, bytes, at, header?.keyId ?? this.#keyOfRecord(bytes, at));
       end = endOfRecord(bytes, at);
+      this.#position = endPosition({ number, end });
     }
     if (end < durableEnd) return this.#damaged(path, `bytes ${end} to ${durableEnd} are invalid`);
     if (statedEnd !== null) return;

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { askTransaction } from '../../../sim/cluster/client-transaction.js';
+import { CopiedHost } from '../../../sim/cluster/faults/copied-volumes.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { salvageDisks, stoppedCopy } from '../../../sim/cluster/salvaging.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import type { SimDisk } from '../../../sim/ports/sim-disk.js';
 import { Prng } from '../../../sim/prng.js';
-import { remove } from '../../../sim/writing.js';
+import { put as putValue, remove } from '../../../sim/writing.js';
 import { readFileSync } from '../../../src/ports/file-io.js';
 import { randomHex } from '../../../src/ports/random.js';
 
@@ -110,6 +111,52 @@ test('the newest replica wins in any order, and a lagging replica alone is a dou
 test('directories of two clusters with the same members are refused', async (t) => {
   const [first, second] = [await clusterOf(t, 3), await clusterOf(t, 3, { seed: 2 })];
   await assert.rejects(salvage([first.copy(), second.copy(second.hosts[1])]), /belong to different clusters/);
+});
+
+for (const [nodes, original, reason] of [
+  [3, 'keeps running', /new addresses|latest writes/],
+  [3, 'stays stopped', /new addresses/],
+  [3, 'restarts', /new addresses|started separately/],
+  [1, 'keeps running', /without the latest writes/],
+  [1, 'restarts', /started separately/],
+] as const) {
+  test(`rule copies-never-mix: a staging copy is not salvaged with an original of ${nodes} that ${original}`, async (t) => {
+    const { staged, hosts, put, copy, expected } = await clusterOf(t, nodes);
+    const { cluster, scheduler } = staged;
+    const prng = new Prng(3);
+    await put(['a']);
+    const neverStarted = copy();
+    if (original !== 'keeps running') for (const host of hosts) cluster.kill(host, 'exit');
+    const copies = hosts.map((host) => new CopiedHost(cluster, host, prng, `copy-${host.name}`));
+    if (original === 'restarts') await staged.run(Promise.all(hosts.map((host) => cluster.start(host))));
+    for (const each of copies) each.start(nodes === 1 ? {} : { discover: copies.map(({ address }) => address) });
+    await staged.until(
+      'the copies serve',
+      () => copies.every(({ node }) => node?.localService.leaderlessPartitions() === 0),
+      6000,
+    );
+    await scheduler.runFor(500);
+    await staged.run(putValue(copies[0]!.node!.service, 'a', '"staging"'));
+    if (original !== 'stays stopped') await put(['b']);
+
+    const staging = copies.map(({ disk }) => stoppedCopy(disk, prng));
+    for (const disk of staging) {
+      await assert.rejects(salvage([copy(), disk]), reason);
+      await assert.rejects(salvage([disk, copy()]), /different copies of a cluster/);
+    }
+    assert.deepEqual((await salvage(staging)).state, { a: 'staging' });
+    assert.deepEqual((await salvage([neverStarted, ...hosts.map(copy)])).state, expected);
+  });
+}
+
+test('a single node with a damaged log names a backup and the salvage when it fails to start', async (t) => {
+  const { staged, hosts, put, expected } = await clusterOf(t, 1);
+  await put(['a', 'b', 'c']);
+  const damaged = new CopiedHost(staged.cluster, hosts[0]!, new Prng(3), 'damaged');
+  flip(damaged.disk, '.log', expected['a']!);
+  damaged.start({});
+  await staged.until('the start has failed', () => damaged.failure !== null, 5000);
+  assert.match(String(damaged.failure), /No other node has this data, so restore a backup.*cairn salvage --data-dir/);
 });
 
 test('rule salvage-reports-every-loss: a hole in a table', async (t) => {

@@ -117,7 +117,11 @@ export class Integrity {
   #damagedReplicas(): DamagedReplicaJson[] {
     const { host, features, others } = this.#options;
     const inState = (groups: readonly Group[], state: DamagedReplicaJson['state']): DamagedReplicaJson[] =>
-      groups.map((group) => ({ partition: group === host.meta ? null : group.partition, state }));
+      groups.map((group) => ({
+        partition: group === host.meta ? null : group.partition,
+        state,
+        isOnlyReplica: group.raft.configuration.members.length === 1,
+      }));
     const needsUpgrade = !features.has('table-repair') && others().length > 0;
     const { repairing, unrepairable } = host.tableRepairs;
     return [...inState(repairing, 'repairing'), ...inState(unrepairable, needsUpgrade ? 'needs_upgrade' : 'waiting')];

@@ -56,7 +56,10 @@ test('node verify finds a flipped bit on another node, which then repairs itself
 test('a single node reports damage that it cannot repair, also after a restart', async (t) => {
   const cluster = await startWithTables(t, ['n1']);
   flipBit(cluster.directory('n1'));
-  assert.match((await cairn(cluster, 'node verify')).err, /no intact replica.*cairn salvage/);
+  assert.match(
+    (await cairn(cluster, 'node verify')).err,
+    /no intact replica to copy from\. Restore a backup.*cairn salvage/,
+  );
   await cluster.stopNode('n1', 'SIGTERM');
   await cluster.startNode('n1');
   await until('the damage is shown', async () =>

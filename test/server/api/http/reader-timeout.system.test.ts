@@ -24,7 +24,10 @@ async function stalledResponses(t: TestContext, server: TestedServer, clock: Nod
   for (const key of KEYS) await put(fixture.service, key, VALUE);
   const stream = { path: '/api/v1/kv/range?prefix=k', headers: { Accept: 'application/x-ndjson' } };
   const batch = { method: 'POST', path: '/api/v1/kv/batch/get' };
-  const responses = [await ask(await server.connect(fixture.port), stream), await ask(await server.connect(fixture.port), batch, JSON.stringify({ keys: KEYS }))];
+  const responses = [
+    await ask(await server.connect(fixture.port), stream),
+    await ask(await server.connect(fixture.port), batch, JSON.stringify({ keys: KEYS })),
+  ];
   return { fixture, responses };
 }
 

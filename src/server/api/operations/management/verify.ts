@@ -10,6 +10,7 @@ const damagedReplica = object({
     enum: ['repairing', 'waiting', 'needs_upgrade'],
     description: 'waiting: no intact replica is available; needs_upgrade: the cluster version is below 15',
   },
+  isOnlyReplica: { type: 'boolean', description: 'no other node has a replica to repair from' },
 });
 const verification = object({
   state: { enum: ['running', 'finished'] },
