@@ -66,6 +66,9 @@ export class Channel {
   usable = true;
   /** The number of bytes received, without the responses to pings. */
   receivedBytes = 0;
+  /** When the last part of any watch arrived, by the monotonic clock. */
+  lastWatchPartMs = -Infinity;
+  readonly #clock: ChannelOptions['clock'];
   readonly #stream: Connection;
   readonly #splitter: FrameSplitter;
   readonly #calls = new Map<number, Call>();
@@ -89,6 +92,7 @@ export class Channel {
       ping: () => this.#ping(),
       giveUp: () => this.destroy(new Error(`${endpoint} has not answered a ping for ${options.silenceMs} ms`)),
     });
+    this.#clock = options.clock;
     this.#stream = stream;
     this.#splitter = splitter;
     this.endpoint = endpoint;
@@ -255,6 +259,7 @@ export class Channel {
     const kind = reader.read(bytes, start, end);
     if (kind === 'other') {
       const response = decodeResponse(bytes, start, end);
+      if (response.watch) this.lastWatchPartMs = this.#clock.monotonicMs();
       if (response.ping) this.receivedBytes -= FRAME_HEADER_BYTES + end - start;
       if (response.id === CONNECTION_ID) this.#connectionError(errorFromWire(response.error ?? {}));
       else {

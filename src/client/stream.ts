@@ -5,6 +5,9 @@ import type { Call, Channel } from './channel.js';
 import { type ClientError, DeadlineError, unavailable, clientError } from './errors.js';
 import type { CallLimits } from './unary-call.js';
 
+/** How long the part of a watch may be delayed by the parts of other watches. */
+const MAX_BACKLOG_MS = 30_000;
+
 /**
  * Limits the time for one page with all its retries, and ends the wait when the signal aborts. The
  * time that the reader takes does not count.
@@ -17,6 +20,8 @@ export class PageLimit {
   readonly #clock: Clock;
   /** When the wait for this page began. */
   startedMs = 0;
+  /** If set, the time counts from the last part that any watch has received on this channel. */
+  sharedChannel: Channel | null = null;
 
   constructor(limits: CallLimits, clock: Clock) {
     this.#limits = limits;
@@ -37,8 +42,13 @@ export class PageLimit {
     let timer: Timer | undefined;
     let stopListening: (() => void) | undefined;
     const end = new Promise<never>((_, reject) => {
-      const leftMs = this.startedMs + this.#limits.deadlineMs - this.#clock.monotonicMs();
-      timer = this.#clock.setTimer(leftMs, () => reject(this.#late()));
+      const waitUntil = (endMs: number): void => {
+        const leftMs = Math.max(0, endMs - this.#clock.monotonicMs());
+        timer = this.#clock.setTimer(leftMs, () =>
+          this.#endMs > endMs ? waitUntil(this.#endMs) : reject(this.#late()),
+        );
+      };
+      waitUntil(this.#endMs);
       if (signal) stopListening = onAbort(signal, () => reject(signal.reason as Error));
     });
     try {
@@ -47,6 +57,11 @@ export class PageLimit {
       timer?.cancel();
       stopListening?.();
     }
+  }
+
+  get #endMs(): number {
+    const heardMs = Math.min(this.sharedChannel?.lastWatchPartMs ?? -Infinity, this.startedMs + MAX_BACKLOG_MS);
+    return Math.max(this.startedMs, heardMs) + this.#limits.deadlineMs;
   }
 
   #late(): ClientError {
@@ -67,6 +82,8 @@ export interface PagedRequest<Page> {
 
 /** A paged request on one channel. It queues the responses as pages. */
 export class PageStream<Page> implements Call {
+  /** Gets a page for which the reader is waiting. If it returns true, the page is dropped and the reader sleeps on. */
+  absorb: ((page: Page) => boolean) | null = null;
   readonly #request: PagedRequest<Page>;
   readonly #pages: Page[] = [];
   #channel: Channel | null = null;
@@ -91,6 +108,7 @@ export class PageStream<Page> implements Call {
 
   answered(response: ResponseFields): void {
     const page = this.#request.pageOf(response);
+    if (page && this.#wake !== null && this.#pages.length === 0 && this.absorb?.(page) === true) return;
     if (page) this.#pages.push(page);
     if (response.error) this.#error = clientError(errorFromWire(response.error));
     if (response.error || (page && this.#request.isLast(page))) this.#release();
@@ -110,6 +128,7 @@ export class PageStream<Page> implements Call {
       if (this.#ended) throw this.#error;
       await limit.waitFor(new Promise<void>((resolve) => (this.#wake = resolve)));
     }
+    this.#wake = null;
     return this.#pages.shift()!;
   }
 

@@ -139,6 +139,14 @@ async function* watchParts(
       if (request.filter !== null) requireQueries(channel);
       received.left?.throwIfAborted();
       const { left } = pool.cluster;
+      // Waking the reader for every heartbeat would be most of the cost of thousands of idle watches.
+      const absorbHeartbeat = (part: Part): boolean => {
+        if (part.events?.length || typeof part.timeline === 'string' || left.aborted) return false;
+        since = Math.max(since, part.revision ?? 0);
+        stream.consumed(PARTS_AHEAD / 2);
+        limit.startAgain();
+        return true;
+      };
       stream.start(channel);
       for (let timeline = ''; ;) {
         limits.signal?.throwIfAborted();
@@ -155,6 +163,9 @@ async function* watchParts(
         failures = 0;
         since = Math.max(since, part.revision ?? 0);
         if (stateFrom !== null) stateFrom = stateBehind(part, stateFrom);
+        if (stateFrom === null && !request.progress) stream.absorb = absorbHeartbeat;
+        // A node that serves other watches is busy, not silent. Resuming this watch would only add to its load.
+        limit.sharedChannel = channel;
         yield part;
         stream.consumed(PARTS_AHEAD / 2);
         limit.startAgain();
@@ -169,6 +180,7 @@ async function* watchParts(
       limit.lastError = error;
       await unlessAborted(pool.pause(++failures, retryAfterMs(error)), limits.signal);
     } finally {
+      limit.sharedChannel = null;
       stream.stop();
     }
   }
