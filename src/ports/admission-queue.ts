@@ -74,11 +74,14 @@ export class AdmissionQueue implements QueueStats {
     return this.#permits.tryAcquire();
   }
 
-  /** Resolves when the request has a permit. */
+  /** Resolves when the request has a permit. Throws at once if the request cannot enter the queue. */
   wait(request: QueuedRequest): Promise<void> {
-    return new Promise((resolve, reject) =>
-      this.enqueue(request, (refusal) => (refusal === null ? resolve() : reject(refusal))),
-    );
+    let done!: (refusal: CairnError | null) => void;
+    const admitted = new Promise<void>((resolve, reject) => {
+      done = (refusal) => (refusal === null ? resolve() : reject(refusal));
+    });
+    this.enqueue(request, done);
+    return admitted;
   }
 
   /** Calls `done` once, with null if the request has a permit. Throws instead if the request cannot enter the queue. */

@@ -49,12 +49,16 @@ export class Queries {
   async run(request: AnyRequest, client: QueryOptions): Promise<Uint8Array> {
     if (this.#isClosed) throw shuttingDown();
     const run = new QueryRun(this.#options, request, client);
-    const waitedMs = this.queue.tryAcquire() ? 0 : await this.#waitForPermit(request, client);
+    const admitted = this.queue.tryAcquire() ? null : this.#waitForPermit(request, client);
+    const answer = run.answer(admitted);
+    // A query that fails while it waits reports the error after its wait, so that the permit is released below.
+    if (admitted !== null) answer.catch(() => undefined);
+    const waitedMs = admitted === null ? 0 : await admitted;
     const timer = this.#options.clock.setTimer(request.timeoutMs - waitedMs, () => void run.timeOut());
     this.stats.running = this.#running.add(run).size;
     try {
-      if (this.#isClosed) throw shuttingDown();
-      return await run.answer();
+      if (this.#isClosed) run.end(shuttingDown());
+      return await answer;
     } finally {
       timer.cancel();
       this.#running.delete(run);
@@ -63,13 +67,13 @@ export class Queries {
     }
   }
 
-  /** Resolves with the part of the query's timeout that the wait has used. */
-  async #waitForPermit(request: AnyRequest, { user, caller }: QueryOptions): Promise<number> {
+  /** Resolves with the part of the query's timeout that the wait has used. Throws if the queue is full. */
+  #waitForPermit(request: AnyRequest, { user, caller }: QueryOptions): Promise<number> {
     const { clock } = this.#options;
     const arrivedMs = clock.monotonicMs();
     const maxWaitMs = request.timeoutMs * WAIT_SHARE;
-    await this.queue.wait({ bytes: JSON.stringify(request).length, maxWaitMs, user, caller });
-    return Math.min(maxWaitMs, clock.monotonicMs() - arrivedMs);
+    const admitted = this.queue.wait({ bytes: JSON.stringify(request).length, maxWaitMs, user, caller });
+    return admitted.then(() => Math.min(maxWaitMs, clock.monotonicMs() - arrivedMs));
   }
 
   /**

@@ -65,12 +65,16 @@ export class QueryRun implements PageReader {
     this.#partitions = only < 0 ? options.allPartitions : [only];
   }
 
-  /** The JSON of the answer. */
-  answer(): Promise<Uint8Array> {
+  /**
+   * The JSON of the answer. A queued query reads nothing until it is `admitted`, but gets its read timestamp meanwhile.
+   * A whole burst thus shares a few round trips to the leaders.
+   */
+  answer(admitted: Promise<unknown> | null): Promise<Uint8Array> {
     const at = this.#cursor?.revision ?? this.#request.at ?? this.#client.readTimestamp ?? 0;
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       readAt(this.#options, at, this.#partitions, async (timestamp) => {
+        if (admitted !== null) await admitted;
         const answer = (await this.#answerPointQuery(timestamp)) ?? (await this.#answerAt(timestamp));
         timestamp.release();
         return answer;

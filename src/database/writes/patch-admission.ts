@@ -11,16 +11,13 @@ const MAX_WAITING_BYTES = 64 << 20;
  */
 export class PatchAdmission {
   readonly #clock: SchedulerClock;
-  /** When the oldest patch has waited this long, more patches arrive than the node can evaluate. */
-  readonly #maxWaitMs: number;
   readonly #scheduler: SliceScheduler;
   /** When each waiting patch arrived, oldest first. */
   readonly #arrivalsMs = new Fifo<number>();
   #waitingBytes = 0;
   #startedMs = 0;
 
-  constructor(clock: SchedulerClock, maxWaitMs: number) {
-    this.#maxWaitMs = maxWaitMs;
+  constructor(clock: SchedulerClock) {
     this.#clock = clock;
     this.#scheduler = new SliceScheduler(clock, { budgetMs: SLICE_MS, accounting: 'charged' });
   }
@@ -30,12 +27,12 @@ export class PatchAdmission {
     return !this.#scheduler.isOver && this.#arrivalsMs.length === 0;
   }
 
-  /** See `SliceScheduler.wait`. Throws `overloaded` while too many patches wait. */
-  wait(bytes: number): Promise<void> {
+  /** See `SliceScheduler.wait`. Throws `overloaded` if the queue is full, or its head has waited for `maxWaitMs`. */
+  wait(bytes: number, maxWaitMs: number): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const waitedMs = Math.round(nowMs - (this.#arrivalsMs.peek() ?? nowMs));
-    if (waitedMs >= this.#maxWaitMs || this.#waitingBytes >= MAX_WAITING_BYTES) {
-      const expected = `the queue of patches is full (its limits are ${this.#maxWaitMs} ms and ${MAX_WAITING_BYTES} bytes)`;
+    if (waitedMs >= maxWaitMs || this.#waitingBytes >= MAX_WAITING_BYTES) {
+      const expected = `the queue of patches is full (its limits are ${Math.round(maxWaitMs)} ms and ${MAX_WAITING_BYTES} bytes)`;
       throw new CairnError(
         'overloaded',
         `${expected}: the wait is ${waitedMs} ms, with ${this.#waitingBytes} bytes queued; retry`,

@@ -82,7 +82,7 @@ export class Writer {
     this.#engine = engine;
     this.#clock = clock;
     this.#state = new EvaluationState(engine, validator, host);
-    this.#patches = new PatchAdmission(clock, locks.maxWaitMs * WAIT_SHARE);
+    this.#patches = new PatchAdmission(clock);
     this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs);
     this.#locks = locks;
     this.#validator = validator;
@@ -224,6 +224,11 @@ export class Writer {
     return answer === null || answer === 'needs-fetch' ? answer : revision;
   }
 
+  /** A coordinator repeats a prepare step that takes too long, so a longer queue would fill with abandoned steps. */
+  #maxQueuedMs(work: Work): number {
+    return work.kind === 'step' && work.locksKeys ? work.maxWaitMs : this.#locks.maxWaitMs * WAIT_SHARE;
+  }
+
   #evaluate(group: Group, work: Work, revision: Revision, rows: RowWriter): Outcome | NeedsFetch {
     const state = this.#state;
     const { limits } = this;
@@ -261,7 +266,8 @@ export class Writer {
           // After a wait the keys have other values, so the last evaluation is of no use.
           if (keys.length > 0 && latches!.acquired !== null) await latches!.acquired;
           else if (fetches > 0) await this.#fetch(group, work, fetched);
-          if (spec.isLong && !this.#patches.hasTime) await this.#patches.wait(spec.bytes(work));
+          if (spec.isLong && !this.#patches.hasTime)
+            await this.#patches.wait(spec.bytes(work), this.#maxQueuedMs(work));
         } catch (error) {
           // A repair or a compaction may have replaced the damaged table during the read.
           const mayBeReadable = isCorruption(error) && !group.raft.isDamaged && !isRetry;

@@ -35,6 +35,7 @@ export async function busyMain(parameters: readonly string[], out: Say): Promise
     return 2;
   }
   const directory = mkdtempSync(join(tmpdir(), 'cairn-busy-'));
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
   const cluster = await BusyCluster.start(directory, { ...options, partitions: 64, requestTimeout: '10s' });
   let failed = 0;
   try {
@@ -47,7 +48,6 @@ export async function busyMain(parameters: readonly string[], out: Say): Promise
     }
   } finally {
     await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
   }
   out(`${loadAverage()}\n${failed} requests failed\n`);
   return failed === 0 ? 0 : 1;

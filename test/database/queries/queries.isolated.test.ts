@@ -132,6 +132,19 @@ test('a node runs 64 queries at a time and queues the others, also if the pool h
   assert.equal((await world.run(query(service, ORDERS))).items.length, 30);
 });
 
+test('a queued query gets its read timestamp while it waits, and one that fails returns its permit', async () => {
+  const world = await nodeWith(1, { tuning: TINY });
+  const { service, queries } = world.nodes[0]!;
+  for (let i = 0; i < MAX_RUNNING_QUERIES; i++) assert.ok(queries.queue.tryAcquire());
+  const failing = assert.rejects(query(service, { ...ORDERS, at: 2 ** 52 }), { code: 'invalid_request' });
+  const queued = query(service, ORDERS);
+  await world.fill([['other', '1']]);
+  await world.fill([[orderKey(7), '{}']]);
+  queries.queue.release();
+  await world.run(failing);
+  assert.equal((await world.run(queued)).items.length, 1);
+});
+
 test('a queued query is rejected as overloaded within its timeout, and at once when the node stops', async () => {
   const world = await nodeWith(1, { tuning: TINY });
   const { service, queries } = world.nodes[0]!;
