@@ -78,6 +78,7 @@ test('what a slow reader gets is its own answer, although the buffer has been us
     address: '',
     audited: null,
     isLast: false,
+    bodyState: 'complete' as const,
   };
   writeAnswer(target, 200, 'text/plain', writer.view());
   writer.reset();
@@ -113,6 +114,7 @@ test('a client that leaves just before the last answer of its connection is coun
     address: '',
     audited: null,
     isLast: true,
+    bodyState: 'complete' as const,
   });
   exchange.answer(200, 'text/plain', 'late');
   leave();
