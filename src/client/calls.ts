@@ -34,7 +34,7 @@ export class Calls {
   readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
   readonly isStrict: boolean;
   readonly consistency: ReadConsistency;
-  /** A watch holds a permit from its attempt to resume until its first part. */
+  /** A watch holds a permit from its attempt to resume after a revision until its first part. */
   readonly resumingWatches = new Semaphore(MAX_RESUMING_WATCHES);
   readonly #names: SessionSlots;
   readonly #underWay = new Set<Promise<unknown>>();

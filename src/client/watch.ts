@@ -129,12 +129,13 @@ async function* watchParts(
     let channel: Channel | null = null;
     let hasPermit = false;
     try {
-      if (hasBegun) {
-        await acquire(resumingWatches, limits.signal);
+      // A new watch without `since` is sent at once, because it would miss the changes during its wait.
+      if (since > 0 || failures > 0) {
+        await acquire(resumingWatches, hasBegun ? null : limit, limits.signal);
         hasPermit = true;
         if (pool.isClosed) throw closedError();
-        limit.startAgain();
       }
+      if (hasBegun) limit.startAgain();
       channel = pool.ready ?? (await limit.waitFor(pool.connect()));
       if (request.filter !== null) requireQueries(channel);
       received.left?.throwIfAborted();
@@ -197,12 +198,12 @@ function stateBehind({ events, live }: Part, from: Uint8Array): Uint8Array | nul
   return live === true ? null : last ? keyBehind(last) : from;
 }
 
-/** Waits for a permit. If the signal aborts, rejects and passes the permit on. */
-async function acquire(permits: Semaphore, signal: AbortSignal | undefined): Promise<void> {
+/** Waits for a permit. If the limit passes or the signal aborts, rejects and passes the permit on. */
+async function acquire(permits: Semaphore, limit: PageLimit | null, signal: AbortSignal | undefined): Promise<void> {
   const acquired = permits.acquire();
   if (acquired === null) return;
   try {
-    await unlessAborted(acquired, signal);
+    await (limit?.waitFor(acquired) ?? unlessAborted(acquired, signal));
   } catch (error) {
     void acquired.then(() => permits.release());
     throw error;
