@@ -111,7 +111,6 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
       !isJson,
     );
   } catch (error) {
-    // This answers before the body is complete. uWebSockets drops the rest of it.
     exchange.fail(error);
   }
 }

@@ -46,7 +46,7 @@ function contextWith(clock: Pick<HttpContextOptions['clock'], 'monotonicMs' | 'd
   return new HttpContext({
     service: new MemoryService(),
     metrics: new Metrics(),
-    clock: { ...clock, wallMs: () => 0, setTimer: () => assert.fail('expected no timer') },
+    clock: { ...clock, wallMs: () => 0, setTimer: () => ({ cancel() {} }) },
     random: { uint32: () => 1 },
     logger: SILENT_LOGGER,
     host: '127.0.0.1',

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RateLimit, RateLimits } from '../../../../src/database/access/rate-limits.js';
+import { NodeClock } from '../../../../src/platform/node-clock.js';
 import { peopledAccess } from '../../../database/access/memory-access.js';
 import { ManualClock } from '../binary/harness.js';
 import { problemOf, rawExchange, startFixture } from './http-fixture.js';
@@ -27,6 +28,8 @@ test('whoever sends too much gets 429 with the headers that say when to come aga
 
 test('a refusal comes before the body, and nothing is written', async (t) => {
   const clock = new ManualClock();
+  // The wait for the body ends in real time, while the rate limit sees no time pass.
+  clock.setTimer = (delayMs, callback) => new NodeClock().setTimer(delayMs, callback);
   const api = await startFixture(t, { clock, rateLimits: new RateLimits(RateLimit.parse('1/s')) });
   for (let i = 0; i < 10; i++) await api.put(`a${i}`, i);
   const head = 'PUT /api/v1/kv/late HTTP/1.1\r\nHost: localhost\r\nContent-Length: 11\r\n\r\n';
