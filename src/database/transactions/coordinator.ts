@@ -232,8 +232,10 @@ export class Coordinator {
         const before = await this.#answerOf(group, txn, txn.retry, null);
         if (before !== NOT_ANSWERED) return before;
       }
-      if (outcome.code !== 'key_locked') return outcome;
-      const pauseMs = 1 + (random.uint32() / 2 ** 32) * (longestMs - 1);
+      // If a partition's queue was too long, the transaction waits here, where it holds no locks.
+      const queuedMs = Number(outcome.extra?.['queuedMs'] ?? 0);
+      if (outcome.code !== 'key_locked' && queuedMs === 0) return outcome;
+      const pauseMs = 1 + (random.uint32() / 2 ** 32) * (Math.max(longestMs, queuedMs) - 1);
       if (clock.monotonicMs() + pauseMs >= deadlineMs) return outcome;
       await sleep(clock, pauseMs);
     }

@@ -36,6 +36,7 @@ export class PatchAdmission {
       throw new CairnError(
         'overloaded',
         `${expected}: the wait is ${waitedMs} ms, with ${this.#waitingBytes} bytes queued; retry`,
+        { extra: { queuedMs: waitedMs } },
       );
     }
     this.#arrivalsMs.push(nowMs);
