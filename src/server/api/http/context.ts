@@ -75,6 +75,8 @@ export class HttpContext {
   draining = false;
   /** The bytes of answers that wait for slow clients. */
   unreadBytes = 0;
+  /** The streams that may wait for their clients beyond the server's timeout. */
+  readonly slowStreams = new Set<object>();
   #inFlight = 0;
   #idleCallbacks: (() => void)[] = [];
   readonly #jsonHeads: string[] = [];

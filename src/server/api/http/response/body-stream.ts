@@ -17,6 +17,8 @@ import { ReaderTimeout } from './reader-timeout.js';
  * adds.
  */
 const PIECE_BYTES = MAX_CORKED_BYTES - 256;
+/** A stream with a full socket holds several megabytes. Further streams get only the server's short timeout. */
+const MAX_SLOW_STREAMS = 128;
 const NO_BYTES = new Uint8Array(0);
 /** Thousands of idle watches send a progress event each second. They share this promise. */
 const SENT = Promise.resolve();
@@ -56,7 +58,7 @@ export class BodyStream {
     this.#exchange = exchange;
     this.#options = options;
     exchange.onAborted = () => {
-      this.#timeout?.cancel();
+      this.#stopWaiting();
       options.onAborted?.();
       this.#settle();
     };
@@ -87,7 +89,7 @@ export class BodyStream {
     this.#endsWithSingleByte = this.#timeout !== null || bytes.length > PIECE_BYTES;
     await this.send(bytes);
     if (this.#isBlocked && this.#exchange.isOpen) await new Promise<void>((resolve) => (this.#onSent = resolve));
-    this.#timeout?.cancel();
+    this.#stopWaiting();
     const { isOpen, response } = this.#exchange;
     if (!isOpen) return;
     this.#exchange.streamed(200);
@@ -133,11 +135,23 @@ export class BodyStream {
     const isLast = rest.length <= maxBytes;
     this.#rest = isLast ? NO_BYTES : rest.subarray(maxBytes);
     this.#isBlocked = !response.write(isLast ? rest : rest.subarray(0, maxBytes));
-    if (this.#isBlocked || !isLast) this.#timeout ??= new ReaderTimeout(context.clock, response, this.#isOpen);
+    if (this.#isBlocked || !isLast) this.#timeout ??= new ReaderTimeout(context.clock, response, () => this.#mayWait());
     this.#timeout?.progressed(this.#isBlocked);
   };
 
-  readonly #isOpen = (): boolean => this.#exchange.isOpen;
+  #mayWait(): boolean {
+    const { context, isOpen } = this.#exchange;
+    context.slowStreams.delete(this);
+    if (!isOpen || !this.#isBlocked) return isOpen;
+    if (context.slowStreams.size >= MAX_SLOW_STREAMS) return false;
+    context.slowStreams.add(this);
+    return true;
+  }
+
+  #stopWaiting(): void {
+    this.#timeout?.cancel();
+    this.#exchange.context.slowStreams.delete(this);
+  }
 
   #settle(): void {
     const onSent = this.#onSent;
