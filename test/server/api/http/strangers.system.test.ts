@@ -51,7 +51,7 @@ test('an administrator may make every call, and a user without roles none that h
   }
   // Of all calls, these are about what every user may see.
   const forAll =
-    /\/auth(?:\/can-i|\/cookie|\/tokens)?$|\/mirror$|\/schemas|^(?:GET|HEAD) \/api\/v1\/indexes|^HEAD \/api\/v1\/watch/;
+    /\/auth(?:\/can-i|\/cookie|\/tokens)?$|\/mirror$|\/history-window$|\/schemas|^(?:GET|HEAD) \/api\/v1\/indexes|^HEAD \/api\/v1\/watch/;
   for (const call of guarded) {
     if (forAll.test(call.name)) continue;
     const { status, detail } = await send(call, bearing(ann));
