@@ -138,7 +138,8 @@ export class FilteredWriteStep {
     const allowedKeys = allowance && !isDry ? allowance.limit.keysPerSecond : Infinity;
     const patchCopies = change.kind === 'patch' ? Math.floor(MAX_PAGE_BYTES / change.patch.length) : Infinity;
     const limit = Math.min(query.limit, allowedKeys, patchCopies);
-    return parseMatchPage(await service.query({ ...query, limit }, { caller, keyOrder: { afterKey } }));
+    const json = await service.query({ ...query, limit }, { caller, keyOrder: { afterKey } });
+    return parseMatchPage(json, this.#mergePatch);
   }
 
   async #advance(
@@ -206,8 +207,7 @@ export class FilteredWriteStep {
     const key = hashKey(first.key, this.#context.service.partitionCount);
     let match: Match | null = first;
     for (let attempt = 1; match !== null && match.revision <= (unchangedSince ?? Infinity); attempt++) {
-      const conflict = this.#mergePatch?.typeConflict(match.text, match.value);
-      if (conflict) throw conflict;
+      if (match.typeConflict !== undefined) throw new CairnError('patch_failed', match.typeConflict);
       if (isDry) return 'counted';
       if (attempt > MAX_ATTEMPTS) {
         throw new CairnError('precondition_failed', `other clients changed the key during ${MAX_ATTEMPTS} attempts`);
@@ -240,7 +240,8 @@ export class FilteredWriteStep {
     const version = await this.#context.service.get(key, { at: 0 });
     if (version === null || version.contentType !== '') return null;
     if (!this.#matcher.matches(version.value, 0, version.value.length)) return null;
-    return { key: Buffer.from(key.bytes), revision: version.revision, text: new JsonText(version.value), value: 0 };
+    const typeConflict = this.#mergePatch?.typeConflict(new JsonText(version.value), 0)?.message;
+    return { key: Buffer.from(key.bytes), revision: version.revision, typeConflict };
   }
 
   /** A JSON patch may append to an array. With `unchangedSince`, a retry skips the patched keys. */

@@ -1,0 +1,14 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseMatchPage } from '../../../src/database/service/match-page.js';
+import { MergePatch } from '../../../src/encoding/json/merge-patch.js';
+
+test('a page of matches keeps the type conflicts, but not the values', () => {
+  const large = 'x'.repeat(10_000);
+  const items = [{ large }, [large]].map((value, i) => ({ key: `k${i}`, revision: 5, value }));
+  const json = Buffer.from(JSON.stringify({ items, revision: 7 }));
+  const { matches } = parseMatchPage(json, new MergePatch(Buffer.from('{"note":null}')));
+  assert.equal(matches[0]!.typeConflict, undefined);
+  assert.match(matches[1]!.typeConflict!, /the value is not an object/);
+  assert.ok(JSON.stringify(matches).length < large.length);
+});
