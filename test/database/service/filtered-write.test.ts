@@ -117,6 +117,9 @@ test("MongoDB's spellings of positions and updates are rejected, because they wo
   for (const path of [...wildcards, 'a.*', 'a.*.b', 'a.$.b', 'a.$[].b', 'a.-1']) {
     assert.throws(parse({ filter: { [path]: { $ne: 5 } } }), /not the elements of an array/, path);
     assert.throws(parse({ ...APPEND, filter: { b: { $elemMatch: { [path]: null } } } }), /not the elements/, path);
+    assert.throws(parse({ filter: { n: 1, [path]: { $in: [1, null] } } }), /not the elements/, path);
+    // This filter matches only values that have a member of this name.
+    assert.doesNotThrow(parse({ filter: { n: { $ne: 1 }, [path]: { $gt: 5 } } }), path);
   }
   assert.doesNotThrow(parse({ filter: { '$["a[]"]': 1, 'weight [kg]': 1, 'a-1': 1, 'a.$ref': 1 } }));
   assert.throws(parse({ patch: { 'address.city': 'Rome' } }), /dotted path/);

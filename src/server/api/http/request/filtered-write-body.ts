@@ -2,6 +2,7 @@
 
 import type { FilteredWrite, RunPosition } from '../../../../database/service/filtered-write.js';
 import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter/filter.js';
+import type { Path } from '../../../../encoding/json/filter/path.js';
 import { positionWarnings, wildcardWarning } from '../../../../encoding/json/filter/position-warnings.js';
 import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
 import { JsonPatch } from '../../../../encoding/json/json-patch.js';
@@ -31,8 +32,7 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): Filtered
   // JSON.stringify turns {status: undefined} into {}.
   if (kind === 'delete' && isUnconditional(query.filter)) throw filter.wrong('a filter with a condition', DELETE_ALL);
   // {"loc.0":{"$ne":5}} matches every array. A warning, as for a query, would arrive after the writes.
-  const paths = pathsOfFilter(query.filter);
-  const ambiguity = positionWarnings(paths)[0] ?? wildcardWarning(paths);
+  const ambiguity = positionWarnings(pathsOfFilter(query.filter))[0] ?? wildcardWarning(optionalPaths(query.filter));
   if (ambiguity !== null) throw filter.refusal(ambiguity);
   const change = kind === 'patch' ? parsePatch(members) : { kind };
   const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
@@ -67,6 +67,15 @@ function decodePosition(text: string, parameters: string): RunPosition {
     ...position,
     unfinished: { afterKey: afterKey === '' ? null : Buffer.from(afterKey, 'base64url'), digests },
   };
+}
+
+/** The paths whose absence can make a value match. A mistake in any other path only selects fewer keys. */
+function optionalPaths(filter: FilterNode): Path[] {
+  if ('children' in filter) return filter.children.flatMap(optionalPaths);
+  if (filter.op === '$not') return pathsOfFilter(filter.child);
+  if (filter.op === '$elemMatch') return optionalPaths(filter.filter);
+  const hasNull = filter.op === '$in' ? filter.operands.includes(null) : 'operand' in filter && filter.operand === null;
+  return hasNull ? [filter.path] : [];
 }
 
 function isUnconditional(filter: FilterNode): boolean {
