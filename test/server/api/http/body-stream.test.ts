@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { BodyStream } from '../../../../src/server/api/http/response/body-stream.js';
+import { BodyStream, MAX_SLOW_STREAMS } from '../../../../src/server/api/http/response/body-stream.js';
 import type { Exchange } from '../../../../src/server/api/http/exchange.js';
 import { MAX_CORKED_BYTES } from '../../../../src/ports/http.js';
 
@@ -17,6 +17,7 @@ class StrictResponse {
   readonly written: Buffer[] = [];
   /** Written, and not taken by the socket. */
   bufferedBytes = 0;
+  timeoutRestarts = 0;
   #roomBytes = 0;
   /** The route's handler runs in a cork. */
   isInHandler = true;
@@ -46,6 +47,12 @@ class StrictResponse {
 
   onWritable(handler: () => boolean): void {
     this.#onWritable = handler;
+  }
+
+  pause(): void {}
+
+  resume(): void {
+    this.timeoutRestarts++;
   }
 
   /** The client reads. That alone sends nothing. */
@@ -79,4 +86,33 @@ test('wherever the socket gets full, little is buffered, and the last bytes leav
     assert.equal(response.bufferedBytes, 0);
     assert.ok(Buffer.concat(response.written).toString().trimEnd() === body.toString());
   }
+});
+
+test("only a limited number of stalled streams outlast the server's timeout", () => {
+  const pending = new Set<() => void>();
+  const setTimer = (_delayMs: number, callback: () => void) => {
+    pending.add(callback);
+    return { cancel: () => pending.delete(callback) };
+  };
+  const runPending = (): void => {
+    for (const callback of Array.from(pending)) if (pending.delete(callback)) callback();
+  };
+  const clock = { setTimer, defer: (callback: () => void) => setTimer(0, callback) };
+  const context = { clock, slowStreams: new Set() };
+  const body = Buffer.alloc(MAX_CORKED_BYTES);
+  const streams = Array.from({ length: MAX_SLOW_STREAMS + 2 }, () => {
+    const response = Object.assign(new StrictResponse(), { isInHandler: false });
+    const exchange = { isOpen: true, response, context } as unknown as Exchange;
+    void new BodyStream(exchange, { begin: () => HEADERS }).send(body);
+    return { response, exchange };
+  });
+  const lastRestarts = (): number[] => streams.slice(-3).map(({ response }) => response.timeoutRestarts);
+  runPending();
+  runPending();
+  assert.deepEqual(lastRestarts(), [1, 0, 0]);
+
+  streams[0]!.exchange.onAborted!();
+  streams[1]!.response.read(Infinity);
+  runPending();
+  assert.deepEqual(lastRestarts(), [2, 1, 1]);
 });

@@ -18,7 +18,7 @@ import { ReaderTimeout } from './reader-timeout.js';
  */
 const PIECE_BYTES = MAX_CORKED_BYTES - 256;
 /** A stream with a full socket holds several megabytes. Further streams get only the server's short timeout. */
-const MAX_SLOW_STREAMS = 128;
+export const MAX_SLOW_STREAMS = 128;
 const NO_BYTES = new Uint8Array(0);
 /** Thousands of idle watches send a progress event each second. They share this promise. */
 const SENT = Promise.resolve();
