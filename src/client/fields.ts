@@ -154,7 +154,8 @@ export function wanted<T>(body: T | null | undefined, response: ResponseFields):
   if (body) return body;
   throw new ClientError(
     'protocol_error',
-    `expected an answer of the request's kind, found ${response.body ?? 'another'}`,
+    `the node sent a response of the wrong type (${response.body ?? 'another'}), ` +
+      'so the outcome of the request is unknown',
     'unknown',
   );
 }

@@ -190,5 +190,9 @@ function readString(scanner: JsonScanner): string {
 }
 
 function noPage(what: string): ClientError {
-  return new ClientError('protocol_error', `expected a page of a query in the answer, found ${what}`, 'not_executed');
+  return new ClientError(
+    'protocol_error',
+    `the node's response to the query is invalid: found ${what}`,
+    'not_executed',
+  );
 }

@@ -128,7 +128,9 @@ function txnAnswer(
   const operations = (succeeded ? request.success : request.failure) ?? [];
   const found = results ?? [];
   if (found.length !== operations.length) {
-    const problem = `expected ${operations.length} results of a transaction, found ${found.length}`;
+    const problem =
+      "the node's response is invalid: " +
+      `it has ${found.length} results for a transaction of ${operations.length} operations`;
     throw new ClientError('protocol_error', problem, 'unknown');
   }
   return {

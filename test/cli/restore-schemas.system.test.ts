@@ -64,7 +64,7 @@ test('a restore goes on behind one that has set the schemas, and relaxes none wi
 
 test('a schema that the restore may not change keeps refusing, and a dry run foresees it', async (t) => {
   for (const [today, words, why] of [
-    ['{"required":["name"],"type":"object"}', ['--prefix', 'user:'], /it is not the schema of that time/],
+    ['{"required":["name"],"type":"object"}', ['--prefix', 'user:'], /the schema has changed since that time/],
     [SCHEMA, ['--all', '--no-schemas'], /\(--no-schemas\)/],
   ] as const) {
     const restore = await stage(t, today);

@@ -175,7 +175,7 @@ test('schemas, backups and access in the console', { skip: NO_BROWSER }, async (
     await page.reload();
     await button('Log in').click();
     await button('Go back without logging in').click();
-    await heading('How to turn it on');
+    await heading('How to turn authentication on');
     await button('Log in').click();
     await logIn(ann.user, ann.password);
     await button('Turn it on').click();

@@ -46,7 +46,7 @@ test('a user logs in, sees what the roles allow, and logs out', { skip: NO_BROWS
   for (const name of ['Import keys', 'Export these keys'])
     await page.getByRole('button', { name, disabled: true }).waitFor();
   await page.getByRole('button', { name: 'Live', exact: true }).click();
-  await page.getByText('You may not read all of these keys').waitFor();
+  await page.getByText('You lack the right to read some of these keys').waitFor();
   await names.filter({ hasText: 'orders/' }).click();
   await page.getByRole('status').filter({ hasText: 'Live' }).waitFor();
   await page.getByRole('button', { name: 'Export these keys' }).click();

@@ -301,7 +301,7 @@ test('queries and indexes in the console', { skip: NO_BROWSER }, async (t) => {
     await page.getByRole('textbox', { name: 'User' }).fill('ben');
     await page.getByLabel('Password').fill('horse correct');
     await page.keyboard.press('Enter');
-    await heading('You may not see this');
+    await heading('You lack the right to see this');
     await open({ prefix: 'order:', filter: '{"total":7}' });
     await summary('1 key');
     const refused = page.locator(`[aria-disabled=true][title='ben lacks the right "admin" here']`);

@@ -16,7 +16,7 @@ const MAX_LINE_BYTES = 24 << 20;
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file',
   EISDIR: 'it is a directory, not a file',
-  EACCES: 'this user may not read it',
+  EACCES: 'this user has no permission to read the file',
 };
 
 /** Reads a file, or stdin for `-`, in chunks. Throws a UsageError that names the file. */

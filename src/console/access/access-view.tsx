@@ -40,7 +40,7 @@ export function AccessView(): JSX.Element {
   const List = LISTS[tab];
   const title = enabled ? 'Authentication is on' : `Authentication is off${required ? ' in the cluster' : ''}`;
   const whileOff = required
-    ? 'This node still requires a login. Other nodes may not.'
+    ? 'This node still requires a login. Other nodes might accept requests without one.'
     : 'Anyone who can reach a port may read and change all keys.';
   const text = enabled ? 'Each request needs a user whose roles allow it.' : whileOff;
   return (
@@ -86,7 +86,7 @@ export function AccessView(): JSX.Element {
 
 function Steps({ isInitialized }: { readonly isInitialized: boolean }): JSX.Element {
   return (
-    <Card name="steps" title="How to turn it on">
+    <Card name="steps" title="How to turn authentication on">
       <ol class="steps">
         <li>
           {isInitialized ? (

@@ -27,7 +27,7 @@ const CLUSTER_RIGHTS: readonly (readonly [ClusterRight, string])[] = [
   ['backup', 'start and stop backups, which contain all keys'],
   ['feeds', 'see all feeds, and create feeds of readable keys'],
   ['mirror', 'follow readable keys as an edge'],
-  ['standby', 'copy password hashes as a standby, and fence this cluster'],
+  ['standby', 'copy password hashes as a standby, and demote this cluster in a failover'],
   ['admin', 'users, roles, schemas, nodes, and all of the above'],
 ];
 

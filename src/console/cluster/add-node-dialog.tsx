@@ -50,8 +50,8 @@ export function AddNodeDialog({
           />
         )}
         <p>
-          The node joins automatically, and receives its share of the data without downtime. This page shows how far
-          that is.
+          The node joins automatically, and receives its share of the data without downtime. This page shows the
+          progress.
           {isSecure && ' “cairn cert node” makes its certificate.'}
           {command.includes('KEY_FILE') &&
             ' Replace KEY_FILE with the path of its key file. Without keys, the node stores unencrypted data.'}

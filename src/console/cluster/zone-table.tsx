@@ -109,7 +109,7 @@ function LeaderZoneDialog({ zone, onClose }: LeaderZoneDialogProps): JSX.Element
     >
       <p>
         {zone === null
-          ? 'The leaders spread over all zones again, and follow the writes.'
+          ? 'The leaders spread over all zones again, and move to the nodes that receive the writes.'
           : `The nodes of ${zone} lead all partitions, so a write there takes one round trip to the nearest other zone. While ${zone} is down, the other zones lead.`}
       </p>
       <p>The cluster remains available.</p>

@@ -108,7 +108,7 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
   }
   if (prefix === '' && readable.value !== null) {
     return (
-      <Empty icon="lock" title="You may read only some of the keys">
+      <Empty icon="lock" title="Your roles let you read only some of the keys">
         <p>The tree shows them. An administrator can add more to your roles.</p>
       </Empty>
     );

@@ -211,7 +211,7 @@ export async function restoreKey(key: string, at: number, ifRevision?: number): 
     throw new ApiError(
       0,
       'expired',
-      `It expired at ${clockTime(then.expiresAtMs)}. To restore it without an expiry: ${command}`,
+      `The value expired at ${clockTime(then.expiresAtMs)}. To restore it without an expiry: ${command}`,
     );
   }
   const revision = await writeKey(key, then.text ?? (await readBytes(key, at)), {

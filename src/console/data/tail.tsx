@@ -93,7 +93,7 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
         <Button onClick={() => setRows([])}>Clear</Button>
       </div>
       {state === 'forbidden' ? (
-        <Empty icon="lock" title="You may not read all of these keys">
+        <Empty icon="lock" title="You lack the right to read some of these keys">
           <p>Open a group in the tree to follow its changes.</p>
         </Empty>
       ) : state === 'elsewhere' ? (

@@ -23,7 +23,7 @@ export function StartFields({ form, isFiles, onChange }: StartFieldsProps): JSX.
           value={form.since}
           onInput={(since) => onChange({ since })}
           placeholder="2026-12-26T04:00:00Z"
-          hint="The history of the nodes must reach back to it."
+          hint="The nodes must still have the changes since then (see --history-window)."
         />
       )}
     </>

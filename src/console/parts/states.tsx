@@ -42,7 +42,7 @@ interface FailureProps {
 }
 
 const TITLES: Readonly<Record<string, string>> = {
-  forbidden: 'You may not see this',
+  forbidden: 'You lack the right to see this',
   no_answer: 'No connection',
   no_cookie: 'The login is lost',
   unauthenticated: 'Not logged in',

@@ -212,9 +212,9 @@ export class Access {
     const { pending } = await barrier(clock, [nodeId, ...others()], timeoutMs, async (node, leftMs) => {
       const known = await this.#endpoint.call(node, { kind: 'known' }, leftMs);
       if (known.epoch < epoch)
-        throw new CairnError('not_ready', `node "${node}" has not applied epoch ${epoch} of the access settings yet`);
+        throw new CairnError('not_ready', `node "${node}" has not applied version ${epoch} of the users and roles yet`);
       if (needsConfirmation && known.ageMs === null)
-        throw new CairnError('not_ready', `node "${node}" has not confirmed its copy of the access settings yet`);
+        throw new CairnError('not_ready', `node "${node}" has not confirmed yet that its users and roles are current`);
     });
     return pending;
   }

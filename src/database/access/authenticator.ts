@@ -309,7 +309,10 @@ export class Authenticator implements IdentitySource {
   tokenFor(user: string, tokenId: string, expiresAtMs: number, since?: number): string {
     const keys = this.#keys.at(-1);
     if (keys === undefined)
-      throw new CairnError('unavailable', "this node does not know the cluster's signing keys yet");
+      throw new CairnError(
+        'unavailable',
+        "this node cannot issue a token until it has the cluster's signing keys; retry",
+      );
     return signToken(keys, {
       iss: issuerOf(this.#options.clusterId),
       sub: user,

@@ -27,7 +27,9 @@ export function failureOf(
 ): CairnError | null {
   const current = version?.revision ?? 0;
   if (lastChange > unchangedSince) {
-    const text = `expected no change of the key since revision ${unchangedSince}, found one at ${lastChange}`;
+    const text =
+      `the write was rejected, because the key has changed since revision ${unchangedSince}, ` +
+      `at revision ${lastChange}`;
     return new CairnError('precondition_failed', text, { extra: { currentRevision: current } });
   }
   const holds =

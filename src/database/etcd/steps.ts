@@ -27,7 +27,7 @@ export class EnableStep extends Step {
 
   override refusal(group: Group): CairnError | null {
     const isLocked = this.#locks.lockedKeys(group).some((key) => etcdKindOf(key) !== null);
-    return isLocked ? new CairnError('not_ready', 'a transaction has locked a key of the etcd keyspace') : null;
+    return isLocked ? new CairnError('not_ready', 'a transaction has locked a key of the etcd keyspace; retry') : null;
   }
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {

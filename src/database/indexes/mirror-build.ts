@@ -100,7 +100,11 @@ export class MirrorBuildStep extends IndexStep {
   }
 
   override refusal(): CairnError | null {
-    if (!this.#page.isValid) return new CairnError('not_ready', 'a memtable flush has interrupted the index build');
+    if (!this.#page.isValid)
+      return new CairnError(
+        'not_ready',
+        'a step of the index build must be repeated, because the node flushed its data to disk meanwhile',
+      );
     return super.refusal();
   }
 

@@ -122,7 +122,10 @@ export class PartitionWork implements StepOwner {
   refusal(): CairnError | null {
     return this.isCurrent
       ? null
-      : new CairnError('not_ready', 'the leader or the index definitions changed during the index build');
+      : new CairnError(
+          'not_ready',
+          'a step of the index build was discarded, because the leader or the index definitions changed',
+        );
   }
 
   timed(evaluate: () => void): void {

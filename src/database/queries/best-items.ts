@@ -94,7 +94,7 @@ export class BestItems {
   merge(partial: Uint8Array, at: number): number {
     const end = at + LENGTHS_BYTES > partial.length ? Infinity : at + sizeAt(partial, at);
     if (end > partial.length)
-      throw new CairnError('protocol_error', 'the partial result of a query ends within an item');
+      throw new CairnError('protocol_error', "the query failed, because a node's partial result is truncated");
     const rank = showRank(this.#merged, partial, at);
     // All remaining entries rank after this entry.
     if (!this.admits(rank)) return partial.length;

@@ -125,7 +125,7 @@ export class PageRead {
     const { user, slice } = this.#reader;
     // The partitions have replicas here, which are chosen again when they have caught up.
     if (!features.has(stepFeatureOf(this.#task).feature))
-      throw new CairnError('not_ready', 'the replica on this node is behind');
+      throw new CairnError('not_ready', "this node's replica has not caught up enough to serve the query; retry");
     while (this.#shouldContinue()) {
       const step = { ...part, position: progress.position, bound: collector.bound, user };
       const { partial, examined, position } = await ask(QUERY_STEP, nodeId, step, parts.responseMs);

@@ -107,7 +107,8 @@ export class QueryRun implements PageReader {
 
   check(): void {
     if (this.#ending !== null) throw this.#ending;
-    if (this.#client.caller?.isOpen === false) throw new CairnError('unavailable', 'the client has disconnected');
+    if (this.#client.caller?.isOpen === false)
+      throw new CairnError('unavailable', 'the query was cancelled, because the client has disconnected');
     const refusal = this.#client.refusal?.() ?? null;
     if (refusal !== null) throw refusal;
   }

@@ -49,7 +49,10 @@ export const QUERY_STEP: Rpc<StepRequest, StepResponse> = {
       const { revision, partitions, indexes } = step;
       checkIndexes(partitions, indexes);
       if (new Set(partitions).size < partitions.length) {
-        throw new CairnError('protocol_error', 'the query request lists a partition twice');
+        throw new CairnError(
+          'protocol_error',
+          'another node sent an invalid query request, which lists a partition twice',
+        );
       }
       return {
         task: { ...TASK.decode(step.task ?? NO_BYTES), after: rankOf(step.after) },

@@ -87,7 +87,10 @@ export class HistoryBegin {
     const attempts = new Backoff(clock, requestTimeoutMs, FIRST_PAUSE_MS, LAST_PAUSE_MS);
     while (map() === null) {
       if (attempts.areOver) {
-        throw new CairnError('unavailable', 'this node has no cluster map yet, which says when the store began; retry');
+        throw new CairnError(
+          'unavailable',
+          "this node cannot check the revision until it has received the cluster's metadata; retry",
+        );
       }
       await attempts.pause();
     }

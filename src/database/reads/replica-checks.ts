@@ -34,7 +34,7 @@ export function passLocks({ gate, groups, revision }: ReadReplicas, range: KeyRa
 export function readableSpaces({ engine, groups, indexes, revision }: ReadReplicas): number[] {
   // A replica that has left can be read until its data are dropped.
   if (!groups.every((group, i) => group.appliedIndex >= indexes[i]!)) {
-    throw new CairnError('not_leader', 'a replica left this node while it was read');
+    throw new CairnError('not_leader', 'a replica was removed from this node during the read; retry');
   }
   mustBeKept(engine, revision);
   return groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));

@@ -74,7 +74,7 @@ export class SchemaCache {
       this.#adopted[partition] = adopted;
     }
     if (adopted.epoch <= this.epoch) return null;
-    return new CairnError('not_ready', `the schemas of partition ${partition} are still loading`);
+    return new CairnError('not_ready', `the schemas of partition ${partition} are still loading; retry`);
   }
 
   isBehind({ partition }: Group): boolean {

@@ -153,10 +153,13 @@ export class Schemas {
     const { host, writer } = this.#options;
     const { known } = this;
     if (host.groups[partition] === undefined) {
-      throw new CairnError('protocol_error', `expected a partition, found ${partition}`);
+      throw new CairnError(
+        'protocol_error',
+        `another node sent a schema change for partition ${partition}, which does not exist`,
+      );
     }
     if (known.epoch < epoch)
-      throw new CairnError('not_ready', `this node has not received epoch ${epoch} of the schemas yet`);
+      throw new CairnError('not_ready', `this node has not received version ${epoch} of the schemas yet`);
     return new Promise((resolve, reject) => {
       const refusal = writer.write(partition, new AdoptStep(), (outcome) => {
         if (outcome instanceof CairnError) reject(outcome);

@@ -210,7 +210,11 @@ export class FilteredWriteStep {
       if (match.typeConflict !== undefined) throw new CairnError('patch_failed', match.typeConflict);
       if (isDry) return 'counted';
       if (attempt > MAX_ATTEMPTS) {
-        throw new CairnError('precondition_failed', `other clients changed the key during ${MAX_ATTEMPTS} attempts`);
+        throw new CairnError(
+          'precondition_failed',
+          'the key was not patched or deleted, ' +
+            `because other clients changed it during each of ${MAX_ATTEMPTS} attempts; retry for this key`,
+        );
       }
       // A filter can be long, and few keys need it.
       const needsFilter = attempt > 1 && unchangedSince === null;

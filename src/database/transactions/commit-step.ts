@@ -86,14 +86,14 @@ export class CommitStep extends Step {
     if (this.above > host.latestTrusted) return tooFarAhead();
     const hasExpired = others.some(({ prepared }) => prepared.ends <= revision);
     if (!hasExpired || bugPlanted('txn-decided-after-expiry')) return null;
-    return keyLocked('a value that the transaction has read has expired');
+    return keyLocked('a value expired after the transaction had read it');
   }
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
     const { group, state, limits, rows } = evaluation;
     const { idempotency, txn, others, cleanupQueue } = this.#options;
     if (others.some(({ prepared }) => prepared.schemaEpoch < state.schemaEpoch)) {
-      return keyLocked('the schemas have changed since a partition has checked its values');
+      return keyLocked('the schemas changed during the transaction');
     }
     const { retry } = txn;
     const before = retry === undefined ? null : idempotency.answerOf(txn, retry, group, state);

@@ -108,7 +108,7 @@ export class OpenRecords {
   /** Returns an error while the intents of the partition are not known here, otherwise null. */
   refusal(partition: number): CairnError | null {
     if (this.unreadCount === 0 || this.isRead(partition)) return null;
-    return new CairnError('not_ready', `the locks of partition ${partition} are still loading`);
+    return new CairnError('not_ready', `partition ${partition} is still loading its transaction locks; retry`);
   }
 
   /** Returns the intent that locks this key, or null. */
@@ -190,7 +190,8 @@ export class OpenRecords {
         await this.#scan(group, changed, isCurrent);
       } catch (error) {
         const { clock, logger } = this.#options;
-        const text = 'cannot read the intents of transactions, so the partition serves no writes; trying again';
+        const text =
+          'cannot read the locks of unfinished transactions, so the partition serves no writes; trying again';
         logger.error({ partition: group.partition, error: (error as Error).message }, text);
         void sleep(clock, pauseMs).then(() => attempt(Math.min(2 * pauseMs, LAST_PAUSE_MS)));
         return;

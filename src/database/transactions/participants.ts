@@ -134,7 +134,7 @@ export class Participants {
         (error: unknown) => {
           logger.debug(
             { partition: request.partition, reason: errorOrThrow(error).message },
-            'an intent could not be resolved yet',
+            "could not release a transaction's locks in a partition yet",
           );
           return false;
         },
@@ -213,7 +213,10 @@ export class Participants {
     const { host, records } = this.#options;
     const group = host.groups[partition];
     if (group === undefined) {
-      throw new CairnError('protocol_error', `expected a partition below ${host.groups.length}, found ${partition}`);
+      throw new CairnError(
+        'protocol_error',
+        `a transaction request names partition ${partition}, but the cluster has only ${host.groups.length} partitions`,
+      );
     }
     const refusal = records.refusal(partition);
     if (refusal !== null) throw refusal;

@@ -208,7 +208,10 @@ function attemptFields(attempt: Attempt): AttemptFields {
 
 function attemptOf(fields: AttemptFields | null | undefined): Attempt {
   if (!fields)
-    throw new CairnError('protocol_error', 'the request of another node does not identify its transaction attempt');
+    throw new CairnError(
+      'protocol_error',
+      'another node sent a transaction request without a transaction id; the request was rejected',
+    );
   return { primary: fields.home ?? 0, term: fields.term ?? 0, number: fields.number ?? 0 };
 }
 

@@ -197,7 +197,11 @@ export class ChangeReader {
     if (found.length > 0) return found;
     // The other node may order the changes of a revision differently. A request for one key avoids that problem.
     if (wanted.length > 1) return this.#previousElsewhere(wanted.slice(0, 1), indexOf, isEtcd, here);
-    throw new CairnError('protocol_error', `another node did not return the change at revision ${revision}`);
+    throw new CairnError(
+      'protocol_error',
+      `cannot read the previous value of the key that changed at revision ${revision}: ` +
+        'the node that stores the key did not return it',
+    );
   }
 
   /** Returns a function that throws if one of the local replicas has been removed or replaced since this call. */

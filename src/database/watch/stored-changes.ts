@@ -378,7 +378,7 @@ export class StoredChanges {
 }
 
 export function replicaLeft(): CairnError {
-  return new CairnError('not_ready', 'a replica was removed from this node while its changes were being read');
+  return new CairnError('not_ready', 'a replica was removed from this node while its changes were being read; retry');
 }
 
 /** Copies the version into `memory`. `record` is null if the index contains the record. */

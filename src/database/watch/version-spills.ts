@@ -59,7 +59,10 @@ export class VersionSpills {
       const spareBytes = freeBytes < MIN_FREE_BYTES ? freeBytes : freeBytes - MIN_FREE_BYTES;
       const maxBytes = Math.min(MAX_SPILLED_BYTES, Math.floor(MAX_SHARE_OF_FREE_SPACE * spareBytes));
       if (this.bytes + index.bytes > maxBytes)
-        throw new CairnError('too_large', `the scratch files would exceed their limit of ${maxBytes} bytes`);
+        throw new CairnError(
+          'too_large',
+          `the temporary files that help watches catch up would exceed their limit of ${maxBytes} bytes`,
+        );
       const spill = this.#growing.get(index) ?? new VersionSpill(await ScratchFile.create(disk, dataDir, random));
       this.#growing.set(index, spill);
       for (let run = index.takeRun(); run !== undefined; run = index.takeRun()) await spill.add(run);
@@ -124,7 +127,7 @@ export class VersionSpills {
     const { message } = error instanceof DiskError ? error : errorOrThrow(error);
     logger.warn(
       { error: message },
-      'watches catch up more slowly without a scratch file; check the disk and its free space',
+      'watches catch up more slowly, because a temporary file cannot be used; check the disk and its free space',
     );
     this.#pausedUntilMs = clock.monotonicMs() + PAUSE_MS;
     index.to = index.scope.after;

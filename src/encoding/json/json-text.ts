@@ -184,5 +184,5 @@ function endsWord(byte: number): boolean {
 }
 
 function notJson(): CairnError {
-  return new CairnError('invalid_json', 'the value to patch: expected JSON, found other bytes');
+  return new CairnError('invalid_json', 'the stored value is not JSON, so it cannot be patched');
 }

@@ -80,7 +80,7 @@ function expectation(code: string | undefined, isFolderItself: boolean): string 
     case 'ENOTDIR':
       return isFolderItself
         ? 'a folder that exists and is mounted on this node'
-        : 'it to stay as it is while it is used';
+        : "the folder's files to stay in place while they are used";
     case 'EACCES':
     case 'EPERM':
       return `user ${process.geteuid?.() ?? ''} of this process to have the right to read and write`;
@@ -90,6 +90,6 @@ function expectation(code: string | undefined, isFolderItself: boolean): string 
     case 'EDQUOT':
       return 'free space';
     default:
-      return 'it to work';
+      return 'a usable folder';
   }
 }

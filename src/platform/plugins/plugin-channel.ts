@@ -154,7 +154,7 @@ export class PluginChannel<Sent extends Message, Received extends Message> {
         break;
       }
       const message = decode(bytes, at, at + length);
-      if (message === null) return new Error('the data is not a valid message');
+      if (message === null) return new Error("the data between the node and a plugin's process is not a valid message");
       this.#onMessage(message as Received);
       at += length;
     }

@@ -12,7 +12,7 @@ const COOLDOWN_MS = 10_000;
 const FETCH_MS = 10_000;
 const MAX_BYTES = 1 << 20;
 const NO_USABLE_KEY = 'expected a JWKS with keys for EdDSA, ES256 or RS256 (2,048 bits or more), found none';
-const ALL_REFUSED = 'no keys of the other issuer: its tokens are refused until there are some';
+const ALL_REFUSED = '--jwt-keys has provided no keys, so the tokens of its issuer are refused until it does';
 
 type KeysClock = Pick<Clock, 'monotonicMs' | 'setTimer'>;
 
@@ -84,7 +84,7 @@ export class JwtKeys {
       if (await this.#read()) this.#logChange();
     } catch (error) {
       const fields = { source: this.#source, reason: reasonOf(error) };
-      this.#logger.warn(fields, "the keys of the other issuer can't be read: the old ones stay");
+      this.#logger.warn(fields, 'cannot read --jwt-keys; the previous keys stay in use');
     }
     this.#isReading = false;
     if (isRefresh) this.#refreshedMs = this.#clock.monotonicMs();
@@ -94,7 +94,7 @@ export class JwtKeys {
   #logChange(): void {
     const source = this.#source;
     const ids = this.#keys.map(({ id }) => id);
-    if (ids.length > 0) this.#logger.info({ source, ids }, 'the keys of the other issuer have changed');
+    if (ids.length > 0) this.#logger.info({ source, ids }, 'the keys in --jwt-keys have changed');
     else this.#logger.error({ source, reason: NO_USABLE_KEY }, ALL_REFUSED);
   }
 
@@ -115,7 +115,7 @@ async function fetched(url: string): Promise<AsyncIterable<Uint8Array>> {
   const response = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS) });
   if (response.ok && response.body !== null) return response.body;
   await response.body?.cancel();
-  throw new Error(`expected status 200, found ${response.status}`);
+  throw new Error(`the server of the keys answered with status ${response.status}`);
 }
 
 async function textOf(stream: AsyncIterable<Uint8Array>, name: string): Promise<string> {
@@ -123,7 +123,7 @@ async function textOf(stream: AsyncIterable<Uint8Array>, name: string): Promise<
   let length = 0;
   for await (const chunk of stream) {
     length += chunk.length;
-    if (length > MAX_BYTES) throw new Error(`expected at most ${MAX_BYTES} bytes, found more`);
+    if (length > MAX_BYTES) throw new Error(`the key set exceeds the limit of ${MAX_BYTES} bytes`);
     chunks.push(chunk);
   }
   return decodeAsciiFormat(Buffer.concat(chunks), name);

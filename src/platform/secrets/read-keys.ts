@@ -36,7 +36,7 @@ const OTHERS_MAY_READ = 0o004;
 const READ_PROBLEMS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file',
   EISDIR: 'a directory',
-  EACCES: 'one that this user may not read; give the file to this user with chown',
+  EACCES: 'a file that this user has no permission to read; give the file to this user with chown',
 };
 
 /** The keys of a node. Undefined if neither option is given. */

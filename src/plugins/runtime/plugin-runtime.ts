@@ -66,7 +66,7 @@ export class PluginRuntime {
       await setup?.(this.#plugin());
     } catch (error) {
       if (error instanceof OptionsError) this.#end(error.message, { isPermanent: true });
-      else this.fail('the setup has failed', error);
+      else this.fail("the plugin's setup has failed", error);
     }
     limit.cancel();
     if (this.#state !== 'setup') return;

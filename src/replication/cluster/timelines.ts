@@ -200,7 +200,10 @@ export class Timelines {
       await this.renew();
       this.#deliveredAtRenewal = delivered;
     } catch (error) {
-      logger.debug({ reason: errorOrThrow(error).message }, 'could not store the timeline');
+      logger.debug(
+        { reason: errorOrThrow(error).message },
+        'could not store the record with which the cluster detects a start from older data',
+      );
     }
   }
 }

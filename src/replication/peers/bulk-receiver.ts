@@ -98,7 +98,11 @@ export class BulkReceiver implements SocketOwner, BulkStream {
       const refusal = refusalOf(error);
       this.#host.counters.refusedConnections++;
       const fields = { peer: this.#peer.nodeId, ...refusal };
-      this.#host.warnings.warn(`bulk ${this.#peer.nodeId} ${refusal.code}`, fields, 'refused a bulk stream');
+      this.#host.warnings.warn(
+        `bulk ${this.#peer.nodeId} ${refusal.code}`,
+        fields,
+        'refused a bulk transfer, such as a snapshot, from another node',
+      );
       this.#fail(error);
       this.#socket.refuse(refusal);
     }

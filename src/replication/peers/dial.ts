@@ -37,7 +37,7 @@ export class Dial implements SocketOwner {
     const address = host.addressOf(nodeId);
     this.#address = address;
     if (address === undefined) {
-      this.#finish({ failure: 'it has no address' });
+      this.#finish({ failure: "the node's address is unknown" });
       return;
     }
     void host.network.connect(address.host, address.port).then(
@@ -67,7 +67,10 @@ export class Dial implements SocketOwner {
     }
     const { clock, limits, self } = this.#host;
     this.#timer.cancel();
-    this.#timer = this.#giveUpAfter(limits.helloTimeoutMs, `no hello within ${limits.helloTimeoutMs} ms`);
+    this.#timer = this.#giveUpAfter(
+      limits.helloTimeoutMs,
+      `the peer sent no handshake within ${limits.helloTimeoutMs} ms`,
+    );
     this.#socket = new PeerSocket(stream, clock, limits, this);
     this.#socket.writeFields({ hello: helloFields(self, this.#nodeId, this.#purpose) });
   }

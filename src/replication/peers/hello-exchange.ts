@@ -70,9 +70,11 @@ function awaitHello(
 ): { readonly socket: PeerSocket; readonly received: Promise<HelloFields | string> } {
   let resolve: (result: HelloFields | string) => void;
   const received = new Promise<HelloFields | string>((settle) => (resolve = settle));
-  const timer = clock.setTimer(HELLO_TIMEOUT_MS, () => socket.destroy(`no hello within ${HELLO_TIMEOUT_MS} ms`));
+  const timer = clock.setTimer(HELLO_TIMEOUT_MS, () =>
+    socket.destroy(`the peer sent no handshake within ${HELLO_TIMEOUT_MS} ms`),
+  );
   const take = ({ hello, refusal }: PeerFrameFields): void =>
-    hello ? resolve(hello) : socket.destroy(refusal?.text ?? 'expected a hello, found another frame');
+    hello ? resolve(hello) : socket.destroy(refusal?.text ?? 'the peer did not begin with a handshake');
   const socket: PeerSocket = new PeerSocket(connection, clock, DEFAULT_PEER_LIMITS, {
     received(frames) {
       try {

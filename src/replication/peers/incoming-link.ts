@@ -99,7 +99,7 @@ export class IncomingLink implements SocketOwner, Flushable {
     this.#socket.sweep();
     const { helloTimeoutMs, sweepMs } = this.#host.limits;
     if (this.#peer !== null || ++this.#helloSweeps * sweepMs < helloTimeoutMs) return;
-    this.refuse({ code: 'late', text: `the peer sent no hello within ${helloTimeoutMs} ms` });
+    this.refuse({ code: 'late', text: `the peer sent no handshake within ${helloTimeoutMs} ms` });
   }
 
   // --- Input ---

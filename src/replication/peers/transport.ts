@@ -199,7 +199,7 @@ export class PeerTransport implements IncomingHost {
     const link = this.#outgoing.get(nodeId);
     if (link !== undefined) return link.call(rpc, request, timeoutMs);
     this.counters.refusedRequests++;
-    return Promise.reject(notDelivered(nodeId, 'it has no address'));
+    return Promise.reject(notDelivered(nodeId, "the node's address is unknown"));
   }
 
   /** Serves this RPC from now on. */
@@ -231,7 +231,7 @@ export class PeerTransport implements IncomingHost {
     const failed = (why: string): CairnError =>
       new CairnError('unavailable', `no bulk stream to node ${nodeId}: ${why}`);
     if (this.#isClosed) return Promise.reject(failed('this node is shutting down'));
-    if (this.addressOf(nodeId) === undefined) return Promise.reject(failed('it has no address'));
+    if (this.addressOf(nodeId) === undefined) return Promise.reject(failed("the node's address is unknown"));
     if (header.length > this.limits.maxFrameBytes / 2) {
       return Promise.reject(
         new CairnError('too_large', `the header of a bulk stream is too large: ${header.length} bytes`),
@@ -246,7 +246,7 @@ export class PeerTransport implements IncomingHost {
         }
         if (!isDirectoryOf(to, outcome.peer)) {
           outcome.socket.destroy('another data directory was expected');
-          reject(failed('it has another data directory now'));
+          reject(failed('the node has another data directory now'));
           return;
         }
         const closed = (ended: BulkSender): void => void this.#bulkSenders.delete(ended);

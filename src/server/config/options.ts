@@ -126,7 +126,9 @@ export const OPTIONS = {
     flag: 'discover',
     placeholder: '<members>',
     defaultText: '',
-    help: 'instead of --cluster and --join: all nodes, as n1=host:9091,n2=host:9091; a node with an empty data directory joins their cluster, or forms it if all are empty',
+    help:
+      'all nodes, as n1=host:9091,n2=host:9091. A new node joins their cluster; if all nodes are new, ' +
+      'they form one. Replaces --cluster and --join',
     parse: parseMembers,
     isList: true,
   },
@@ -166,14 +168,18 @@ export const OPTIONS = {
     flag: 'memtable-size-mb',
     placeholder: '<MiB>',
     defaultText: '100',
-    help: 'size of the memtable, which buffers writes in memory before they are flushed to a table; the default shrinks below 1.4 GiB of memory, and is 8 on an edge',
+    help:
+      'size of the memtable, which buffers writes in memory. ' +
+      'The default is lower with less than 1.4 GiB of memory. An edge uses 8',
     parse: mebibytes(1, 1024),
   },
   blockCacheSizeBytes: {
     flag: 'block-cache-size-mb',
     placeholder: '<MiB>',
     defaultText: '256',
-    help: 'size of the cache for table blocks; the default shrinks below 1.4 GiB of memory, is 1/16 of the memory above 4 GiB (at most 4096), and is 16 on an edge',
+    help:
+      'size of the cache for table blocks. The default follows the memory: lower below 1.4 GiB, ' +
+      'and 1/16 of the memory above 4 GiB, up to 4096. An edge uses 16',
     parse: mebibytes(1, 65_536),
   },
   logSegmentSizeBytes: {
@@ -202,7 +208,9 @@ export const OPTIONS = {
     flag: 'workers',
     placeholder: '<count>',
     defaultText: '0',
-    help: 'threads in each of two pools: one for compactions and backups, one for scans (counts, exports, queries). 0 picks 1 to 4, within the limits of a container: cores - 1, but all cores for scans unless there is a CPU quota, and 1 on an edge. A compaction uses all but one thread of its pool. Flushes have one more thread',
+    help:
+      'number of threads for compactions and backups; scans (counts, exports, queries) get as many again. ' +
+      '0 picks 1 to 4 from the available cores',
     parse: integer(0, 64),
   },
   shutdownNoticeMs: {

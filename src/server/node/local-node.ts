@@ -339,7 +339,7 @@ function openRepairs({ dataDir, disk, logger }: LocalNodeOptions, recovered: rea
     recovered.map(({ raft }) => raft),
   );
   if (repairs.count > 0) {
-    const text = 'the log is damaged: these groups need entries from other nodes';
+    const text = 'the write-ahead log is damaged: some replicas must fetch their lost entries from other nodes';
     logger.error({ groups: repairs.count }, text);
   }
   return repairs;

@@ -114,7 +114,7 @@ export function observeReadTimestamps(
   );
   metrics.counterOf(
     'cairn_instant_holds_ended_total',
-    'Read timestamp rounds that failed because a commit fence ended too early',
+    'Read timestamp rounds that failed because a leader stopped holding commits back too early',
     () => timestamps.endedFences,
   );
   metrics.counterOf(

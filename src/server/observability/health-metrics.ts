@@ -30,7 +30,8 @@ export function observeIntegrity(
   metrics.counterOf('cairn_repaired_replicas_total', 'Damaged replicas repaired', () => status().repairedReplicas);
   metrics.gaugeOf(
     'cairn_tables_verified_timestamp_seconds',
-    'When the scrub or a verification last finished reading all tables, in seconds since 1970; 0 if never',
+    'When the background check for damage or a verification last finished reading all tables, ' +
+      'in seconds since 1970; 0 if never',
     () => new Date(status().verifiedAt ?? 0).getTime() / 1000,
   );
 }

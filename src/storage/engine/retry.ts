@@ -16,7 +16,7 @@ export function isTransient(error: unknown): boolean {
 /** Rejects waiting work when the engine closes. */
 export class EngineClosing extends CairnError {
   constructor() {
-    super('shutting_down', 'the engine is closing');
+    super('shutting_down', 'the storage engine is shutting down');
   }
 }
 

@@ -296,7 +296,7 @@ function checkStart({ since, initial }: FeedStart): void {
 function checkFits({ sink, prev, keysOnly }: Pick<Feed, 'sink' | 'prev' | 'keysOnly'>, initial: boolean): void {
   const found = Object.entries({ initial, prev, keysOnly }).find(([, isSet]) => isSet)?.[0];
   if (sink.type !== 'files' || found === undefined) return;
-  const remedy = initial ? 'begin the feed from now, then copy the keys with `cairn export`' : 'leave it out';
+  const remedy = initial ? 'begin the feed from now, then copy the keys with `cairn export`' : 'omit that option';
   throw invalidRequest(`a file sink does not support ${found}; ${remedy}`);
 }
 

@@ -212,7 +212,8 @@ export class Feeds {
       warnOfLag(behindMs) {
         const lostInSeconds = Math.round(Math.max(historyMs - behindMs, graceMs()) / 1000);
         const text =
-          'a feed is far behind, and keeps the old versions of all keys: repair its sink, resume it or delete it';
+          "a feed is far behind, so the nodes keep the old versions of all keys: repair the feed's sink, " +
+          'or resume or delete the feed';
         logger.warn({ feed: feed.name, lagSeconds: Math.round(behindMs / 1000), lostInSeconds }, text);
       },
     };

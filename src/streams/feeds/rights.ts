@@ -58,9 +58,13 @@ export function mustControl(by: Identity | null, feed: Feed): void {
   if (refusal === null) return;
   if (refusal.code !== 'forbidden') throw refusal;
   const who = feed.user === null ? 'an administrator' : `user "${userOf(feed)}" or an administrator`;
-  throw new CairnError('forbidden', `user "${by.user}" may not change the feed "${feed.name}": only ${who} may`, {
-    extra: { user: by.user, right: 'admin' },
-  });
+  throw new CairnError(
+    'forbidden',
+    `user "${by.user}" is not allowed to change the feed "${feed.name}": only ${who} may`,
+    {
+      extra: { user: by.user, right: 'admin' },
+    },
+  );
 }
 
 /**

@@ -202,7 +202,9 @@ export class ApplyStep extends Step {
   }
 
   override refusal({ raft, name }: Group): CairnError | null {
-    return raft.term === this.#application.term ? null : new CairnError('not_ready', `${name} has a new leader`);
+    return raft.term === this.#application.term
+      ? null
+      : new CairnError('not_ready', `${name} got a new leader before the source's changes were stored`);
   }
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
@@ -211,7 +213,11 @@ export class ApplyStep extends Step {
     const stored = readPartitionRow(state);
     if (stored === 'needs-fetch') return stored;
     if (stored.generation > generation) {
-      return new CairnError('mirror_refused', `expected generation ${stored.generation} or later, found ${generation}`);
+      return new CairnError(
+        'mirror_refused',
+        `this mirror has restarted its replication (generation ${stored.generation}), ` +
+          `so changes from the earlier generation ${generation} are rejected`,
+      );
     }
     // The size of index rows is known only when they are written.
     for (let most = MAX_STEP_CHANGES; ;) {

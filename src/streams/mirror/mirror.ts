@@ -150,9 +150,9 @@ export class Mirror {
     this.#reconcileReplicator();
     if (this.#replicator !== null) return this.#replicator.running;
     if (this.role.state.divergence !== null) return this.role.state.divergence;
-    if (this.role.isSource) return 'this cluster has just become the source';
+    if (this.role.isSource) return 'this cluster has just been promoted from a standby to the source';
     if (this.link === null) return noSource().message;
-    throw new CairnError('not_ready', 'the role of this cluster is changing; retry');
+    throw new CairnError('not_ready', 'this cluster is switching between mirror and source; retry');
   }
 
   #reconcile(): void {

@@ -52,7 +52,10 @@ export class PageSource {
     if (page === null) return null;
     // A watch survives a promotion. A mirror that stored the later changes under the old lineage would diverge.
     if (!this.#isOfLineage())
-      throw new CairnError('unavailable', 'the source has started a new lineage, as it does after a promotion');
+      throw new CairnError(
+        'unavailable',
+        'the history of the source has changed, as after a promotion, so the mirror must connect again',
+      );
     return this.convert === null ? page : { ...page, rows: this.convert(page.rows) };
   }
 

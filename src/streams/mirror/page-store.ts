@@ -95,11 +95,15 @@ export class PageStore {
       if (kind === 'changes' || revision < (mark?.revision ?? 0)) {
         throw new CairnError(
           'protocol_error',
-          `expected a copy above the watermark, found ${kind} at revision ${revision}`,
+          `the source sent a page (${kind}, ` +
+            `revision ${revision}) that does not belong to the current copy of its keys; the page was not stored`,
         );
       }
       if (prefixChange !== undefined && revision === mark?.revision) {
-        throw new CairnError('not_ready', 'a change of prefixes needs a revision above the watermark; retry');
+        throw new CairnError(
+          'not_ready',
+          'the edge cannot change its prefixes until the source has a newer revision than the edge; retry',
+        );
       }
       if (role.state.copy!.revision === 0)
         await change((state) => ({ copy: { ...state.copy!, revision, currentAtMs } }));

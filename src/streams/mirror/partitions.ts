@@ -141,7 +141,11 @@ export class Partitions {
     if (refusal !== null) throw refusal;
     // A former source may have open intents. Resolving them later would write rows below the revisions of these
     // changes.
-    if (records.of(partition).intents.size > 0) throw new CairnError('not_ready', `${group.name} has open intents`);
+    if (records.of(partition).intents.size > 0)
+      throw new CairnError(
+        'not_ready',
+        `${group.name} cannot store the source's changes until its unfinished transactions have ended`,
+      );
     const { term } = group.raft;
     if (whole !== undefined) {
       const range = {

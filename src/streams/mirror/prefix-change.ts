@@ -31,7 +31,10 @@ export async function takePrefixes(role: Role, partitions: Partitions, prefixes:
   const change = (generation: number, members: Partial<MirrorState>): Promise<unknown> =>
     role.setting.change((state) => {
       if (state?.generation === generation && isBlankEdge(state)) return { ...state, ...members };
-      throw new CairnError('not_ready', 'another node has started following the source in the meantime');
+      throw new CairnError(
+        'not_ready',
+        "this node did not change the edge's prefixes, because another node has started following the source",
+      );
     });
   const generation = role.state.generation + 1;
   await change(generation - 1, { generation });

@@ -84,7 +84,10 @@ export class PrefixChanger {
     await Promise.all(nodes.map((node) => this.#endpoint.call(node, request)));
     await role.setting.change((state) => {
       if (state?.generation === generation && others().every((node) => nodes.includes(node))) return next(state);
-      throw new CairnError('not_ready', 'the edge has started a copy or gained a node in the meantime');
+      throw new CairnError(
+        'not_ready',
+        'the change of prefixes will be retried, because the edge has started a copy or gained a node',
+      );
     });
     if (role.state.generation > generation) this.#restartReplicator();
   }
@@ -103,7 +106,10 @@ export class PrefixChanger {
     const replicas = host.groups.filter(({ isPresent }) => isPresent);
     for (const group of replicas) await host.whenReached(group, mark?.indexes[group.partition] ?? 0);
     if (engine.historyFloorAt(host.now()) < historyFrom) {
-      throw new CairnError('not_ready', `a read on node ${nodeId} still uses the dropped keys`);
+      throw new CairnError(
+        'not_ready',
+        `a read on node ${nodeId} still uses keys that were removed from --mirror-prefix`,
+      );
     }
     const id = [historyFrom, ...replicas.map(({ replicaId }) => replicaId)].join();
     if (this.#compaction?.id !== id) this.#compaction = { id, done: engine.compact() };

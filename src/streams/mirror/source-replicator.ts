@@ -157,7 +157,7 @@ class Session {
     const pulse = await this.#heartbeat(true, false);
     await this.#applyHeartbeat(pulse);
     if (pulse.successorId !== '') {
-      throw new CairnError('not_ready', 'the source is fenced, because a standby is taking over; retry');
+      throw new CairnError('not_ready', 'the source is fenced (demoted), because a standby is taking over; retry');
     }
     return pulse.instant;
   }
@@ -231,7 +231,10 @@ class Session {
     const { role, staleness } = this.#context;
     if (this.#ending !== null) throw this.#ending;
     if (history.id !== role.state.history?.id)
-      throw new CairnError('unavailable', 'the source has started a new lineage, as it does after a promotion');
+      throw new CairnError(
+        'unavailable',
+        'the history of the source has changed, as after a promotion, so the mirror must connect again',
+      );
     if (hasSettings && pulse.timeline !== role.state.timeline) await this.#change(() => ({ timeline: pulse.timeline }));
     if (settings !== '') {
       const { storesRangeRules } = this.#context.copied;
@@ -273,7 +276,11 @@ class Session {
     if (own === null) return this.#change(() => ({ history }));
     // A former source may respond before it is fenced. The mirror must keep looking for the current source.
     if (own.ancestors.some(({ id }) => id === history.id)) {
-      throw new CairnError('unavailable', `${this.#connection.endpoint} is a former source that is not fenced yet`);
+      throw new CairnError(
+        'unavailable',
+        `${this.#connection.endpoint} is a former source that has not been demoted yet, ` +
+          'so this mirror does not follow it',
+      );
     }
     const highest = await this.#highestRevision();
     // An edge that was first started with the address of another cluster has nothing to lose.
@@ -321,7 +328,13 @@ class Session {
   readonly #change = async (next: (state: MirrorState) => Partial<MirrorState>): Promise<void> => {
     const stored = await this.#context.role.setting.change((state) => {
       if (state !== null && this.#isCurrent(state)) return { ...state, ...next(state) };
-      throw this.#ending ?? new CairnError('not_ready', 'the role of this cluster has changed');
+      throw (
+        this.#ending ??
+        new CairnError(
+          'not_ready',
+          'this node stopped replicating from the source, because a promotion or a newer replication run has begun',
+        )
+      );
     });
     this.#generation = stored!.generation;
   };

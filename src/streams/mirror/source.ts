@@ -227,11 +227,15 @@ export class Source {
   async mustHaveHistory({ standby, historyId }: MirrorCaller): Promise<void> {
     // The error `read_only` would make the successor close the connection on which it receives the last changes.
     if (this.#isFencedFor(standby, historyId)) {
-      throw new CairnError('unavailable', 'the source is fenced, because a standby is taking over; retry');
+      throw new CairnError('unavailable', 'the source is fenced (demoted), because a standby is taking over; retry');
     }
     const { id } = await this.history();
     if (id === historyId) return;
-    throw new CairnError('mirror_refused', `expected a mirror with the lineage ${id}, found ${historyId || 'none'}`);
+    throw new CairnError(
+      'mirror_refused',
+      `the source rejects this mirror, because their data has different origins: the source has history ${id}, ` +
+        `and the mirror has ${historyId || 'none'}`,
+    );
   }
 }
 
@@ -250,7 +254,7 @@ function unlessDiskFull(error: unknown): void {
 }
 
 function roleChanged(): CairnError {
-  return new CairnError('unavailable', 'the role of this cluster has changed; retry');
+  return new CairnError('unavailable', 'this cluster has just switched between source and mirror; retry');
 }
 
 function problemOf({ prefixes, standby }: MirrorCaller): CairnError | null {

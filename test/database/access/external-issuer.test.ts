@@ -98,9 +98,9 @@ test('the keys stay while the issuer answers with no JWKS', async (t) => {
   assert.deepEqual(
     log.all.map(({ reason }) => reason),
     [
-      'expected status 200, found 500',
+      'the server of the keys answered with status 500',
       'expected a JWKS, found JSON without the list "keys"',
-      'expected at most 1048576 bytes, found more',
+      'the key set exceeds the limit of 1048576 bytes',
     ],
   );
 });

@@ -151,7 +151,10 @@ test('a check of many steps goes to a worker, which has a limit too', async () =
   const each = (i: number): unknown => ({ allOf: [{ $ref: `#/$defs/d${i}` }, { $ref: `#/$defs/d${i}` }] });
   const $defs = Object.fromEntries(Array.from({ length: 60 }, (_, i) => [`d${i}`, i === 59 ? true : each(i + 1)]));
   await world.set(node, { $defs, ...(each(0) as object) });
-  assert.match(((await world.write(node, 'k1', 1)) as CairnError).message, /can be checked in \d+ steps/);
+  assert.match(
+    ((await world.write(node, 'k1', 1)) as CairnError).message,
+    /too complex to check against the schema: the limit is \d+ steps/,
+  );
   world.cluster.stopAll();
 });
 

@@ -145,7 +145,7 @@ const ERRORS: readonly (readonly [string, string, RegExp])[] = [
   ['EDQUOT', 'disk_full', /expected free space, found EDQUOT/],
   ['EACCES', 'unavailable', /expected user \d+ of this process to have the right to read and write, found EACCES/],
   ['EROFS', 'unavailable', /not read-only \(under systemd, ReadWritePaths=.*found EROFS/],
-  ['ESTALE', 'unavailable', /expected it to work, found ESTALE/],
+  ['ESTALE', 'unavailable', /expected a usable folder, found ESTALE/],
 ];
 for (const [code, expected, message] of ERRORS) {
   test(`${code} becomes an error that names the folder`, () => {

@@ -107,7 +107,7 @@ async function renew(terminal: Terminal, given: string, { dir, days }: Options):
   if (name === CA)
     throw new UsageError('a new authority needs new certificates for all nodes and users: use another --dir');
   const { renewCertificate } = await import('./make-certificate.js');
-  const authority = read(dir, CA, 'it is needed to sign the new certificate');
+  const authority = read(dir, CA, 'the file is needed to sign the new certificate');
   if (!existsSync(join(dir, `${name}.crt`))) {
     const found = existsSync(dir)
       ? readdirSync(dir)
@@ -117,7 +117,7 @@ async function renew(terminal: Terminal, given: string, { dir, days }: Options):
     const names = found.map((file) => file.slice(0, -'.crt'.length)).join(', ') || 'none';
     throw new UsageError(`expected the name of a certificate in ${dir} (${names}), found ${JSON.stringify(given)}`);
   }
-  const { cert } = read(dir, name, 'it is needed for the names in the certificate');
+  const { cert } = read(dir, name, 'the file is needed for the names in the certificate');
   save(terminal, dir, name, await renewCertificate(authority, cert, days));
 }
 

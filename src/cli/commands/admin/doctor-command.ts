@@ -61,7 +61,11 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
         'CAIRN_TLS_CERT',
       ),
     )
-    .option('--management <address>', 'also check upgrade, zones, feeds and encryption of a running cluster; host:port')
+    .option(
+      '--management <address>',
+      'management port of a running node, as host:port; ' +
+        'also checks its cluster for an unfinished upgrade and for problems with zones, feeds or encryption',
+    )
     .addOption(timeoutOption(5000))
     .addHelpText(
       'after',

@@ -143,7 +143,7 @@ export class SchemaGate {
     const earlier = past.find((each) => each.prefix === prefix);
     const isSame = earlier !== undefined && isDeepStrictEqual(JSON.parse(earlier.schema), JSON.parse(schema));
     const isReplaced = scope === 'all' || (scope === 'new' && earlier !== undefined);
-    if (!isSame && !isReplaced) return 'it is not the schema of that time';
+    if (!isSame && !isReplaced) return 'the schema has changed since that time';
     if (isDry) return checkSchemaChange(http!).then(() => null);
     if (this.#interruption !== null) return 'the restore stops';
     // A request that gets no response may still have taken effect.

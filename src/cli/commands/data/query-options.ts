@@ -34,11 +34,7 @@ export function addSelectionOptions(command: Command): Command {
     .addOption(new Option('--any-index', 'fail if no index can serve the query').conflicts('index'))
     .option('--no-index', 'scan the prefix without using an index')
     .option('--explain', 'print the plan, and run nothing')
-    .option(
-      '--timeout <duration>',
-      'how long a node may work on one answer: 10s by default, at most 5m',
-      positiveSeconds,
-    );
+    .option('--timeout <duration>', 'time limit for each page of results: 10s by default, at most 5m', positiveSeconds);
 }
 
 /** Connects and runs `work`. `filter` is relaxed JSON, or `-` for standard input. */

@@ -117,7 +117,7 @@ Examples:
 async function runList(terminal: Terminal, prefix: string | undefined, options: ListCommandOptions): Promise<void> {
   const { delimiter, also = [], limit, reverse, output } = options;
   const delimiters = [delimiter, ...also];
-  if (delimiters.includes('')) throw new UsageError('expected a delimiter such as /, found none');
+  if (delimiters.includes('')) throw new UsageError('the delimiter must not be empty; pass a character such as /');
   const request = {
     delimiter,
     ...(limit === undefined ? {} : { limit }),

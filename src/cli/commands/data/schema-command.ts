@@ -57,7 +57,7 @@ Examples:
 }
 
 function checkedPrefix(prefix: string): string {
-  if (prefix === '') throw new UsageError('expected a prefix, found none');
+  if (prefix === '') throw new UsageError('the prefix must not be empty');
   return prefix;
 }
 

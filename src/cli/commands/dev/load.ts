@@ -61,7 +61,11 @@ class Load {
       const nowMs = performance.now();
       for (; due <= nowMs && due < endMs; due += periodMs) {
         if (running.size >= MAX_OUTSTANDING) {
-          this.#fail(new Error(`more than ${MAX_OUTSTANDING} requests are under way`));
+          this.#fail(
+            new Error(
+              `the node cannot keep up: more than ${MAX_OUTSTANDING} requests are waiting for a response; lower --rate`,
+            ),
+          );
           continue;
         }
         const request: Promise<void> = this.#one(this.#targets[this.#started % this.#targets.length]!, due).finally(

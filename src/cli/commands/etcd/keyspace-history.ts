@@ -13,7 +13,7 @@ export async function checkNoImportAt(terminal: Terminal, client: CairnClient, a
   const unfinished = `an import of etcd was unfinished at ${timeOf(at)}`;
   const state = await client.getRaw(ETCD_STATE, { at }).catch((error: unknown) => {
     if (!(error instanceof AuthError) || error.code !== 'forbidden') throw error;
-    warn(terminal, `you may not read "state{etcd}", so the restore cannot check whether ${unfinished}`);
+    warn(terminal, `you lack the right to read "state{etcd}", so the restore cannot check whether ${unfinished}`);
     return null;
   });
   if (state === null || !IMPORTING.test(Buffer.from(state.bytes).toString())) return;

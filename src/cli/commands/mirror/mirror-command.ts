@@ -33,7 +33,7 @@ type ForgetOptions = ManagementOptions & { readonly formerSource?: true };
 const PROMOTE_MS = 120_000;
 
 const PROMOTE_HELP = `
-Run it at the standby. It fences the source, copies its last changes and loses no write. The way back
+Run it at the standby. It fences (demotes) the source, copies its last changes and loses no write. The way back
 is the same command at the other cluster. The exit code is 4 if nothing was changed. After code 6 the
 promotion may continue by itself: repeat the command.
 
@@ -71,10 +71,10 @@ Examples:
     .addHelpText('after', PROMOTE_HELP)
     .action(promote.bind(null, terminal));
   add('forget [name]', 'make the source forget a standby; exit code 3 if it knows none')
-    .option('--former-source', 'stop trying to fence the old source after `promote --force`')
+    .option('--former-source', 'stop trying to demote the old source after `promote --force`')
     .action((name: string | undefined, options: ForgetOptions) => {
       if ((name === undefined) !== (options.formerSource === true))
-        throw new UsageError('expected either the name of a standby or --former-source');
+        throw new UsageError('pass either the name of a standby or --former-source');
       return name === undefined ? forgetFormerSource(terminal, options) : forget(terminal, name, options);
     });
 }
@@ -106,7 +106,7 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
     );
     say(
       terminal,
-      'A forced promotion creates a second source, which lacks the writes of that cluster and may fence it.',
+      'A forced promotion creates a second source, which lacks the writes of that cluster and may demote it.',
     );
     await confirm(terminal, options, 'Is the other cluster lost or stopped for good?');
   } else if (force) {
@@ -114,7 +114,8 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
       say(terminal, `This standby has the data up to ${timeOf(revision)}. Later writes of the source are lost.`);
     say(
       terminal,
-      'Both clusters may accept writes until the old source is fenced: stop it, or keep clients away from it.',
+      'Both clusters may accept writes until the old source is fenced (demoted): stop it, ' +
+        'or keep clients away from it.',
     );
     await confirm(terminal, options, 'Promote this standby without its source?');
   }

@@ -47,7 +47,8 @@ export class Spool<Item> {
     let position = 0;
     for (const length of this.#lengths) {
       const { buffer, bytesRead } = await this.#file!.read(Buffer.allocUnsafe(length), 0, length, position);
-      if (bytesRead !== length) throw new Error(`expected ${length} bytes of a temporary file, found ${bytesRead}`);
+      if (bytesRead !== length)
+        throw new Error(`a temporary file is truncated: only ${bytesRead} of ${length} bytes could be read`);
       position += length;
       yield deserialize(buffer) as Item[];
     }

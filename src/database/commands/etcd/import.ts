@@ -18,7 +18,9 @@ const ID = /^[\da-f]{1,32}$/;
 export function importStepProblem({ action, source }: ImportStep, run: string): CairnError | null {
   const isValid =
     action === IMPORT_ACTION.begin ? ID.test(source) : action === IMPORT_ACTION.abort || action === IMPORT_ACTION.open;
-  return isValid && ID.test(run) ? null : invalidRequest('expected an import step with a known action and its ids');
+  return isValid && ID.test(run)
+    ? null
+    : invalidRequest('the request of an etcd import has an unknown action, or lacks its ids');
 }
 
 /** `stored` is the state of the keyspace. `run` is empty for the write of a client. */

@@ -57,7 +57,7 @@ export function revokeLease(
   const keys = attachments.rows.map(payloadOf).sort(compareBytes);
   const ranges = disjoint(writable.map(userRangeOf));
   if (!keys.every((key) => covers(ranges, key))) {
-    return new CairnError('forbidden', 'the lease has a key that this user may not write');
+    return new CairnError('forbidden', 'this user lacks the right to write a key that is attached to the lease');
   }
   const changes = keys.map((key): EtcdChange => ({
     key: systemKey(key),

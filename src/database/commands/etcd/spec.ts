@@ -53,7 +53,8 @@ export const ETCD: CommandSpec<EtcdCommand> = {
   validate({ write }, { maxValueBytes }) {
     const { txn, grant, revoke, compact, restore, importStep, importRun = '' } = write;
     const count = countPresent(txn, grant, revoke, compact, restore, importStep);
-    if (count !== 1) return invalidRequest(`expected one request in a write, found ${count}`);
+    if (count !== 1)
+      return invalidRequest(`an etcd write must contain exactly one request, but this write has ${count}`);
     if (importStep) return importStepProblem(importStep, importRun);
     if (restore) return restoreProblem(restore, Math.max(MAX_ETCD_REQUEST_BYTES, maxValueBytes));
     const problem = (txn && txnProblem(txn)) ?? (grant && grantProblem(grant));

@@ -77,13 +77,13 @@ function compareProblem(compare: Compare): CairnError | null {
   const { result, target } = compare;
   const isKnown = result >= 0 && result <= COMPARE_RESULT.notEqual && target >= 0 && target <= COMPARE_TARGET.lease;
   if (isKnown) return emptyKeyProblem(compare);
-  return invalidRequest(`expected a known comparison, found the result ${result} with the target ${target}`);
+  return invalidRequest(`the Txn has an unsupported comparison: result ${result} with target ${target}`);
 }
 
 function operationProblem(operation: RequestOp, maxLength: number, depth: number): CairnError | null {
   const { requestRange: range, requestPut: put, requestDeleteRange: deletion, requestTxn: txn } = operation;
   if (countPresent(range, put, deletion, txn) > 1)
-    return invalidRequest('expected one request in an operation, found more');
+    return invalidRequest('each operation of a Txn must contain only one request');
   if (range) return rangeProblem(range);
   if (put) return putProblem(put);
   if (deletion) return emptyKeyProblem(deletion);

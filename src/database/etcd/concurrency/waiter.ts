@@ -94,5 +94,5 @@ export class Waiter {
 
 function refusalOf(cancelReason: string): CairnError {
   if (cancelReason !== PERMISSION_DENIED) return new CairnError('overloaded', cancelReason);
-  return new CairnError('forbidden', 'this user may no longer read the keys of the lock or election');
+  return new CairnError('forbidden', 'this user has lost the right to read the keys of the lock or election');
 }

@@ -25,7 +25,10 @@ export class ExpiryStep extends Step {
   override refusal(): CairnError | null {
     return this.#isOverdue()
       ? null
-      : new CairnError('precondition_failed', 'the lease was renewed before it could expire');
+      : new CairnError(
+          'precondition_failed',
+          'the lease was not deleted, because it was renewed just before its expiry',
+        );
   }
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {

@@ -84,7 +84,7 @@ export class EtcdLeases {
       const key = Buffer.from(encoded, 'base64');
       if (!this.#user?.keyRefusal('read', key)) return etcdKeyOf(key);
       // The usual refusal would reveal the key.
-      throw new CairnError('forbidden', 'the lease has a key that this user may not read');
+      throw new CairnError('forbidden', 'this user lacks the right to read a key that is attached to the lease');
     });
     return { header: { revision }, ID, TTL: remainingSeconds, grantedTTL: ttlSeconds, keys };
   }

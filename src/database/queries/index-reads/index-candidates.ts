@@ -155,7 +155,7 @@ export class IndexCandidates implements Candidates {
   #mustHaveSameReplicas(): void {
     const spaces = this.#spaces!;
     if (readableSpaces(this.#read).every((space, i) => space - USER_DATA + INDEXES === spaces[i])) return;
-    throw new CairnError('not_leader', 'a replica of this node was replaced while it was read');
+    throw new CairnError('not_leader', "this node's replica of a partition was replaced during the query; retry");
   }
 
   /** Null when no range is left. */

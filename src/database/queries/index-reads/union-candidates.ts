@@ -35,7 +35,7 @@ export class UnionCandidates implements Candidates {
     if (this.#branch >= this.#branches.length || plan.indexes.length !== this.#branches.length) {
       throw new CairnError(
         'protocol_error',
-        'the plan or position that another node sent does not match the $or of the query',
+        "the query failed, because the plan or position that another node sent does not match the query's $or",
       );
     }
     this.#current = this.#openBranch(read.position.subarray(1));

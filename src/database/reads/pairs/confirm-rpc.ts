@@ -59,7 +59,10 @@ export const CONFIRM: Rpc<readonly TermQuestion[], Confirmation> = {
       const indexes = decodeNumbers(bytes);
       const clock = indexes.pop();
       if (clock === undefined)
-        throw new CairnError('protocol_error', 'the response of another node lacks its clock reading');
+        throw new CairnError(
+          'protocol_error',
+          'another node could not confirm the read: its response lacks a timestamp',
+        );
       return { clock, indexes };
     },
   },

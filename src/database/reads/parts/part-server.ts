@@ -122,7 +122,9 @@ export class PartServer {
           const partition = partitionOf(key, 0, key.length, xxHash32(key, 0, key.length), host.groups.length);
           const position = partitions.indexOf(partition);
           if (position < 0) {
-            const text = `expected keys of partitions ${partitions.join()}, found one of ${partition}`;
+            const text =
+              `another node sent an invalid read request: it names partitions ${partitions.join()}, ` +
+              `but has a key of partition ${partition}`;
             throw new CairnError('protocol_error', text);
           }
           const [group] = presentGroups(host.groups, [partition]);

@@ -44,7 +44,8 @@ export class RunServer {
     return readReplicas(this.#options, request, async (groups) => {
       failpoint('server-run-read');
       const shared = await this.#tablesOf(groups, revision, indexes).from(startKey);
-      if (shared === null) throw new CairnError('not_leader', 'a replica has just left this node');
+      if (shared === null)
+        throw new CairnError('not_leader', 'a replica was removed from this node during the read; retry');
       try {
         const run = await this.#options.executor.run('readRun', { scan: shared.scan, maxBytes }, 'background');
         this.#pins.keep(revision);

@@ -43,7 +43,8 @@ export function allReached(
     const untilMs = clock.monotonicMs() + timeoutMs + roundTrips.longestMs;
     const check = (): void => {
       if (engine.historyFloor > revision) reject(overtaken());
-      else if (clock.monotonicMs() >= untilMs) reject(new CairnError(IS_BEHIND, 'the replica on this node is behind'));
+      else if (clock.monotonicMs() >= untilMs)
+        reject(new CairnError(IS_BEHIND, "this node's replica has not caught up enough to serve the read; retry"));
       else timer = clock.setTimer(FLOOR_CHECK_MS, check);
     };
     timer = clock.setTimer(FLOOR_CHECK_MS, check);
@@ -54,5 +55,8 @@ export function allReached(
 }
 
 export function overtaken(): CairnError {
-  return new CairnError('unavailable', 'a snapshot from another node is replacing the data of this read');
+  return new CairnError(
+    'unavailable',
+    "the read was interrupted, because a snapshot from another node is replacing this node's replica; retry",
+  );
 }

@@ -209,11 +209,15 @@ export class CommitFences {
   /** Throws unless this node leads all these partitions and serves them. */
   #led(partitions: readonly number[]): readonly Group[] {
     const { groups } = this.#host;
-    if (partitions.length === 0) throw new CairnError('protocol_error', 'the scan request names no partition');
+    if (partitions.length === 0)
+      throw new CairnError('protocol_error', 'another node sent a scan request that names no partition');
     return partitions.map((partition) => {
       const group = groups[partition];
       if (group === undefined) {
-        throw new CairnError('protocol_error', `expected a partition below ${groups.length}, found ${partition}`);
+        throw new CairnError(
+          'protocol_error',
+          `another node asked to scan partition ${partition}, but the cluster has only ${groups.length} partitions`,
+        );
       }
       if (!group.isServing) throw this.#host.notServing(group);
       return group;
@@ -227,15 +231,18 @@ export class CommitFences {
   #checkTrusted(revision: Revision): void {
     const latest = this.#host.latestTrusted;
     if (revision <= latest) return;
-    const found = `${Math.ceil((revision - latest) / REVISIONS_PER_MS / 1000)} s beyond`;
-    throw new CairnError('unavailable', `expected a read timestamp near the clocks of the cluster, found one ${found}`);
+    const found = `${Math.ceil((revision - latest) / REVISIONS_PER_MS / 1000)} s ahead of`;
+    throw new CairnError(
+      'unavailable',
+      `the scan was rejected, because its timestamp is ${found} the cluster's clocks; check the clocks of the nodes`,
+    );
   }
 
   #unbroken(id: number): Fence {
     const fence = this.#fences.get(id);
     if (fence === undefined) throw ended();
     if (isUnbroken(fence) || bugPlanted('cluster-instant-hold-broken')) return fence;
-    const error = new CairnError('unavailable', 'the leader of a partition has changed since the scan began');
+    const error = new CairnError('unavailable', 'the leader of a partition has changed since the scan began; retry');
     this.#end(fence, error);
     throw error;
   }
@@ -302,5 +309,8 @@ function isUnbroken({ groups, terms }: Fence): boolean {
 }
 
 function ended(): CairnError {
-  return new CairnError(FENCE_ENDED, "the scan's snapshot was released before all partition leaders had confirmed it");
+  return new CairnError(
+    FENCE_ENDED,
+    "the scan's snapshot was released before all partition leaders had confirmed it; retry",
+  );
 }

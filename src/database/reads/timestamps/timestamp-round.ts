@@ -134,7 +134,9 @@ export function addIndexes(
   response: TimestampResponse,
 ): void {
   if (response.indexes.length !== partitions.length) {
-    const found = `expected the indexes of ${partitions.length} partitions from ${nodeId}, found ${response.indexes.length}`;
+    const found =
+      `node ${nodeId} sent an invalid response to a scan: ` +
+      `${response.indexes.length} log positions for ${partitions.length} partitions`;
     throw new CairnError('protocol_error', found);
   }
   partitions.forEach((partition, i) => indexes.set(partition, response.indexes[i]!));

@@ -18,7 +18,8 @@ const REQUEST: Codec<Reservation> = {
       const found = `found ${recordKey.length} and ${fingerprint.length} bytes`;
       throw new CairnError(
         'protocol_error',
-        `expected an idempotency record's key and a request fingerprint, ${found}`,
+        'another node sent an invalid request to reserve an Idempotency-Key: ' +
+          `its key or request hash has the wrong length; ${found}`,
       );
     }
     return { recordKey, fingerprint: Uint8Array.from(fingerprint), partition };

@@ -27,5 +27,8 @@ export function retryOf(fields: RetryFields | null | undefined): Retry | undefin
     const name = Buffer.from(client).toString('latin1');
     return { by: 'session', client: name, slot, sequence, isRepeated: fields.repeated ?? false };
   }
-  throw new CairnError('protocol_error', 'the retried write has neither an idempotency key nor a session slot');
+  throw new CairnError(
+    'protocol_error',
+    'another node forwarded a retried write without an idempotency key or a session; the write was rejected',
+  );
 }

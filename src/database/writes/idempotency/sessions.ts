@@ -74,7 +74,10 @@ export class Sessions {
     if (sequence < call.sequence) return null;
     if (sequence > call.sequence) {
       if (bugPlanted('session-late-write-taken')) return null;
-      return new CairnError('deadline_exceeded', 'the client has abandoned this write');
+      return new CairnError(
+        'deadline_exceeded',
+        'this late attempt of a write was ignored, because the client has since sent a newer write',
+      );
     }
     failpoint('store-write-repeated');
     return recordedAnswer(payload.subarray(SEQUENCE_BYTES), version.revision);

@@ -38,7 +38,7 @@ const MAX_SHOWN_BYTES = 60;
 const MAX_LEVELS = 1000;
 
 /** Thrown when a check exceeds its step limit. The object is reused, because capturing a stack trace is slow. */
-export const TOO_MANY_STEPS = new Error('the check takes too many steps');
+export const TOO_MANY_STEPS = new Error('the schema check takes too many steps');
 
 /** The kind of keyword that failed: `type`, `const` or any other. */
 type Kind = 'type' | 'const' | 'other';

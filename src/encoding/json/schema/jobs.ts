@@ -52,7 +52,7 @@ function checkValues({ schemas, values }: CheckValuesInput): CheckValuesOutput {
 }
 
 const TOO_LONG = [
-  { path: '', message: `expected a value that can be checked in ${MAX_STEPS} steps, found one that takes more` },
+  { path: '', message: `the value is too complex to check against the schema: the limit is ${MAX_STEPS} steps` },
 ];
 
 function compiledOnce(text: string): Schema {

@@ -149,7 +149,7 @@ export class Lane {
 
   #onCrash(thread: Thread, error: Error): void {
     if (!thread.isReady) return this.stop(error);
-    this.#takeRunning(thread)?.reject(new Refusal('model_failed', `the runtime has ended: ${error.message}`));
+    this.#takeRunning(thread)?.reject(new Refusal('model_failed', `the ONNX runtime has ended: ${error.message}`));
     this.#endThread();
   }
 

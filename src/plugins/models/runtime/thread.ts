@@ -74,7 +74,7 @@ function withinLimit(result: NamedTensors): Answer {
 
 /** The runtime reports expected failures as a plain Error. After any other error its memory is in an unknown state. */
 function failureOf(code: Failure['code'], error: unknown): Failure {
-  const text = error instanceof Error ? error.message : 'the runtime has aborted';
+  const text = error instanceof Error ? error.message : 'the ONNX runtime has aborted';
   const isFatal = !(error instanceof Error) || error.name !== 'Error' || /bad_alloc|failed to allocate/i.test(text);
   const message = text
     .replace(/^.*?ERROR_MESSAGE: /s, '')

@@ -151,7 +151,9 @@ export class TriggerHold {
   get reason(): string | null {
     if (this.#report === null) return null;
     const isOld = this.#clock.wallMs() - this.#report.wallMs > MAX_REPORT_AGE_MS;
-    return isOld ? 'the node has not confirmed that its cluster is still the source' : this.#report.reason;
+    return isOld
+      ? 'the trigger waits until the node has confirmed that no standby has replaced its cluster'
+      : this.#report.reason;
   }
 
   reported(reason: string | null): void {

@@ -63,7 +63,11 @@ export class ClusterVersion implements Features {
    */
   prepare(version: number): void {
     const { identity, logger } = this.#options;
-    if (version > this.highest) throw new CairnError('upgrade_refused', `it can run version ${this.highest} at most`);
+    if (version > this.highest)
+      throw new CairnError(
+        'upgrade_refused',
+        `this node's release supports cluster versions only up to ${this.highest}; install a newer release`,
+      );
     const format = formatOfVersion(version);
     if (format <= this.#format) return;
     if (!this.#store((stored) => ({ ...stored, format }))) throw new CairnError('upgrade_refused', 'its disk is full');

@@ -80,7 +80,10 @@ export async function openMembers(
   peers.serveJoining(MEMBERSHIP, async (request, hello) => {
     const { highestVersion } = hello;
     if (request.kind !== 'join') {
-      throw new CairnError('protocol_error', `expected a request to join, found ${request.kind}`);
+      throw new CairnError(
+        'protocol_error',
+        `a node that is not a member can only ask to join, so its request "${request.kind}" was rejected`,
+      );
     }
     // The leader checks the version too, unless it runs release 0.1.1, which accepts any release.
     if (highestVersion < LOWEST_VERSION) {

@@ -78,7 +78,8 @@ export class Upgrade {
     if (request.kind === 'highest') return { version: version.highest };
     // An initial member without a map may still lower its format
     // (`ClusterVersion.meetInitialMember`).
-    if (map.current === null && !map.isUnreadable) throw new CairnError('not_ready', 'it has no cluster map yet');
+    if (map.current === null && !map.isUnreadable)
+      throw new CairnError('not_ready', 'this node has not received the list of cluster members yet');
     version.prepare(request.version);
     if (request.kind === 'learn') version.learn(request.version);
     return { version: request.version };
@@ -88,7 +89,8 @@ export class Upgrade {
     const { map, version: own } = this.#options;
     // Changes nothing, and fails unless this node leads.
     const seen = await map.change(() => null);
-    if (seen === null) throw new CairnError('unavailable', 'the cluster has no map yet; retry');
+    if (seen === null)
+      throw new CairnError('unavailable', 'the cluster is still forming, so it was not upgraded; retry');
     if (versionOf(seen) >= own.highest) return versionOf(seen);
     const version = Math.min(...(await this.#askAll(seen, { kind: 'highest' })));
     if (version <= versionOf(seen)) return versionOf(seen);
@@ -140,7 +142,10 @@ export class Upgrade {
       if (errorOrThrow(error).code !== 'not_implemented') throw error;
       // Release 0.1.1, which has the lowest version, does not know this RPC.
       if (request.kind === 'upgrade' || request.kind === 'highest') return LOWEST_VERSION;
-      throw new CairnError('upgrade_refused', `it can run version ${LOWEST_VERSION} at most`);
+      throw new CairnError(
+        'upgrade_refused',
+        `the node's release supports cluster versions only up to ${LOWEST_VERSION}`,
+      );
     }
   }
 }
@@ -151,5 +156,5 @@ function hasVersion({ version }: UpgradeResponse): boolean {
 
 /** Rewords the errors of lost requests, because their standard messages assume a write. */
 function reasonOf({ code, message }: CairnError): string {
-  return code === 'unavailable' || code === 'deadline_exceeded' ? 'it does not answer' : message;
+  return code === 'unavailable' || code === 'deadline_exceeded' ? 'the node does not answer' : message;
 }

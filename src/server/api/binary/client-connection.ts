@@ -216,7 +216,7 @@ export class ClientConnection implements Session {
     this.#partition = -1;
     if (request !== null && this.#state === 'hello') this.#hello(request);
     else if (id === CONNECTION_ID) {
-      const problem = 'expected a request id of at least 1, found 0 or none';
+      const problem = 'each request needs an id of at least 1';
       this.refuse(new CairnError('protocol_error', problem));
     } else if (this.host.draining) this.answerError(id, shuttingDown());
     else if (this.#mayCall(id) && this.#isWithinLimit(id, request)) {

@@ -36,7 +36,7 @@ export interface EtcdConnection<Host extends CallHost = CallHost> {
   certified: Identity | null;
 }
 
-export const NO_LEADER = new CairnError('not_leader', 'this node knows no leader of the etcd keyspace');
+export const NO_LEADER = new CairnError('not_leader', 'this node knows no leader of the etcd keyspace; retry');
 
 export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = CallHost>
   implements GrpcReceiver, AdmittedRequest, MethodCaller

@@ -95,7 +95,8 @@ export class Members {
     const { membership } = this.#options;
     // The keyspace of a new cluster can serve before the cluster map exists. A client would adopt an empty list.
     for (const backoff = this.#keyspace.backoff(); membership.map === null; await backoff.pause()) {
-      if (backoff.areOver) throw new CairnError('unavailable', 'this node has no cluster map yet; retry');
+      if (backoff.areOver)
+        throw new CairnError('unavailable', 'this node has not received the list of cluster members yet; retry');
     }
     const { nodes } = membership.map;
     await Promise.all(nodes.map(({ nodeId }) => this.#exchange(nodeId)));

@@ -124,7 +124,11 @@ function forwardedHandler({ body }: Request): BinaryRequest<Body> & { isForwarde
   const handler = body && operationOf(body).request;
   if (handler?.isForwarded === true) return handler;
   // A node of a later version may forward a kind that this one does not know.
-  throw new CairnError('not_implemented', `expected a write or a read of one key, found ${body ?? 'an unknown kind'}`);
+  throw new CairnError(
+    'not_implemented',
+    `this node rejects a forwarded request (${body ?? 'an unknown kind'}): ` +
+      'other nodes can forward only writes and reads of one key',
+  );
 }
 
 /** One call of another node, until its answer. */

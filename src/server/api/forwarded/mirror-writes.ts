@@ -63,7 +63,10 @@ export class MirrorWrite {
     const request = decodeRequest(copyBytes(bytes), 0, bytes.length);
     const { body, user, roles } = request;
     if (body === undefined || !Object.hasOwn(COMMANDS, body)) {
-      throw new CairnError('not_implemented', `expected a write from the mirror, found ${body ?? 'an unknown kind'}`);
+      throw new CairnError(
+        'not_implemented',
+        `the source rejects this request (${body ?? 'an unknown kind'}): a mirror can forward only writes`,
+      );
     }
     if (user.length + roles.length > MAX_PRINCIPAL_LENGTH) {
       throw invalidRequest(`the user name and its roles exceed ${MAX_PRINCIPAL_LENGTH} characters`);
@@ -163,7 +166,10 @@ class MirrorSink implements AnswerSink {
   }
 
   get(id: number): void {
-    this.answerError(id, new CairnError('not_implemented', 'expected a write from the mirror, found a read'));
+    this.answerError(
+      id,
+      new CairnError('not_implemented', 'the source rejects this read: a mirror can forward only writes'),
+    );
   }
 
   began(kind: CallKind, partition: number): void {

@@ -139,6 +139,7 @@ function reasonOf(error: Error): string {
   const code = error instanceof CairnError ? error.code : null;
   // The message of a lost request is written for writes, whose outcome would be unknown.
   if (code === 'deadline_exceeded') return `no answer within ${ANSWER_MS} ms`;
-  if (code === 'not_implemented') return 'it runs an earlier release, which shows this only on its own management port';
+  if (code === 'not_implemented')
+    return 'the node runs an earlier release, which shows its status only on its own management port';
   return error.message;
 }

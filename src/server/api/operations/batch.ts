@@ -188,7 +188,7 @@ function decodeBatch(batch: FieldsOf<'batch'>, checks: CommandChecks): CheckedCo
 function operationProblem({ put, delete: deletion }: OperationFields, checks: CommandChecks): CairnError | null {
   if (put) return putProblem(put, checks);
   if (deletion) return deleteProblem(deletion);
-  return invalidRequest('expected put or delete in a batch operation, found neither');
+  return invalidRequest('each operation of a batch must be a put or a delete');
 }
 
 function conditionProblem({ put, delete: deletion }: OperationFields): CairnError | null {

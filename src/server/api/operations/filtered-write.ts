@@ -61,8 +61,8 @@ const STEP = object(
     skipped: { ...integer, description: 'keys that no longer matched, or were written after ifUnchangedSince' },
     failed: { ...integer, description: 'keys whose write was rejected; failures lists up to 10' },
     failures: array(object({ key: string, code: string, message: string }, ['key', 'code', 'message'])),
-    revision: { ...revision, description: 'the revision at which the first step began' },
-    lastRevision: { ...revision, description: 'a revision that includes all writes of this step' },
+    revision: { ...revision, description: 'the revision at which the first request of this patch or delete began' },
+    lastRevision: { ...revision, description: 'a revision that includes all writes of this request' },
     mayHaveChangedMore: { ...boolean, description: 'the outcome of a write is unknown, so changed may be too low' },
     cursor: string,
   },
@@ -91,11 +91,15 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
         operationId: `${kind}Many`,
         summary: `${kind === 'patch' ? 'Patch' : 'Delete'} the values that match a filter`,
         description:
-          `Runs one step of a ${kind} by a filter. Each key changes atomically, ` +
-          'but the step is not a transaction.',
+          `Runs a ${kind} on the next page of keys that match a filter. Each key changes atomically, ` +
+          'but the request is not a transaction.',
         requestBody: jsonBody(body),
         responses: {
-          200: ok('the counts of this step; if there is a cursor, send the request again with it', STEP, LIST_HEADERS),
+          200: ok(
+            'the counts of this request; if there is a cursor, send the request again with it',
+            STEP,
+            LIST_HEADERS,
+          ),
           ...QUERY_PROBLEMS,
           504: problem('deadline_exceeded: the outcome of a write is unknown; `changed` counts the confirmed writes'),
           507: problem('disk_full'),

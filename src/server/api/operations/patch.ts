@@ -137,7 +137,7 @@ function expiryParameter(query: Query): Expiry | null {
 export function patchProblem(fields: FieldsOf<'patch'>, { limits }: CommandChecks): CairnError | null {
   const { key, patch, format, condition, ttlSeconds } = fields;
   if ((format ?? 0) > wire.PatchFormat.JSON) {
-    return invalidRequest(`expected a patch of the format 0 or 1, found ${format}`);
+    return invalidRequest(`unknown patch format ${format}; use 0 for a merge patch or 1 for a JSON patch`);
   }
   return (
     keyLengthProblem(key?.length ?? 0) ??

@@ -81,7 +81,7 @@ function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest
     throw invalidRequest('raw and versions cannot be combined');
   }
   if (consistencyOf(query) !== LINEARIZABLE) {
-    throw invalidRequest('consistency: expected linearizable with versions, found "stale"');
+    throw invalidRequest('versions=true cannot be combined with consistency=stale');
   }
   const key = context.key.hashed(context.partitionCount);
   const parameters = cursorParameters(query);

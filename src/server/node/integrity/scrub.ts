@@ -136,7 +136,11 @@ export class Scrub {
       await damage.verify(fileNumber);
       return true;
     } catch (error) {
-      if (!this.#isClosed) logger.warn({ fileNumber, reason: errorMessage(error) }, 'the scrub has skipped a table');
+      if (!this.#isClosed)
+        logger.warn(
+          { fileNumber, reason: errorMessage(error) },
+          'the background check for damage could not verify a table, and has skipped it',
+        );
       return false;
     }
   }
@@ -161,7 +165,10 @@ export class Scrub {
       await writeNewFile(disk, temporaryPath, encodeCheckedJson(this.#state));
       await disk.rename(temporaryPath, this.#path);
     } catch (error) {
-      logger.warn({ reason: errorMessage(error) }, 'the scrub could not store its position');
+      logger.warn(
+        { reason: errorMessage(error) },
+        'the background check for damage could not save its progress, and may repeat some tables after a restart',
+      );
     }
   }
 }

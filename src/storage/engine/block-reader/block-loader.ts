@@ -142,7 +142,11 @@ export class BlockLoader {
 
   #readOnThread(reader: BlockReader, load: Load): void {
     // The thread would open the file again, and so keep the disk space of a removed table.
-    if (load.table.isClosed) return this.#fail(load, new CairnError('unavailable', 'the table was closed'));
+    if (load.table.isClosed)
+      return this.#fail(
+        load,
+        new CairnError('unavailable', 'the read was cancelled, because its table file was closed'),
+      );
     const extent = this.#cache.reserve(Math.max(load.table.expectedBytes, load.handle.sizeBytes), load.kind);
     this.#threadLoads++;
     reader.read(load.table.reader, load.handle, extent, (contents, isInExtent) => {

@@ -44,7 +44,10 @@ export class Integrity {
     const reach = this.reach ?? 0;
     const files = await listBackup(target).catch(onError);
     if (!files || (files.spans.at(-1)?.to ?? 0) >= reach) return since;
-    throw new CairnError('unavailable', `${target.address}: files of the backup were deleted`);
+    throw new CairnError(
+      'unavailable',
+      `${target.address}: files of the backup were deleted, so its latest changes cannot be restored`,
+    );
   }
 
   async #checkChanges(last: FullBackupRevisions, mustEnd: () => boolean): Promise<number | null> {

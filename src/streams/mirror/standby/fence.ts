@@ -40,7 +40,7 @@ export class Fences {
     const { standby: successor, historyId } = caller;
     const successorId = request.successorId ?? '';
     if (successor === '' || !HISTORY_ID.test(successorId)) {
-      throw invalidRequest('a fence request must name a standby and the id of its new lineage');
+      throw invalidRequest('a request to demote the source must name a standby and the id of its new history');
     }
     const before = outcomeOf(await role.latest(), historyId, successorId);
     if (request.isCheck === true && before === 'ready') return this.#check(successor);
@@ -52,7 +52,7 @@ export class Fences {
     if (before === 'ready' && outcome === 'fenced') {
       logger.warn(
         { standby: successor, forced: fence.isForced },
-        'this source is fenced, because a standby is taking over',
+        'this source is fenced (demoted) and accepts no more writes of its own, because a standby is taking over',
       );
     }
     return { fenced: { outcome: FENCE_OUTCOMES[outcome], successor: role.state.fence?.successor ?? '' } };
@@ -78,7 +78,7 @@ export class Fences {
     await change(({ currentAtMs = clock.wallMs() }) => ({
       mark: { revision, indexes: sealed.map(({ index }) => index), currentAtMs },
     }));
-    logger.info({ revision }, 'the fenced source has completed its last writes');
+    logger.info({ revision }, 'the demoted source has completed its last writes');
   }
 
   /** Returns the latest time known to precede the promotion. A forced fence may arrive days after the promotion. */

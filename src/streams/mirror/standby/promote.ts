@@ -135,7 +135,8 @@ async function beginForced({ role, host, random }: PromoteOptions): Promise<void
     const { promotion, fence, history } = state!;
     if (promotion?.stage === 'done' || isSealing(promotion)) return null;
     mustBeStandby(state!);
-    if (state!.mark === null) throw refused('this cluster was fenced just now');
+    if (state!.mark === null)
+      throw refused('this cluster is still being demoted from source to standby, so it was not promoted; retry');
     // A planned promotion keeps its id, because the source may already be fenced for that id.
     const { id, standbys } = promotion?.stage === 'fencing' ? promotion : { id: newId, standbys: [] };
     // If this cluster is a fenced source, the cluster that may still accept writes is its successor.
@@ -146,7 +147,10 @@ async function beginForced({ role, host, random }: PromoteOptions): Promise<void
 
 function untilPromoted(options: PromoteOptions): Promise<Promoted> {
   return until(options, ({ promotion }) => {
-    if (promotion === undefined) throw refused('this cluster was promoted, and is fenced again already');
+    if (promotion === undefined)
+      throw refused(
+        'this cluster was promoted, but another standby has already taken over from it; see `cairn mirror status`',
+      );
     if (promotion.stage === 'refused') throw refused(promotion.reason);
     return promotion.stage === 'done' ? promotion : null;
   });
@@ -159,9 +163,13 @@ async function until<T>({ role, clock, failure }: PromoteOptions, found: (state:
   }
   const { promotion } = role.state;
   if (!isUnderWay(role.state))
-    throw new CairnError('unavailable', 'the fence of this cluster is not complete yet; retry');
+    throw new CairnError(
+      'unavailable',
+      'this cluster cannot be promoted until its demotion from source to standby has finished; retry',
+    );
   const isFencing = promotion?.stage === 'fencing';
-  const reason = failure() ?? (isFencing ? 'it waits for all nodes of the source, and for their last changes' : null);
+  const reason =
+    failure() ?? (isFencing ? 'the promotion waits for all nodes of the source, and for their last changes' : null);
   const text = `the promotion has begun, and continues in the background${reason === null ? '' : ` (${reason})`}`;
   throw new CairnError('unavailable', `${text}. Repeat the call to wait for it${isFencing ? `. ${FORCE}` : ''}`);
 }

@@ -37,12 +37,12 @@ export class Promoter {
     if (answerWith(answers, 'fenced') !== null) return this.#sendHeartbeat();
     const winner = answerWith(answers, 'taken', 'superseded');
     if (winner === null)
-      throw new CairnError('unavailable', `the source has not confirmed the fence: ${reasonsOf(answers)}`);
+      throw new CairnError('unavailable', `the source has not confirmed its demotion: ${reasonsOf(answers)}`);
     await this.refuse(fencing, reasonsOf([winner]));
   }
 
   refuse(fencing: Fencing, reason: string): Promise<void> {
-    this.#context.logger.warn({ reason }, 'the promotion was abandoned');
+    this.#context.logger.warn({ reason }, 'the promotion was abandoned, and this cluster remains a standby');
     return this.#advance(fencing, () => ({ promotion: { stage: 'refused', id: fencing.id, reason } }));
   }
 
@@ -58,10 +58,17 @@ export class Promoter {
     const revision = Math.max(...sealed.map(({ entryRevision }) => entryRevision)) + 1;
     const plan = { generation, mark: promotion.lastRevision, revision };
     const { keys, inexactPartitions } = await this.#undo.run(plan, sealed);
-    logger.info({ keys, mark: plan.mark }, 'the changes above the watermark were undone');
+    logger.info(
+      { keys, mark: plan.mark },
+      'the forced promotion has rolled back the changes after the last fully replicated revision',
+    );
     const inexact = inexactPartitions.length > 0 && { inexactPartitions };
     if (inexact)
-      logger.error(inexact, 'no replica has the history at the watermark, so these partitions may keep later changes');
+      logger.error(
+        inexact,
+        'the forced promotion cannot roll these partitions back to the last fully replicated revision, ' +
+          'because their history is gone; check them for partial transactions',
+      );
     // The new generation rejects delayed undo requests, which would otherwise revert users' writes.
     await this.#advance(promotion, () => ({
       generation: generation + 1,

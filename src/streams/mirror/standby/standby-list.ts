@@ -112,7 +112,9 @@ export class StandbyList {
     const isAhead = (now: Revision): boolean => !(highest <= now + MAX_AHEAD_MS * REVISIONS_PER_MS);
     if (isAhead(host.now())) {
       const timestamp = await takeTimestamp();
-      const text = `expected a standby at a revision that this source has reached (${timestamp}), found ${highest}`;
+      const text =
+        `the standby's heartbeat was rejected: the source is at revision ${timestamp}, ` +
+        `but the standby reports the later revision ${highest}`;
       if (isAhead(timestamp)) throw invalidRequest(text);
     }
     const heartbeat = this.#notAhead(claimed);
@@ -123,7 +125,10 @@ export class StandbyList {
     if (!isDue || this.#moved(listed, heartbeat) === listed) return;
     this.#storedMs.set(name, clock.monotonicMs());
     this.#store(heartbeat).catch((error: unknown) => {
-      logger.debug({ standby: name, reason: errorOrThrow(error).message }, 'the watermark of a standby was not stored');
+      logger.debug(
+        { standby: name, reason: errorOrThrow(error).message },
+        'could not store the revision that a standby has reached',
+      );
     });
   }
 
@@ -194,7 +199,8 @@ export class StandbyList {
 
   #consumerOf(name: string): StoredConsumer {
     const text =
-      'a standby is far behind, and keeps the old versions of all keys: repair it, or run `cairn mirror forget`';
+      'a standby is far behind, so the source keeps the old versions of all keys: repair the standby, ' +
+      'or run `cairn mirror forget`';
     return {
       name: `standby ${name}`,
       checkpoint: () => this.all.find((each) => each.name === name)?.heldFrom ?? null,

@@ -86,7 +86,7 @@ export class Switchover {
     const failures = await Promise.all(all.map((each) => this.#fence(each).catch(errorOrThrow)));
     const failure = failures.find((each) => each instanceof CairnError);
     if (failure === undefined) return;
-    const text = `the former source is not fenced, so both clusters may take writes: ${failure.message}`;
+    const text = `the former source is not fenced (demoted), so both clusters may take writes: ${failure.message}`;
     throw new CairnError('unavailable', text);
   }
 
@@ -95,19 +95,27 @@ export class Switchover {
     const { role } = this.#context;
     const { unfenced = [] } = await role.latest();
     if (unfenced.length === 0)
-      throw new CairnError('name_not_found', 'this cluster has no former source left to fence');
+      throw new CairnError(
+        'name_not_found',
+        'there is no former source to forget: none is waiting to be demoted after a forced promotion',
+      );
     for (const each of unfenced) await this.#drop(each);
   }
 
   async #fence(former: FormerSource): Promise<void> {
     const { link, requestTimeoutMs, logger } = this.#context;
-    if (link === null) throw new CairnError('unavailable', 'this node was started without --mirror-from');
+    if (link === null)
+      throw new CairnError(
+        'unavailable',
+        'this node cannot reach the former source, because the node was started without --mirror-from',
+      );
     const fence = { successorId: former.successorId, isForced: true };
     const answers = await callFence(link, former.historyId, fence, requestTimeoutMs);
     const confirmed = answerWith(answers, 'fenced', 'taken');
     if (confirmed === null && !isLineageOver(answers)) throw new CairnError('unavailable', reasonsOf(answers));
     await this.#drop(former);
-    if (confirmed?.outcome === 'fenced') logger.info({ endpoint: confirmed.endpoint }, 'the former source is fenced');
+    if (confirmed?.outcome === 'fenced')
+      logger.info({ endpoint: confirmed.endpoint }, 'the former source has been demoted');
     else
       logger.warn({ reason: reasonsOf(answers) }, 'the former source is gone, and another cluster may take writes too');
   }

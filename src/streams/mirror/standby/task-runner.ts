@@ -54,7 +54,10 @@ export class TaskRunner {
     const failed = (error: unknown): string => {
       const reason = errorOrThrow(error).message;
       if (reason !== last.failure && last === this.#last)
-        logger.warn({ reason }, 'a step of a promotion or a prefix change will be repeated');
+        logger.warn(
+          { reason },
+          "a step of a standby's promotion or an edge's prefix change has failed, and will be retried",
+        );
       return reason;
     };
     // The task is deferred, because this method may run while a log entry is applied, when proposals are not allowed.

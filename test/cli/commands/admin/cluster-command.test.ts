@@ -190,7 +190,7 @@ test('another port than a management port, another cluster and a wrong address a
   const other = await serve(t, { code: 'route_not_found' }, 404);
   const wrong = await status([other]);
   assert.equal(wrong.code, 6);
-  assert.match(wrong.err, /expected a management port, found one that answers 404/);
+  assert.match(wrong.err, /not a management port: it answers with status 404/);
   const binary = (await startServer(t)).server.port;
   assert.match((await status([`127.0.0.1:${binary}`])).err, /found one that does not speak HTTP/);
   const n1 = await node(t, answerOf('n1', [{ leader: 'n1' }]));

@@ -129,7 +129,7 @@ test('parameters that are unknown, contradict each other or belong to another ke
   for (const [query, found] of [
     ['versions=maybe', /versions: expected true or false, found "maybe"/],
     ['versions=true&at=5', /at and versions cannot be combined/],
-    ['versions=true&consistency=stale', /consistency: expected linearizable with versions, found "stale"/],
+    ['versions=true&consistency=stale', /versions=true cannot be combined with consistency=stale/],
     ['versions=true&limit=0', /limit: expected an integer from 1 to 10000, found "0"/],
     ['versions=true&limit=10001', /limit: /],
     ['versions=true&limit=-1', /limit: /],

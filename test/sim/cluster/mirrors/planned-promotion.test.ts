@@ -249,7 +249,7 @@ const lateRows: Story = async (world) => {
   const answer = await world.run(
     b.node.mirror.partitions.apply(generation, [rows.bytes]).catch((error: unknown) => error),
   );
-  assertRefused(answer, 'mirror_refused', /expected generation/);
+  assertRefused(answer, 'mirror_refused', /from the earlier generation/);
 };
 
 test('rows of an earlier replicator do not reach the new source', async () => {

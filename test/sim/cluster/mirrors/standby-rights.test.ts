@@ -22,7 +22,11 @@ test('a beat with a revision that the source has not reached is refused or lower
     for (const revision of [a.node.host.now() + DAY_MS * REVISIONS_PER_MS, 2 ** 63]) {
       for (const name of ['b', 'new']) {
         for (const field of ['mark', 'neededFrom'])
-          assertRefused(await beat(name, { [field]: revision }), 'invalid_request', /that this source has reached/);
+          assertRefused(
+            await beat(name, { [field]: revision }),
+            'invalid_request',
+            /the standby reports the later revision/,
+          );
       }
     }
     await world.pass(100);

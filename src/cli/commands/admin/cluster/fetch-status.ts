@@ -72,7 +72,7 @@ async function fetchStatuses(url: URL, timeoutMs: number, access: AccessOptions)
         'use the `cairn` command of that release, or upgrade the nodes (docs/operate/upgrade.md)',
     );
   }
-  if (!answer.ok) throw new Error(`expected a management port, found one that answers ${answer.status}`);
+  if (!answer.ok) throw new Error(`this address is not a management port: it answers with status ${answer.status}`);
   const statuses = JSON.parse(text) as NodeStatuses;
   if (!Array.isArray(statuses.items) || !Array.isArray(statuses.unreachable))
     throw new Error('the response is not a list of nodes; check that this is a management port');

@@ -13,7 +13,7 @@ export function defineUpgrade(cluster: Command, terminal: Terminal): void {
   const upgrade = cluster
     .command('upgrade')
     .description('raise the cluster version when all nodes run a new release; this cannot be undone')
-    .option('-y, --yes', 'do not ask')
+    .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText(
       'after',
       `

@@ -74,7 +74,8 @@ export function tellSizes(config: Config, machine: Machine, logger: Logger): voi
     blockCacheSizeMb: megabytes(config.blockCacheSizeBytes),
   };
   if (neededBytes(config) > machine.memoryBytes) {
-    const remedy = 'give it more, or lower --memtable-size-mb and --block-cache-size-mb';
+    const remedy = 'give the node more memory, or lower --memtable-size-mb and --block-cache-size-mb';
     logger.warn(fields, `under load this node may need more memory than it has: ${remedy}`);
-  } else if (defaultSizes(machine).memoryShare < 1) logger.info(fields, 'the default sizes follow the memory limit');
+  } else if (defaultSizes(machine).memoryShare < 1)
+    logger.info(fields, 'the default sizes of the memtable and the block cache were adjusted to the memory limit');
 }

@@ -35,12 +35,13 @@ export function defineImport(command: Command, terminal: Terminal): void {
     )
     .option(
       '--key <template>',
-      "build the key of each plain record from its members, as in 'user:{id}'; {#row} is its number",
+      "store each JSON object or table row under a key built from its fields, as in 'user:{id}'; " +
+        '{#row} is the row number',
     )
     .addOption(
       new Option(
         '--duplicates <rule>',
-        'how to handle a duplicate key; by default error with --key, else last',
+        'how to handle a key that appears twice (default: last, or error with --key)',
       ).choices(['error', 'last']),
     )
     .addOption(
@@ -61,10 +62,10 @@ export function defineImport(command: Command, terminal: Terminal): void {
       delimiterOf,
     )
     .addOption(
-      new Option('--decimal <sign>', 'for tables: the decimal separator; the other sign separates thousands').choices([
-        'point',
-        'comma',
-      ]),
+      new Option(
+        '--decimal <sign>',
+        'for tables: whether a point or a comma is the decimal separator; the other one separates thousands',
+      ).choices(['point', 'comma']),
     )
     .option('--text <columns>', 'for tables: these columns stay text, as in zip,phone', repeated(String))
     .option(
@@ -93,8 +94,8 @@ The file may be compressed with gzip. The format is detected from the content:
   etcd     from \`etcdctl get --prefix '' -w json\`
   consul   from \`consul kv export\`
   csv      a table with a header, and commas, semicolons or tabs; tsv: with tabs
-With --key, lines, arrays and tables hold plain records, such as those of mongoexport. Each record is one
-value. Without it, a table has the columns key and value, or comes from \`cairn export --format csv\`.
+With --key, each JSON object or table row is stored whole as one value. Use it for mongoexport.
+Without --key, a table has the columns key and value, or comes from \`cairn export --format csv\`.
 
 Expired items are skipped. A key that exists gets the value of the file, and other keys stay. You can run an
 import again: it writes the same values.

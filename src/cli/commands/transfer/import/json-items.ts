@@ -14,7 +14,8 @@ import { recordKeys } from './record-key.js';
 
 export type ParseItem = (piece: Piece) => OperationLine | ExportEnd;
 
-const OTHER_MEMBERS = `. For plain records, name their key: --key 'user:{id}'. For an object of keys, use --format object`;
+const OTHER_MEMBERS =
+  ". To store each object whole, name its key: --key 'user:{id}'. For an object of keys, use --format object";
 const WATCH_EVENT = /^\{"type":"(?:put|delete|expire)","key(?:Base64)?":/;
 const CONVERT_EVENTS =
   '. For the output of `cairn watch`, run: ' +

@@ -2,9 +2,9 @@ import type { Logger } from '../../../../base/logger.js';
 
 /** The warnings quote nothing from the request, so the log gets no user data, and no client can fill it. */
 const WARNINGS = {
-  body: 'a request has a body that its call does not take; the body is ignored',
-  query: 'a request has query parameters that its call does not take; they are ignored',
-  emptyHeader: 'a write has an empty If-* header or Idempotency-Key; it runs as without that header',
+  body: 'a request has a body that its route does not accept; the body is ignored',
+  query: 'a request has query parameters that its route does not accept; they are ignored',
+  emptyHeader: 'a write has an empty If-* header or Idempotency-Key; the header is ignored',
   contentTypes: 'a request has several Content-Type headers; the last one is used',
   contentEncoding: 'a request has a Content-Encoding; its body is not decoded, and readers do not get that header',
   revisionZero: 'If-Match: "0" never matches; to write only if there is no such key, send If-None-Match: *',

@@ -184,7 +184,8 @@ export class RequestHeaders {
     }
     this.toHonour.push(name);
     if (name === 'idempotency-key') {
-      if (this.idempotencyKey !== '') this.#problem = invalidRequest('expected one Idempotency-Key, found several');
+      if (this.idempotencyKey !== '')
+        this.#problem = invalidRequest('a request must have only one Idempotency-Key header');
       this.idempotencyKey = value;
     }
     if (name === 'if-match') this.ifMatch = this.ifMatch === '' ? value : `${this.ifMatch}, ${value}`;

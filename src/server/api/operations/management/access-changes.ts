@@ -47,7 +47,7 @@ export function changes(properties: Record<string, Schema>, required: string[] =
   const content = json(object({ ...properties, pending }, required));
   return {
     200: { description: 'all nodes have confirmed the change', content },
-    202: { description: 'stored, but some nodes have not confirmed it', content },
+    202: { description: 'the change is stored, but some nodes have not confirmed it', content },
     ...REFUSED,
   };
 }

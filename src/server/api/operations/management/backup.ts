@@ -34,7 +34,7 @@ const statusSchema: Schema = object(
     node: { type: ['string', 'null'], description: 'the node that currently writes the backup' },
     state: { enum: ['starting', 'copying', 'following', 'trouble'] },
     restorableUntil: { type: ['string', 'null'], format: 'date-time' },
-    copiedKeys: { ...integer, description: 'the progress of the base (full copy) that is being written' },
+    copiedKeys: { ...integer, description: 'the progress of the full backup that is being written' },
     trouble: { type: ['string', 'null'] },
     warning: {
       ...string,

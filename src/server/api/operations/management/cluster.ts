@@ -108,7 +108,10 @@ const memberStatus = member({
   toGo: { ...integer, description: 'replicas that still have to leave the node' },
 });
 
-const loss = object({ partitions: integer, meta: { ...boolean, description: 'the meta group' } });
+const loss = object({
+  partitions: integer,
+  meta: { ...boolean, description: "the meta group: the Raft group that stores the cluster's members and settings" },
+});
 
 const zoneEntry = object({
   name: string,
@@ -315,7 +318,10 @@ export const CLUSTER = managementOperation(
     description:
       'The nodes of this zone lead all partitions and the meta group while the zone is up. Each partition gets a replica there. The setting ends when the last node of the zone is removed.',
     responses: {
-      200: described('stored; the leaders move within seconds', object({ epoch: integer, zone: zoneOrNull })),
+      200: described(
+        'the leader zone is stored; the leaders move within seconds',
+        object({ epoch: integer, zone: zoneOrNull }),
+      ),
       400: problem('invalid_request, invalid_json'),
       409: problem('membership_refused: no node is in this zone, or a node has no zone'),
       501: problem('not_implemented: the cluster version is below 9'),

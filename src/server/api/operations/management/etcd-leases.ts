@@ -16,7 +16,7 @@ const KEY = object({ key: string, keyBase64: string }, []);
 const READ = { right: 'keys', method: 'get', isPrivate: true } as const;
 const PROBLEMS = {
   400: problem('invalid_request: the id or the cursor is invalid, or the keyspace is not enabled'),
-  403: problem('forbidden: the user may not read all keys under {etcd}'),
+  403: problem('forbidden: the user lacks the right to read all keys under {etcd}'),
   409: problem('read_only: the cluster is a mirror'),
   501: problem('not_implemented: the cluster version is below 14'),
   503: problem('unavailable: the partition of the keyspace has no leader'),

@@ -121,7 +121,9 @@ export const FEEDS = managementOperation(
       200: described('the feed', FEED),
       400: problem('invalid_request, invalid_json'),
       ...NOT_FOUND,
-      409: problem("feed_refused: the feed's user may not read its keys; read_only: the cluster is a mirror"),
+      409: problem(
+        "feed_refused: the feed's user lacks the right to read the feed's keys; read_only: the cluster is a mirror",
+      ),
       ...GONE,
       ...PROBLEMS,
     },

@@ -70,7 +70,7 @@ export const MIRROR_ROLE = managementOperation(
     operationId: 'promoteStandby',
     summary: 'Promote this standby to the source',
     description:
-      'Fences the source, copies its last changes, and makes this standby the source. With force, ' +
+      'Fences (demotes) the source, copies its last changes, and makes this standby the source. With force, ' +
       'the standby does not wait for the source: changes that were not copied are lost, ' +
       'and both clusters may accept writes until the old source is fenced. ' +
       'A repeated call gets the same response.',
@@ -109,7 +109,10 @@ export const MIRROR_ROLE = managementOperation(
     },
     async answer({ argument: name, exchange }, { mirror }) {
       await mirror.forgetStandby(name);
-      exchange.context.logger.info({ standby: name, ...callerOf(exchange) }, 'a standby was forgotten');
+      exchange.context.logger.info(
+        { standby: name, ...callerOf(exchange) },
+        'the source no longer keeps history for a standby, at the request of a user',
+      );
       return { name };
     },
   }),
@@ -118,18 +121,21 @@ export const MIRROR_ROLE = managementOperation(
     method: 'delete',
     path: '/api/v1/mirror/former-source',
     operationId: 'forgetFormerSource',
-    summary: 'Stop fencing the former source',
+    summary: 'Stop trying to demote the former source',
     description:
-      'Stops trying to fence the former source after a forced promotion. If that source runs again, ' +
+      'Stops trying to demote the former source after a forced promotion. If that source runs again, ' +
       'nothing prevents it from accepting writes.',
     responses: {
       200: described('the former source is forgotten', object({ unfencedSource: { const: false } })),
-      404: problem('name_not_found: no former source is left to fence'),
+      404: problem('name_not_found: no former source is waiting to be demoted'),
       503: problem('unavailable: the meta group has no leader'),
     },
     async answer({ exchange }, { mirror }) {
       await mirror.forgetFormerSource();
-      exchange.context.logger.warn(callerOf(exchange), 'the former source was forgotten');
+      exchange.context.logger.warn(
+        callerOf(exchange),
+        'this cluster no longer tries to demote its former source, at the request of a user',
+      );
       return { unfencedSource: false };
     },
   }),
@@ -140,7 +146,9 @@ export const MIRROR_ROLE = managementOperation(
     operationId: 'mirrorStatus',
     summary: 'Get the mirror status',
     description: 'The node answers from what it knows, also while the source is unreachable.',
-    responses: { 200: described('role, state and lag; `revision` is the watermark of a mirror', STATUS) },
+    responses: {
+      200: described('role, state and lag; a mirror has every change of its source up to `revision`', STATUS),
+    },
     answer: async (call, calls) => statusFor(call, calls),
   }),
 );
