@@ -53,7 +53,7 @@ export async function refuseOtherFiles(target: BackupTarget, owner: Owner): Prom
  */
 export function refuseOtherRun({ address }: BackupTarget, running: KeyId, wanted: KeyId): void {
   if (running === wanted) return;
-  const found = `the backup to ${address} runs with --key ${keyName(running)}, and the key of a target cannot change`;
+  const found = `the backup to ${address} runs with --key ${keyName(running)}, and the encryption key of a backup target cannot change`;
   const remedy = `choose another folder or prefix for --key ${keyName(wanted)}, or stop the backup and empty the target`;
   throw new CairnError('backup_refused', `${found}; ${remedy}`);
 }
@@ -77,7 +77,7 @@ function checkKey({ address }: BackupTarget, found: KeyId, wanted: KeyId): void 
   if (found === wanted) return;
   const kind = found === PLAIN ? 'a plain backup' : `a backup under key ${keyName(found)}`;
   const remedy = `continue with --key ${keyName(found)}, or choose another folder or prefix for --key ${keyName(wanted)}`;
-  throw new CairnError('backup_refused', `${address} has ${kind}, and the key of a target cannot change; ${remedy}`);
+  throw new CairnError('backup_refused', `${address} has ${kind}, and the encryption key of a backup target cannot change; ${remedy}`);
 }
 
 /** Reads the owner from the target's marker. Throws `configuration` if the marker is missing. */

@@ -64,7 +64,7 @@ Examples:
   );
   defineLogin(auth.command('login'), terminal);
   add('can-i <right> [key]', 'tell whether you, or another user, may do something; exit code 5 if not')
-    .option('--as <user>', 'ask about another user, as an administrator')
+    .option('--as <user>', 'check the rights of this user instead of your own; needs the admin right')
     .option('--prefix <prefix>', 'ask about all keys with this prefix')
     .action(canI.bind(null, terminal));
   add('replace-keys', 'revoke all tokens, including those of programs; every user must log in again')

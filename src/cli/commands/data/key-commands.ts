@@ -75,7 +75,7 @@ export function definePut(put: Command, terminal: Terminal): void {
   put
     .option('--string', 'store the value as a JSON string')
     .option('--file <path>', 'read the value from a file; - is standard input')
-    .option('--content-type <type>', 'store bytes of this type instead of JSON')
+    .option('--content-type <type>', 'store raw bytes with this media type, such as image/png, instead of JSON')
     .option('--ttl <duration>', 'the key expires after this time: 90 (seconds), 10m, 30d', positiveSeconds);
   addConditions(put)
     .addHelpText(
