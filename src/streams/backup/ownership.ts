@@ -77,7 +77,10 @@ function checkKey({ address }: BackupTarget, found: KeyId, wanted: KeyId): void 
   if (found === wanted) return;
   const kind = found === PLAIN ? 'a plain backup' : `a backup under key ${keyName(found)}`;
   const remedy = `continue with --key ${keyName(found)}, or choose another folder or prefix for --key ${keyName(wanted)}`;
-  throw new CairnError('backup_refused', `${address} has ${kind}, and the encryption key of a backup target cannot change; ${remedy}`);
+  throw new CairnError(
+    'backup_refused',
+    `${address} has ${kind}, and the encryption key of a backup target cannot change; ${remedy}`,
+  );
 }
 
 /** Reads the owner from the target's marker. Throws `configuration` if the marker is missing. */
