@@ -98,7 +98,7 @@ export const BATCH_DELETE: HttpOperation = {
 /** `result` has the members of the result for one key. */
 function batchResponses(success: string, result: Record<string, Schema>): Schema {
   const error = { $ref: '#/components/schemas/Problem' };
-  const hint = { ...string, description: 'set if a value looks like the body of a PUT, which a batch stores whole' };
+  const hint = { ...string, description: 'set if a key is named ttl, or a value looks like the body of a PUT' };
   return {
     200: ok(success, results(object(result), { hint }), LIST_HEADERS),
     207: ok('some keys failed', results(object({ ...result, error }, []), { hint }), LIST_HEADERS),

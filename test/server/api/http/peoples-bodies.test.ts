@@ -93,6 +93,15 @@ test('a batch with a value that looks like the body of a PUT has a hint', async 
     assert.equal(await hintOf(value), undefined);
 });
 
+test('a batch with a ttl beside its keys says that no key expires', async (t) => {
+  const api = await startFixture(t);
+  const post = async (path: string, body: string): Promise<string> =>
+    (await api.fetch(path, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body })).text();
+  assert.match(await post('/api/v1/kv/batch', '{"a":1,"ttl":60}'), /"hint":.*no key expires/);
+  assert.doesNotMatch(await post('/api/v1/kv/batch', '{"a":1,"ttl:a":60}'), /hint/);
+  assert.doesNotMatch(await post('/api/v1/kv/batch/delete', '{"keys":["ttl"]}'), /hint/);
+});
+
 test('the 404 of /health names the health checks', async (t) => {
   const api = await startFixture(t);
   assert.match(await (await api.fetch('/health')).text(), /\/readyz .* management port/);

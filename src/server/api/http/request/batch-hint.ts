@@ -1,5 +1,5 @@
 // A PUT takes {"value": ..., "ttl": ...}, but a batch takes bare values. Such an object is a valid value, so the batch
-// stores it, and the response explains the difference.
+// stores it, and the response explains the difference. The same goes for a "ttl" beside the keys, which is a valid key.
 
 import { equalRanges } from '../../../../base/bytes.js';
 import type { BatchOperation } from '../../../../database/commands/command.js';
@@ -11,9 +11,20 @@ const SPACE = 0x20;
 const OPEN_BRACE = 0x7b;
 const VALUE = Buffer.from('"value"');
 const TTL = Buffer.from('"ttl"');
+const TTL_KEY = Buffer.from('ttl');
+const REMEDY = 'to set a "ttl", use PUT /api/v1/kv/{key} or POST /api/v1/kv/txn';
+
+export function batchHint(operations: readonly BatchOperation[]): string | null {
+  if (operations.some(putsTtlKey)) return `a batch stores "ttl" as an ordinary key, so no key expires; ${REMEDY}`;
+  return envelopeHint(operations);
+}
+
+function putsTtlKey({ kind, key }: BatchOperation): boolean {
+  return kind === 'put' && key.bytes.length === TTL_KEY.length && hasAt(key.bytes, 0, TTL_KEY);
+}
 
 /** Returns null unless a value looks like the body of a PUT. Batches are a hot path, so at most one value is parsed. */
-export function batchHint(operations: readonly BatchOperation[]): string | null {
+function envelopeHint(operations: readonly BatchOperation[]): string | null {
   const suspect = operations.find((operation) => operation.kind === 'put' && beginsLikeEnvelope(operation.value));
   if (suspect?.kind !== 'put') return null;
   const text = new JsonText(suspect.value);
@@ -22,7 +33,7 @@ export function batchHint(operations: readonly BatchOperation[]): string | null 
   if (!names.some(isValue) || !names.every((name) => isValue(name) || text.isAscii(name, 'ttl'))) return null;
   return (
     `a batch takes bare values, so the whole object is the value of ${JSON.stringify(clip(keyText(suspect.key)))}, ` +
-    'and it never expires; to set a "ttl", use PUT /api/v1/kv/{key} or POST /api/v1/kv/txn'
+    `and it never expires; ${REMEDY}`
   );
 }
 
