@@ -93,6 +93,8 @@ export class ColumnType {
   #numbers = 0;
   #missing = 0;
   #firstMissing: CellAt | undefined;
+  /** The first cell that `--number` makes null although it has letters and is no marker, so it may be real data. */
+  #firstWord: CellAt | undefined;
   #isRespelled = false;
   #isAllJson = true;
   #isAllBoolean = true;
@@ -119,6 +121,7 @@ export class ColumnType {
     if (SMALL_INTEGER.test(cell)) return void this.#numbers++;
     if (this.#isMissing(cell)) {
       this.#firstMissing ??= { line, cell };
+      if (!isMissingMarker(cell) && /\p{L}/u.test(cell)) this.#firstWord ??= { line, cell };
       this.#missing++;
       return;
     }
@@ -156,7 +159,12 @@ export class ColumnType {
     const notation = decimal ?? 'plain';
     const misfit = this.#misfits[notation];
     if (misfit !== undefined) return this.#withMisfit(misfit, warn);
-    if (this.#firstMissing !== undefined) {
+    if (this.#firstWord !== undefined) {
+      warn(
+        `${this.#positionOf(this.#firstWord)} has no digits. Such cells (${this.#missing} in this column) are stored ` +
+          'as null. To keep their text, leave the column out of --number',
+      );
+    } else if (this.#firstMissing !== undefined) {
       const remedy = this.#role === 'number' ? '' : `. --text ${this.#name} keeps the column as text`;
       const count = `${this.#missing} in this column`;
       warn(`${this.#positionOf(this.#firstMissing)} is a missing number (${count}), and is stored as null${remedy}`);

@@ -264,6 +264,11 @@ test('formatted numbers get a warning that names --number, which converts them',
   }
 });
 
+test('--number names a word that it discards, even after a marker', async () => {
+  const { err } = await dryRun('id,n\n1,NA\n2,?\n3,twelve\n4,7\n', ...KEY, '--number', 'n');
+  assert.match(err, /line 4: "twelve" in the column "n" has no digits\. Such cells \(3 in/);
+});
+
 test('{#row} numbers the records of every format, and keeps their numbers when an import resumes', async () => {
   const record = '{"kind":"gull","grams":9}';
   const forms = [
