@@ -232,9 +232,10 @@ export class Coordinator {
         const before = await this.#answerOf(group, txn, txn.retry, null);
         if (before !== NOT_ANSWERED) return before;
       }
-      // If a partition's queue was too long, the transaction waits here, where it holds no locks.
+      // If a partition's queue or lock table was full, the transaction waits here, where it holds no locks.
       const queuedMs = Number(outcome.extra?.['queuedMs'] ?? 0);
-      if (outcome.code !== 'key_locked' && queuedMs === 0) return outcome;
+      const isFull = queuedMs > 0 || outcome.extra?.['maxLockedKeys'] !== undefined;
+      if (outcome.code !== 'key_locked' && !isFull) return outcome;
       const pauseMs = 1 + (random.uint32() / 2 ** 32) * (Math.max(longestMs, queuedMs) - 1);
       if (clock.monotonicMs() + pauseMs >= deadlineMs) return outcome;
       await sleep(clock, pauseMs);

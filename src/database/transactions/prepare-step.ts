@@ -110,7 +110,7 @@ export class PrepareStep extends Step {
     const { records } = this.#options;
     if (records.lockedKeyCount(partition) + this.keys.length <= MAX_LOCKED_KEYS) return null;
     const expected = `transactions may lock at most ${MAX_LOCKED_KEYS} keys in partition ${partition}`;
-    return new CairnError('overloaded', `${expected}; retry`);
+    return new CairnError('overloaded', `${expected}; retry`, { extra: { maxLockedKeys: MAX_LOCKED_KEYS } });
   }
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {

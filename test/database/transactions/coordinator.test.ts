@@ -5,18 +5,19 @@ import type { Group } from '../../../src/replication/groups/group.js';
 import type { Outcome, Txn } from '../../../src/database/commands/command.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { Coordinator, type CoordinatorOptions } from '../../../src/database/transactions/coordinator.js';
+import { PrepareStep, type PrepareStepOptions } from '../../../src/database/transactions/prepare-step.js';
 import { txnOf } from './txn-world.js';
 
 const GROUP = { partition: 0, raft: { term: 1 } } as unknown as Group;
 
 /** A coordinator whose participants behave like `prepare`, and which has recorded `answer`. */
-function coordinator(prepare: () => Promise<never>, answer: Outcome): Coordinator {
+function coordinator(prepare: () => Promise<never>, answer: Outcome, monotonicMs = (): number => 0): Coordinator {
   return new Coordinator({
     host: { refusalFor: () => null, now: () => 1 },
     records: { refusal: () => null },
     participants: { prepare, resolveAll: () => undefined },
     writer: { idempotency: {}, execute: () => Promise.resolve(answer) },
-    clock: { monotonicMs: () => 0, setTimer: (_ms: number, callback: () => void) => void setImmediate(callback) },
+    clock: { monotonicMs, setTimer: (_ms: number, callback: () => void) => void setImmediate(callback) },
     features: { has: () => false },
     random: { uint32: () => 1 },
     requestTimeoutMs: 1000,
@@ -42,4 +43,29 @@ test('transactions that wait for a partition take a bounded amount of memory', (
   }
   assert.equal(refusal?.code, 'overloaded');
   assert.equal(taken, 21);
+});
+
+const SPREAD = txnOf({ put: { a: 1, b: 2, c: 3, d: 4, e: 5 } });
+
+/** Returns the time at which a transaction fails whose prepares each take 10 ms and end with `refusal`. */
+async function failsAtMs(refusal: CairnError): Promise<number> {
+  let nowMs = 0;
+  const prepare = (): Promise<never> => {
+    nowMs += 10;
+    return Promise.reject(refusal);
+  };
+  const refused = coordinator(prepare, { revision: 1 }, () => nowMs);
+  assert.equal(await new Promise<Outcome>((done) => refused.begin(GROUP, SPREAD, done)), refusal);
+  return nowMs;
+}
+
+test('Rule busy-nodes-queue: a transaction that finds too many locked keys is retried until its deadline', async () => {
+  const options = { group: GROUP, txn: SPREAD, records: { lockedKeyCount: () => 10_000 } };
+  const refusal = new PrepareStep(options as unknown as PrepareStepOptions).refusal()!;
+  assert.ok((await failsAtMs(refusal)) > 500);
+});
+
+test('Rule busy-nodes-queue: a transaction is retried after a long queue, but not after any other overload', async () => {
+  assert.ok((await failsAtMs(new CairnError('overloaded', 'a long queue', { extra: { queuedMs: 100 } }))) > 500);
+  assert.ok((await failsAtMs(new CairnError('overloaded', 'no memory'))) < 100);
 });
