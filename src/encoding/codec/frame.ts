@@ -50,6 +50,11 @@ export class FrameSplitter {
     return this.#partial !== null;
   }
 
+  /** The size of the chunk that is being split. */
+  get chunkBytes(): number {
+    return this.#chunk.length;
+  }
+
   push(chunk: Uint8Array): void {
     // A Uint8Array also when the chunk is a Buffer: `slice` of a Buffer does not copy, and the
     // readers are faster when all arrays have one class.
@@ -70,7 +75,7 @@ export class FrameSplitter {
 
   /**
    * False when the next frame is incomplete. Throws `too_large` when it is too long, and the error
-   * of the budget when that has no room.
+   * of the budget when that has no room. After the budget's error, the call may be repeated.
    */
   next(): boolean {
     do {

@@ -39,7 +39,7 @@ import type { Connection } from '../../../ports/network.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import type { Service } from '../../../database/service/service.js';
 import { FOR_KEYS, type AuditedCall } from '../admission.js';
-import type { BodyBudget } from '../body-budget.js';
+import { BodyShare, type BodyQueue } from '../body-queue.js';
 import { networkOf } from '../client-address.js';
 import { keyText, type Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
@@ -66,7 +66,7 @@ export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObserv
   readonly reader: HotRequestReader;
   readonly draining: boolean;
   /** Limits the memory of requests that have arrived only in part. */
-  readonly bodies: BodyBudget;
+  readonly bodies: BodyQueue;
   /** Asks for `finishTurn` at the end of this loop turn. */
   wake(connection: ClientConnection): void;
   closed(connection: ClientConnection): void;
@@ -90,6 +90,7 @@ export class ClientConnection implements Session {
   readonly #network: string;
   /** The partition of the request that is being read; -1 without a key and with several. */
   #partition = -1;
+  readonly #share: BodyShare;
   readonly #splitter: FrameSplitter;
   #state: State = 'hello';
   identity: Identity | null = null;
@@ -110,7 +111,8 @@ export class ClientConnection implements Session {
   constructor(stream: Connection, host: ConnectionHost, nowMs: number) {
     this.#stream = stream;
     this.host = host;
-    this.#splitter = new FrameSplitter(MAX_HELLO_BYTES, host.bodies);
+    this.#share = new BodyShare(host.bodies);
+    this.#splitter = new FrameSplitter(MAX_HELLO_BYTES, this.#share);
     this.service = host.service;
     this.requests = host.requests;
     this.#underWay = new RequestsUnderWay(host, stream.peer);
@@ -159,7 +161,10 @@ export class ClientConnection implements Session {
         waits = true;
         break;
       }
-      if (!this.#nextRequest()) break;
+      if (!this.#nextRequest()) {
+        waits = this.#share.isWaiting;
+        break;
+      }
       if (this.host.writer.pendingBytes >= this.host.limits.maxBufferedBytes) this.#output.flush();
     }
     this.#output.flush(true);
@@ -173,8 +178,20 @@ export class ClientConnection implements Session {
   }
 
   #mustWait(): boolean {
+    if (this.#share.isWaiting) return true;
     const limits = this.host.limits;
     return this.#inFlight >= limits.maxInFlight || this.#waitingReads >= limits.maxWaitingReads || this.#output.isFull;
+  }
+
+  #waitForMemory(): void {
+    try {
+      this.#share.wait(this.#splitter.chunkBytes, this.identity?.user, (refusal) => {
+        if (refusal !== null) this.refuse(refusal);
+        this.#readRequests();
+      });
+    } catch (error) {
+      this.refuse(errorOrThrow(error));
+    }
   }
 
   /** False when the next request is incomplete, or the connection ends. */
@@ -182,7 +199,9 @@ export class ClientConnection implements Session {
     try {
       if (!this.#splitter.next()) return false;
     } catch (error) {
-      this.refuse(errorOrThrow(error));
+      const refusal = errorOrThrow(error);
+      if (refusal.code === 'overloaded') this.#waitForMemory();
+      else this.refuse(refusal);
       return false;
     }
     this.#framesRead++;
@@ -559,6 +578,7 @@ export class ClientConnection implements Session {
     this.#state = 'closed';
     this.#output.close();
     this.#splitter.drop();
+    this.#share.giveBack();
     this.#underWay.abort();
     this.#streams.clear();
     this.host.closed(this);

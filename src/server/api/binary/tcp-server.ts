@@ -9,7 +9,7 @@ import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Source } from '../../../streams/mirror/source.js';
 import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
-import { BodyBudget } from '../body-budget.js';
+import { BodyQueue } from '../body-queue.js';
 import { operationOf } from '../operations/table.js';
 import { statusOfOutcome } from '../problem.js';
 import { WriterPool } from '../writer-pool.js';
@@ -59,7 +59,7 @@ export class TcpServer implements ConnectionHost {
   readonly sparePageBuffers: Uint8Array[] = [];
   readonly writers = new WriterPool();
   readonly reader = new HotRequestReader();
-  readonly bodies: BodyBudget;
+  readonly bodies: BodyQueue;
   draining = false;
   unreadBytes = 0;
   readonly #metrics: RequestMetrics;
@@ -74,7 +74,7 @@ export class TcpServer implements ConnectionHost {
     this.service = options.service;
     this.admission = new Admission(options);
     this.limits = { ...DEFAULT_TCP_LIMITS, ...options.limits };
-    this.bodies = new BodyBudget(this.limits.maxBodiesBytes);
+    this.bodies = new BodyQueue(this.limits.maxBodiesBytes, options.clock);
     this.logger = options.logger ?? SILENT_LOGGER;
     this.clusterMap = options.clusterMap ?? (() => ({}));
     this.#checkJson = options.checkJson;

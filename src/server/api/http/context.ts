@@ -7,7 +7,7 @@ import type { Clock } from '../../../ports/clock.js';
 import type { Random } from '../../../ports/random.js';
 import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
-import { BodyBudget } from '../body-budget.js';
+import { BodyQueue } from '../body-queue.js';
 import { WriterPool } from '../writer-pool.js';
 import { BrowserGuard, type BrowserGuardOptions } from './browser-guard.js';
 import { KeyDecoder } from './request/key.js';
@@ -62,7 +62,7 @@ export class HttpContext {
   readonly requestIds: RequestIds;
   readonly limits: HttpLimits;
   readonly guard: BrowserGuard;
-  readonly bodies: BodyBudget;
+  readonly bodies: BodyQueue;
   readonly key = new KeyDecoder();
   readonly headers = new RequestHeaders();
   readonly scanner = new JsonScanner();
@@ -97,7 +97,7 @@ export class HttpContext {
     this.revisionHead = new RevisionHead((partition) => this.jsonHead(partition), this.requestIds.prefix);
     const { maxValueBytes = 1 << 20, maxBodyBytes = 16 << 20, maxBodiesBytes = 256 << 20 } = options;
     this.limits = { maxValueBytes, maxBodyBytes, maxBodiesBytes };
-    this.bodies = new BodyBudget(maxBodiesBytes);
+    this.bodies = new BodyQueue(maxBodiesBytes, options.clock);
     this.guard = new BrowserGuard(options);
   }
 

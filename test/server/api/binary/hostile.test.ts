@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { AdmissionQueue } from '../../../../src/ports/admission-queue.js';
 import { PROTOCOL_MAGIC, encodeRequestFrame } from '../../../../src/encoding/codec/client-protocol.js';
 import { until } from '../../../integration/data-directory.js';
 import { ManualClock, RawClient, bytes, startServer } from './harness.js';
@@ -170,6 +171,18 @@ test('large frames that are held back have a limit for all connections together'
   last.write(frame.subarray(0, -10));
   last.write(frame.subarray(-10));
   assert.equal((await last.next())!.body, 'put');
+});
+
+test('Rule busy-nodes-queue: concurrent frames of many times the budget all succeed', async (t) => {
+  const waits = t.mock.method(AdmissionQueue.prototype, 'enqueue').mock;
+  const { server } = await startServer(t, { maxBodiesBytes: 3 << 20 });
+  const frame = encodeRequestFrame({ id: 2, put: { key: bytes('a'), value: bytes(`"${'x'.repeat(1_000_000)}"`) } });
+  const clients = await Promise.all(Array.from({ length: 12 }, () => RawClient.open(t, server.port)));
+  for (const client of clients) client.write(frame.subarray(0, -10));
+  await until('frames wait', () => waits.callCount() >= 9);
+  for (const { socket } of clients.splice(8)) socket.destroy();
+  for (const client of clients) client.write(frame.subarray(-10));
+  for (const client of clients) assert.equal((await client.next())!.body, 'put');
 });
 
 test('an idle connection is closed, one that is used or has a range is not', async (t) => {

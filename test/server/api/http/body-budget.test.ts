@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import test, { type TestContext } from 'node:test';
+import { chooseServer } from '../../../../src/platform/http/choose-server.js';
+import { AdmissionQueue } from '../../../../src/ports/admission-queue.js';
 import { BodyBudget } from '../../../../src/server/api/body-budget.js';
 import { until } from '../../../integration/data-directory.js';
 import { problemOf, rawExchange, startFixture, type Fixture } from './http-fixture.js';
@@ -37,16 +39,19 @@ async function holdBack(t: TestContext, { port }: Fixture): Promise<Socket> {
   return socket;
 }
 
-test('large bodies that are held back leave room for small ones, and further large ones are refused until they are gone', async (t) => {
+test('large bodies that are held back leave room for small ones, and further large ones time out until they are gone', async (t) => {
   const untilUsed = followBudget(t);
   const fixture = await startFixture(t, { maxBodiesBytes: 3 * MIB });
   const held = [await holdBack(t, fixture), await holdBack(t, fixture)];
   await untilUsed(2 * MIB);
+  const permits = t.mock.method(AdmissionQueue.prototype, 'tryAcquire').mock;
+  await holdBack(t, fixture);
+  await until('a third body has the overflow permit', () => permits.callCount() === 1);
   const refused = await postLarge(fixture);
   assert.equal(refused.headers.get('retry-after'), '1');
   const { status, code, detail } = await problemOf(refused);
   assert.deepEqual([status, code], [503, 'overloaded']);
-  assert.match(String(detail), /exceed .* limit of 2752512 bytes/);
+  assert.match(String(detail), /waited for 5000 ms behind other request bodies/);
 
   // In two pieces, so that it has to be collected too.
   const request = 'PUT /api/v1/kv/small HTTP/1.1\r\nHost: localhost\r\nContent-Length: 11\r\n\r\n{"value"';
@@ -85,3 +90,18 @@ test('a body gives its room back however its request ends', async (t) => {
     assert.equal((await postLarge(fixture)).status, 200);
   }
 });
+
+for (const server of ['auto', 'node'] as const) {
+  test(`Rule busy-nodes-queue: concurrent uploads of many times the budget all succeed (${server})`, async (t) => {
+    const untilUsed = followBudget(t);
+    const waits = t.mock.method(AdmissionQueue.prototype, 'enqueue').mock;
+    const fixture = await startFixture(t, { maxBodiesBytes: 3 * MIB, http: chooseServer(server, false).make({}) });
+    const held = await Promise.all(Array.from({ length: 12 }, () => holdBack(t, fixture)));
+    await until('bodies wait', () => waits.callCount() >= 9);
+    for (const socket of held.splice(8)) socket.destroy();
+    for (const socket of held) socket.write('}');
+    const answers = await Promise.all(held.map((socket) => once(socket, 'data')));
+    for (const [answer] of answers) assert.match(String(answer), /^HTTP\/1\.1 200 OK/);
+    await untilUsed(0);
+  });
+}

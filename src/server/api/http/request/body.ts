@@ -1,8 +1,8 @@
 import { CairnError } from '../../../../base/errors.js';
 import { encodingOf } from '../../../../encoding/import/text-encoding.js';
-import type { BodyBudget } from '../../body-budget.js';
 import { Exchange } from '../exchange.js';
 import type { AnswerTarget } from '../response/answer.js';
+import { CollectedBody } from './collected-body.js';
 import { requireJson } from './content-type.js';
 
 /**
@@ -14,7 +14,7 @@ import { requireJson } from './content-type.js';
  * A body over `limitBytes` is answered with 413.
  *
  * A body that arrives in one chunk is not copied. Others take room in the budget of all bodies, and
- * are answered with 503 when there is none.
+ * wait when there is none.
  */
 export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uint8Array) => void, isRaw = false): void {
   const { contentLength: declaredBytes, contentEncoding } = exchange.context.headers;
@@ -31,23 +31,16 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
     const before = received;
     received += chunk.byteLength;
     if (received > limitBytes) {
-      collected?.giveBack();
-      exchange.fail(tooLarge(limitBytes, isLast ? received : -1));
+      (collected ?? exchange).fail(tooLarge(limitBytes, isLast ? received : -1));
       return;
     }
     if (isLast && before === 0) {
       run(exchange, use, new Uint8Array(chunk), contentEncoding, isRaw);
       return;
     }
-    if (collected === null) {
-      const body = new CollectedBody(exchange.context.bodies, declaredBytes < 0 ? limitBytes : declaredBytes);
-      exchange.onAborted = () => body.giveBack();
-      collected = body;
-    }
-    const refusal = collected.add(new Uint8Array(chunk));
-    if (refusal !== null) exchange.fail(refusal);
-    else if (isLast) run(exchange, use, collected.bytes, contentEncoding, isRaw);
-    if (refusal !== null || isLast) collected.giveBack();
+    collected ??= new CollectedBody(exchange, declaredBytes < 0 ? limitBytes : declaredBytes);
+    if (isLast) run(exchange, use, collected.finish(new Uint8Array(chunk)), contentEncoding, isRaw);
+    else collected.add(new Uint8Array(chunk));
   });
 }
 
@@ -64,49 +57,6 @@ export function receiveJson(
     readBody(exchange, limitBytes, (body) => use(exchange, body));
   } catch (error) {
     exchange.fail(error);
-  }
-}
-
-const NO_BYTES = new Uint8Array(0);
-
-/** A body that arrives in several chunks. */
-class CollectedBody {
-  readonly #budget: BodyBudget;
-  readonly #maxBytes: number;
-  #buffer = NO_BYTES;
-  #length = 0;
-
-  /** `maxBytes` is the declared length of the body, or the limit. */
-  constructor(budget: BodyBudget, maxBytes: number) {
-    this.#budget = budget;
-    this.#maxBytes = maxBytes;
-  }
-
-  get bytes(): Uint8Array {
-    return this.#buffer.subarray(0, this.#length);
-  }
-
-  /** Returns an error when there is no room for the chunk, else null. */
-  add(chunk: Uint8Array): CairnError | null {
-    const length = this.#length + chunk.length;
-    if (length > this.#buffer.length) {
-      const size = Math.max(length, Math.min(this.#maxBytes, length * 2));
-      const refusal = this.#budget.grow(this.#buffer.length, size);
-      if (refusal !== null) return refusal;
-      const grown = new Uint8Array(size);
-      grown.set(this.bytes);
-      this.#buffer = grown;
-    }
-    this.#buffer.set(chunk, this.#length);
-    this.#length = length;
-    return null;
-  }
-
-  /** Call this however the request ends. A second call has no effect. */
-  giveBack(): void {
-    this.#budget.giveBack(this.#buffer.length);
-    this.#buffer = NO_BYTES;
-    this.#length = 0;
   }
 }
 
