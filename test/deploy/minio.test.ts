@@ -125,7 +125,7 @@ test('backups in MinIO', { skip }, async (suite) => {
     };
     await done('put', 'a', '1', ...client);
     const refused = await runCli(['backup', 'start', place, ...management], '', node);
-    assert.match(refused.err, new RegExp(`is encrypted: .* --key ${id} encrypts it`));
+    assert.match(refused.err, new RegExp(`is encrypted, .* --key ${id} encrypts it`));
     await done('backup', 'start', place, '--key', id, ...management);
     const isComplete = new RegExp(`everything up to .*\nencrypted with key ${id}\n`, 's');
     await until('a full backup', async () => isComplete.test(await done('backup', 'status', ...management)));

@@ -86,6 +86,6 @@ test('a node does not start if it can not write the audit log, and leaves the da
     await refusal(dataDir, ['--audit-log', missing]),
     /^--audit-log .*missing\/audit\.log: cannot open the file for writing: ENOENT/,
   );
-  assert.match(await refusal(dataDir, ['--audit-log', join(directory, 'folder')]), /found: EISDIR/);
+  assert.match(await refusal(dataDir, ['--audit-log', join(directory, 'folder')]), /for writing: EISDIR/);
   assert.equal(existsSync(dataDir), false);
 });

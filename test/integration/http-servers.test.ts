@@ -48,7 +48,7 @@ test('where no uWebSockets.js runs, a node serves with node:http and says why, u
   assert.deepEqual([refused.status, readdirSync(directory)], [1, []]);
 
   const doctor = run('doctor', '--syncs', '1', '--data-dir', directory);
-  assert.match(doctor.stderr, /The HTTP port will use node:http \.*: no build of uWebSockets\.js runs/);
+  assert.match(doctor.stderr, /The HTTP port will use node:http .*: no build of uWebSockets\.js runs/);
   assert.equal(doctor.status, 0);
 
   const server = await startServer(directory, SMALL, STRANGE_NODE);

@@ -119,7 +119,7 @@ test('a standby that is set up as standby.md says', async (t) => {
     const forced = await cairn(us, admin, 'mirror promote --force --yes -o raw');
     assert.equal(forced.code, 0, forced.err);
     promotedAt = forced.out.trim();
-    assert.match(forced.err, new RegExp(`This cluster has the data up to 20.*Z, revision ${promotedAt}\\.\\n$`));
+    assert.match(forced.err, new RegExp(`It has the data up to 20.*Z, revision ${promotedAt}\\.\\n$`));
   });
 
   const unfencedMetric = async (): Promise<string | undefined> => {
