@@ -219,3 +219,17 @@ test('an answer of batch/get over the limit is refused instead of built', async 
   });
   assert.equal((await problemOf(response))['code'], 'too_large');
 });
+
+test('the errors for an array as the body and for ?ttl name a remedy', async (t) => {
+  const fixture = await startFixture(t);
+  for (const [path, body, remedy] of [
+    ['', '[{"key":"a","value":1}]', /such as \{\\"key1/],
+    ['/get', '["a"]', /such as \{\\"keys/],
+    ['/delete', '["a"]', /such as \{\\"keys/],
+    ['?ttl=60', '{"a":1}', /use PUT .*txn/],
+  ] as const) {
+    const response = await fixture.fetch(`/api/v1/kv/batch${path}`, { method: 'POST', headers: JSON_TYPE, body });
+    assert.equal(response.status, 400);
+    assert.match(await response.text(), remedy);
+  }
+});

@@ -11,6 +11,12 @@ export interface KeyMember {
 /** Stands for the number of the record, from 1. A member with this name takes precedence. */
 export const ROW_NUMBER = '#row';
 
+/** Returns a sentence to append to an error if a missing member was probably meant as the row number, or ''. */
+export function rowNumberHint(missing: readonly string[]): string {
+  const isMeant = missing.some((name) => /^(?:#|[#$_]?(?:row|line|index)(?:_?num(?:ber)?)?)$/i.test(name));
+  return isMeant ? `. To number the records, write {${ROW_NUMBER}}` : '';
+}
+
 /** A doubled brace, a member, a single brace, or plain text. */
 const TOKEN = /\{\{|\}\}|\{([^{}]+)\}|[{}]|[^{}]+/g;
 

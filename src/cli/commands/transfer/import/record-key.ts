@@ -4,7 +4,7 @@ import { UsageError } from '../../../exit-code.js';
 import { dottedNameWarning } from './column-paths.js';
 import type { Source } from './format.js';
 import { excerpt, membersOf, stringOf } from './json-members.js';
-import { KeyTemplate, ROW_NUMBER, type KeyMember } from './key-template.js';
+import { KeyTemplate, ROW_NUMBER, rowNumberHint, type KeyMember } from './key-template.js';
 
 /** MongoDB's Extended JSON wraps these types in an object of one string. */
 const WRAPPED_TEXTS = ['$oid', '$numberLong', '$numberInt', '$numberDecimal', '$uuid'];
@@ -40,7 +40,7 @@ function find(record: ReadonlyMap<string, Buffer>, { name, path }: KeyMember): B
   if (value !== undefined) return value;
   const names = [...members.keys()].slice(0, MAX_NAMED_MEMBERS).map((other) => JSON.stringify(other.slice(0, 40)));
   const found = names.length === 0 ? 'none' : `only ${names.join(', ')}${members.size > names.length ? ', ...' : ''}`;
-  throw new UsageError(`expected ${JSON.stringify(name)} for --key, found ${found}`);
+  throw new UsageError(`expected ${JSON.stringify(name)} for --key, found ${found}${rowNumberHint([name])}`);
 }
 
 function textOf({ name }: KeyMember, value: Buffer): string {

@@ -9,7 +9,7 @@ import { columnOf, findLayout, LAYOUT_BYTES, listOf, type Layout, type LayoutOpt
 import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.js';
 import { unwrappedCell } from './extended-json.js';
 import type { Item, ReadOptions, Source } from './format.js';
-import { KeyTemplate, ROW_NUMBER } from './key-template.js';
+import { KeyTemplate, ROW_NUMBER, rowNumberHint } from './key-template.js';
 import {
   exportReader,
   hasKeyAndValue,
@@ -86,7 +86,9 @@ function layoutOptions(template: KeyTemplate | null, options: ReadOptions): Layo
       wanted === undefined
         ? `expected JSON, or a table with the columns "key" and "value"; found ${found}. ` +
           `Other columns need a key, as in --key 'user:{id}', or 'row:{${ROW_NUMBER}}' to number the rows. ${remedy}`
-        : `expected the columns of --key, ${listOf(wanted)}; found ${found}. ${isExport(names) ? exportRemedy : remedy}`,
+        : `expected the columns of --key, ${listOf(wanted)}; found ${found}` +
+          rowNumberHint(wanted.filter((name) => columnOf(names, name) === -1)) +
+          `. ${isExport(names) ? exportRemedy : remedy}`,
   };
 }
 

@@ -15,7 +15,7 @@ import {
   valueProblem,
 } from '../../../../database/commands/write-limits.js';
 import type { HttpContext } from '../context.js';
-import { failureOf, readKeys } from './key-list.js';
+import { enterBody, failureOf, readKeys } from './key-list.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 
 const LARGE_BODY_BYTES = 64 << 10;
@@ -43,8 +43,7 @@ export function readPuts({ scanner, limits, partitionCount }: HttpContext, recei
   const operations: PlainPut[] = [];
   const refused: RefusedKey[] = [];
   const withLargeValues: { readonly key: Key }[] = [];
-  scanner.reset(body, 0, body.length);
-  scanner.enterObject();
+  enterBody(scanner, body, '{"key1": "value1", "key2": "value2"}');
   while (scanner.nextMember()) {
     if (operations.length + refused.length === MAX_BATCH_KEYS) throw tooManyKeys('more');
     scanner.value();

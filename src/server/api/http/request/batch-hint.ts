@@ -6,16 +6,16 @@ import type { BatchOperation } from '../../../../database/commands/command.js';
 import { JsonText } from '../../../../encoding/json/json-text.js';
 import { keyText } from './batch-body.js';
 import { clip } from './key.js';
+import { TTL_REMEDY } from './ttl.js';
 
 const SPACE = 0x20;
 const OPEN_BRACE = 0x7b;
 const VALUE = Buffer.from('"value"');
 const TTL = Buffer.from('"ttl"');
 const TTL_KEY = Buffer.from('ttl');
-const REMEDY = 'to set a "ttl", use PUT /api/v1/kv/{key} or POST /api/v1/kv/txn';
 
 export function batchHint(operations: readonly BatchOperation[]): string | null {
-  if (operations.some(putsTtlKey)) return `a batch stores "ttl" as an ordinary key, so no key expires; ${REMEDY}`;
+  if (operations.some(putsTtlKey)) return `a batch stores "ttl" as an ordinary key, so no key expires; ${TTL_REMEDY}`;
   return envelopeHint(operations);
 }
 
@@ -33,7 +33,7 @@ function envelopeHint(operations: readonly BatchOperation[]): string | null {
   if (!names.some(isValue) || !names.every((name) => isValue(name) || text.isAscii(name, 'ttl'))) return null;
   return (
     `a batch takes bare values, so the whole object is the value of ${JSON.stringify(clip(keyText(suspect.key)))}, ` +
-    `and it never expires; ${REMEDY}`
+    `and it never expires; ${TTL_REMEDY}`
   );
 }
 

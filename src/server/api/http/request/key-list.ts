@@ -1,8 +1,9 @@
 // What the HTTP calls for many keys share: their bodies list keys, and each key has its own result.
 
 import { nameKey } from '../../../../base/chosen-names.js';
-import { invalidRequest, type CairnError } from '../../../../base/errors.js';
+import { CairnError, errorOrThrow, invalidRequest } from '../../../../base/errors.js';
 import { MAX_BATCH_KEYS, tooManyKeys } from '../../../../database/commands/write-limits.js';
+import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { asCairnError, problemObject } from '../../problem.js';
 import type { HttpContext } from '../context.js';
 import type { Exchange } from '../exchange.js';
@@ -25,8 +26,7 @@ export function readKeys(context: HttpContext, body: Uint8Array): RequestedKey[]
   const seen = new Set<string>();
   let count = 0;
   let found = false;
-  scanner.reset(body, 0, body.length);
-  scanner.enterObject();
+  enterBody(scanner, body, '{"keys": ["key1", "key2"]}');
   while (scanner.nextMember()) {
     const name = scanner.name();
     if (found && name === 'keys') {
@@ -54,6 +54,17 @@ export function readKeys(context: HttpContext, body: Uint8Array): RequestedKey[]
   scanner.release();
   if (!found) throw invalidRequest('the body: expected {"keys": [...]}, found no "keys"');
   return requested;
+}
+
+/** Begins to read a body that must be an object. The error for any other body, such as an array, shows `example`. */
+export function enterBody(scanner: JsonScanner, body: Uint8Array, example: string): void {
+  scanner.reset(body, 0, body.length);
+  try {
+    scanner.enterObject();
+  } catch (error) {
+    const { code, message, extra } = errorOrThrow(error);
+    throw new CairnError(code, `${message}; send a body such as ${example}`, { cause: error, extra: extra ?? {} });
+  }
 }
 
 export function failureOf(check: () => void): CairnError | null {

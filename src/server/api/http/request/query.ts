@@ -2,6 +2,7 @@ import { invalidRequest } from '../../../../base/errors.js';
 import { readTimestampAtMs, timeToMs, type Revision } from '../../../../base/times.js';
 import type { ReadOptions } from '../../../../database/reads/scan.js';
 import { decodePercent } from './key.js';
+import { TTL_REMEDY } from './ttl.js';
 
 export type Query = ReadonlyMap<string, string>;
 export const EMPTY_QUERY: Query = new Map();
@@ -22,7 +23,8 @@ export function parseQuery(text: string | undefined, known: ReadonlySet<string>,
     const name = decode(equals === -1 ? part : part.slice(0, equals), 'a parameter name');
     if (!known.has(name)) {
       const expected = known.size === 0 ? 'no parameters' : `parameters ${[...known].join(', ')}`;
-      throw invalidRequest(`expected ${expected}; found "${name}"`);
+      const remedy = name === 'ttl' ? `; ${TTL_REMEDY}` : '';
+      throw invalidRequest(`expected ${expected}; found "${name}"${remedy}`);
     }
     if (query.has(name) && name === repeatable) continue;
     if (query.has(name)) throw invalidRequest(`the parameter "${name}" appears twice`);

@@ -2,6 +2,9 @@ import { invalidRequest } from '../../../../base/errors.js';
 import { parseDuration } from '../../../../base/times.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../../database/commands/command.js';
 
+export const TTL_REMEDY =
+  'to make a key expire, use PUT /api/v1/kv/{key} or POST /api/v1/kv/txn with a "ttl" in the body';
+
 /**
  * The seconds in the JSON text of a duration: a number, or a string such as "10m". NaN for other
  * values.

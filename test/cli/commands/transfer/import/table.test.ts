@@ -293,3 +293,10 @@ test('{#row} yields to a member of that name, and warns of a header that looks l
   }
   assert.match((await dryRun('5.1,setosa\n4.9,setosa\n', '--key', '{#row}')).err, /line 1 is read as the header/);
 });
+
+test('the error for a missing {row} suggests {#row}', async () => {
+  for (const form of ['a,b\n1,2\n', '{"a":1}']) {
+    assert.match((await dryRun(form, '--key', 'a:{row}')).err, /write \{#row\}/, form);
+    assert.doesNotMatch((await dryRun(form, '--key', 'a:{name}')).err, /#row/, form);
+  }
+});
