@@ -15,7 +15,7 @@ export interface FilteredWriteResult {
   readonly changed: number;
   /** The keys that no longer matched when their turn came, or were written after `ifUnchangedSince`. */
   readonly skipped: number;
-  /** The keys whose write was rejected. They keep their values. A dry run finds only type conflicts. */
+  /** The keys whose write was rejected. They keep their values. A dry run checks neither schemas nor sizes. */
   readonly failed: number;
   /** Up to 10 of the failed keys. */
   readonly failures: readonly KeyFailure[];
@@ -23,6 +23,8 @@ export interface FilteredWriteResult {
   readonly revision: number;
   /** Present if the response to a write or to a step was lost. `matched` and `changed` may then be too low. */
   readonly mayHaveChangedMore?: true;
+  /** Probable mistakes in the filter or the patch, such as the name `tags[]`. Absent if there are none. */
+  readonly warnings?: readonly string[];
 }
 
 /** The counts cover one step of a run. */

@@ -41,7 +41,12 @@ export async function writeByAnyFilter(
   let to = 0;
   const sendStep = (position: RunPosition | null) =>
     world.ask(text, (service, { machine }) => {
-      const context = { service: recording(service, run, world), clock: machine.clock, caller: { isOpen: true } };
+      const context = {
+        service: recording(service, run, world),
+        clock: machine.clock,
+        limits: { maxValueBytes: 1 << 20 },
+        caller: { isOpen: true },
+      };
       return new FilteredWriteStep(context, { ...write, position }).run();
     });
   for (

@@ -14,6 +14,7 @@ export const NO_STEPS: FilteredWriteResult = {
 };
 
 export function withStep(total: FilteredWriteResult, step: FilteredWriteResult): FilteredWriteResult {
+  const warnings = total.warnings ?? step.warnings;
   return {
     matched: total.matched + step.matched,
     changed: total.changed + step.changed,
@@ -22,6 +23,7 @@ export function withStep(total: FilteredWriteResult, step: FilteredWriteResult):
     failures: [...total.failures, ...step.failures].slice(0, MAX_KEPT_FAILURES),
     revision: step.revision,
     ...((total.mayHaveChangedMore ?? step.mayHaveChangedMore) && { mayHaveChangedMore: true }),
+    ...(warnings && { warnings }),
   };
 }
 

@@ -93,9 +93,10 @@ function ChangeDialog({ form, action, onChanged, onClose }: DialogProps): JSX.El
 
 function report(
   verb: string,
-  { changed, skipped, failed, failures: [first], mayHaveChangedMore }: FilteredWriteResult,
+  { changed, skipped, failed, failures: [first], mayHaveChangedMore, warnings = [] }: FilteredWriteResult,
 ): void {
   const summary = `${verb} ${mayHaveChangedMore ? 'at least ' : ''}${count(changed, 'key')}${skipped > 0 ? `, skipped ${count(skipped, 'key')}` : ''}`;
+  for (const warning of warnings) say(`Warning: ${warning}`);
   if (first === undefined) say(summary);
   else sayError(new Error(`${summary}. ${count(failed, 'key')} failed, such as ${first.key}: ${first.message}`));
 }

@@ -16,6 +16,7 @@ import { CairnError, errorOrThrow, invalidRequest, isVerdict, type ErrorCode } f
 import type { FilteredWriteStepJson, KeyFailure } from '../../base/filtered-write-json.js';
 import type { Revision } from '../../base/times.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';
+import { JsonPatch } from '../../encoding/json/json-patch.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
 import type { QueryRequest } from '../../encoding/json/query/request.js';
@@ -65,6 +66,7 @@ export interface StepResult extends Omit<FilteredWriteStepJson, 'cursor'> {
 export interface StepContext {
   readonly service: Pick<Service, 'query' | 'get' | 'write' | 'partitionCount'>;
   readonly clock: Clock;
+  readonly limits: { readonly maxValueBytes: number };
   readonly caller: Caller;
   /** The caller's rate limit, which is charged for the step's keys as for a batch. */
   readonly allowance?: { readonly limit: { readonly keysPerSecond: number }; charge(keys: number): void } | null;
@@ -74,6 +76,8 @@ export interface StepContext {
 const CONCURRENT_WRITES = 64;
 /** A step begins no further key after it has written for this long. */
 const STEP_MS = 3000;
+/** A dry run of a JSON patch blocks the main thread, so its step begins no further key after this time. */
+const DRY_PATCH_MS = 25;
 /** Applies separately to the conflicts of a key, and to the rejections of one write by a busy node. */
 const MAX_ATTEMPTS = 8;
 const FIRST_RETRY_MS = 10;
@@ -91,6 +95,8 @@ export class FilteredWriteStep {
   readonly #request: FilteredWrite;
   readonly #matcher: Matcher;
   readonly #mergePatch: MergePatch | null;
+  /** Only a dry run applies a JSON patch here. In a real run, the leader reports the failures. */
+  readonly #dryPatch: JsonPatch | null;
   readonly #counts = { matched: 0, changed: 0, skipped: 0, failed: 0 };
   readonly #failures: KeyFailure[] = [];
   /** Errors that are not caused by a key's value. The first one ends the step. */
@@ -103,8 +109,9 @@ export class FilteredWriteStep {
     this.#context = context;
     this.#request = request;
     this.#matcher = new Matcher(request.query.filter);
-    const { change, position } = request;
+    const { change, position, isDry } = request;
     this.#mergePatch = change.kind === 'patch' && change.format === 'merge' ? new MergePatch(change.patch) : null;
+    this.#dryPatch = isDry && change.kind === 'patch' && change.format === 'json' ? new JsonPatch(change.patch) : null;
     this.#unfinished = new Set(position?.unfinished?.digests);
   }
 
@@ -132,14 +139,33 @@ export class FilteredWriteStep {
 
   /** The page includes the values, so its limit of bytes also bounds the search and the writes of the step. */
   async #readPage(afterKey: Uint8Array | null): Promise<MatchPage> {
-    const { service, caller, allowance } = this.#context;
+    const { service, clock, caller, allowance } = this.#context;
     const { query, change, isDry } = this.#request;
     // The charge for a larger step could delay the next step beyond the client's deadline.
     const allowedKeys = allowance && !isDry ? allowance.limit.keysPerSecond : Infinity;
     const patchCopies = change.kind === 'patch' ? Math.floor(MAX_PAGE_BYTES / change.patch.length) : Infinity;
     const limit = Math.min(query.limit, allowedKeys, patchCopies);
     const json = await service.query({ ...query, limit }, { caller, keyOrder: { afterKey } });
-    return parseMatchPage(json, this.#mergePatch);
+    let endMs: number | undefined;
+    const isOverBudget = (): boolean => {
+      if (this.#dryPatch === null) return false;
+      // The budget begins after the page has been parsed, so that a large page cannot use it up.
+      endMs ??= clock.monotonicMs() + DRY_PATCH_MS;
+      return clock.monotonicMs() >= endMs;
+    };
+    return parseMatchPage(json, (text, value) => this.#patchFailure(text, value), isOverBudget);
+  }
+
+  #patchFailure(text: JsonText, value: number): string | undefined {
+    if (this.#dryPatch === null) return this.#mergePatch?.typeConflict(text, value)?.message;
+    try {
+      this.#dryPatch.apply(text.bytes.subarray(text.start(value), text.end(value)), this.#context.limits.maxValueBytes);
+      return undefined;
+    } catch (error) {
+      const { code, message } = errorOrThrow(error);
+      // The leader may allow larger values than this node.
+      return code === 'too_large' ? undefined : message;
+    }
   }
 
   async #advance(
@@ -207,7 +233,7 @@ export class FilteredWriteStep {
     const key = hashKey(first.key, this.#context.service.partitionCount);
     let match: Match | null = first;
     for (let attempt = 1; match !== null && match.revision <= (unchangedSince ?? Infinity); attempt++) {
-      if (match.typeConflict !== undefined) throw new CairnError('patch_failed', match.typeConflict);
+      if (match.patchFailure !== undefined) throw new CairnError('patch_failed', match.patchFailure);
       if (isDry) return 'counted';
       if (attempt > MAX_ATTEMPTS) {
         throw new CairnError(
@@ -244,8 +270,8 @@ export class FilteredWriteStep {
     const version = await this.#context.service.get(key, { at: 0 });
     if (version === null || version.contentType !== '') return null;
     if (!this.#matcher.matches(version.value, 0, version.value.length)) return null;
-    const typeConflict = this.#mergePatch?.typeConflict(new JsonText(version.value), 0)?.message;
-    return { key: Buffer.from(key.bytes), revision: version.revision, typeConflict };
+    const patchFailure = this.#mergePatch?.typeConflict(new JsonText(version.value), 0)?.message;
+    return { key: Buffer.from(key.bytes), revision: version.revision, patchFailure };
   }
 
   /** A JSON patch may append to an array. With `unchangedSince`, a retry skips the patched keys. */

@@ -4,14 +4,13 @@
 
 import type { Revision } from '../../base/times.js';
 import { JsonText } from '../../encoding/json/json-text.js';
-import type { MergePatch } from '../../encoding/json/merge-patch.js';
 
 /** A version of a key that matches the filter. */
 export interface Match {
   readonly key: Buffer;
   readonly revision: Revision;
-  /** Describes the data that the merge patch would discard. */
-  readonly typeConflict: string | undefined;
+  /** Why the patch cannot be applied to this version. */
+  readonly patchFailure: string | undefined;
 }
 
 export interface MatchPage {
@@ -20,20 +19,30 @@ export interface MatchPage {
   readonly hasMore: boolean;
 }
 
-export function parseMatchPage(json: Uint8Array, mergePatch: MergePatch | null): MatchPage {
+/** Returns the `patchFailure` of a value. */
+type PatchCheck = (text: JsonText, value: number) => string | undefined;
+
+/** The page ends early if `isOverBudget` returns true after a match. */
+export function parseMatchPage(json: Uint8Array, check: PatchCheck, isOverBudget: () => boolean): MatchPage {
   const text = new JsonText(json);
+  const items = text.children(memberOf(text, 0, 'items')!);
+  const matches: Match[] = [];
+  for (const item of items) {
+    matches.push(matchOf(text, item, check));
+    if (isOverBudget()) break;
+  }
   return {
-    matches: Array.from(text.children(memberOf(text, 0, 'items')!), (item) => matchOf(text, item, mergePatch)),
+    matches,
     readTimestamp: Number(text.source(memberOf(text, 0, 'revision')!)),
-    hasMore: memberOf(text, 0, 'cursor') !== null,
+    hasMore: matches.length < items.length || memberOf(text, 0, 'cursor') !== null,
   };
 }
 
-function matchOf(text: JsonText, item: number, mergePatch: MergePatch | null): Match {
+function matchOf(text: JsonText, item: number, check: PatchCheck): Match {
   const base64 = memberOf(text, item, 'keyBase64');
   const key = Buffer.from(text.string(base64 ?? memberOf(text, item, 'key')!), base64 === null ? 'utf8' : 'base64');
   const revision = Number(text.source(memberOf(text, item, 'revision')!));
-  return { key, revision, typeConflict: mergePatch?.typeConflict(text, memberOf(text, item, 'value')!)?.message };
+  return { key, revision, patchFailure: check(text, memberOf(text, item, 'value')!) };
 }
 
 function memberOf(text: JsonText, object: number, wanted: string): number | null {

@@ -1,8 +1,9 @@
 // A merge patch takes names literally. MongoDB's {"$set":{...}} and {"a.b":1} add a member with that name, and
 // {"n":{"$inc":1}} overwrites `n` with an object. This file finds such mistakes.
 
+import { hasBracketedSelector } from './filter/position-warnings.js';
 import type { JsonText } from './json-text.js';
-import { pointerTo } from './pointer.js';
+import { pointerTo, shortened } from './pointer.js';
 
 export interface UpdateSyntax {
   /** A JSON pointer into the patch. */
@@ -33,6 +34,23 @@ export function findUpdateSyntax(text: JsonText, patch = 0, isTopLevel = true): 
     if (isTopLevel && name.includes('.')) return { ...DOTTED_PATH, where };
     const nested = findUpdateSyntax(text, child + 1, false);
     if (nested !== null) return { ...nested, where: where + nested.where };
+  }
+  return null;
+}
+
+/** Returns a warning for the first name in a merge patch that was probably meant to select array elements. */
+export function elementNameWarning(text: JsonText, patch = 0): string | null {
+  if (!text.isObject(patch)) return null;
+  for (const child of text.children(patch)) {
+    const name = text.string(child);
+    if (hasBracketedSelector(name)) {
+      return (
+        `a merge patch takes ${JSON.stringify(shortened(name))} as a member name, not as elements of an array. ` +
+        'To change an array, use a JSON patch with a path such as "/tags/0", or "/tags/-" to append'
+      );
+    }
+    const nested = elementNameWarning(text, child + 1);
+    if (nested !== null) return nested;
   }
   return null;
 }

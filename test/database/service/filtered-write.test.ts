@@ -12,6 +12,7 @@ import {
   type StepContext,
   type StepResult,
 } from '../../../src/database/service/filtered-write.js';
+import { JsonPatch } from '../../../src/encoding/json/json-patch.js';
 import { encodePosition, parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.js';
 import { keysOf, orderKey, PARTITIONS, query, QueryWorld } from '../queries/query-world.js';
 
@@ -49,7 +50,13 @@ function step(
         outcome instanceof CairnError ? done(outcome) : world.service.write(command, done),
       ),
   };
-  const context = { service, clock: world.machines[0]!.clock, caller: { isOpen: true }, allowance };
+  const context = {
+    service,
+    clock: world.machines[0]!.clock,
+    limits: { maxValueBytes: 1 << 20 },
+    caller: { isOpen: true },
+    allowance,
+  };
   return world.run(new FilteredWriteStep(context, request).run());
 }
 
@@ -213,4 +220,31 @@ test('a delete whose condition has a filter needs the read right, because its ou
   const deletion = { kind: 'delete', key: hashKey(Buffer.from('a'), PARTITIONS) } as const;
   assert.equal(DELETE.rights({ ...deletion, condition: { revisions: [1] } }, writer), null);
   assert.equal(DELETE.rights({ ...deletion, condition: { revisions: [1], orFilter: '{"n":1}' } }, writer), forbidden);
+});
+
+test('a dry run of a JSON patch reports the failures of the real run', async () => {
+  const world = await QueryWorld.start(1);
+  await world.fill([OPEN, '{}', '7', '{"log":"text"}', OPEN].map((value, i) => [orderKey(i), value] as const));
+  const dry = await step(world, { ...APPEND, filter: {}, dryRun: true });
+  assert.deepEqual([dry.matched, dry.changed, dry.failed], [5, 0, 3]);
+  const { failures } = await step(world, { ...APPEND, filter: {} });
+  assert.deepEqual(new Set(dry.failures), new Set(failures));
+  assert.deepEqual(await keysWith(world, { log: { $size: 1 } }), [0, 4].map(orderKey));
+});
+
+test('a slow dry run of a JSON patch takes more steps, and counts each key once', async (t) => {
+  const world = await worldWith(10);
+  const { clock } = world.machines[0]!;
+  const realMs = clock.monotonicMs.bind(clock);
+  let spentMs = 0;
+  t.mock.method(clock, 'monotonicMs', () => realMs() + spentMs);
+  t.mock.method(JsonPatch.prototype, 'apply', () => void (spentMs += 10));
+  const counts: number[] = [];
+  let position: RunPosition | null = null;
+  do {
+    const result: StepResult = await step(world, { ...APPEND, dryRun: true }, undefined, position);
+    counts.push(result.matched);
+    position = result.next;
+  } while (position !== null);
+  assert.deepEqual(counts, [4, 4, 2]);
 });

@@ -7,8 +7,13 @@ test('a page of matches keeps the type conflicts, but not the values', () => {
   const large = 'x'.repeat(10_000);
   const items = [{ large }, [large]].map((value, i) => ({ key: `k${i}`, revision: 5, value }));
   const json = Buffer.from(JSON.stringify({ items, revision: 7 }));
-  const { matches } = parseMatchPage(json, new MergePatch(Buffer.from('{"note":null}')));
-  assert.equal(matches[0]!.typeConflict, undefined);
-  assert.match(matches[1]!.typeConflict!, /the value is not an object/);
+  const patch = new MergePatch(Buffer.from('{"note":null}'));
+  const { matches } = parseMatchPage(
+    json,
+    (text, value) => patch.typeConflict(text, value)?.message,
+    () => false,
+  );
+  assert.equal(matches[0]!.patchFailure, undefined);
+  assert.match(matches[1]!.patchFailure!, /the value is not an object/);
   assert.ok(JSON.stringify(matches).length < large.length);
 });

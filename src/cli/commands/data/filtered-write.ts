@@ -4,7 +4,7 @@ import { ClientError } from '../../../client/errors.js';
 import type { CairnClient, DeleteManyOptions, FilteredWriteResult } from '../../../client/index.js';
 import { changedText, NO_STEPS } from '../../../client/management/filtered-write-totals.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
-import { printable, say, writeRecord, type Terminal } from '../../terminal/output.js';
+import { printable, say, warn, writeRecord, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { confirm, requireYesOrTerminal } from '../../terminal/questions.js';
 import { withSelection, type SelectionFlags } from './query-options.js';
@@ -32,6 +32,7 @@ export async function writeByFilter(
   await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
     const send = senderOf(client, { prefix, filter: filter! }, patch, flags);
     const counted = await send({ dryRun: true });
+    for (const warning of counted.warnings ?? []) warn(terminal, printable(warning));
     const { matched, skipped, failed, revision } = counted;
     if (flags.dryRun) {
       await writeRecord(terminal, flags.output, { matched, skipped, revision, ...(failed > 0 && { failed }) });

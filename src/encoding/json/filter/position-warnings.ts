@@ -44,6 +44,11 @@ function hasWildcard({ text, steps }: Path): boolean {
   return /[-[*$]/.test(text) && !hasQuotedName(text) && steps.flatMap(withPositions).some(isSelector);
 }
 
+/** True for a name such as `items[0]` or `tags[]`. */
+export function hasBracketedSelector(name: string): boolean {
+  return BRACKETED_SELECTOR.test(name);
+}
+
 function isSelector(step: PathStep): boolean {
   return typeof step === 'string' && (BRACKETED_SELECTOR.test(step) || SELECTOR_STEP.test(step));
 }

@@ -64,6 +64,7 @@ const STEP = object(
     revision: { ...revision, description: 'the revision at which the first request of this patch or delete began' },
     lastRevision: { ...revision, description: 'a revision that includes all writes of this request' },
     mayHaveChangedMore: { ...boolean, description: 'the outcome of a write is unknown, so changed may be too low' },
+    warnings: { ...array(string), description: 'probable mistakes in the request; only in the first response' },
     cursor: string,
   },
   ['matched', 'changed', 'skipped', 'failed', 'failures', 'revision', 'lastRevision'],
@@ -117,7 +118,11 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
         const request = parseFilteredWrite(kind, json ?? new Uint8Array(0));
         const stream = new SinglePageStream(id, session, async (caller) => {
           const { service, host, identity, allowance } = session;
-          const step = await runStep({ service, clock: host.clock, caller, allowance }, identity, request);
+          const step = await runStep(
+            { service, clock: host.clock, limits: host.limits, caller, allowance },
+            identity,
+            request,
+          );
           return { id, query: { json: Buffer.from(step, 'utf8') } };
         });
         if (session.addStream(stream)) stream.start();
@@ -130,7 +135,7 @@ async function answer(exchange: Exchange, kind: ChangeKind, json: Uint8Array): P
   const { context, service, identity, allowance, audited } = exchange;
   if (audited !== null) Object.assign(audited.names, auditedPrefix({ json }));
   const step = await runStep(
-    { service, clock: context.clock, caller: exchange, allowance },
+    { service, clock: context.clock, limits: context.limits, caller: exchange, allowance },
     identity,
     parseFilteredWrite(kind, json),
   );
@@ -146,6 +151,11 @@ async function runStep(
   // The service checks each key too, but a missing right would then stop the run halfway.
   throwIf(identity?.rangeRefusal('write', prefixRange(request.query.prefix)) ?? null);
   const { next, ...result } = await new FilteredWriteStep(context, request).run();
-  const step: FilteredWriteStepJson = { ...result, ...(next && { cursor: encodePosition(next, request.parameters) }) };
+  const { warnings, parameters } = request;
+  const step: FilteredWriteStepJson = {
+    ...result,
+    ...(warnings.length > 0 && { warnings }),
+    ...(next && { cursor: encodePosition(next, parameters) }),
+  };
   return JSON.stringify(step);
 }

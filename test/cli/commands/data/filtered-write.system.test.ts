@@ -220,3 +220,27 @@ test('the totals include the counts of a failed step, and say when they may be t
   await assert.rejects(patching, { outcome: 'unknown' });
   assert.deepEqual(totals, [5, undefined, 7, true]);
 });
+
+test('a name that looks like array elements is accepted with a warning', async (t) => {
+  const cairn = node.client(t);
+  const prefix = 'warned:';
+  await cairn.put('warned:1', { items: [{ n: 1 }] });
+  const selection = { prefix, filter: { 'items[].n': 1 } };
+  const { warnings } = await cairn.explain(selection);
+  assert.equal(warnings?.length, 1);
+  assert.deepEqual((await cairn.deleteMany(selection)).warnings, warnings);
+  assert.match(await send('POST', 'query/delete', { ...selection, dryRun: true }), /^200.*"warnings":\["the path/);
+  const { err } = await cli('del --prefix warned: --filter {"items[].n":1} --yes');
+  assert.equal(err.match(/not the elements/g)?.length, 1);
+  for (const patch of [{ 'items[0]': {} }, { a: { 'tags[]': 'x' } }]) {
+    const result = await cairn.patchMany({ prefix, filter: {}, patch });
+    assert.equal(result.changed, 1);
+    assert.match(result.warnings!.join(), /as a member name/);
+  }
+  for (const target of ['--prefix warned: --filter {} --dry-run', 'warned:1']) {
+    assert.equal((await cli(`patch ${target} {"tags[]":1}`)).err.match(/as a member name/g)?.length, 1);
+  }
+  for (const patch of [{ 'weight [kg]': 1, list: [{ 'a[]': 1 }] }, [{ op: 'add', path: '/a[]', value: 1 }]]) {
+    assert.equal((await cairn.patchMany({ prefix, filter: {}, patch, dryRun: true })).warnings, undefined);
+  }
+});

@@ -9,7 +9,7 @@ import { JsonPatch } from '../../../../encoding/json/json-patch.js';
 import { MergePatch } from '../../../../encoding/json/merge-patch.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
 import { readRequest, type Member, type Members } from '../../../../encoding/json/query/request-object.js';
-import { findUpdateSyntax } from '../../../../encoding/json/update-syntax.js';
+import { elementNameWarning, findUpdateSyntax } from '../../../../encoding/json/update-syntax.js';
 import { decodeCursor, encodeCursor } from './pages.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
 
@@ -18,6 +18,8 @@ export type ChangeKind = FilteredWrite['change']['kind'];
 export interface FilteredWriteRequest extends FilteredWrite {
   /** The members that a cursor is bound to. */
   readonly parameters: string;
+  /** Only the first step has warnings. */
+  readonly warnings: readonly string[];
 }
 
 const STEP_KEYS = 5000;
@@ -46,7 +48,13 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): Filtered
     isDry,
     position: query.cursor === null ? null : decodePosition(query.cursor, parameters),
     parameters,
+    warnings: query.cursor === null ? warningsOf(query.filter, members.get('patch')) : [],
   };
+}
+
+function warningsOf(filter: FilterNode, patch: Member | undefined): string[] {
+  const patchWarning = patch === undefined ? null : elementNameWarning(patch.text, patch.value);
+  return [wildcardWarning(pathsOfFilter(filter)), patchWarning].filter((warning) => warning !== null);
 }
 
 /**
