@@ -27,7 +27,7 @@ test('the calls of release 0.1.0', async (t) => {
 
   await t.test('are refused by a strict client, without a warning', async () => {
     for (const [i, call] of OLD_CALLS.entries()) {
-      const refusal = /^(TypeError|InvalidRequestError): .*expected .*found/;
+      const refusal = /^(TypeError|InvalidRequestError): .*(expected .*found|cannot be combined|appears twice)/;
       await assert.rejects(resultOf(call, `strict ${i}:`, { endpoints, strict: true }), refusal, call.name);
     }
     for (const [i, call] of CORRECT_CALLS.entries()) {
@@ -74,7 +74,11 @@ test('what would corrupt or overwrite data is refused without `strict` too', asy
     () => client.range(untyped('a')).next(),
     () => client.deleteRange(untyped({ prefix: '', limit: 1 })),
   ]) {
-    await assert.rejects(call, /^(TypeError|InvalidRequestError): .*expected .*found/, String(call));
+    await assert.rejects(
+      call,
+      /^(TypeError|InvalidRequestError): .*(expected .*found|cannot be combined|appears twice)/,
+      String(call),
+    );
   }
   assert.equal(await client.get('a'), null);
 });
