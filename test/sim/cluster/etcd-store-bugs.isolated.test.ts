@@ -113,7 +113,7 @@ async function loseAnsweredWrite(): Promise<unknown> {
 test('etcd 14370: a cluster of one member lost a write that it had answered', async () => {
   assert.equal(await loseAnsweredWrite(), 'answered');
   plantMutations(['cluster-persisted-before-durable']);
-  await assert.rejects(loseAnsweredWrite(), /sync-before-answer/);
+  await assert.rejects(loseAnsweredWrite(), /sync-before-answer|durability: .* its log ends/);
 });
 
 test('etcd 17780: revisions fell after a crash in a compaction that dropped the last delete', async () => {

@@ -10,8 +10,8 @@ import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
  * When it goes on, it reads at once all that the next leader has sent: an entry in the place of its
  * own, and that this one is committed. Then its power fails.
  */
-async function replaceEntryOfPausedLeader(): Promise<void> {
-  const world = new StagedCluster(3, { nodes: 3, groups: 1 });
+async function replaceEntryOfPausedLeader(seed: number): Promise<void> {
+  const world = new StagedCluster(seed, { nodes: 3, groups: 1 });
   await world.start();
   const { cluster, scheduler } = world;
   const paused = cluster.leaderOf(0)!;
@@ -37,5 +37,10 @@ async function replaceEntryOfPausedLeader(): Promise<void> {
   cluster.stopAll();
 }
 
+/** Only some schedules deliver the entry and its commit index in the same turn. */
+async function replaceInSeveralSchedules(): Promise<void> {
+  for (let seed = 1; seed <= 4; seed++) await replaceEntryOfPausedLeader(seed);
+}
+
 test('a start does not apply an entry that another leader has replaced', () =>
-  holdsUnlike('cluster-commit-before-entries', replaceEntryOfPausedLeader, /state machine safety/));
+  holdsUnlike('cluster-commit-before-entries', replaceInSeveralSchedules, /state machine safety/));
