@@ -31,7 +31,7 @@ export async function upgradeAndEnable(nodes: Nodes, old: Build): Promise<Listed
   for (const key of OWN_KEYS) assert.ok((await oldClient.getRaw(key))?.expiresAt);
   await writeOwnKeys(nodes, old);
   for (const key of OWN_KEYS) {
-    assert.ok((await enable()).includes(`found "${key}"`));
+    assert.ok((await enable()).includes(`has "${key}"`));
     await oldClient.delete(key);
   }
   assert.match(await enable(), /^200 /);

@@ -55,7 +55,7 @@ test('a target that one node does not share is refused, unless that node is down
   oddName = odd.name;
   const backups = leader.running!.node.backups!;
   const message = new RegExp(
-    `all nodes can use; node ${oddName}: memory: expected the cairn-backup.json .* found none`,
+    `can use the backup target; node ${oddName}: memory: on this node, cairn-backup.json is missing`,
   );
   await assert.rejects(scheduler.run(backups.set(PLAN), LIMIT_MS), { code: 'backup_refused', message });
   assert.equal(await scheduler.run(backups.status(), LIMIT_MS), null);
