@@ -114,7 +114,7 @@ export class GroupHost {
     this.#deadlines = enforceDeadlines(groups, clock, loop, options.requestTimeoutMs);
     this.#missingMembers = options.missingMembers ?? (() => NOBODY);
     this.#logWatch = options.logWatch;
-    this.tableRepairs = new TableRepairs({ ...options, groups, loop });
+    this.tableRepairs = new TableRepairs({ ...options, groups, loop, changes: this.changes });
     this.#ticking = new Ticking({
       groups,
       clock,

@@ -11,6 +11,7 @@ import type { Features } from '../../../base/versions.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import { NO_MEMBER } from '../../raft/entry.js';
 import type { Group } from '../group.js';
+import type { ReplicaChanges } from '../host/replica-changes.js';
 import type { TurnLoop } from '../host/turn-loop.js';
 import { MAX_RECEIVED } from '../snapshot-streams.js';
 
@@ -28,6 +29,8 @@ export interface TableRepairsOptions {
   readonly groups: readonly Group[];
   readonly engine: Pick<Engine, 'damage'>;
   readonly loop: TurnLoop;
+  readonly changes: Pick<ReplicaChanges, 'forget'>;
+  readonly onFatal: (error: Error) => void;
   readonly features: Features;
   readonly logger: Logger;
 }
@@ -81,6 +84,7 @@ export class TableRepairs {
   }
 
   tick(): void {
+    if (this.#options.engine.damage.replicas.size > 0) this.#replacePlaceholders();
     if (this.#repairs.size === 0) return;
     this.#ticks++;
     for (const [group, repair] of this.#repairs) {
@@ -90,6 +94,18 @@ export class TableRepairs {
     // The cluster version may have risen.
     this.#tellCores();
     this.#beginAttempts();
+  }
+
+  /**
+   * A group without a member on this node still has an empty replica, whose id may lie within a hole. No snapshot comes
+   * for that replica, so only a new id releases the table.
+   */
+  #replacePlaceholders(): void {
+    const { groups, engine, changes, onFatal } = this.#options;
+    for (const group of groups) {
+      const isPlaceholder = !group.isPresent && group.appliedIndex === 0;
+      if (isPlaceholder && engine.damage.replicas.has(group.replicaId)) changes.forget(group).catch(onFatal);
+    }
   }
 
   #isDamaged({ isPresent, replicaId }: Group): boolean {

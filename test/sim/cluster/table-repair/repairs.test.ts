@@ -263,3 +263,18 @@ test('a cluster of an earlier version repairs nothing, and reports that', async 
   assert.equal(await world.run(world.get(host, key)), textOf(key));
   world.cluster.stopAll();
 });
+
+test('Rule damaged-replicas-are-replaced: a hole may span a partition that the node does not store', async () => {
+  const world = await new DamagedWorld({ nodes: 5 }).fill();
+  const { cluster } = world;
+  const host = cluster.hosts.find(({ running }) => {
+    const stored = running!.node.host.groups.map(({ isPresent }) => isPresent);
+    return stored.includes(false) && stored.indexOf(false) < stored.lastIndexOf(true);
+  })!;
+  world.damageAll(host);
+  await world.findDamage(host);
+  await world.untilRepaired(host);
+  cluster.kill(host, 'power-loss');
+  await world.run(cluster.start(host));
+  await world.finish();
+});
