@@ -1,6 +1,7 @@
 import { parseArgs } from 'node:util';
 import { MUTATIONS, plantMutations, type Mutation } from '../src/base/mutations.js';
 import { campaign, runSeed, Totals, type Seeds } from './cluster/campaign.js';
+import { withAlias } from './cluster/counter-aliases.js';
 import { FEATURES, type Features } from './cluster/features/features.js';
 import { describeFeatures } from './cluster/features/meetings.js';
 import { FAULTS_MS, type RunResult } from './cluster/run.js';
@@ -227,8 +228,10 @@ function totalsJson(
     simulatedHours: virtualMs / 3_600_000,
     operations,
     answered,
-    reached: Object.fromEntries(reached.counts()),
-    unreached,
+    reached: Object.fromEntries(
+      reached.counts().flatMap(([name, count]) => withAlias(name).map((each) => [each, count])),
+    ),
+    unreached: unreached.flatMap(withAlias),
     features: meetings.sets(),
   };
 }

@@ -43,8 +43,8 @@ interface Trigger {
 }
 
 /**
- * Injects faults at the armed failpoints. The counter `place NAME` counts the passes of a failpoint, and `struck NAME`
- * its faults. These names are members of the `--json` output, so they must not change.
+ * Injects faults at the armed failpoints. The counter `failpoint NAME` counts the passes of a failpoint, and
+ * `fault at NAME` its faults.
  */
 export class FailpointInjector implements FailpointWatcher {
   readonly #cluster: SimCluster;
@@ -102,12 +102,12 @@ export class FailpointInjector implements FailpointWatcher {
   }
 
   passed(name: Failpoint): void {
-    this.#reached.count(`place ${name}`);
+    this.#reached.count(`failpoint ${name}`);
     const trigger = this.#triggers.get(name);
     if (trigger === undefined || this.#scheduler.nowMs < trigger.nextMs || trigger.passesLeft-- > 0) return;
     const host = this.#runningHost;
     if (host === undefined) return;
-    this.#reached.count(`struck ${name}`);
+    this.#reached.count(`fault at ${name}`);
     const leftMs = Math.max(0, trigger.untilMs - this.#scheduler.nowMs);
     const undone = trigger.inject(this.#world, host, trigger.prng, leftMs);
     this.#activeFaults.add(undone);
@@ -116,10 +116,10 @@ export class FailpointInjector implements FailpointWatcher {
   }
 
   takes(name: Detour): boolean {
-    this.#reached.count(`place ${name}`);
+    this.#reached.count(`failpoint ${name}`);
     const detour = this.#detours.get(name);
     if (detour === undefined || !detour.prng.chance(detour.probability)) return false;
-    this.#reached.count(`struck ${name}`);
+    this.#reached.count(`fault at ${name}`);
     return true;
   }
 

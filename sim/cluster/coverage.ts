@@ -114,7 +114,7 @@ const OF_ORDINARY_RUNS = [
   'rights changed: enabled',
   'rights changed without all nodes',
   'calls refused for missing rights',
-  ...[...Object.keys(FAILPOINTS), ...Object.keys(DETOURS)].map((name) => `place ${name}`),
+  ...[...Object.keys(FAILPOINTS), ...Object.keys(DETOURS)].map((name) => `failpoint ${name}`),
 ];
 
 const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks: readonly string[] }[] = [
@@ -206,7 +206,7 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
       'promotions refused after a rewind',
       'users removed',
       'users checked after a promotion',
-      'strikes at failpoints',
+      'faults at failpoints',
     ],
   },
   {

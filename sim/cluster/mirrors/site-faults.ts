@@ -69,5 +69,5 @@ export async function inflictOnSites({ scheduler, reached }: MirrorWorld, all: r
       watcher.run(armedFailpoints),
     ]),
   );
-  for (const name of Object.keys(FAILPOINTS)) reached.count('strikes at failpoints', reached.get(`struck ${name}`));
+  for (const name of Object.keys(FAILPOINTS)) reached.count('faults at failpoints', reached.get(`fault at ${name}`));
 }

@@ -99,11 +99,11 @@ test('an armed failpoint injects faults repeatedly, until its time is over', asy
   watchFailpoints(injector);
   const fault = 'cluster-tick-set';
   await world.run(injector.run([{ number: 1, atMs: 0, fault, durationMs: 3000, dice: 1 }]));
-  const injected = reached.get(`struck ${fault}`);
+  const injected = reached.get(`fault at ${fault}`);
   assert.ok(injected > 1, `${injected} times`);
-  assert.ok(reached.get(`place ${fault}`) > injected);
+  assert.ok(reached.get(`failpoint ${fault}`) > injected);
   await scheduler.runFor(3000);
-  assert.equal(reached.get(`struck ${fault}`), injected);
+  assert.equal(reached.get(`fault at ${fault}`), injected);
   assert.ok(cluster.isWhole);
   cluster.stopAll();
 });
