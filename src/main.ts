@@ -208,7 +208,7 @@ export async function startNode(
       onOpened: () => executor.loaded,
       onFatal: (error) => void executor.loaded.then(() => onFatal(error)),
       onHangingDisk: () => {
-        logger.error({}, 'a write to the log has not returned for 30 s: the disk hangs, so the node exits');
+        logger.error({}, 'a write to the write-ahead log has not returned for 30 s: the disk hangs, so the node exits');
         // The system keeps the sockets open until the thread that hangs has ended, which may be
         // never.
         clients?.close();

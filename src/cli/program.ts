@@ -36,7 +36,7 @@ const KEY_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'patch [key] [patch]',
-    summary: 'change parts of a JSON value; the patch may come on standard input',
+    summary: 'change parts of a JSON value with a merge patch or a JSON patch',
     load: async () => (await import('./commands/data/key-commands.js')).definePatch,
   },
   {
@@ -109,12 +109,12 @@ const QUERY_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'schema',
-    summary: 'check values with JSON Schema; print their TypeScript types',
+    summary: 'validate the values under a prefix with a JSON Schema; generate TypeScript types',
     load: async () => (await import('./commands/data/schema-command.js')).defineSchema,
   },
   {
     usage: 'watch [prefix...]',
-    summary: 'print what happens to keys, as it happens, until Ctrl-C',
+    summary: 'print the changes of keys as they happen, until Ctrl-C',
     load: async () => (await import('./commands/data/watch-command.js')).defineWatch,
   },
   {
@@ -142,7 +142,7 @@ const HISTORY_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'diff <key> [from] [to]',
-    summary: 'show what has changed in a value',
+    summary: 'show the difference between two versions of a value',
     load: async () => (await import('./commands/data/diff-command.js')).defineDiff,
   },
   {
@@ -157,7 +157,7 @@ const HISTORY_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'salvage <target>',
-    summary: 'write a backup from the data directories of stopped nodes',
+    summary: 'rescue data: write a backup from the data directories of stopped nodes',
     load: async () => (await import('./commands/backup/salvage-command.js')).defineSalvage,
   },
   {
@@ -228,7 +228,7 @@ const SETUP_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'auth',
-    summary: 'log in; turn authentication on and off; ask who may do what',
+    summary: "log in, turn authentication on and off, and check a user's rights",
     load: async () => (await import('./commands/admin/auth-command.js')).defineAuth,
   },
   {
@@ -253,7 +253,7 @@ const SETUP_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'key',
-    summary: 'create keys for encryption at rest, and follow their rotation',
+    summary: 'create keys for encryption at rest, and show the progress of a key rotation',
     load: async () => (await import('./commands/admin/key-command.js')).defineKey,
   },
   {

@@ -248,7 +248,7 @@ export class BinaryClient {
     checkMembers(options, OPTIONS.touch, 'options');
     // Without a ttl the empty patch would change nothing.
     if (options.ttlSeconds === undefined) {
-      throw new TypeError('options.ttlSeconds: expected 0 for never, or seconds; found undefined');
+      throw new TypeError('options.ttlSeconds is required: pass the seconds until the key expires, or 0 for never');
     }
     return this.patch(key, [], options);
   }
@@ -551,8 +551,13 @@ export class BinaryClient {
     checkMembers(options, OPTIONS.watch, 'options');
     if (this.#calls.isClosed) throw closedError();
     const { since = 0, initial = false, previous = false, keysOnly = false, progress = false } = options;
-    if (since > 0 && initial) throw new TypeError('options: since and initial cannot be combined');
-    if (previous && keysOnly) throw new TypeError('options: previous and keysOnly cannot be combined');
+    if (since > 0 && initial)
+      throw new TypeError(
+        'options: since and initial cannot be combined; ' +
+          'a watch begins either after a revision or with the current values',
+      );
+    if (previous && keysOnly)
+      throw new TypeError('options: previous and keysOnly cannot be combined, because keysOnly omits all values');
     const filter = options.filter === undefined ? null : filterText(options.filter);
     const request = {
       ranges: watchedRanges(options),

@@ -36,7 +36,8 @@ export function patchMany(calls: Calls, options: PatchManyOptions): Promise<Filt
 }
 
 async function runSteps(calls: Calls, run: Run, options: DeleteManyOptions): Promise<FilteredWriteResult> {
-  if (options.filter === undefined) throw new TypeError('options.filter: expected a filter, found undefined');
+  if (options.filter === undefined)
+    throw new TypeError('options.filter is required: pass a filter such as { status: "open" }');
   let total = NO_STEPS;
   let cursor: string | undefined;
   do {

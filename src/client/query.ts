@@ -73,7 +73,7 @@ function aggregateMembers(options: AggregateOptions): Members {
 export function selectionMembers(options: SelectionOptions, rules: RuleSet): Members {
   checkMembers(options, rules, 'options');
   const { prefix, filter, at, index, timeout } = options;
-  if (prefix === undefined) throw new TypeError('options.prefix: expected a string, "" for all keys; found undefined');
+  if (prefix === undefined) throw new TypeError('options.prefix is required: pass a key prefix, or "" for all keys');
   bytesOf(prefix, 'options.prefix');
   // As in other reads, the revision 0 stands for the latest.
   const members = givenMembers({ prefix, at: at || undefined, index, timeout });

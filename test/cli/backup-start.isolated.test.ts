@@ -46,7 +46,7 @@ test('when the nodes have no keys for S3, start says that it is not this shell t
   const shell = { AWS_ENDPOINT_URL: store.endpoint, AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b' };
   const { code, err } = await backup(shell, 'start', PLACE);
   assert.equal(code, 2, err);
-  assert.match(err, /^error: the nodes have no keys for S3\. .* credentials of your shell/);
+  assert.match(err, /^error: the nodes have no credentials for S3\. .* credentials of your shell/);
 });
 
 test("a profile's addressing style goes only to a cluster whose version has it", async (t) => {
@@ -104,6 +104,6 @@ test('a command that finds no credentials ends as for wrong usage', async (t) =>
   t.after(() => store.close());
   const variables = { HOME: '/nonexistent', AWS_ENDPOINT_URL: store.endpoint };
   const { code, err } = await runCli(['backup', 'list', PLACE], '', variables);
-  assert.match(err, /expected credentials for S3/);
+  assert.match(err, /cannot get credentials for S3/);
   assert.equal(code, 2);
 });

@@ -324,3 +324,11 @@ test('doctor reports each check and leaves nothing behind', async (t) => {
   assert.equal(of('node').status, 'ok');
   assert.equal(of(`port ${port}`).status, 'warn');
 });
+
+test('an error in JSON mentions shell quoting only if the JSON is an argument', async (t) => {
+  const port = await node(t);
+  for (const command of ['put', 'patch']) {
+    assert.match((await cairn(port, [command, 'a', '{name:Ann}'])).err, /is not JSON.*put JSON in single quotes/);
+    assert.match((await cairn(port, [command, 'a'], Buffer.from('{name:Ann}'))).err, /is not JSON(?!.*single quotes)/);
+  }
+});

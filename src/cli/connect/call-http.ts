@@ -33,7 +33,11 @@ interface Problem {
   readonly detail?: string;
   readonly code?: string;
   readonly violations?: readonly Violation[];
+  readonly lacksCredentials?: boolean;
 }
+
+/** A node has no credentials for S3. */
+export class MissingS3CredentialsError extends UsageError {}
 
 /** Sends a call. `init` replaces parts of the request. Rejects with the error text of the node. */
 export async function callHttp(node: NodePort, { path, ...call }: Call, init: RequestInit = {}): Promise<Response> {
@@ -94,6 +98,7 @@ export async function errorOf(response: Response): Promise<Error> {
   if (REFUSED_CHANGES.has(code)) return new ConflictError(code, text, 'refused');
   if (MIRROR_CODES.has(code)) return new MirrorError(code, text, 'refused');
   if (status === 503 || status === 429) return new NotServingError(text);
+  if (answer.lacksCredentials === true) return new MissingS3CredentialsError(text);
   if (status < 500) return new UsageError(text);
   return new Error(text);
 }

@@ -76,7 +76,10 @@ function parse(text: string): Contexts {
 /** Replaces the file atomically. Only its owner may read it. */
 export function writeContexts(terminal: Terminal, { current, byName }: Contexts): void {
   const file = contextsFile(terminal);
-  if (file === null) throw new UsageError('cannot locate the file of contexts; set HOME or XDG_CONFIG_HOME');
+  if (file === null)
+    throw new UsageError(
+      'cannot tell where your saved connection settings (contexts) are stored; set HOME or XDG_CONFIG_HOME',
+    );
   mkdirSync(path.dirname(file), { recursive: true, mode: 0o700 });
   const text = `${JSON.stringify({ current, contexts: Object.fromEntries(byName) }, null, 2)}\n`;
   replaceFile(file, text);

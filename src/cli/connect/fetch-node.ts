@@ -32,13 +32,14 @@ export function addTrustOptions(command: Command): Command {
     .addOption(
       connectionOption(
         '--url <urls>',
-        'URL of a node, or several with commas; the other ports are found from it [env: CAIRN_URL]',
+        "URL of a node's HTTP or management port, or several URLs separated by commas; " +
+          "the node's other ports are detected (env: CAIRN_URL)",
       ),
     )
     .addOption(
       connectionOption(
         '--context <context>',
-        'name of the saved connection settings to use; see `cairn context set` [env: CAIRN_CONTEXT]',
+        'name of the saved connection settings to use; see `cairn context set` (env: CAIRN_CONTEXT)',
       ).conflicts('url'),
     )
     .addOption(connectionOption('--tls-ca <file>', ca).env('CAIRN_TLS_CA'))

@@ -151,7 +151,7 @@ async function checkManagementPort(url: URL, reported: ReportedPorts, search: Se
   if (other.port !== 'management') throw new Error('this is an HTTP port, not a management port');
   const isSame =
     reported.clusterId === null ? other.nodeId === reported.nodeId : other.clusterId === reported.clusterId;
-  if (!isSame) throw new Error('this is a node of another cluster');
+  if (!isSame) throw new Error('this address belongs to a node of another cluster than the one in the URL');
   return url.origin;
 }
 
@@ -165,7 +165,7 @@ async function checkClientPort(address: string, reported: ReportedPorts, { tls, 
       throw new Error((error as Error).message.replace(`${address} can't be reached: `, ''));
     });
     if (reported.clusterId !== null && clusterId !== reported.clusterId)
-      throw new Error('this is a node of another cluster');
+      throw new Error('this address belongs to a node of another cluster than the one in the URL');
     // Without TLS an assumed port is trusted with a token only where a command without --url would
     // send it too.
     if (clusterId === undefined && tls.tlsCa === undefined && reported.ports.client !== DEFAULT_PORTS.client) {

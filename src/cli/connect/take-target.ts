@@ -96,7 +96,7 @@ function targetOf(command: Command, terminal: Terminal, needed: readonly Address
   const main = needed[0]!;
   if (isNamed(command, main)) {
     const isVariable = command.getOptionValueSource(main) === 'env';
-    if (context !== undefined) warn(terminal, `--${main} overrides --context, which is not used`);
+    if (context !== undefined) warn(terminal, `--${main} overrides --context, so the context's settings are not used`);
     // A URL that is given in another way may well be that of another cluster.
     const beside = isVariable ? CAIRN_URL : url;
     if (!beside || needed.every((name) => isNamed(command, name))) return null;
@@ -131,7 +131,11 @@ function takeContext(command: Command, terminal: Terminal, { source, name, conte
   const hasFlag = ['token', 'tokenFile'].some((option) => command.getOptionValueSource(option) === 'cli');
   if (hasFlag || (variable !== undefined && source === 'variable')) return takeToken(command, terminal);
   if (variable !== undefined && source === 'current') {
-    warn(terminal, `${variable} is not sent to the context ${name}; set CAIRN_CONTEXT=${name} to send it`);
+    warn(
+      terminal,
+      `${variable} is not sent to the context ${name}, because that token may be meant for another cluster; ` +
+        `set CAIRN_CONTEXT=${name} to send it`,
+    );
   }
   if (context.token !== undefined)
     command.setOptionValue('token', usableToken(context.token, `context ${name}`, terminal));

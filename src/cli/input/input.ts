@@ -143,11 +143,19 @@ export async function readJson(file: string, terminal: Terminal): Promise<Buffer
   return text;
 }
 
+/** A shell removes the double quotes of JSON that is not in single quotes. */
+export const QUOTING_HINT: string = `In a shell, put JSON in single quotes, as in '{"name":"Ann"}'`;
+
+/** Checks the JSON in the argument of `flag`. */
+export function checkJsonArgument(text: Buffer, flag: string): void {
+  checkJson(text, flag, `. ${QUOTING_HINT}`);
+}
+
 /** `name`: where the text comes from. */
-export function checkJson(text: Buffer, name: string): void {
+function checkJson(text: Buffer, name: string, hint = ''): void {
   const problem = jsonProblem(text, 0, text.length);
   if (problem === null) return;
-  throw new UsageError(syntaxErrorText(problem, name, (offset) => text.toString('utf8', 0, offset)));
+  throw new UsageError(syntaxErrorText(problem, name, (offset) => text.toString('utf8', 0, offset)) + hint);
 }
 
 /** Formats a result of `jsonProblem` with its line and column. Throws a problem that has no offset. */

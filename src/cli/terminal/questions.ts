@@ -71,7 +71,8 @@ export async function tryPassword<T>(
     const answer = await call(withMark).catch(() => Promise.reject(error));
     warn(
       terminal,
-      'the stored password begins with the byte order mark of its file; set it again with `cairn user password`',
+      'the stored password begins with an invisible byte order mark, which came from the password file; ' +
+        'set it again with `cairn user password`',
     );
     return answer;
   }

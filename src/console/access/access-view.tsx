@@ -93,8 +93,8 @@ function Steps({ isInitialized }: { readonly isInitialized: boolean }): JSX.Elem
             'The first administrator exists.'
           ) : (
             <>
-              Create the first administrator, on the machine of this node. A file in the node's data directory proves
-              that you may do this.
+              Create the first administrator by running this command on the node's machine. The command needs to read
+              the file admin-token in the node's data directory.
               <Code text={initCommand()} />
             </>
           )}

@@ -48,7 +48,10 @@ export function Tokens({ self }: { readonly self: string }): JSX.Element {
         textOf={({ id, user, note }) => `${id} ${user} ${note}`}
         empty={
           <Empty icon="key" title="No tokens yet">
-            <p>A program sends a token with each request, and has the rights of its user. Logins are not listed.</p>
+            <p>
+              A program sends a token with each request, and has the rights of the token's user. Tokens from password
+              logins are not listed here.
+            </p>
           </Empty>
         }
         blocked={blocked}

@@ -77,7 +77,12 @@ export function readQuery(parameters: Parameters<typeof query>[0]): string {
 /** Null: there is no such key. */
 export async function readKey(key: string, at?: number, signal?: AbortSignal): Promise<Stored | null> {
   if (isDots(key)) {
-    throw new ApiError(0, 'invalid_key', `Browsers can't address the key "${key}". Use the cairn command.`);
+    throw new ApiError(
+      0,
+      'invalid_key',
+      `The key "${key}" cannot be opened in a browser, which treats it as a relative path in a URL. ` +
+        'Use the cairn command.',
+    );
   }
   let response: Response;
   try {

@@ -75,7 +75,7 @@ export function RestoreCommands({ backup }: { readonly backup: Backup }): JSX.El
           {timeMs > untilMs && <p class="warning">The backup reaches only up to {clockTime(untilMs)} so far.</p>}
           {scope !== 'new' && (
             <p class="warning">
-              Keys that did not exist at that time are deleted.
+              The restore deletes the keys that did not exist at the chosen time.
               {to === 'newest' && ' To undo a mistake, choose a time before it: the newest state may include it.'}
             </p>
           )}

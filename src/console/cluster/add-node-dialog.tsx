@@ -46,7 +46,7 @@ export function AddNodeDialog({
             value={zone}
             onInput={setZone}
             suggestions={zones.map(({ name }) => name)}
-            hint="Where the new node runs: a zone of the cluster, or a new one. Zones should be of equal size."
+            hint="The rack, data centre or region of the new node: an existing zone, or a new one. Zones should be of equal size."
           />
         )}
         <p>

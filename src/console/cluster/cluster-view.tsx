@@ -39,7 +39,11 @@ export function ClusterView(): JSX.Element {
         role="status"
         level={error === null ? health.level : 'stale'}
         title={error === null ? health.sentence : `${state.asked} does not answer`}
-        text={error === null ? health.advice : 'This page shows its last known state. The console keeps retrying.'}
+        text={
+          error === null
+            ? health.advice
+            : 'This page shows the last state that the node reported. The console keeps retrying.'
+        }
       >
         <Button icon="plus" onClick={() => setDialog('add')}>
           Add a node

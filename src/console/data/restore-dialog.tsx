@@ -46,7 +46,7 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
       {found === null ? (
         <Pending what="what has changed" error={error} isSmall />
       ) : number === 0 ? (
-        <p>All these keys are as they were. There is nothing to restore.</p>
+        <p>None of these keys differs from its state at the selected time. There is nothing to restore.</p>
       ) : (
         <>
           <p>

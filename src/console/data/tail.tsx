@@ -85,7 +85,9 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
           <WatchLabel state={isPaused ? 'paused' : state} />
         </span>
         <span>{rate >= 10 ? `${shortNumber(Math.round(rate))} changes/s` : count(total.current, 'change')}</span>
-        {hasGap && <span class="warning">Some changes are missing: the connection was lost for too long.</span>}
+        {hasGap && (
+          <span class="warning">Some changes are missing from this list: the connection was lost for too long.</span>
+        )}
         <span class="spacer" />
         <Button icon={isPaused ? 'play' : 'pause'} title="Pause or resume (p)" onClick={() => setPaused(!isPaused)}>
           {isPaused ? 'Resume' : 'Pause'}

@@ -45,7 +45,8 @@ export function ReplayDialog({ feed, onChanged, onClose }: FeedDialogProps): JSX
     >
       <p>
         {revision > 0 && `The sink has all changes up to ${clockTime(timeOf(revision))}. `}
-        An earlier start sends changes again. A later start skips changes permanently.
+        If you choose a start before the feed's current position, changes are sent again. If you choose a later start,
+        the changes in between are never delivered.
       </p>
       <StartFields form={form} isFiles={isFiles} onChange={(change) => setForm((last) => ({ ...last, ...change }))} />
     </Confirm>

@@ -81,7 +81,10 @@ function FirstSteps({ list }: { readonly list: FeedList }): JSX.Element {
         <Card name="feed-upgrade" title="Feeds need a newer cluster version">
           <div class="card-body">
             <Code text="cairn cluster upgrade" />
-            <p>Start every node with this release first. After the command, no node can go back to an earlier one.</p>
+            <p>
+              Start every node with this release first. After you run this command, no node can go back to an earlier
+              release.
+            </p>
           </div>
         </Card>
       )}
@@ -99,7 +102,10 @@ function FirstSteps({ list }: { readonly list: FeedList }): JSX.Element {
       {items.length === 0 && whyNoFeed(list) === null && (
         <section class="card">
           <Empty icon="pulse" title="No feeds yet">
-            <p>Each change arrives at least once and in order, also after the sink or a node was down.</p>
+            <p>
+              A feed delivers each change at least once and in order, even after its destination (the sink) or a node
+              was down.
+            </p>
           </Empty>
         </section>
       )}

@@ -52,7 +52,7 @@ export function NewIndexDialog({ proposal, onClose }: NewIndexDialogProps): JSX.
         value={fields}
         onInput={setFields}
         placeholder="status, createdAt"
-        hint="Up to 4 paths: first those that queries compare for equality, then one for a range or the order. For an array, write tags[]."
+        hint="Up to 4 JSON paths, separated by commas. First list those that your queries test for equality, then the one that they use for a range or for sorting. To index the elements of an array, write tags[]."
       />
       <Field label="Name" value={name} onInput={setTypedName} isFirst={proposal !== undefined} />
       <p>

@@ -28,7 +28,7 @@ export function S3Fields({ field, secretHint, children }: S3FieldsProps): JSX.El
       <Field
         label="Endpoint"
         {...field('endpoint')}
-        hint="The URL of the S3 service. Leave empty for the nodes' setting, or Amazon S3."
+        hint="The URL of an S3-compatible service. If you leave it empty, the nodes use the endpoint in their own AWS settings, or else Amazon S3."
       />
       <Field label="Region" {...field('region')} />
       {children}

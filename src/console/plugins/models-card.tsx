@@ -21,7 +21,7 @@ export function ModelsCard(): JSX.Element {
       {list?.items.length === 0 && (
         <div class="card-body">
           <Code text="cairn model push NAME model.onnx" />
-          <p>There are no models yet. This command stores an ONNX file as the first version of one.</p>
+          <p>There are no models yet. This command stores an ONNX file as the first version of a model.</p>
         </div>
       )}
       {list !== null && list.items.length > 0 && (

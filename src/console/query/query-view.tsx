@@ -42,10 +42,7 @@ export function QueryView(): JSX.Element {
 /** What the node has found wrong with a part of the request. */
 function refusalOf(error: unknown): FormProblem | null {
   if (!(error instanceof ApiError)) return null;
-  const { path } = error.details;
+  const { path, reason } = error.details;
   if (typeof path !== 'string') return null;
-  return {
-    path,
-    message: error.message.startsWith(`${path}: `) ? error.message.slice(path.length + 2) : error.message,
-  };
+  return { path, message: typeof reason === 'string' ? reason : error.message };
 }

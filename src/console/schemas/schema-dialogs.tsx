@@ -14,7 +14,7 @@ import { currentSchemas, readSchemasAgain } from './current-schemas.js';
 
 const MODES: Readonly<Record<SchemaMode, string>> = {
   enforce: 'enforce: refuse values that do not fit',
-  warn: 'warn: accept them, but count and log them',
+  warn: 'warn: accept values that do not fit, but count and log them',
 };
 
 interface SetSchemaDialogProps {
@@ -49,7 +49,10 @@ export function SetSchemaDialog(props: SetSchemaDialogProps): JSX.Element {
     >
       {blocked !== null && <p class="warning">{blocked}.</p>}
       <Select label="Mode" value={mode} options={MODES} onChange={setMode} />
-      <p>Stored values stay as they are, also those that do not fit. They are checked when somebody writes them.</p>
+      <p>
+        Values that are already stored stay as they are, even if they do not fit the schema. Only later writes are
+        checked.
+      </p>
     </Confirm>
   );
 }

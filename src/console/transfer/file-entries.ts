@@ -48,7 +48,10 @@ async function* entriesOfObjects(reader: JsonReader): AsyncGenerator<Entry> {
   const first: Member[] = [];
   for (let next = await rest.next(); next.done !== true; next = await rest.next()) {
     if (next.value.name === 'header' && next.value.value.includes('"cluster_id"')) {
-      throw new FileError(null, 'This is a file of etcd. “cairn import” reads it.');
+      throw new FileError(
+        null,
+        'This file is an export from etcd, which the console cannot import. Use “cairn import”.',
+      );
     }
     if (first.push(next.value) > DECIDING_MEMBERS) break;
   }

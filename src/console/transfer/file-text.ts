@@ -28,7 +28,7 @@ export async function* fileText(
     error: (line, reason, isCut) =>
       new FileError(
         line,
-        isCut ? 'the file ends within a character: it was cut off.' : `${reason}. Save the file as UTF-8.`,
+        isCut ? 'the file ends in the middle of a character: it was cut off.' : `${reason}. Save the file as UTF-8.`,
       ),
   });
   let total = 0;

@@ -220,7 +220,7 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
       if (owner !== undefined && change.isCascading !== true) {
         throw new CairnError(
           'access_refused',
-          `user "${owner.name}" has the role "${name}"; remove it from all users first`,
+          `the role "${name}" cannot be deleted, because user "${owner.name}" has it; remove it from all users first`,
         );
       }
       const users = set.users.map((user) => ({ ...user, roles: user.roles.filter((role) => role !== name) }));
@@ -281,7 +281,10 @@ function withUser(
   if (set.users.length === 0) throw noAdministrator();
   const known = set.users.find((user) => user.name === name);
   if (knownSince !== undefined && known?.since !== knownSince) {
-    throw new CairnError('unauthenticated', 'the password was changed meanwhile; log in with the new one');
+    throw new CairnError(
+      'unauthenticated',
+      'the password was changed by another request while this one was running; log in with the new password',
+    );
   }
   for (const role of roles ?? []) mustHave('role', set.roles, role);
   const user: User = {

@@ -26,7 +26,12 @@ export class UsersMark {
       replaceCheckedJson(this.#disk, this.#path, { hasUsers: true });
       this.isSet = true;
     } catch (error) {
-      this.#logger.warn({ error: (error as Error).message }, 'could not record on disk that the cluster has users');
+      this.#logger.warn(
+        { error: (error as Error).message },
+        'could not write the marker file users.json, ' +
+          'which keeps this node from admitting anonymous clients if its stored users are ever damaged; ' +
+          'check the disk',
+      );
     }
   }
 

@@ -53,8 +53,8 @@ export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
 
 /** Validates a command before it is split, so that an invalid command deletes nothing. */
 export function pageProblem({ keys, upTo }: DeleteUnchanged, maxKeys: number): CairnError | null {
-  if (upTo < 1) return invalidRequest('up_to: expected a revision, found 0 or none');
-  if (keys.length === 0) return invalidRequest('keys: expected at least one, found none');
+  if (upTo < 1) return invalidRequest('up_to is required: pass a revision above 0');
+  if (keys.length === 0) return invalidRequest('keys: the list is empty; pass at least one key');
   if (keys.length > maxKeys) return tooManyKeys(keys.length, maxKeys);
   for (let i = 1; i < keys.length; i++) {
     if (compareBytes(keys[i - 1]!.bytes, keys[i]!.bytes) < 0) continue;

@@ -21,7 +21,7 @@ export const INCREMENT: OperationSpec<Increment, OperationFields> = {
 
 function amountProblem(by: number): CairnError | null {
   if (Number.isSafeInteger(by)) return null;
-  return invalidRequest(`expected a whole number within 2^53 to add, found ${by}`);
+  return invalidRequest(`the amount to add: expected a whole number with a magnitude below 2^53, found ${by}`);
 }
 
 const NO_MEMBERS = Buffer.from('{}');
@@ -42,7 +42,7 @@ export function incremented(
   const text = before === null ? null : new JsonText(before);
   const node = text === null ? null : findValue(text, pointer);
   const sum = numberAt(path, text, node) + by;
-  if (!Number.isSafeInteger(sum)) throw failed(path, `a sum within 2^53, found ${sum}`);
+  if (!Number.isSafeInteger(sum)) throw failed(path, `a sum with a magnitude below 2^53, found ${sum}`);
   const op = node === null ? 'add' : 'replace';
   const value = before === null ? Buffer.from(String(sum)) : withNumber(before, { op, path, value: sum }, maxBytes);
   return { content: { value, contentType: '', expiry: null, expiresAt: found?.expiresAt ?? 0 }, sum };
@@ -68,7 +68,7 @@ function numberAt(path: string, text: JsonText | null, node: number | null): num
   const source = text.source(node);
   const number = text.isNumber(node) ? wholeNumber(source) : null;
   if (number !== null) return number;
-  throw failed(path, `a whole number within 2^53, found ${source.slice(0, 40)}`);
+  throw failed(path, `a whole number with a magnitude below 2^53, found ${source.slice(0, 40)}`);
 }
 
 function failed(path: string, expected: string): CairnError {

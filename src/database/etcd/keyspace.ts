@@ -92,7 +92,10 @@ export class EtcdKeyspace {
     const { features, settings } = this.#options;
     requireFeature(features, 'etcd', 'the etcd API');
     if (!settings.role.isKnown)
-      throw new CairnError('unavailable', 'this node does not know yet whether its cluster is a mirror; retry');
+      throw new CairnError(
+        'unavailable',
+        'this node cannot serve the etcd API until it has learned whether its cluster is a mirror; retry',
+      );
     settings.refuseOnMirror('calls of the etcd API');
   }
 
@@ -133,7 +136,11 @@ export class EtcdKeyspace {
     if (await isPromoted()) return;
     await this.position();
     if (!(await isPromoted()))
-      throw new CairnError('unavailable', 'this replica has not caught up since the standby was promoted; retry');
+      throw new CairnError(
+        'unavailable',
+        'this cluster was just promoted from a standby, ' +
+          "and this node's copy of the etcd keys has not caught up yet; retry",
+      );
   }
 
   /** The round begins after all reads of this loop turn have arrived, so its position serves them all. */

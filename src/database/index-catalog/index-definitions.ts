@@ -63,7 +63,8 @@ function parseFields(fields: unknown): readonly string[] {
       throw invalidQuery(where, `expected "[]" only once, at the end of a path, found ${shown(field)}; ${remedy}`);
     }
     if (paths.has(canonical)) throw invalidQuery(where, `the path ${shown(field)} appears twice`);
-    if (hasArray && text !== field) throw invalidQuery(where, 'only one field of an index may have "[]"');
+    if (hasArray && text !== field)
+      throw invalidQuery(where, 'only one field of an index may have "[]", which indexes each element of an array');
     paths.add(canonical);
     hasArray ||= text !== field;
     return field;
@@ -107,7 +108,7 @@ export function withDefinition(
   if (next.length > MAX_INDEXES) {
     throw new CairnError(
       'too_large',
-      `a cluster can have at most ${MAX_INDEXES} indexes, but would have ${next.length}; delete one`,
+      `a cluster can have at most ${MAX_INDEXES} indexes, but would have ${next.length}; delete an index first`,
     );
   }
   for (const { prefix } of next) {

@@ -95,7 +95,11 @@ export class TimestampPins {
     if (at > view.revision) await this.untilPast('at', at, partitions);
     if (!view.position.isOn) return this.pin(at, partitions);
     const { revision: marked, indexes } = view.mark;
-    if (at > marked) throw new CairnError('unavailable', 'this cluster has just become a mirror; retry');
+    if (at > marked)
+      throw new CairnError(
+        'unavailable',
+        'the read was interrupted, because this cluster has just become a mirror of another cluster; retry',
+      );
     const revision = at === 0 ? marked : at;
     const pin = pinHistory(this.#engine, revision);
     return { revision, release: () => pin.release(), indexes: { get: (partition) => indexes[partition] } };

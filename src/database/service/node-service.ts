@@ -237,7 +237,10 @@ export class NodeService implements LocalService {
     const isExpired = recordExpiresAt(version.record, 0) !== 0 && isAbsentAt(version.record, 0, at);
     // The source was fenced during this read. The key may still be alive by the clock of the new source.
     if (isExpired && this.#mirrorView?.position.isOn === true) {
-      throw new CairnError('unavailable', 'this cluster has just become a mirror; retry');
+      throw new CairnError(
+        'unavailable',
+        'the read was interrupted, because this cluster has just become a mirror of another cluster; retry',
+      );
     }
     if (alone && isExpired) await this.#host.rely(at);
     return show(version, at);

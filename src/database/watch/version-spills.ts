@@ -127,7 +127,8 @@ export class VersionSpills {
     const { message } = error instanceof DiskError ? error : errorOrThrow(error);
     logger.warn(
       { error: message },
-      'watches catch up more slowly, because a temporary file cannot be used; check the disk and its free space',
+      'cannot use the temporary file that speeds up reading past changes, ' +
+        'so watches that are behind catch up more slowly; check the disk and its free space',
     );
     this.#pausedUntilMs = clock.monotonicMs() + PAUSE_MS;
     index.to = index.scope.after;

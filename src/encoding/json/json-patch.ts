@@ -171,7 +171,7 @@ class PatchedDocument {
   }
 
   #failReading(path: Pointer): never {
-    const expected = `copy, test and move to read at most ${this.#readLimit} bytes in one patch`;
+    const expected = `the "copy", "test" and "move" operations to read at most ${this.#readLimit} bytes in one patch`;
     this.#fail(path, `${expected}, found more; send several patches`);
   }
 

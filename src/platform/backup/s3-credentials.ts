@@ -108,17 +108,19 @@ export class AwsCredentials implements CredentialSource {
   }
 
   async #ask(provider: Promise<Provider>): Promise<S3Credentials> {
-    let reason = `none within ${ANSWER_MS / 1000} s`;
+    let reason = `no answer within ${ANSWER_MS / 1000} s`;
     const answer = provider.then((provide) => provide());
-    answer.catch((error: Error) => (reason = `none: ${error.message}`));
+    answer.catch((error: Error) => (reason = error.message));
     if (await succeedsWithin(this.#clock, answer, ANSWER_MS)) {
       const { accessKeyId, secretAccessKey, sessionToken } = await answer;
       this.#hasProvided = true;
       return { accessKeyId, secretAccessKey, sessionToken };
     }
     const profile = JSON.stringify(this.#environment.AWS_PROFILE || 'default');
-    const where = `in the options, in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from the profile ${profile} in ~/.aws, or from a role of this machine`;
-    throw new CairnError('unavailable', `expected credentials for S3 ${where}; found ${reason}`, {
+    const remedy =
+      `Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure the profile ${profile} in ~/.aws, ` +
+      'or give this machine an IAM role';
+    throw new CairnError('unavailable', `cannot get credentials for S3 (${reason}). ${remedy}`, {
       extra: { mayPass: this.#hasProvided, lacksCredentials: !this.#hasProvided },
     });
   }

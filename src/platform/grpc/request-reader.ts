@@ -84,7 +84,12 @@ export class RequestReader {
     const { messageTimeoutMs } = this.#host.limits;
     const isMessageDue = this.#receiver.isUnary ? !this.#hasUnaryMessage : this.#splitter.pendingBytes > 0;
     if (!isMessageDue || !this.#canDeliver || nowMs - (this.#incompleteSinceMs ??= nowMs) <= messageTimeoutMs) return;
-    this.#fail(new CairnError('protocol_error', `the message did not arrive completely within ${messageTimeoutMs} ms`));
+    this.#fail(
+      new CairnError(
+        'protocol_error',
+        `the client's request message did not arrive completely within ${messageTimeoutMs} ms`,
+      ),
+    );
   }
 
   get #canDeliver(): boolean {
@@ -114,7 +119,13 @@ export class RequestReader {
     if (!this.#isEndPending || !this.#canDeliver) return;
     this.#isEndPending = false;
     if (splitter.pendingBytes === 0) receiver.requestsEnded();
-    else receiver.fail(new CairnError('protocol_error', 'the stream ended in the middle of a message'));
+    else
+      receiver.fail(
+        new CairnError(
+          'protocol_error',
+          "the request is incomplete: the client's stream ended in the middle of a message",
+        ),
+      );
   }
 
   #holdPendingBytes(): void {

@@ -110,7 +110,10 @@ export class NodePluginProcesses implements PluginProcesses {
       child.once('close', () => {
         timer.cancel();
         events.onExit(
-          cause ?? (signal === null ? `its process exited with code ${code}` : `its process got the signal ${signal}`),
+          cause ??
+            (signal === null
+              ? `its process exited with code ${code}`
+              : 'its process was ' + `ended by the signal ${signal}`),
         );
       });
     });

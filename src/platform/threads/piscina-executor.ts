@@ -94,7 +94,11 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
       // Jobs return their own errors, so this one is the pool's: the worker died, or the pool is
       // closing.
       const why = cause instanceof Error ? cause.message : String(cause);
-      throw new CairnError('unavailable', `background job ${name}: its worker died (${why})`, { cause });
+      throw new CairnError(
+        'unavailable',
+        `the background job ${name} failed, because its worker thread died (${why})`,
+        { cause },
+      );
     }
     if (!answer.ok) throw failureToError(answer.failure);
     return answer.output;

@@ -207,7 +207,10 @@ export class Supervisor implements ServedPlugin {
     if (this.#isStopping) return this.#onStopped?.();
     if (this.#hasFailedPermanently) {
       this.#error = `${this.#error}. The plugin stays stopped: correct the option, and restart the node`;
-      return logger.error({ plugin: this.#plugin.name, reason: this.#error }, 'a plugin has a wrong option');
+      return logger.error(
+        { plugin: this.#plugin.name, reason: this.#error },
+        'a plugin stays stopped, because one of its options is invalid; correct the option, and restart the node',
+      );
     }
     if (clock.monotonicMs() - this.#runsSinceMs >= STABLE_MS) this.#pauseMs = FIRST_PAUSE_MS;
     this.#runsSinceMs = Infinity;

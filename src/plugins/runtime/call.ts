@@ -29,7 +29,10 @@ export class Call {
   get cairn(): CairnClient {
     if (this.#lease === null) {
       if (this.#hasEnded)
-        throw new Error('the call has ended: use plugin.cairn for work that continues after the response');
+        throw new Error(
+          'request.cairn cannot be used after the call has ended: ' +
+            'use plugin.cairn for work that continues after the response',
+        );
       this.#lease = this.#clients.lease(this.#token);
     }
     return this.#lease.client;

@@ -74,10 +74,13 @@ export class RouteCalls {
         const json = JSON.stringify(problem);
         return isTooLarge(json) ? tooLarge(json) : problem;
       }
-      this.#log.error({ route, error }, 'a route has failed');
+      this.#log.error({ route, error }, "a plugin's route handler has thrown an error");
     } catch (second) {
       // A plugin can throw anything, also an object whose getters throw.
-      this.#log.error({ route, error: second }, "a route has failed with an error that can't be encoded");
+      this.#log.error(
+        { route, error: second },
+        "a plugin's route handler has thrown an error that can't be encoded for the response",
+      );
     }
     return FAILED;
   }

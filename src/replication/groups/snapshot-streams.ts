@@ -93,7 +93,10 @@ export class SnapshotStreams {
         if (error instanceof AssertionFailure) return this.#options.onFatal(error);
         const reason = error instanceof Error ? error.message : String(error);
         if (error instanceof CairnError && error.code === 'overloaded') wasBegun = false;
-        this.#options.logger.warn({ partition: group.partition, to: to.nodeId, reason }, 'could not send a snapshot');
+        this.#options.logger.warn(
+          { partition: group.partition, to: to.nodeId, reason },
+          'could not send a snapshot of a partition to another node',
+        );
       })
       .finally(() => {
         this.#sending.delete(name);
@@ -199,7 +202,10 @@ export class SnapshotStreams {
     } catch (error) {
       if (error instanceof AssertionFailure) return onFatal(error);
       const reason = error instanceof Error ? error.message : String(error);
-      logger.warn({ partition: group.partition, reason }, 'could not receive a snapshot');
+      logger.warn(
+        { partition: group.partition, reason },
+        'could not receive a snapshot of a partition from another node',
+      );
       source.refuse(reason);
       await importer?.abort();
     } finally {

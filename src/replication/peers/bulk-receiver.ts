@@ -85,7 +85,10 @@ export class BulkReceiver implements SocketOwner, BulkStream {
 
   refuse(reason: string, code: 'busy' | 'aborted' = 'aborted'): void {
     this.#fail(
-      new CairnError('unavailable', `the snapshot transfer from node ${this.#peer.nodeId} was refused: ${reason}`),
+      new CairnError(
+        'unavailable',
+        `this node refused the snapshot transfer from node ${this.#peer.nodeId}: ${reason}`,
+      ),
     );
     this.#socket.refuse({ code, text: reason });
   }

@@ -366,7 +366,11 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#host.counters.droppedMessages++;
     this.#host.counters.overflowedMessages++;
     const fields = { peer: this.nodeId, queuedBytes: this.#waitingBytes };
-    this.#host.warnings.warn(`overflow ${this.nodeId}`, fields, 'dropped messages to a slow peer');
+    this.#host.warnings.warn(
+      `overflow ${this.nodeId}`,
+      fields,
+      'dropped messages to a slow peer, because its send queue is full',
+    );
   }
 
   #wakeOrFlush(): void {

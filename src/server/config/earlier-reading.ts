@@ -34,8 +34,9 @@ export function chooseReading(file: ConfigFile, surroundings: Surroundings): Fil
   if (hidden.length === 0) return withEarlierNames(written, earlier, surroundings);
   if (!hasRun || opensAsWritten(written, surroundings)) return written;
   warn(
-    `${path}: ${hidden.join(', ')} are ignored, as an earlier release ignored them when it created ` +
-      `${earlierDir}: their lines end with \\r alone. Check them against that directory, and save the file with \\n`,
+    `${path}: ${hidden.join(', ')} are ignored, because their lines end with a carriage return (\\r) alone, ` +
+      `and an earlier release therefore ignored them when it created ${earlierDir}. ` +
+      'Check that these settings fit that directory, then save the file with Unix line endings',
   );
   return earlier;
 }

@@ -52,7 +52,7 @@ export const OPTIONS = {
     flag: 'node-id',
     placeholder: '<id>',
     defaultText: 'n1',
-    help: 'name of this node, kept in its data directory',
+    help: 'name of this node, unique in its cluster; it is stored in the data directory, and cannot be changed later',
     parse: matching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/, '1 to 63 letters, digits, dots, dashes or underscores'),
   },
   dataDir: {
@@ -181,7 +181,8 @@ export const OPTIONS = {
     defaultText: '100',
     help:
       'size of the memtable, which buffers writes in memory. ' +
-      'The default is reduced on a machine with less than 1.4 GiB of memory, and is 8 MiB on an edge mirror',
+      'The default is reduced on a machine with less than 1.4 GiB of memory, ' +
+      'and is 8 MiB on an edge mirror (see --mirror-from)',
     parse: mebibytes(1, 1024),
   },
   blockCacheSizeBytes: {
@@ -263,7 +264,9 @@ export const OPTIONS = {
     flag: 'cors-origin',
     placeholder: '<origins>',
     defaultText: '',
-    help: 'sites whose web pages may call the HTTP ports, separated by commas: https://app.example; * for all',
+    help:
+      'origins of the web pages that may call the HTTP ports from a browser (CORS), separated by commas, ' +
+      'such as https://app.example; * for all',
     parse: (text: string) => commaList(text).map(normalOrigin),
     isList: true,
   },
@@ -325,8 +328,8 @@ export const OPTIONS = {
     placeholder: '<duration>',
     defaultText: 'none',
     help:
-      'how far a mirror may fall behind its source before it rejects stale reads and watches with status 503; ' +
-      'at least 2s, or "none" for no limit',
+      'how far a mirror may fall behind its source and still serve watches and reads with consistency=stale; ' +
+      'beyond that it rejects them with status 503. At least 2s, or "none" for no limit',
     // A mirror hears from its source once a second, so a lower limit would refuse reads on a sound link.
     parse: (text: string) => (text === 'none' ? Infinity : durationMs(2000)(text)),
   },

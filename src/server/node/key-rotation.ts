@@ -58,7 +58,7 @@ export class KeyRotation {
     if (this.status().bytesLeft === 0) return;
     logger.info(
       { ...this.status() },
-      'rewriting the data files in the background to match the first entry in the list of encryption keys',
+      'the encryption key has changed, or encryption was turned on or off: rewriting the data files in the background',
     );
     this.#timer = every(clock, intervalMs, () => {
       // This runs independently of the round, which may rewrite tables for hours.
@@ -107,7 +107,7 @@ export class KeyRotation {
     const fields = { key: keyName(this.#writingId), formerKeys: namesOfKeys(this.#oldIds) };
     this.#oldIds = [];
     this.#stop();
-    logger.info(fields, 'all data files now match the first entry in the list of encryption keys');
+    logger.info(fields, 'the change of encryption has finished: all data files are rewritten');
   }
 
   #stop(): void {

@@ -71,7 +71,11 @@ export class SlowRequests implements SlowRequestLog {
     const leftOut = this.#count - MAX_LINES;
     this.#periodEnd = null;
     this.#count = 0;
-    if (leftOut > 0) this.#logger.warn({ leftOut }, 'more requests were slow and are not logged');
+    if (leftOut > 0)
+      this.#logger.warn(
+        { leftOut },
+        'too many slow requests to log each one; "leftOut" is the number that were not logged',
+      );
   }
 }
 

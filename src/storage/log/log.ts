@@ -652,7 +652,12 @@ export class Log {
   /** Rejects the callers that wait for durability when the log is closed on a full disk. */
   #rejectStalled(): void {
     if (!this.#isEnding || !this.#isStalled) return;
-    this.#rejectWaiters(new CairnError('disk_full', 'cannot write the remaining log records: the disk is full'));
+    this.#rejectWaiters(
+      new CairnError(
+        'disk_full',
+        'the node is stopping, and cannot write its last records to the write-ahead log: the disk is full',
+      ),
+    );
   }
 
   #rejectWaiters(error: Error): void {

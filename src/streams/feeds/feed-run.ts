@@ -89,7 +89,10 @@ export class FeedRun {
   /** Advances past the failed batch as if the sink had confirmed it. Returns false if that batch has another id. */
   skip(batchId: string): boolean {
     if (this.failedBatch?.id !== batchId) return false;
-    this.#options.logger.warn(this.#logFields, 'a user has skipped a batch of the feed');
+    this.#options.logger.warn(
+      this.#logFields,
+      'a user has skipped a batch of the feed, so its changes will not be delivered',
+    );
     this.#counters.skipped += this.failedBatch.changes;
     this.#advancePast(this.#loop.pending!);
     this.#loop.skip();

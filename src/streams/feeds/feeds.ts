@@ -256,5 +256,5 @@ export class Feeds {
 }
 
 function noOwner(): CairnError {
-  return new CairnError('unavailable', 'no node delivers the feeds at this moment; retry');
+  return new CairnError('unavailable', 'no node is in charge of delivering the feeds at this moment; retry');
 }

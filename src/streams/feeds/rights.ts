@@ -16,12 +16,17 @@ export function readRefusal(known: Authenticator, feed: Feed): CairnError | null
     const ended = whyClaimEnded(known, feed);
     const refusal = prefixRefusal(known.ofUser(ended === null ? feed.user : userOf(feed)!), feed);
     if (ended === null || !isDenial(refusal)) return refusal;
-    const text = `the roles from the token of user "${userOf(feed)}" no longer apply, because ${ended}`;
+    const text =
+      `the feed cannot read its keys: it used the roles from a token of user "${userOf(feed)}", ` +
+      `which no longer apply, because ${ended}`;
     return new CairnError('unauthenticated', `${text}; resume the feed with a valid token of this user`);
   }
   if (!known.isEnabled) return known.problem;
   const remedy = 'resume it as an administrator, whose rights the feed then uses';
-  return new CairnError('unauthenticated', `the feed has no user, and authentication was turned on; ${remedy}`);
+  return new CairnError(
+    'unauthenticated',
+    `the feed has no user whose rights it could read with, and authentication was turned on; ${remedy}`,
+  );
 }
 
 /** Returns why the roles from a token's claim no longer apply, or null. The token's expiry alone does not end them. */

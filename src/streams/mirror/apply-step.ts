@@ -218,8 +218,9 @@ export class ApplyStep extends Step {
     if (stored.generation > generation) {
       return new CairnError(
         'mirror_refused',
-        `this mirror has restarted its replication (generation ${stored.generation}), ` +
-          `so changes from the earlier generation ${generation} are rejected`,
+        "a delayed batch of the source's changes was discarded, " +
+          `because this mirror has since restarted its replication (the batch is from run ${generation}, ` +
+          `and the current run is ${stored.generation})`,
       );
     }
     // The size of index rows is known only when they are written.

@@ -102,7 +102,8 @@ export class PageStore {
       if (prefixChange !== undefined && revision === mark?.revision) {
         throw new CairnError(
           'not_ready',
-          'the edge cannot change its prefixes until the source has a newer revision than the edge; retry',
+          'the new --mirror-prefix is not applied yet, ' +
+            'because the edge must first receive a newer revision from its source; it retries automatically',
         );
       }
       if (role.state.copy!.revision === 0)

@@ -30,7 +30,10 @@ export interface RoleOptions extends ClusterContext {
 
 const RETRY_MS = 100;
 /** Callers retry a write after `not_ready`. The write may come from a node that already knows of a promotion. */
-const NO_WRITES = new CairnError('not_ready', 'this cluster is a mirror, and stores only the changes of its source');
+const NO_WRITES = new CairnError(
+  'not_ready',
+  'this cluster is a mirror, so it cannot execute the write itself: it stores only the changes of its source; retry',
+);
 
 export class Role implements MirrorRole {
   /** `open` sets it. */

@@ -157,7 +157,10 @@ class Session {
     const pulse = await this.#heartbeat(true, false);
     await this.#applyHeartbeat(pulse);
     if (pulse.successorId !== '') {
-      throw new CairnError('not_ready', 'the source is demoted, because a standby is taking over; retry');
+      throw new CairnError(
+        'not_ready',
+        'the source is demoted and accepts no more writes, because a standby is taking over; retry',
+      );
     }
     return pulse.instant;
   }
@@ -332,7 +335,8 @@ class Session {
         this.#ending ??
         new CairnError(
           'not_ready',
-          'this node stopped replicating from the source, because a promotion or a newer replication run has begun',
+          'this node stopped replicating from the source, ' +
+            'because this cluster is being promoted or its replication was restarted',
         )
       );
     });

@@ -227,14 +227,17 @@ export class Source {
   async mustHaveHistory({ standby, historyId }: MirrorCaller): Promise<void> {
     // The error `read_only` would make the successor close the connection on which it receives the last changes.
     if (this.#isFencedFor(standby, historyId)) {
-      throw new CairnError('unavailable', 'the source is demoted, because a standby is taking over; retry');
+      throw new CairnError(
+        'unavailable',
+        'the source is demoted and accepts no more writes, because a standby is taking over; retry',
+      );
     }
     const { id } = await this.history();
     if (id === historyId) return;
     throw new CairnError(
       'mirror_refused',
-      `the source rejects this mirror, because their data has different origins: the source has history ${id}, ` +
-        `and the mirror has ${historyId || 'none'}`,
+      "the source rejects this mirror, because the mirror's data was not copied from this source: " +
+        `the source's data has the id ${id}, and the mirror's has ${historyId || 'none'}`,
     );
   }
 }

@@ -80,7 +80,10 @@ test('a port that belongs to another cluster gets neither the command nor the to
   ]) {
     const { code, err } = await runCli([...command, '--url', node.url], '', { CAIRN_TOKEN: 'secret' });
     assert.equal(code, 6);
-    assert.match(err, new RegExp(`this is a node of another cluster\\n.*; pass a reachable address with ${flag}`));
+    assert.match(
+      err,
+      new RegExp(`a node of another cluster than the one in the URL\\n.*; pass a reachable address with ${flag}`),
+    );
   }
   assert.deepEqual([other.tokens, node.tokens], [[], []]);
 });

@@ -90,6 +90,6 @@ test('a password file may be saved in any way, and still opens what an earlier r
   for (const input of saved('correct horse\n')) assert.equal((await logIn('ann', input)).code, 0);
   const { code, err } = await logIn('old', Buffer.from('\ufeffcorrect horse\r\n'));
   assert.equal(code, 0);
-  assert.match(err, /the stored password begins with the byte order mark/);
+  assert.match(err, /the stored password begins with an invisible byte order mark/);
   assert.equal((await logIn('old', Buffer.from('\ufeffwrong'))).code, 5);
 });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseIndexDefinition } from '../../../src/database/index-catalog/index-definitions.js';
 import { SCHEMA_SET, withIndex, withoutIndex, type SchemaSet } from '../../../src/database/schemas/schema-set.js';
+import { invalidQueryAt } from '../../encoding/json/invalid-query.js';
 
 test('a wrong definition is refused with the place of the fault', () => {
   const wrong: readonly (readonly [unknown, string])[] = [
@@ -16,11 +17,7 @@ test('a wrong definition is refused with the place of the fault', () => {
     ),
   ];
   for (const [body, path] of wrong) {
-    assert.throws(
-      () => parseIndexDefinition('i', body),
-      { code: 'invalid_query', extra: { path } },
-      JSON.stringify(body),
-    );
+    assert.throws(() => parseIndexDefinition('i', body), invalidQueryAt(path), JSON.stringify(body));
   }
   for (const name of ['', '..', 'a/b', 'a b', 'a\n', 'a'.repeat(65)]) {
     assert.throws(() => parseIndexDefinition(name, { prefix: '', fields: ['a'] }), { code: 'invalid_query' }, name);

@@ -133,11 +133,11 @@ test('a request goes on with new credentials when the old ones were revoked', as
 test('without credentials nothing is sent, the error says why, and keys that come later are found', async (t) => {
   const refused = await worldOf(t, WITH_ROLE);
   refused.services.isRefusing = true;
-  await assert.rejects(refused.target.list(''), { code: 'unavailable', message: /found none: not this role$/ });
+  await assert.rejects(refused.target.list(''), { code: 'unavailable', message: /S3 \(not this role\)/ });
   const { store, target, home } = await worldOf(t, {});
   await assert.rejects(target.list(''), {
     code: 'unavailable',
-    message: /^expected credentials for S3 in the options/,
+    message: /^cannot get credentials for S3 .* Set AWS_ACCESS_KEY_ID/,
   });
   assert.deepEqual([store.requests, refused.store.requests], [[], []]);
   fs.writeFileSync(path.join(home, 'config'), `[default]\n${KEYS}`);

@@ -125,7 +125,7 @@ test('Rule no-plain-byte-stays: an idle node turns encryption on, changes its ke
     await node.run(rotated(node));
     assert.deepEqual(encryption.status(), { key, neededKeys: after, bytesLeft: 0 });
     assertGone(node.machine, gone);
-    assert.equal(lines.filter((line) => line.includes('match the first entry')).length, 2);
+    assert.equal(lines.filter((line) => line.includes('data files')).length, 2);
     await node.run(checkValues(node));
   }
   node = await restart(node);

@@ -33,7 +33,9 @@ test('ten slow requests in ten seconds are logged, and of the others how many th
   for (let i = 0; i < 5000; i++) slowRequests.report(REQUEST);
   assert.equal(log.all.length, 10);
   clock.advance(10_000);
-  assert.deepEqual(log.of('more requests were slow and are not logged'), [{ leftOut: 4990 }]);
+  assert.deepEqual(log.of('too many slow requests to log each one; "leftOut" is the number that were not logged'), [
+    { leftOut: 4990 },
+  ]);
 
   for (let i = 0; i < 3; i++) slowRequests.report(REQUEST);
   assert.equal(log.of('slow request').length, 13);
@@ -47,7 +49,7 @@ test('a node that ends says what it has left out so far', () => {
   slowRequests.close();
   assert.deepEqual(log.all.at(-1), {
     level: 'warn',
-    message: 'more requests were slow and are not logged',
+    message: 'too many slow requests to log each one; "leftOut" is the number that were not logged',
     leftOut: 1,
   });
   clock.advance(20_000);

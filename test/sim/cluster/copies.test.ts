@@ -213,7 +213,7 @@ test('a member with a damaged runs.json can move', async (t) => {
   const moved = copy('n1');
   moved.startAsMember({ cluster: listWith('n1') });
   await serves(moved);
-  assert.match(moved.warnings.join(), /runs.json is damaged/);
+  assert.match(moved.warnings.join(), /runs.json, .* is damaged/);
 });
 
 test('a whole cluster returns to its snapshots', async (t) => {

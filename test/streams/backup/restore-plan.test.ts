@@ -73,7 +73,7 @@ test('a revision that the backup does not have is refused with the times that it
       return error.message.endsWith(`revision ${when}${advice}`);
     });
   }
-  await assert.rejects(planRestore(new MemoryBackup(), 'newest'), /no complete full backup/);
+  await assert.rejects(planRestore(new MemoryBackup(), 'newest'), /not completed a full copy/);
 });
 
 test('a time means the last revision of its millisecond that can be restored', async () => {
@@ -104,7 +104,7 @@ test('a full backup that was interrupted needs the changes since it was begun, a
   assert.deepEqual([plan.fullCount, plan.uncounted], [1, 1]);
   await assert.rejects(planRestore(target, 24), { code: 'history_gone' });
   target.files.delete('changes/0000000000000020-0000000000000030.ndjson.gz');
-  await assert.rejects(planRestore(target, 'newest'), /no complete full backup/);
+  await assert.rejects(planRestore(target, 'newest'), /not completed a full copy/);
 });
 
 test('a missing part of a full backup is named', async () => {

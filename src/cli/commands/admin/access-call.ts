@@ -15,7 +15,8 @@ export async function changeAccess<Json extends AccessChange>(
   const nodes = `${pending.slice(0, 10).join(', ')}${pending.length > 10 ? ` and ${pending.length - 10} others` : ''}`;
   say(
     terminal,
-    `the change is stored, but ${nodes} did not confirm it; the previous rights apply there until the change arrives`,
+    `the change is stored, but ${nodes} did not confirm it; ` +
+      'the previous users and rights apply there until the change arrives',
   );
   return answer;
 }

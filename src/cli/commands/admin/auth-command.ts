@@ -75,7 +75,10 @@ Examples:
     .action(replaceKeys.bind(null, terminal));
   auth
     .command('reset')
-    .description('recover from a lost administrator password: allow `cairn init` again; the node must be stopped')
+    .description(
+      'recover from a lost administrator password: run this on a stopped node, ' +
+        'then start the node and set a new password with `cairn init`',
+    )
     .addOption(dataDirOption('data directory of the stopped node'))
     .action(({ dataDir }: { readonly dataDir: string }) => reset(terminal, dataDir));
 }

@@ -44,7 +44,7 @@ Examples:
     cert
       .command(name)
       .description(description)
-      .addOption(new Option('--dir <folder>', 'folder of the keys and certificates').default('certs'))
+      .addOption(new Option('--dir <folder>', 'folder in which the keys and certificates are stored').default('certs'))
       .option('--days <duration>', 'how long the certificate is valid; a plain number means days', parseDays, days);
   add('ca', 'create the certificate authority (CA) of a cluster', 3650).action(makeCa.bind(null, terminal));
   add('node <node>', 'create the key and the certificate of a node', 365)

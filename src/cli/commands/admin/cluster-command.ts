@@ -37,13 +37,16 @@ export function defineCluster(cluster: Command, terminal: Terminal): void {
     .option('--json', 'the same as -o json')
     .option('--watch', 'refresh the status until Ctrl-C')
     .addOption(
-      new Option('--interval <duration>', 'time between two updates: 2 (seconds), 500ms, 1m; implies --watch')
+      new Option(
+        '--interval <duration>',
+        'time between two refreshes of the status, such as 2 (seconds), 500ms or 1m; implies --watch',
+      )
         .default(2)
         .argParser(positiveSeconds)
         .implies({ watch: true }),
     )
     .addOption(
-      new Option('--times <count>', 'exit after this many updates; implies --watch')
+      new Option('--times <count>', 'exit after showing the status this many times; implies --watch')
         .argParser(wholeNumber(1))
         .implies({ watch: true }),
     )

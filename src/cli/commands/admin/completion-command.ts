@@ -10,7 +10,12 @@ type Build = (words: readonly string[], terminal: Terminal) => Promise<Command>;
 export function defineCompletion(completion: Command, terminal: Terminal, build: Build): void {
   completion.registeredArguments[0]!.choices(Object.keys(SCRIPTS));
   completion
-    .addOption(new Option('--line <text>', 'used by the script: print the completions of this command line').hideHelp())
+    .addOption(
+      new Option(
+        '--line <text>',
+        'internal, used by the completion script: print the completions of this command line',
+      ).hideHelp(),
+    )
     .addHelpText(
       'after',
       `

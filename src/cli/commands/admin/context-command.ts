@@ -44,7 +44,10 @@ Examples:
     .option('--tls-server-name <name>', "host name to expect in the nodes' certificates", serverNameOf)
     .option('--tls-cert <file>', 'client certificate that identifies your user')
     .option('--tls-key <file>', 'private key for --tls-cert')
-    .option('--token-file <file>', 'file with your token; each command reads it again')
+    .option(
+      '--token-file <file>',
+      'file with your token; the context stores its path, and each command reads the file again',
+    )
     .action(set.bind(null, terminal));
   context
     .command('use <context>')
@@ -52,7 +55,7 @@ Examples:
     .action(use.bind(null, terminal));
   context
     .command('unset')
-    .description('stop using the current context')
+    .description('deselect the current context, so that commands use the node on this machine by default')
     .action(() => writeContexts(terminal, { ...readContexts(terminal), current: null }));
   addOutputOption(context.command('list').description('show the contexts, without their tokens'), 'table').action(
     list.bind(null, terminal),

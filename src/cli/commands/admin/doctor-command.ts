@@ -45,10 +45,11 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
     .addOption(dataDirOption('data directory of the node'))
     .option('--host <host>', 'address that the node listens on', '127.0.0.1')
     .addOption(
-      new ListOption('--ports <list>', 'ports of the node, separated by commas', portList).default(
-        [8080, 8081, 9090, 9091],
-        '8080,8081,9090,9091',
-      ),
+      new ListOption(
+        '--ports <list>',
+        'ports that the node will use, separated by commas; checks whether they are free',
+        portList,
+      ).default([8080, 8081, 9090, 9091], '8080,8081,9090,9091'),
     )
     .option(
       '--syncs <count>',
@@ -57,15 +58,17 @@ export function defineDoctor(doctor: Command, terminal: Terminal): void {
       200,
     )
     .addOption(
-      new Option('--http-server <server>', 'HTTP server that the node will use [env: CAIRN_HTTP_SERVER]')
+      new Option(
+        '--http-server <server>',
+        'HTTP server library that the node will use, as in `cairn serve` (env: CAIRN_HTTP_SERVER)',
+      )
         .choices(HTTP_SERVERS)
         .default(HTTP_SERVERS.find((name) => name === terminal.environment['CAIRN_HTTP_SERVER']) ?? 'auto'),
     )
     .addOption(
       new Option(
         '--tls-cert <file>',
-        'TLS certificate file that the node will use; ' +
-          'the check needs it to report which HTTP server the node will choose',
+        "the node's TLS certificate file, if it will use TLS; this affects which HTTP server library the node chooses",
       ).env('CAIRN_TLS_CERT'),
     )
     .option(

@@ -149,7 +149,7 @@ async function ask(options: Options): Promise<KeyStatus> {
   const keep =
     needed.size === 0 ? '' : ` keep ${[...needed].join(', ')} below it (\`cairn key list FILE\` checks that),`;
   const remedy = `Put it in the first line of their key files,${keep} and restart.`;
-  const message = `${options.key!} is not the first key on ${ids}. ${remedy}`;
+  const message = `${options.key!} is not the first key on ${ids}, so new data there is not written with it. ${remedy}`;
   return { state: progress.state, isFinished: false, message, nodes };
 }
 

@@ -86,7 +86,10 @@ async function remove(terminal: Terminal, options: Options, given: readonly stri
   // A misspelled name comes first, so that it fails before any node begins to leave.
   const ids = [...new Set([...given.filter((id) => !isMember(id)), ...given])];
   if (ids.length > 1 && ids.includes(nodeId)) {
-    throw new UsageError(`${nodeId} is among the nodes to remove; pass --management with a node that stays`);
+    throw new UsageError(
+      `this command is connected to ${nodeId}, which is among the nodes to remove; ` +
+        'pass --management with a node that stays',
+    );
   }
   for (const id of ids) ({ nodes } = await callManagement(options, calls.removeNode(id)));
   if (options.wait !== false) {

@@ -10,7 +10,7 @@ import {
 import * as calls from '../../../client/management/calls.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { UsageError } from '../../exit-code.js';
-import { checkJson, readJson } from '../../input/input.js';
+import { checkJsonArgument, readJson } from '../../input/input.js';
 import { repeated } from '../../input/repeated-flags.js';
 import { write, writeRows, type Terminal } from '../../terminal/output.js';
 import { changeAccess, deleteNamed } from './access-call.js';
@@ -53,7 +53,8 @@ Examples:
     .option('--write-key <key>', 'write one key; may be repeated', repeated(String))
     .option(
       '--cluster <rights>',
-      `rights on the cluster, separated by commas: ${CLUSTER_RIGHTS.join(', ')}`,
+      'rights on the cluster as a whole, rather than on keys; any of these, separated by commas: ' +
+        `${CLUSTER_RIGHTS.join(', ')}`,
       clusterRights,
     )
     .option(
@@ -70,7 +71,7 @@ Examples:
 function prefix(text: string, before: readonly string[] = []): string[] {
   if (text !== '') return [...before, text];
   const all = `--allow '[{"prefix":"","rights":["read"]}]'`;
-  throw new InvalidArgumentError(`the prefix is empty; for all keys: ${all}`);
+  throw new InvalidArgumentError(`the prefix is empty; to allow all keys, pass ${all}`);
 }
 
 function clusterRights(text: string, before: readonly ClusterRight[] = []): ClusterRight[] {
@@ -127,7 +128,7 @@ async function set(terminal: Terminal, name: string, file: string | undefined, o
   let body: unknown = { allow: rules };
   if (rules.length === 0) {
     const text = file === undefined ? Buffer.from(allow!) : await readJson(file, terminal);
-    if (file === undefined) checkJson(text, '--allow');
+    if (file === undefined) checkJsonArgument(text, '--allow');
     const value = JSON.parse(text.toString('utf8')) as unknown;
     // The node checks the rest.
     body = Array.isArray(value) ? { allow: value as unknown[] } : value;

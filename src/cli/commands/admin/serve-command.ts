@@ -30,12 +30,12 @@ const CLUSTER_FLAGS = ['cluster', 'join', 'discover', 'mirror-from'];
 export function defineServe(serve: Command, terminal: Terminal): void {
   serve.option(
     '--config <file>',
-    'a YAML configuration file; its settings have the same names as the flags below [env: CAIRN_CONFIG]',
+    'a YAML configuration file; its settings have the same names as the flags below (env: CAIRN_CONFIG)',
   );
   for (const { flag, repeatedFlag, placeholder, defaultText, help, isSwitch, isList } of DEFINITIONS) {
-    const shown = defaultText === '' || isSwitch ? '' : ` (default: ${defaultText})`;
+    const shown = defaultText === '' || isSwitch ? '' : `default: ${defaultText}, `;
     const usage = `--${repeatedFlag ?? flag} ${placeholder}`.trimEnd();
-    const description = `${help}${shown} [env: ${environmentName(flag)}]`;
+    const description = `${help} (${shown}env: ${environmentName(flag)})`;
     if (repeatedFlag !== undefined) serve.option(usage, description, repeated(String));
     else if (isList && !CLUSTER_FLAGS.includes(flag)) serve.addOption(new ListOption(usage, description));
     else serve.option(usage, description);

@@ -90,8 +90,8 @@ export async function openBackup(terminal: Terminal, address: string, options: O
     if (keys !== undefined)
       warn(
         terminal,
-        `${target.address} is not encrypted, so the key is not used, ` +
-          "and deliberate changes to the backup's files cannot be detected",
+        `${target.address} is not encrypted, so the key is not used. Without encryption, ` +
+          "Cairn cannot detect whether somebody has tampered with the backup's files",
       );
     return backup;
   }

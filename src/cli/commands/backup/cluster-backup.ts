@@ -6,6 +6,7 @@ import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 import type { Backup } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import { DEFAULT_KEEP } from '../../../streams/backup/write/retention.js';
+import { MissingS3CredentialsError } from '../../connect/call-http.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { printable, say, warn, write, type Terminal } from '../../terminal/output.js';
@@ -32,8 +33,8 @@ type StartOptions = ManagementOptions &
 
 /** The start has this long to reach a distant store, retries included. */
 const START_MS = 30_000;
-/** The error of a node without S3 credentials. The second text is that of release 0.1.1. */
-const NO_KEYS = /expected credentials for S3|credentials.* found no access key id/;
+/** Releases up to 0.3.0 report missing S3 credentials only in text. The second text is that of release 0.1.1. */
+const OLD_MISSING_CREDENTIALS = /expected credentials for S3|credentials.* found no access key id/;
 
 /** Commands about the backup that the cluster itself keeps up to date. */
 export function addClusterBackup(backup: Command, terminal: Terminal): void {
@@ -100,9 +101,10 @@ async function start(terminal: Terminal, target: string, options: StartOptions):
 
 /** Explains that the nodes lack credentials. The node's own error reads as if it were about the user's shell. */
 function explainMissingCredentials(error: unknown): never {
-  if (!(error instanceof Error) || !NO_KEYS.test(error.message)) throw error;
+  if (!(error instanceof Error)) throw error;
+  if (!(error instanceof MissingS3CredentialsError) && !OLD_MISSING_CREDENTIALS.test(error.message)) throw error;
   error.message = [
-    'the nodes have no keys for S3. The nodes write the backup themselves, ' +
+    'the nodes have no credentials for S3. The nodes write the backup themselves, ' +
       'and do not receive the AWS credentials of your shell.',
     'Give each node its own S3 credentials and restart it, ' +
       'or send credentials with --access-key-id and --secret-key-file.',

@@ -16,7 +16,8 @@ const FILES_AT_ONCE = 4;
 /** Copies an encrypted backup to a folder, as the plain backup that has the same files. */
 export async function decryptBackup(terminal: Terminal, name: string, to: string, options: OpenOptions): Promise<void> {
   const { target, clusterId, id, keyId } = await openBackup(terminal, name, options);
-  if (/^[a-z0-9]+:\/\//i.test(to)) throw new UsageError('cannot decrypt to a URL; pass the path of a folder');
+  if (/^[a-z0-9]+:\/\//i.test(to))
+    throw new UsageError('the decrypted copy cannot be written to a URL; pass the path of a folder');
   if (keyId === undefined) throw new UsageError(`${target.address} is not encrypted, so there is nothing to decrypt`);
   const clock = new NodeClock({ keepsAlive: true });
   const folder = new FolderTarget(emptyFolder(path.resolve(to), target.address), clock);
@@ -45,7 +46,8 @@ export async function decryptBackup(terminal: Terminal, name: string, to: string
   // The marker is written last, so that no command mistakes an interrupted copy for a backup.
   await folder.write(MARKER, markerOf({ clusterId, id }));
   await write(terminal, `${JSON.stringify(result)}\n`);
-  if (result.damaged > 0) throw new Error(`${result.damaged} of ${files.length} files are damaged, and were left out`);
+  if (result.damaged > 0)
+    throw new Error(`${result.damaged} of ${files.length} files are damaged, and were left out of the decrypted copy`);
 }
 
 /** Creates the folder if there is none. Throws a UsageError. */

@@ -33,7 +33,7 @@ export function defineRestore(restore: Command, terminal: Terminal): void {
       '--all',
       'restore the whole backup into a cluster that is not empty; keys that the backup lacks are deleted',
     )
-    .option('--dry-run', 'show what a restore of a prefix or a backup would change')
+    .option('--dry-run', 'show what a restore of a prefix or a backup would change, and write nothing')
     .option('-y, --yes', 'do not ask for confirmation when restoring a prefix with --at')
     .option('--no-schemas', "do not restore the backup's schemas")
     .option('--no-indexes', "do not restore the backup's indexes")
@@ -80,7 +80,8 @@ export function toOption(): Option {
       const revision = pastRevision(text);
       return /^\d+$/.test(text) ? revision : { timeMs: revisionToMs(revision) };
     } catch (error) {
-      if (error instanceof InvalidArgumentError) throw new InvalidArgumentError(`${error.message}, and not newest`);
+      if (error instanceof InvalidArgumentError)
+        throw new InvalidArgumentError(`${error.message}. For the latest point in the backup, pass "newest"`);
       throw error;
     }
   };
@@ -90,7 +91,10 @@ export function toOption(): Option {
 
 async function runForPrefix(terminal: Terminal, { at, to, ...options }: Options): Promise<void> {
   const { prefix, output } = options;
-  if (to !== undefined) throw new UsageError('--to needs a backup; use --at to restore from the history');
+  if (to !== undefined)
+    throw new UsageError(
+      '--to needs a backup as the argument; to restore from the old versions that the nodes keep, use --at',
+    );
   if (prefix === undefined) throw new UsageError('nothing to restore; pass a key, a backup or --prefix');
   if (prefix === '') throw new UsageError('--prefix must not be empty');
   if (at === undefined) throw new UsageError('--prefix needs the time to restore, such as --at 5m');

@@ -22,7 +22,11 @@ export async function report(
   await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, revision })}\n`);
   if (obstacle instanceof AuthError) {
     // A user who may only read can compare the data with its past, and leave the restore to another user.
-    warn(terminal, `with your rights the restore would fail, so no write was tested: ${obstacle.message}`);
+    warn(
+      terminal,
+      'with your rights the restore would fail, ' +
+        `so this dry run only compared the keys and did not test the writes: ${obstacle.message}`,
+    );
   } else if (obstacle !== null) throw obstacle;
   if (failed > 0) throw new Error(`${failed} keys ${isDry ? 'would be refused' : 'could not be restored'}`);
   if (changed.count > 0) throw new ReportedError(EXIT_CODES.conflict);

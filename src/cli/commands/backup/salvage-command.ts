@@ -140,8 +140,8 @@ function backupKey(
 ): MasterKey | null {
   if (name === undefined && writingId === PLAIN && directories.some(({ isEncrypted }) => isEncrypted)) {
     throw new UsageError(
-      'the data is encrypted, but the key list begins with "plain"; ' +
-        "choose the backup's encryption with --key ID or --key plain",
+      'the data is encrypted, but your list of encryption keys begins with "plain" (no encryption); ' +
+        'pass --key ID to encrypt the backup, or --key plain to leave it unencrypted',
     );
   }
   const keyId = name === undefined ? writingId : parseKeyName(name);

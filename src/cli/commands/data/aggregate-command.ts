@@ -54,7 +54,11 @@ export function defineAggregate(aggregate: Command, terminal: Terminal): void {
     }),
   );
   aggregate
-    .option('--sort <column>', 'order by this column; --sort=-count is descending; may be repeated', repeated(String))
+    .option(
+      '--sort <column>',
+      'sort the groups by this column of the result; --sort=-count is descending; may be repeated',
+      repeated(String),
+    )
     .option('--limit <count>', 'print at most this many groups', wholeNumber(1, MAX_LIMIT));
   addSelectionOptions(aggregate)
     .addHelpText(

@@ -27,7 +27,11 @@ const MAX_ATTEMPTS = 20;
 export function defineIncrement(incr: Command, terminal: Terminal): void {
   incr
     .option('--path <member>', 'increment this member of the JSON value, such as stats.views or $.scores[0]')
-    .option('--ttl <duration>', 'if the key is new, it expires after this time: 90 (seconds), 10m', positiveSeconds)
+    .option(
+      '--ttl <duration>',
+      'if the command creates the key, the key expires after this time, such as 90 (seconds) or 10m',
+      positiveSeconds,
+    )
     .addHelpText(
       'after',
       `

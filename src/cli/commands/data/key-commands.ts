@@ -8,7 +8,7 @@ import { NotTextError, utf8Bytes } from '../../../platform/disk/user-text.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { readAll, sourceName } from '../../input/input.js';
+import { QUOTING_HINT, readAll, sourceName } from '../../input/input.js';
 import { momentOption, readAt } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, ttlOption, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { positiveSeconds, wholeNumber } from '../../input/numbers.js';
@@ -45,7 +45,7 @@ type PatchCommandOptions = ManyKeysOptions & Pick<PutOptions, 'file' | 'ttl'>;
 
 export function defineGet(get: Command, terminal: Terminal): void {
   get
-    .addOption(momentOption('--at', 'read the value at an earlier time'))
+    .addOption(momentOption('--at', 'read the value as it was at an earlier time'))
     .addOption(
       new Option(
         '--ttl',
@@ -126,9 +126,9 @@ transaction. Exit code 1 when some keys were rejected, for example by a schema.`
         throw new UsageError("--filter is required; give '{}' to patch all JSON values");
       const bytes = await patchBytes(terminal, first, options);
       const { writeByFilter } = await import('./filtered-write.js');
-      const { filterArgument } = await import('../../input/filter-argument.js');
+      const { patchArgument } = await import('../../input/filter-argument.js');
       // The patch stands beside a filter, so it has the same relaxed syntax.
-      return writeByFilter(terminal, options.prefix ?? '', filterArgument(bytes.toString(), 'the patch'), options);
+      return writeByFilter(terminal, options.prefix ?? '', patchArgument(bytes.toString()), options);
     });
   addPrintedKeyOptions(patch);
 }
@@ -219,7 +219,11 @@ function onlyFilter(text: string, earlier: string | undefined): string {
 
 function addConditions(command: Command): Command {
   return command
-    .option('--if-revision <revision>', 'fail unless the key has this revision', wholeNumber(1))
+    .option(
+      '--if-revision <revision>',
+      "write only if the key's current revision is this one; otherwise fail",
+      wholeNumber(1),
+    )
     .option('--if-exists', 'fail unless the key exists')
     .addOption(new Option('--if-absent', 'fail if the key exists').conflicts(['ifExists', 'ifRevision']));
 }
@@ -280,13 +284,18 @@ async function runPut(terminal: Terminal, text: string, value: string | undefine
   const problem = contentType === JSON_TYPE ? jsonProblem(bytes, 0, bytes.length) : null;
   if (problem !== null) {
     throw new UsageError(
-      `the value is not JSON: ${problem.message}. Use --string for a text, --content-type for other bytes`,
+      `${notJsonText('value', problem, value)}. Use --string for a text, --content-type for other bytes`,
     );
   }
   const { revision } = await withClient(options, (client) =>
     client.putRaw(key, bytes, { contentType, ...writeOptions(options) }),
   );
   await writeRecord(terminal, options.output, { revision }, key);
+}
+
+/** `argument` is undefined if the text comes from a file or standard input, where no shell has changed it. */
+function notJsonText(what: 'value' | 'patch', problem: Error, argument: string | undefined): string {
+  return `the ${what} is not JSON: ${problem.message}${argument === undefined ? '' : `. ${QUOTING_HINT}`}`;
 }
 
 /** JSON in UTF-8, from JSON or with `--string` from any text. */
@@ -311,7 +320,7 @@ async function runPatch(
   const key = keyOf(text, options);
   const bytes = await patchBytes(terminal, patch, options);
   const problem = jsonProblem(bytes, 0, bytes.length);
-  if (problem !== null) throw new UsageError(`the patch is not JSON: ${problem.message}`);
+  if (problem !== null) throw new UsageError(notJsonText('patch', problem, patch));
   const { warnOfUpdateSyntax } = await import('../../input/path-warnings.js');
   warnOfUpdateSyntax(terminal, bytes);
   const { revision } = await withClient(options, (client) => client.patch(key, bytes, writeOptions(options)));

@@ -39,7 +39,10 @@ export function defineLock(lock: Command, terminal: Terminal): void {
     )
     .option('--wait <time>', 'give up if the lock is not free within this time', seconds)
     .option('--no-wait', 'give up at once if the lock is not free')
-    .option('--stop-leftovers', "stop the command's background processes before releasing the lock")
+    .option(
+      '--stop-leftovers',
+      'when the command exits, stop any processes that it left running before releasing the lock',
+    )
     .addHelpText(
       'after',
       `

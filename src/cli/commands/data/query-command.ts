@@ -23,7 +23,10 @@ export function defineQuery(query: Command, terminal: Terminal): void {
     )
     .option('--limit <count>', 'print at most this many items', wholeNumber(1))
     .addOption(
-      new Option('--fields <paths>', 'print only these members, such as name,address.city; may be repeated')
+      new Option(
+        '--fields <paths>',
+        'print only these members of each JSON value, such as name,address.city; may be repeated',
+      )
         .argParser(addFields)
         .conflicts('keysOnly'),
     )

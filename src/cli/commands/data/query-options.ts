@@ -29,7 +29,7 @@ const LOOKS_LIKE_FILTER = /^\s*\{\s*(?:["'}]|[\w$.]+\s*:[\s"'{[]|[^:}]+:.*\}\s*$
 
 export function addSelectionOptions(command: Command): Command {
   return addConsistencyOptions(command)
-    .addOption(momentOption('--at', 'read the values at an earlier time'))
+    .addOption(momentOption('--at', 'read the values as they were at an earlier time'))
     .option('--index <name>', 'use this index; fail if it cannot serve the query')
     .addOption(new Option('--any-index', 'fail if no index can serve the query').conflicts('index'))
     .option('--no-index', 'scan the prefix without using an index')

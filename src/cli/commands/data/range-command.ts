@@ -99,7 +99,7 @@ export function defineList(ls: Command, terminal: Terminal): void {
     )
     .option('--limit <count>', 'print at most this many lines', wholeNumber(1))
     .option('--reverse', 'list the keys in descending order')
-    .addOption(momentOption('--at', 'list the keys at an earlier time'))
+    .addOption(momentOption('--at', 'list the keys that existed at an earlier time'))
     .addHelpText(
       'after',
       `
@@ -157,7 +157,7 @@ export function addKeysOptions(command: Command): Command {
   return addConsistencyOptions(command)
     .option('--start-key <key>', 'first key of the range')
     .option('--end-key <key>', 'end of the range; this key is not part of it')
-    .addOption(momentOption('--at', 'read the range at an earlier time'));
+    .addOption(momentOption('--at', 'read the range as it was at an earlier time'));
 }
 
 export async function keysOf(

@@ -73,7 +73,7 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
       'exit after printing all changes up to this point: "now", or a revision or time as for --since',
       pastRevision,
     )
-    .addOption(new Option('--initial', 'print the current values first').conflicts('since'))
+    .addOption(new Option('--initial', 'print the current values of the keys before their changes').conflicts('since'))
     .addOption(new Option('--prev, --previous', 'also print the previous value of each key').conflicts('keysOnly'))
     .option('--keys-only', 'print only the keys, without their values')
     .option('--limit <count>', 'exit after printing this many events', wholeNumber(1))

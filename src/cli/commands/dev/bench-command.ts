@@ -36,11 +36,15 @@ export function defineBench(bench: Command, terminal: Terminal): void {
         .choices(['get', 'put', 'mixed'])
         .default('mixed'),
     )
-    .option('--http <url>', 'send the load over HTTP, to this address')
+    .option('--http <url>', 'send the requests to the HTTP API at this URL, instead of using the binary protocol')
     .option('--connections <count>', 'number of connections to open to the node', wholeNumber(1), 16)
     .option('--pipeline <count>', 'concurrent requests on each connection; always 1 with --http', wholeNumber(1), 8)
     .option('--seconds <duration>', 'how long the benchmark runs, such as 30 (seconds) or 5m', positiveSeconds, 10)
-    .option('--rate <per second>', 'send this many requests per second, without waiting for responses', positiveNumber)
+    .option(
+      '--rate <per second>',
+      'send this many requests per second at a fixed rate, even if earlier requests are still unanswered',
+      positiveNumber,
+    )
     .option('--keys <count>', 'number of distinct keys that the benchmark uses', wholeNumber(1), 100_000)
     .option('--value-bytes <bytes>', 'size of each value, in bytes', wholeNumber(16, MAX_VALUE_BYTES), 100)
     .option('--prefix <prefix>', 'prefix of the keys that the benchmark reads and writes', 'bench:')

@@ -37,8 +37,10 @@ export function definePlayground(playground: Command, terminal: Terminal): void 
       ),
     )
     .addOption(
-      new ListOption('--zones <list>', 'zones to assign to the nodes in turn, such as a,b,c', (text) =>
-        zoneList(text, MAX_NODES),
+      new ListOption(
+        '--zones <list>',
+        'zone names, such as a,b,c, which are assigned to the nodes round-robin',
+        (text) => zoneList(text, MAX_NODES),
       ),
     )
     .option(
@@ -50,7 +52,7 @@ export function definePlayground(playground: Command, terminal: Terminal): void 
     .option('--keep', 'keep the temporary directory with data and logs after the cluster stops')
     .option('--secure', 'turn on TLS and authentication, and create an administrator')
     .option('--etcd', "also serve etcd's API, on an extra port of each node")
-    .option('--verbose', 'print every line of the logs, not only warnings')
+    .option('--verbose', "print every line of the nodes' logs, not only warnings")
     .addHelpText(
       'after',
       `

@@ -13,7 +13,8 @@ export async function checkNoImportAt(terminal: Terminal, client: CairnClient, a
   const unfinished = `an import of etcd was unfinished at ${timeOf(at)}`;
   const state = await client.getRaw(ETCD_STATE, { at }).catch((error: unknown) => {
     if (!(error instanceof AuthError) || error.code !== 'forbidden') throw error;
-    const problem = `you may not read the key "state{etcd}", so the restore cannot check whether ${unfinished}`;
+    const problem =
+      'you lack the right to read the key "state{etcd}", ' + `so the restore cannot check whether ${unfinished}`;
     warn(terminal, `${problem}. If so, the restore deletes the keys that were imported later`);
     return null;
   });

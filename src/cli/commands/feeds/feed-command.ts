@@ -101,8 +101,16 @@ Examples:
     show.bind(null, terminal),
   );
   addSinkOptions(add('update <name>', "change a feed's sink (destination), secret or batch size", PUT_MS))
-    .addOption(new Option('--new-secret', 'generate and print a new secret for a webhook').conflicts('secretFile'))
-    .addOption(new Option('--remove-headers', 'remove the headers of a webhook').conflicts('headersFile'))
+    .addOption(
+      new Option('--new-secret', "generate and print a new secret for signing the webhook's requests").conflicts(
+        'secretFile',
+      ),
+    )
+    .addOption(
+      new Option('--remove-headers', 'stop sending the webhook headers that were set with --headers-file').conflicts(
+        'headersFile',
+      ),
+    )
     .addOption(maxBytesOption())
     .addHelpText('after', UPDATE_HELP)
     .action(update.bind(null, terminal));
@@ -131,8 +139,8 @@ function defineCreate(command: Command, terminal: Terminal): void {
   command
     .requiredOption('--prefix <prefix>', "deliver the changes of keys with this prefix; '' for all keys")
     .option('--filter <json>', 'deliver only changes of values that match this JSON filter (see `cairn query`)')
-    .option('--previous, --prev', 'also send the previous value of each key')
-    .addOption(new Option('--keys-only', 'send only the keys, without their values').conflicts('prev'))
+    .option('--previous, --prev', 'with each change, also send the value that the key had before')
+    .addOption(new Option('--keys-only', 'send only the keys of the changes, without their values').conflicts('prev'))
     .addOption(maxBytesOption());
   addSinkOptions(addStartOptions(command)).addHelpText('after', CREATE_HELP).action(create.bind(null, terminal));
 }

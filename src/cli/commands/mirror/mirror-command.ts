@@ -76,7 +76,11 @@ Examples:
     'forget [name]',
     'unregister a standby, so that the source stops keeping old changes for it; exit code 3 if it is not registered',
   )
-    .option('--former-source', 'stop trying to demote the old source after `promote --force`')
+    .option(
+      '--former-source',
+      'after `promote --force`, this cluster keeps trying to reach the old source to stop it from accepting ' +
+        'writes; this option ends those attempts',
+    )
     .action((name: string | undefined, options: ForgetOptions) => {
       if ((name === undefined) !== (options.formerSource === true))
         throw new UsageError('pass either the name of a standby or --former-source');
@@ -145,7 +149,7 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
 async function forgetFormerSource(terminal: Terminal, options: ManagementOptions): Promise<void> {
   const answer = await callManagement(options, calls.forgetFormerSource);
   const message =
-    'this cluster no longer tries to demote the old source: ' +
+    'this cluster no longer tries to demote the old source, which would therefore accept writes if it ran again: ' +
     "empty that source's data directories before it starts again";
   await writeOutcome(terminal, options.output, JSON.stringify(answer), message);
 }

@@ -11,7 +11,7 @@ import type {
 import { addHttpOptions, callHttpPort, checkedName, type HttpPort } from '../../connect/call-management.js';
 import type { OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
-import { checkJson, isTyped, readAll, readJson, sourceName } from '../../input/input.js';
+import { checkJsonArgument, isTyped, readAll, readJson, sourceName } from '../../input/input.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { repeated } from '../../input/repeated-flags.js';
 import {
@@ -106,7 +106,7 @@ export function defineModel(model: Command, terminal: Terminal): void {
         'file with a JSON array of values to run the model on, instead of keys; - is standard input',
       ).conflicts('value'),
     )
-    .option('--model-version <number>', 'run this version instead of the current one', wholeNumber(1))
+    .option('--model-version <number>', 'run this version of the model instead of the current one', wholeNumber(1))
     .addHelpText('after', PREDICT_HELP)
     .action(predict.bind(null, terminal));
 }
@@ -174,7 +174,7 @@ async function predict(terminal: Terminal, name: string, keys: string[], options
 /** Returns the text of a JSON array. */
 async function valuesText(terminal: Terminal, { value: values = [], file }: PredictOptions): Promise<string> {
   if (file === undefined) {
-    for (const value of values) checkJson(Buffer.from(value), '--value');
+    for (const value of values) checkJsonArgument(Buffer.from(value), '--value');
     return `[${values.join(',')}]`;
   }
   const text = (await readJson(file, terminal)).toString();

@@ -37,8 +37,12 @@ interface SqlOptions extends ConnectionOptions {
 export function defineSql(command: Command, terminal: Terminal): void {
   const output = new Option('-o, --output <format>', 'how to print rows; by default a table on a terminal, else json');
   command
-    .option('--table <name=prefix>', 'read the keys with this prefix as a table; may be repeated', addTable)
-    .addOption(momentOption('--at', 'read the tables at an earlier time'))
+    .option(
+      '--table <name=prefix>',
+      'read the keys with this prefix as an SQL table of this name; may be repeated',
+      addTable,
+    )
+    .addOption(momentOption('--at', 'read the tables as they were at an earlier time'))
     .option('--json', 'load the column "value" as JSON, without inferring the types of its members')
     .option(
       '--to <file>',
@@ -80,7 +84,9 @@ async function runSql(terminal: Terminal, argument: string, options: SqlOptions)
     throw new UsageError('--at and --json require --table NAME=PREFIX');
   }
   if (/^\S+\.sql$/i.test(argument))
-    throw new UsageError(`the argument is a file name, not SQL. To run the file, write < ${argument}`);
+    throw new UsageError(
+      `the argument is a file name, not SQL. To run the file, redirect it to standard input: < ${argument}`,
+    );
   await withDatabase(async (database) => {
     sayIfTyped(terminal, argument, 'SQL');
     const sql = argument === '-' ? (await readText('-', terminal)).toString() : argument;

@@ -18,7 +18,10 @@ export const FOREIGN_KEY: CairnError = new CairnError(
   'forbidden',
   'this user lacks the right to write a key that is attached to the lease',
 );
-const FOREIGN_LEASE = new CairnError('forbidden', 'the lease belongs to another user; grant a new lease for this key');
+const FOREIGN_LEASE = new CairnError(
+  'forbidden',
+  'the key cannot be attached to this lease, because the lease belongs to another user; grant a lease of your own',
+);
 
 export function isOwner(user: Principal, owner: Principal | undefined): boolean {
   return userField(user) === userField(owner);

@@ -122,7 +122,7 @@ export class EtcdLeases {
 
 /** The original error would tell the client that nothing was executed. */
 function interrupted(cause: CairnError): CairnError {
-  const message = `the revoke was interrupted after it had deleted some keys: ${cause.message}`;
+  const message = `revoking the lease was interrupted after some of its keys had been deleted: ${cause.message}`;
   return new CairnError('deadline_exceeded', message, { cause, extra: { outcome: 'unknown' } });
 }
 

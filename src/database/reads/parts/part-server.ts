@@ -179,5 +179,9 @@ export function presentGroups(groups: readonly Group[], partitions: readonly num
 }
 
 function noReplica(partition: number): CairnError {
-  return new CairnError('not_leader', `this node has no replica of partition ${partition}`, { extra: { partition } });
+  return new CairnError(
+    'not_leader',
+    `this node has no replica of partition ${partition}, so it cannot read that partition for another node`,
+    { extra: { partition } },
+  );
 }

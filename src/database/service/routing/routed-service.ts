@@ -218,7 +218,7 @@ export class RoutedService implements Service {
       return Promise.reject(
         new CairnError(
           'not_implemented',
-          'this node was assembled without the query service, so it cannot run queries; send the request to another node',
+          'this node was started without support for queries; use a node that runs `cairn serve`',
         ),
       );
     const guard = this.#guardOf(options);
@@ -231,7 +231,7 @@ export class RoutedService implements Service {
     if (watches === undefined)
       throw new CairnError(
         'not_implemented',
-        'this node was assembled without the watch service, so it cannot serve watches; send the request to another node',
+        'this node was started without support for watches; use a node that runs `cairn serve`',
       );
     const open = (): Promise<Watch> => watches.open(options);
     return this.#guardOf(options)?.openWatch(open) ?? open();

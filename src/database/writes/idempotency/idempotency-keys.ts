@@ -173,7 +173,7 @@ export class IdempotencyKeys {
       const found = `${total} ${what} an Idempotency-Key in partition ${group.partition} within a day`;
       return new CairnError(
         'overloaded',
-        `${found} have reached the limit; send the request without a key in the Idempotency-Key header, or retry later`,
+        `${found} have reached the limit; send the request without the Idempotency-Key header, or retry later`,
       );
     }
     const answer = answerBytes(command, outcome, rows.count > 0 || isClaim);

@@ -76,7 +76,8 @@ export class Sessions {
       if (bugPlanted('session-late-write-taken')) return null;
       return new CairnError(
         'deadline_exceeded',
-        'this late attempt of a write was ignored, because the client has since sent a newer write',
+        'a delayed copy of an earlier write request arrived after the same client had sent a newer write, ' +
+          'so this copy was not executed',
       );
     }
     failpoint('store-write-repeated');

@@ -168,6 +168,6 @@ export class Members {
   required(name: string, remedy: string): Member {
     const member = this.get(name);
     if (member !== undefined) return member;
-    throw invalidQuery(`${this.#object.where}/${name}`, `expected the member "${name}", found none. ${remedy}`);
+    throw invalidQuery(`${this.#object.where}/${name}`, `the member "${name}" is missing. ${remedy}`);
   }
 }

@@ -50,7 +50,8 @@ export class Scorer {
     if (this.#into.length + keyBytes.length <= MAX_KEY_BYTES) return true;
     this.#plugin.log.warn(
       { key: key.slice(0, 100) },
-      'a key gets no score, because the key for its score would be too long',
+      "the model's score for a key is not stored, " +
+        'because the key with the "into" prefix in front would exceed the maximum key length',
     );
     return false;
   }

@@ -90,6 +90,9 @@ export class CheckpointKey {
     const { succeeded, revision, results } = await cairn.txn(request, { deadlineMs });
     if (succeeded) this.#keyRevision = revision;
     else if (results[0]?.revision === this.#lock.token) throw new CheckpointChanged();
-    else throw new Error(`the lock ${JSON.stringify(key)} was lost: somebody else has taken it`);
+    else
+      throw new Error(
+        `the trigger's lock ${JSON.stringify(key)} was lost: another process has taken over running the trigger`,
+      );
   }
 }

@@ -120,7 +120,7 @@ export class Delivery {
 export async function presentRevision({ cairn, definition }: TriggerContext, signal: AbortSignal): Promise<number> {
   const events = cairn.watchRaw({ prefix: definition.prefix, keysOnly: true, progress: true, signal });
   for await (const { type, revision } of events) if (type === 'progress' && revision > 0) return revision;
-  throw new Error("the trigger's watch ended unexpectedly");
+  throw new Error('the stream of changes that the trigger reads has ended unexpectedly');
 }
 
 /** The size limit of a transaction. A larger value is delivered in a list of its own. */

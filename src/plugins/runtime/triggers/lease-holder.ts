@@ -51,10 +51,11 @@ export class LeaseHolder {
         if (isHistoryGone)
           log.warn(
             {},
-            "the history after a trigger's checkpoint is gone, so the trigger gets a reset and the current values",
+            'a trigger has missed changes that the nodes no longer keep, ' +
+              'so its handler gets a "reset" event and then the current values',
           );
         else if (error instanceof CheckpointChanged)
-          log.info({}, 'the checkpoint of a trigger was deleted or changed, so the trigger restarts');
+          log.info({}, 'the checkpoint (saved position) of a trigger was deleted or changed, so the trigger restarts');
         else throw error;
       }
       await pauseAfter(1, this.#context, signal);
@@ -71,7 +72,11 @@ export class LeaseHolder {
     const stored = await this.#key.load(signal);
     const isOther = stored !== null && stored.selection !== definition.selection;
     if (isOther)
-      log.warn({}, 'the prefix or the filter of a trigger has changed, so it gets a reset and the current values');
+      log.warn(
+        {},
+        'the prefix or the filter of a trigger has changed, ' +
+          'so its handler gets a "reset" event and then the current values',
+      );
     let position: Position;
     if (stored === null || isOther || isHistoryGone) {
       const revision = await presentRevision(this.#context, signal);

@@ -71,7 +71,11 @@ export class ClusterVersion implements Features {
     const format = formatOfVersion(version);
     if (format <= this.#format) return;
     if (!this.#store((stored) => ({ ...stored, format }))) throw new CairnError('upgrade_refused', 'its disk is full');
-    logger.info({ format }, `older releases can't open the data directory of node ${identity.nodeId} any more`);
+    logger.info(
+      { format },
+      'the data format was raised for a cluster upgrade, ' +
+        `so older releases can't open the data directory of node ${identity.nodeId} any more`,
+    );
   }
 
   /** Called when the cluster map contains this version. */

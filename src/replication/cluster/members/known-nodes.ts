@@ -84,7 +84,11 @@ export class KnownNodes {
     } catch (error) {
       if (!isOutOfSpace(error)) throw error;
       // The result still holds for this process. After a restart, the node must contact all members again.
-      logger.warn({}, 'all initial members have accepted this node, but the disk is too full to record that');
+      logger.warn(
+        {},
+        'all initial members have accepted this node, but the disk is too full to record that; after a restart, ' +
+          'the node must reach all of them again',
+      );
     }
   }
 

@@ -188,7 +188,8 @@ export class Membership {
     host.leadership.give(group, nodeId);
     throw new CairnError(
       'not_ready',
-      `the leadership of partition ${partition} is being handed to node "${nodeId}"; retry`,
+      `the leadership of partition ${partition} is being handed to node "${nodeId}"; ` +
+        'retry to confirm that the handover has finished',
     );
   }
 
@@ -313,7 +314,10 @@ export class Membership {
       const group = host.allGroups[groupId];
       const asked = members.find(([id]) => id === groupId)?.[1];
       if (group === undefined || group.raft.id !== asked || !host.changes.leave(group)) continue;
-      logger.info({ partition: group.partition }, 'this node has no replica of the partition any more');
+      logger.info(
+        { partition: group.partition },
+        'this node has dropped its replica of a partition, because other nodes now hold the partition',
+      );
       this.#left.set(group, this.#options.clock.monotonicMs() + KEPT_MS);
     }
   }

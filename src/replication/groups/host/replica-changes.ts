@@ -68,9 +68,13 @@ export class ReplicaChanges {
     if (group.isInstalling) return false;
     if (!group.isPresent) return true;
     const { loop, newCore } = this.#options;
-    const gone = new CairnError('not_leader', `this node has no replica of partition ${group.partition} any more`, {
-      extra: { partition: group.partition },
-    });
+    const gone = new CairnError(
+      'not_leader',
+      `this node has no replica of partition ${group.partition} any more; retry`,
+      {
+        extra: { partition: group.partition },
+      },
+    );
     group.left(newCore(group, NO_MEMBER));
     loop.forget(group, gone);
     failpoint('cluster-replica-left');

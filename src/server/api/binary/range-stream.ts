@@ -70,7 +70,7 @@ export class RangeStream extends PageStream<RangeOwner> {
       const options = readOptionsOf(fields);
       checkBounds(fields.delimiter);
       if (fields.lines && (fields.countOnly || fields.delimiter?.length)) {
-        throw invalidRequest('a range request cannot combine lines with count_only or delimiter');
+        throw invalidRequest('a range request cannot combine the field "lines" with "count_only" or "delimiter"');
       }
       const scan: ScanOptions = {
         startKey: shortBound(fields.startKey ?? new Uint8Array(0)),

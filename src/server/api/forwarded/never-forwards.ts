@@ -86,7 +86,10 @@ export class NeverForwards implements KeyCalls {
 
   #take(partition: number, command: Command, done: Done): CairnError | null {
     if (partition === -1) {
-      return new CairnError('protocol_error', 'a forwarded request must have keys of exactly one partition');
+      return new CairnError(
+        'protocol_error',
+        'another node forwarded an invalid request: a forwarded request must have keys of exactly one partition',
+      );
     }
     const leader = this.#map.leaderOf(partition);
     if (leader?.isLocal !== true) return notLeader(partition, leader?.nodeId);

@@ -43,7 +43,10 @@ const DELETE_MEMBERS = {
   ifUnchangedSince: { ...revision, description: 'skips the keys that were written after this revision' },
   index: SELECTION.index,
   timeout: SELECTION.timeout,
-  cursor: { type: ['string', 'null'], description: 'the cursor of the previous response' },
+  cursor: {
+    type: ['string', 'null'],
+    description: 'to continue with the remaining keys, the `cursor` of the previous response',
+  },
 };
 const PATCH_MEMBERS = {
   ...DELETE_MEMBERS,
@@ -72,8 +75,9 @@ const STEP = object(
     revision: {
       ...revision,
       description:
-        'the revision just before this patch or delete changed any key, which is the same on all pages; ' +
-        'pass it as `at` in a read to see the old values',
+        'the revision of the data before this operation changed any key; ' +
+        'pass it as `at` in a read to see the old values. ' +
+        'Requests that continue with `cursor` return the same revision',
     },
     lastRevision: {
       ...revision,
@@ -84,7 +88,10 @@ const STEP = object(
       ...boolean,
       description: 'true if the outcome of a write is unknown, so more keys may have changed than `changed` reports',
     },
-    warnings: { ...array(string), description: 'probable mistakes in the request; only in the first response' },
+    warnings: {
+      ...array(string),
+      description: 'warnings about probable mistakes in the request; only in the first response',
+    },
     cursor: string,
   },
   ['matched', 'changed', 'skipped', 'failed', 'failures', 'revision', 'lastRevision'],

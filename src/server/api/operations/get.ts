@@ -65,7 +65,8 @@ const pastVersion = object(
     expiresAt: string,
     expired: {
       ...boolean,
-      description: 'true if this version has expired, rather than being overwritten or deleted first',
+      description:
+        'true if this version ended because its time to live ran out, and not because it was overwritten or deleted',
     },
     deleted: {
       ...boolean,
@@ -78,7 +79,10 @@ const versionsPage = object(
   {
     key: string,
     versions: { ...array(pastVersion), description: 'the versions of the key, newest first' },
-    minRevision: { ...revision, description: 'the oldest revision that can still be read with the parameter `at`' },
+    minRevision: {
+      ...revision,
+      description: 'the oldest revision that the history still has; a read with `at` cannot go further back',
+    },
     cursor: string,
   },
   ['key', 'versions', 'minRevision'],

@@ -143,9 +143,13 @@ async function read(
       writer.ascii('}');
     }
     if (writer.length > context.limits.maxBodyBytes) {
-      throw new CairnError('too_large', `the answer exceeds ${context.limits.maxBodyBytes} bytes; ask for fewer keys`, {
-        extra: { limitBytes: context.limits.maxBodyBytes },
-      });
+      throw new CairnError(
+        'too_large',
+        `the requested values exceed the response limit of ${context.limits.maxBodyBytes} bytes; ask for fewer keys`,
+        {
+          extra: { limitBytes: context.limits.maxBodyBytes },
+        },
+      );
     }
   }
   writer.ascii('}}');

@@ -17,7 +17,7 @@ export const anyPatch: Schema = { oneOf: [mergePatch, jsonPatch] };
 export const rawValue: Schema = {
   ...string,
   format: 'binary',
-  description: 'with any other Content-Type, the body is the value itself, as raw bytes',
+  description: 'a value that is not JSON: the body is the value itself, as raw bytes of any Content-Type',
 };
 
 /** A number of seconds, or a string with a unit. */
@@ -73,7 +73,7 @@ export const LIST_HEADERS: Schema = {
 export const DATA_HEADERS: Schema = {
   ...LIST_HEADERS,
   'X-Cairn-Partition': { schema: { type: 'integer' }, description: 'the partition of the key' },
-  ETag: { schema: string, description: 'the revision in double quotes' },
+  ETag: { schema: string, description: "the key's revision, in double quotes" },
 };
 
 export const AT = parameter('at', 'read as of this revision (digits) or RFC 3339 time', string);
@@ -170,8 +170,8 @@ export const written = object(
     hint: {
       ...string,
       description:
-        'a warning; present if the Content-Type was probably a mistake: {"value": ...} was stored as raw bytes, ' +
-        'or an array replaced the value as a merge patch',
+        'a warning that the request probably had the wrong Content-Type: either a body of the form {"value": ' +
+        '...} was stored as raw bytes, or a JSON patch was taken for a merge patch and replaced the whole value',
     },
   },
   ['key', 'revision'],

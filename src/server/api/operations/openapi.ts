@@ -24,7 +24,10 @@ export const OPENAPI: Schema = {
   tags: [
     { name: 'data', description: 'calls that both the data port and the management port serve' },
     { name: 'management', description: 'calls that only the management port serves' },
-    { name: 'plugin-routes', description: 'each plugin defines its own requests and responses' },
+    {
+      name: 'plugin-routes',
+      description: 'the routes that plugins add; each plugin defines its own requests and responses',
+    },
   ],
   // Without authentication, requests need no token.
   security: [{}, { token: [] }],
@@ -70,11 +73,19 @@ export const OPENAPI: Schema = {
           status: { type: 'integer' },
           detail: string,
           code: string,
-          currentRevision: { ...integer, description: "with precondition_failed: the key's revision, or 0 if absent" },
-          minRevision: { ...integer, description: 'with history_gone: the oldest available revision' },
+          currentRevision: {
+            ...integer,
+            description:
+              "only in a precondition_failed error: the key's current revision, or 0 if the key does not exist",
+          },
+          minRevision: {
+            ...integer,
+            description: 'only in a history_gone error: the oldest revision that can still be read',
+          },
           requestId: {
             ...string,
-            description: 'the same as X-Request-Id; absent from the errors of single keys in a batch',
+            description:
+              'the id of the request, as in the header X-Request-Id; absent from the errors of single keys in a batch',
           },
         },
         required: ['type', 'title', 'status', 'detail', 'code'],

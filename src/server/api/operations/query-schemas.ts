@@ -62,7 +62,11 @@ export const QUERY_BODY = object(
       examples: [['status', 'address.city']],
     },
     keysOnly: { ...boolean, examples: [false] },
-    cursor: { type: ['string', 'null'], description: 'the cursor of the previous page', examples: [null] },
+    cursor: {
+      type: ['string', 'null'],
+      description: 'to get the next page, the `cursor` of the previous response',
+      examples: [null],
+    },
   },
   ['prefix'],
 );
@@ -118,7 +122,10 @@ export const INDEX = object({
 
 const plan = object(
   {
-    index: { type: ['string', 'null'], description: 'the index used, or null for a scan' },
+    index: {
+      type: ['string', 'null'],
+      description: 'the name of the index that the query uses, or null if it scans the keys',
+    },
     indexes: { ...array(string), description: 'for a filter with $or: the index that each alternative uses' },
     sortsInMemory: boolean,
     examined: integer,
@@ -126,7 +133,10 @@ const plan = object(
   ['index'],
 );
 
-const warnings: Schema = { ...array(string), description: 'probable mistakes in the request; only on the first page' };
+const warnings: Schema = {
+  ...array(string),
+  description: 'warnings about probable mistakes in the request; only on the first page',
+};
 
 export const EXPLANATION: Schema = {
   ...object(

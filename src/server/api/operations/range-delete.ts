@@ -40,7 +40,12 @@ const rangeDeletion: ObjectSchema = {
         description: 'delete only keys that have not changed since this revision; the current revision by default',
       },
       dryRun: { ...boolean, description: 'count the keys without deleting them', default: false },
-      cursor: { ...string, description: 'the cursor of the previous response; the other members must be the same' },
+      cursor: {
+        ...string,
+        description:
+          'to continue with the remaining keys, the `cursor` of the previous response; ' +
+          'the rest of the request must be unchanged',
+      },
     },
     [],
   ),
@@ -49,7 +54,10 @@ const rangeDeletion: ObjectSchema = {
 const rangeDeleted = object(
   {
     deleted: { ...integer, description: 'the number of keys that this call deleted' },
-    revision: { ...revision, description: 'keys that changed after this revision were not deleted' },
+    revision: {
+      ...revision,
+      description: 'the revision up to which keys were deleted; keys that changed after it were kept',
+    },
     cursor: string,
   },
   ['deleted', 'revision'],

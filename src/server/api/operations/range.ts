@@ -47,7 +47,9 @@ const RANGE_PATH = '/api/v1/kv/range';
 
 const groupPrefixes: Schema = {
   ...array({ oneOf: [string, object({ prefixBase64: string })] }),
-  description: 'with delimiter, the common prefix of each group of keys; an object if the prefix is not UTF-8',
+  description:
+    'with `delimiter`: the common prefix of each group of keys, like a folder name; ' +
+    'a prefix that is not UTF-8 is an object with `prefixBase64`',
 };
 
 /** Reads keys in order at one read timestamp: as pages, as a stream, or as a count. */
@@ -62,8 +64,9 @@ export const RANGE: Operation<'range'> = {
       operationId: 'range',
       summary: 'Read or count a range of keys',
       description:
-        'Reads [startKey, endKey) in byte order from one snapshot. Without parameters, or with only "at", ' +
-        '"consistency" and "minRevision", this path reads the key named "range".',
+        'Reads the keys from `startKey` up to, but not including, `endKey`, in byte order and from one snapshot. ' +
+        'If the request has no parameters other than `at`, `consistency` and `minRevision`, ' +
+        'it instead reads the single key whose name is "range"; pass `prefix=` to read all keys.',
       parameters: [
         parameter('startKey', 'the first key of the range', string),
         parameter('endKey', 'the end of the range; this key itself is excluded', string),

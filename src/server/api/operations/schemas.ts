@@ -108,7 +108,9 @@ export const SCHEMAS: HttpOperation = {
       right: 'admin',
       operationId: 'setSchema',
       summary: 'Set or test the schema of a prefix',
-      description: 'Returns when all partitions validate their writes against the schema.',
+      description:
+        'Sets the JSON Schema that values under the prefix must fit. ' +
+        'The call waits until all partitions have begun to validate writes against it.',
       parameters: [
         parameter(
           'mode',

@@ -66,7 +66,7 @@ export function isVersionsQuery(query: Query): boolean {
   if (booleanParameter(query, 'versions')) return true;
   const extra = ['limit', 'cursor'].find((name) => query.has(name));
   if (extra === undefined) return false;
-  throw invalidRequest(`${extra} requires versions=true`);
+  throw invalidRequest(`the parameter ${extra} requires versions=true`);
 }
 
 /** Lists the versions of the key in the context's decoder. */
@@ -88,7 +88,7 @@ function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest
     );
   }
   if (booleanParameter(query, 'raw')) {
-    throw invalidRequest('raw and versions cannot be combined');
+    throw invalidRequest('the parameters raw and versions cannot be combined');
   }
   if (consistencyOf(query) !== LINEARIZABLE) {
     throw invalidRequest('versions=true cannot be combined with consistency=stale');

@@ -52,7 +52,7 @@ export const WATCH: Operation<'watch'> = {
         ),
         parameter('since', 'start after this revision (digits) or RFC 3339 time; now by default', string),
         parameter('initial', 'send the current values of the keys before their changes', boolean),
-        parameter('prev', 'include the previous value of each key', boolean),
+        parameter('prev', 'with each change, include the value that the key had before', boolean),
         parameter('keysOnly', 'send the events without their values', boolean),
         header('Last-Event-ID', 'the id of the last event received; overrides since and initial'),
       ],

@@ -307,7 +307,8 @@ async function pointCurrentTo(disk: Disk, directory: string, number: number): Pr
     // written to. The new error code keeps callers from treating this as a full disk.
     throw new CairnError(
       'disk_error',
-      `${directory}: could not make the switch to a new manifest durable; check the disk, and restart the node`,
+      `${directory}: could not sync the new manifest (the list of table files) to disk; check the disk, ` +
+        'and restart the node',
       {
         cause,
       },

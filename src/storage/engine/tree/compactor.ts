@@ -311,7 +311,8 @@ export class Compactor {
         this.#hasMetCorruption = false;
       } catch (error) {
         if (isCorruption(error)) {
-          if (!this.#hasMetCorruption) logger.warn({ error: error.message }, 'a compaction could not read a table');
+          if (!this.#hasMetCorruption)
+            logger.warn({ error: error.message }, 'a compaction could not read a damaged table, and will be retried');
           this.#hasMetCorruption = true;
           this.#lookAgain(CORRUPTION_PAUSE_MS);
           return;

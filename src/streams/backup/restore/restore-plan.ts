@@ -103,7 +103,10 @@ export async function readEarlier(
 
 function notCovered(revision: number | undefined, spans: readonly Restorable[]): CairnError {
   if (revision === undefined) {
-    return new CairnError('history_gone', 'nothing can be restored yet: the backup has no complete full backup');
+    return new CairnError(
+      'history_gone',
+      'nothing can be restored yet: the backup has not completed a full copy of the data',
+    );
   }
   const known = spans.map(({ from, to }) => (from === to ? timeOf(from) : `${timeOf(from)} to ${timeOf(to)}`));
   const problem = `the backup can restore only these times (${known.join(', ') || 'it has none yet'})`;

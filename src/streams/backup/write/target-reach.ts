@@ -62,24 +62,32 @@ export class TargetReach {
   refuse(error: unknown): never {
     if (!(error instanceof CairnError)) throw error;
     const where = this.#options.others().length === 0 ? '' : `node ${this.#options.nodeId}: `;
-    throw new CairnError('backup_refused', `${where}${error.message}`, { cause: error });
+    throw new CairnError('backup_refused', `${where}${error.message}`, { cause: error, extra: extraOf([error]) });
   }
 
   /** Any node may have to take over, so all nodes must find the target. An unreachable node only causes a warning. */
   async mustBeFoundByOthers(plan: BackupOptions, id: string): Promise<void> {
     const { others, ask, logger } = this.#options;
-    const refusalOf = async (peer: string): Promise<string[]> => {
+    const refusalOf = async (peer: string): Promise<CairnError[]> => {
       try {
         await ask(BACKUP, peer, { kind: 'find', id, plan }, FIND_MS);
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
-        if (error.code === 'backup_refused') return [error.message];
+        if (error.code === 'backup_refused') return [error];
         logger.warn({ peer, reason: error.message }, 'could not check whether a node can reach the backup target');
       }
       return [];
     };
-    const reasons = (await Promise.all(others().map(refusalOf))).flat();
-    if (reasons.length === 0) return;
-    throw new CairnError('backup_refused', `not all nodes can use the backup target; ${reasons.join('; ')}`);
+    const refusals = (await Promise.all(others().map(refusalOf))).flat();
+    if (refusals.length === 0) return;
+    const reasons = refusals.map(({ message }) => message).join('; ');
+    throw new CairnError('backup_refused', `not all nodes can use the backup target; ${reasons}`, {
+      extra: extraOf(refusals),
+    });
   }
+}
+
+/** Passes on that a node has no S3 credentials, so that the CLI can say whose credentials are missing. */
+function extraOf(causes: readonly CairnError[]): Record<string, boolean> {
+  return causes.some(({ extra }) => extra?.['lacksCredentials'] === true) ? { lacksCredentials: true } : {};
 }

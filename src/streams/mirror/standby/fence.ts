@@ -81,7 +81,11 @@ export class Fences {
     await change(({ currentAtMs = clock.wallMs() }) => ({
       mark: { revision, indexes: sealed.map(({ index }) => index), currentAtMs },
     }));
-    logger.info({ revision }, 'the demoted source has completed its last writes');
+    logger.info(
+      { revision },
+      'this cluster, which is handing over to a standby, has finished all writes that were in progress; ' +
+        'the standby can now copy them and take over',
+    );
   }
 
   /** Returns the latest time known to precede the promotion. A forced fence may arrive days after the promotion. */

@@ -147,7 +147,8 @@ export class SourceCheck implements JobHold {
           this.#successor = endpoint;
           logger.error(
             { reason: this.replacement },
-            'a promoted standby has replaced this source, which still accepts writes until it is demoted',
+            'a standby was promoted to replace this cluster, ' +
+              'but this cluster still accepts writes until it is demoted; keep clients away from it',
           );
         }
         return true;

@@ -117,7 +117,11 @@ export class Switchover {
     if (confirmed?.outcome === 'fenced')
       logger.info({ endpoint: confirmed.endpoint }, 'the former source has been demoted');
     else
-      logger.warn({ reason: reasonsOf(answers) }, 'the former source is gone, and another cluster may take writes too');
+      logger.warn(
+        { reason: reasonsOf(answers) },
+        'stopped trying to demote the former source, because it was rebuilt or replaced; ' +
+          'another cluster may be accepting writes as well as this one',
+      );
   }
 
   #drop({ successorId }: FormerSource): Promise<void> {

@@ -153,7 +153,9 @@ export class Undo {
       progress.goneSinceMs ??= clock.monotonicMs();
       progress.isInexact ||= other === undefined || clock.monotonicMs() - progress.goneSinceMs >= SILENT_REPLICA_MS;
     }
-    const unknown = `this node does not know yet which nodes of its cluster store partition ${partition}; retry`;
+    const unknown =
+      'the promotion has to wait, ' +
+      `because this node does not know yet which nodes of its cluster store partition ${partition}; retry`;
     throw other ?? failures[0] ?? new CairnError('unavailable', unknown);
   }
 
@@ -162,7 +164,10 @@ export class Undo {
     const { host, engine, partitions } = this.#context;
     const group = host.groups[partition];
     if (group?.isCurrent !== true)
-      throw new CairnError('not_ready', `this node has no replica of partition ${partition}`);
+      throw new CairnError(
+        'not_ready',
+        `this node has no replica of partition ${partition}, so it cannot read that partition for the promotion`,
+      );
     await host.whenReached(group, index);
     const { replicaId } = group;
     const space = spaceOf(replicaId, USER_DATA);

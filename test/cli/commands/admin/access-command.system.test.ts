@@ -138,7 +138,7 @@ test('users, roles and tokens from the first administrator to a lost password, a
   assert.equal((await admin.run(['user', 'set', 'ann', '--roles', 'clerk'])).err, '');
   await admin.done('user password ann', ANNS_PASSWORD);
   await admin.fails('user password nobody', 3, /there is no user "nobody"/, ANNS_PASSWORD);
-  await admin.fails('role delete clerk', 4, /user "ann" has the role "clerk"/);
+  await admin.fails('role delete clerk', 4, /"clerk" cannot be deleted, because user "ann" has it/);
   assert.equal(await admin.done('auth can-i write orders/7 --as ann'), 'yes\n');
   await admin.fails('auth can-i write config --as ann', 5, /^no: user "ann" is not allowed to write/);
   await admin.fails('auth can-i read --prefix order --as ann', 5, /^no: /);

@@ -84,7 +84,7 @@ test('a salvage of an encrypted directory', async (t) => {
     await assertRefused(['salvage', '--data-dir', dataDir, saved], /is encrypted; pass key \w{8} with --key-file/);
     await assertRefused(
       [...command, '--key-file', plainFirst, saved],
-      /choose the backup's encryption with --key ID or --key plain/,
+      /pass --key ID to encrypt the backup, or --key plain/,
     );
     await assertRefused([...command, '--key', '12345678', saved], /--key must be "plain" for no encryption, or the id/);
     await assertRefused([...command, '--data-dir', other, saved], /belong to different clusters/);

@@ -3,6 +3,7 @@ import test from 'node:test';
 import { conjuncts, MATCH_ALL } from '../../../../src/encoding/json/filter/filter.js';
 import { parseFilterText } from '../../../../src/encoding/json/filter/parse-filter.js';
 import { parsePath } from '../../../../src/encoding/json/filter/path.js';
+import { invalidQueryAt } from '../invalid-query.js';
 
 const list = (count: number, item: (i: number) => string): string =>
   Array.from({ length: count }, (_, i) => item(i)).join();
@@ -58,7 +59,7 @@ test('a wrong filter is refused with its place and a remedy', () => {
     ['{"/a~":1}', '/~1a~0', /"~0"/],
     [`{"${'a.'.repeat(128)}a":1}`, `/${'a.'.repeat(128)}a`, /128 steps/],
   ] as const) {
-    assert.throws(() => parseFilterText(filter), { code: 'invalid_query', extra: { path: `/filter${path}` }, message });
+    assert.throws(() => parseFilterText(filter), invalidQueryAt(`/filter${path}`, message));
   }
 });
 

@@ -6,13 +6,14 @@ import { parseAggregate, parseQuery } from '../../../../src/encoding/json/query/
 import { MAX_PREFIX_BYTES } from '../../../../src/encoding/json/query/request-object.js';
 import { MAX_USER_KEY_BYTES } from '../../../../src/storage/lsm/row-key.js';
 import { groupsJson } from './aggregating.js';
+import { invalidQueryAt } from '../invalid-query.js';
 
 const body = (members: string): Buffer => Buffer.from(`{"prefix":"a:",${members}}`);
 const DEFAULTS = { prefix: '', filter: MATCH_ALL, at: null, index: null, explain: false, timeoutMs: 10_000 };
 
 function assertRefused(parse: (bytes: Buffer) => unknown, cases: readonly (readonly [string, string, RegExp])[]): void {
   for (const [members, path, message] of cases) {
-    assert.throws(() => parse(body(members)), { code: 'invalid_query', extra: { path }, message }, members);
+    assert.throws(() => parse(body(members)), invalidQueryAt(path, message), members);
   }
 }
 
@@ -64,13 +65,13 @@ test('a prefix must be there, and must be the start of a key', () => {
     [`{"prefix":"${'é'.repeat(2049)}"}`, /at most 4096 bytes, found 4098/],
   ] as const;
   for (const [text, message] of cases) {
-    assert.throws(() => parseQuery(Buffer.from(text)), { code: 'invalid_query', extra: { path: '/prefix' }, message });
+    assert.throws(() => parseQuery(Buffer.from(text)), invalidQueryAt('/prefix', message));
   }
 });
 
 test('a body that is no JSON object of at most 64 KiB is refused', () => {
   assert.throws(() => parseQuery(Buffer.from('')), { code: 'invalid_json' });
-  assert.throws(() => parseQuery(Buffer.from('[]')), { code: 'invalid_query', extra: { path: '' } });
+  assert.throws(() => parseQuery(Buffer.from('[]')), invalidQueryAt(''));
   assert.equal(parseQuery(Buffer.from('{"prefix":""}'.padEnd(65_536))).prefix, '');
   assert.throws(() => parseAggregate(Buffer.from('{"prefix":""}'.padEnd(65_537))), { code: 'too_large' });
 });
@@ -118,7 +119,7 @@ test('a mistake in an aggregate is answered with its place and its remedy', () =
     ['"groupBy":"a"', '/groupBy', /an array of paths/],
     ['"groupBy":["a","b","c","d","e"]', '/groupBy', /at most 4/],
     ['"groupBy":["$status"]', '/groupBy/0', /"\$"/],
-    ['"groupBy":[{"chars":1}]', '/groupBy/0/path', /found none/],
+    ['"groupBy":[{"chars":1}]', '/groupBy/0/path', /"path" is missing/],
     ['"groupBy":[{"path":"a","chars":0}]', '/groupBy/0/chars', /from 1/],
     ['"groupBy":[{"path":"a","step":-1}]', '/groupBy/0/step', /above 0/],
     ['"groupBy":[{"path":"a","step":1e-999999}]', '/groupBy/0/step', /400 decimal places/],

@@ -56,5 +56,5 @@ test('lines are refused with a count or a delimiter', async (t) => {
     { id: 3, range: { lines: true, delimiter: bytes('/') } },
   );
   for (const { error } of await client.take(2))
-    assert.match(error!.message!, /cannot combine lines with count_only or delimiter/);
+    assert.match(error!.message!, /cannot combine the field "lines" with "count_only" or "delimiter"/);
 });

@@ -95,7 +95,7 @@ test('the JSON gateway of a node', async (t) => {
     ]) {
       assert.match(
         await post('kv/txn', body),
-        /^400 \{"error":"(?:the JSON is not|the request body is not|the stream ended) .*"code":3/,
+        /^400 \{"error":"(?:the JSON is not|the request body is not|the request is incomplete:) .*"code":3/,
       );
     }
   });

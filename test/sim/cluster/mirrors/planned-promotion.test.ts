@@ -233,7 +233,7 @@ const lateFence: Story = async (world) => {
   await world.promote();
   const [call] = b.node.mirror.link!.callEach({ historyId, fence: { successorId } }, 1000);
   assert.equal((await world.run(call!.answer)).fenced?.outcome, FENCE_OUTCOMES.superseded);
-  assert.equal(a.status().role, 'source', 'the late fence has struck');
+  assert.equal(a.status().role, 'source', 'the late fence has taken effect');
 };
 
 test('a fence that arrives after the way back does nothing', async () => {
@@ -249,7 +249,7 @@ const lateRows: Story = async (world) => {
   const answer = await world.run(
     b.node.mirror.partitions.apply(generation, [rows.bytes]).catch((error: unknown) => error),
   );
-  assertRefused(answer, 'mirror_refused', /from the earlier generation/);
+  assertRefused(answer, 'mirror_refused', /has since restarted its replication/);
 };
 
 test('rows of an earlier replicator do not reach the new source', async () => {

@@ -60,7 +60,9 @@ function causes({ nodes, failures, groups, withoutLeader }: Overview): string {
   if (withoutLeader.length > 0) {
     lines.push(`${withoutLeader.length} of ${groups.length} partitions have no leader and do not serve\n`);
   } else if (affected > 0) {
-    lines.push(`${affected} of ${groups.length} partitions lack a replica; each has a leader\n`);
+    lines.push(
+      `${affected} of ${groups.length} partitions have a replica on a node that is down; each still has a leader\n`,
+    );
   }
   return lines.join('');
 }

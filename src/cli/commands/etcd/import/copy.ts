@@ -49,7 +49,9 @@ export async function copyKeys(
       if (!(await target.put(found))) return;
       counts.written++;
       if (verifies && (await target.put(found)))
-        throw new Error(`the key ${quoted(found.key)} differs from etcd after it was copied`);
+        throw new Error(
+          `the check of the copy failed: the key ${quoted(found.key)} differs from etcd after it was copied`,
+        );
     });
     counts.compared += page.length;
     onPage?.(counts.compared);

@@ -22,7 +22,12 @@ interface ImportOptions extends ConnectionOptions, OutputOptions, SourceFlags {
 export function defineEtcdImport(etcd: Command, terminal: Terminal): void {
   const command = addSourceOptions(etcd.command('import').description('copy the keys and leases of a running etcd'))
     .option('--finish', "finish the import after etcd's clients have stopped: verify the copy, and let clients use it")
-    .addOption(new Option('--abort', 'delete what an unfinished import has copied').conflicts(['from', 'finish']));
+    .addOption(
+      new Option(
+        '--abort',
+        'cancel an unfinished import, and delete the keys and leases that it has copied into Cairn',
+      ).conflicts(['from', 'finish']),
+    );
   addOutputOption(addConnectionOptions(command), 'table')
     .addHelpText(
       'after',
@@ -48,8 +53,8 @@ async function runImport(terminal: Terminal, options: ImportOptions): Promise<vo
     }
     const imported = await run.finish();
     const { keys, leases, revision } = imported;
-    const message = `etcd and Cairn have the same ${keys} keys and ${leases} leases. The keyspace is open to clients`;
-    await writeOutcome(terminal, options.output, JSON.stringify(imported), `${message} at revision ${revision}`);
+    const message = `etcd and Cairn have the same ${keys} keys and ${leases} leases. Clients can use Cairn now`;
+    await writeOutcome(terminal, options.output, JSON.stringify(imported), `${message}, at revision ${revision}`);
   }).finally(() => source.close());
 }
 

@@ -36,7 +36,8 @@ export function addSourceOptions(command: Command): Command {
 /** Reads the files that the flags name. Rejects with a UsageError. */
 export async function readSourceAccess(terminal: Terminal, flags: SourceFlags): Promise<SourceAccess> {
   const { from, fromCa, fromCert, fromUser: name, fromPasswordFile } = flags;
-  if (from === undefined) throw new UsageError('pass --from with the URL of etcd, or --abort');
+  if (from === undefined)
+    throw new UsageError('pass --from with the URL of the etcd to import, or --abort to cancel an unfinished import');
   // A password may contain a comma, so this check precedes any error that quotes a part of the list.
   if (from.includes('@')) throw new UsageError(`--from: expected a URL without a login; ${NO_PASSWORD}`);
   const urls = from.split(',').map((text) => parseUrl(text.trim(), (fromCa ?? fromCert) !== undefined));

@@ -96,7 +96,10 @@ export class Source {
         for (;;) {
           const responses = await stream.nextBatch();
           for (const { compactRevision, canceled, cancelReason } of responses) {
-            if (compactRevision > 0) throw new CompactedError(`etcd has compacted the revision ${revision + 1}`);
+            if (compactRevision > 0)
+              throw new CompactedError(
+                `etcd has compacted the revision ${revision + 1}, and can no longer send the changes since then`,
+              );
             if (canceled) throw new GrpcError(GRPC_CODES.unavailable, cancelReason);
           }
           const complete = responses.findLast(({ events, fragment }) => events.length > 0 && !fragment);

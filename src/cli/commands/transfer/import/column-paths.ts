@@ -18,7 +18,8 @@ export function columnPaths(names: readonly string[], typed: readonly string[], 
     if (name !== path.trim()) {
       warn(
         `case ${name}`,
-        `${listOf([path])} is stored as ${listOf([name])}, as in the header. Queries need that spelling`,
+        `the column that you named ${listOf([path])} is stored as ${listOf([name])}, as in the header. ` +
+          'Queries need that spelling',
       );
     }
   }

@@ -36,7 +36,10 @@ const readEntry: ReadEntry = (members, warn) => {
   }
   for (const scope of SCOPES) {
     if ((stringOf(members.get(scope)) ?? 'default') === 'default') continue;
-    warnOnce(scope, `the ${scope} ${excerpt(members.get(scope))} does not become a part of the key`);
+    warnOnce(
+      scope,
+      `the Consul ${scope} ${excerpt(members.get(scope))} is ignored, and does not become a part of the key`,
+    );
   }
   return [key, value];
 };

@@ -129,7 +129,8 @@ function refuseDuplicate(seen: SeenKeys, item: Item, source: Source): void {
   if (seen.isFull && !wasFull) {
     source.warn(
       'seen',
-      `${positionOf(item)}: further keys are checked for duplicates only against the first ${MAX_SEEN_KEYS}`,
+      `${positionOf(item)}: the file has too many keys to remember them all, ` +
+        `so further keys are checked for duplicates only against the first ${MAX_SEEN_KEYS}`,
     );
   }
 }

@@ -64,8 +64,9 @@ function formatOfObject(json: Buffer, text: string): FormatName {
   if (names.every((name) => ETCD_MEMBERS.has(name)) && /"(?:cluster_id|create_revision)"\s*:/.test(text)) return 'etcd';
   if (RANGE_ANSWER.test(text)) {
     throw new UsageError(
-      'the file wraps its keys in a list named "items". Import the list, as `jq .items` prints it. ' +
-        'To store it under the key "items", use --format object',
+      'the file wraps its keys in a list named "items". To import these keys, ' +
+        'pipe the output of `jq .items` into `cairn import`. To store the whole list under the key "items", ' +
+        'use --format object',
     );
   }
   // The object is longer than the head, or it is a damaged first line.

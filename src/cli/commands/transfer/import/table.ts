@@ -167,7 +167,10 @@ async function checkRows(
   }));
   if (titles.length > 0) {
     const first = JSON.stringify(titles[0]!.cells.join(layout.delimiter).slice(0, 60));
-    source.warn('title', `the header is in line ${headerLine}. The rows above it are left out, from ${first} on`);
+    source.warn(
+      'title',
+      `the header is in line ${headerLine}. The rows above it are left out, beginning with ${first}`,
+    );
   }
   for await (const rows of dataRows(text(), layout, source)) {
     for (const row of rows) {

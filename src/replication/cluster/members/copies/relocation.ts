@@ -39,7 +39,7 @@ export async function detectRelocation(state: RunsState, options: RelocationOpti
   state.incumbents = [];
   logger.info(
     { previousAddress: addressText(previous) },
-    'this node no longer connects to the previous addresses of its cluster; ' +
+    'this node has a new address, and no longer connects to the previous addresses of its cluster; ' +
       'every node needs the new addresses in --cluster, --join or --discover',
   );
 }

@@ -82,7 +82,11 @@ export class RunsFile {
     } catch (error) {
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
       this.wasDamaged = true;
-      this.#logger.warn({ reason: error.message }, 'runs.json is damaged, and is replaced');
+      this.#logger.warn(
+        { reason: error.message },
+        'runs.json, which helps to detect copies of this data directory, is damaged; ' +
+          'the node replaces the file and continues',
+      );
       return null;
     }
   }
@@ -99,7 +103,10 @@ export class RunsFile {
       return true;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#logger.warn({ reason: error.message }, 'cannot write runs.json, which helps to detect copies of a node');
+      this.#logger.warn(
+        { reason: error.message },
+        'cannot write runs.json, which helps to detect copies of this data directory; check the disk',
+      );
       return false;
     }
   }

@@ -79,7 +79,7 @@ function boundOf(query: Query, name: string): Uint8Array {
 function delimiterOf(query: Query): Uint8Array {
   const delimiter = boundary(query, 'delimiter');
   if (delimiter.length > 0) return delimiter;
-  throw invalidRequest('delimiter: expected at least one character such as "/", found none');
+  throw invalidRequest('delimiter: the value is empty; pass at least one character, such as "/"');
 }
 
 function refuseWithCount(query: Query): void {

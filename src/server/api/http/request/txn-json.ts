@@ -83,7 +83,7 @@ function compareOf(members: Members): Compare {
     members.check('a compare', ['key', 'exists']);
     return { target: 'exists', key: members.key(), exists: members.flag('exists') };
   }
-  if (!members.has('key')) throw invalidRequest('expected a member "key", found none');
+  if (!members.has('key')) throw invalidRequest('the member "key" is missing');
   const target = members.oneOf('target', ['revision', 'value', 'exists', 'path']);
   const hasPath = target === 'path';
   members.check(`a compare of the target ${target}`, ['key', 'target', ...(hasPath ? ['path'] : []), 'op', 'value']);

@@ -28,8 +28,12 @@ export function readWatchQuery(
   const withPrevious = booleanParameter(query, 'prev');
   const keysOnly = booleanParameter(query, 'keysOnly');
   const since = timestampParameter(isResumed ? new Map([['since', lastEventId]]) : query, storeBegin, 'since');
-  if (initial && query.has('since')) throw invalidRequest('since and initial cannot be combined');
-  if (withPrevious && keysOnly) throw invalidRequest('prev and keysOnly cannot be combined');
+  if (initial && query.has('since'))
+    throw invalidRequest(
+      'since and initial cannot be combined; a watch begins either after a revision or with the current values',
+    );
+  if (withPrevious && keysOnly)
+    throw invalidRequest('prev and keysOnly cannot be combined, because keysOnly omits all values');
   const filter = query.get('filter');
   return {
     ranges,

@@ -17,7 +17,9 @@ export const AUTH_PATH = '/api/v1/auth';
 
 const pending: Schema = {
   ...array(string),
-  description: 'only with status 202: the nodes that have not confirmed the change yet',
+  description:
+    'only with status 202: the nodes that have not confirmed this change yet, ' +
+    'and may still apply the previous users and rights',
 };
 const rights: Schema = { type: 'array', items: { enum: KEY_RIGHTS }, minItems: 1 };
 const bound: Schema = {

@@ -46,11 +46,16 @@ export const AUTH = managementOperation(
       object(
         {
           enabled: { ...boolean, description: 'whether authentication is enabled for the cluster' },
-          required: { ...boolean, description: 'whether this node requires authentication' },
+          required: {
+            ...boolean,
+            description:
+              'whether this node requires authentication; ' +
+              'a node that other machines can reach may require it even if it is not enabled for the cluster',
+          },
           initialized: { ...boolean, description: 'whether an administrator exists' },
           epoch: integer,
           user: { type: ['string', 'null'] },
-          allow: { ...array(rule), description: 'what the roles of the user allow' },
+          allow: { ...array(rule), description: 'the rights that the current user has through all their roles' },
         },
         ['enabled', 'required', 'initialized', 'epoch', 'user'],
       ),

@@ -36,10 +36,10 @@ const statusSchema: Schema = object(
     key: {
       ...string,
       description:
-        'the id of the encryption key of the backup files, or "plain" if they are unencrypted; ' +
-        'absent if the backup was started without `key`, and then the files are unencrypted too',
+        'the id of the key with which Cairn encrypts the backup files; ' +
+        '"plain" or absent if Cairn does not encrypt them',
     },
-    node: { type: ['string', 'null'], description: 'the node that currently writes the backup' },
+    node: { type: ['string', 'null'], description: 'the id of the node that currently writes the backup' },
     state: { enum: ['starting', 'copying', 'following', 'trouble'] },
     restorableUntil: { type: ['string', 'null'], format: 'date-time' },
     copiedKeys: {

@@ -28,7 +28,7 @@ const MAX_BODY_BYTES = 4096;
 const zone = { ...string, description: "the node's zone; absent if it has none" };
 const zoneOrNull = {
   type: ['string', 'null'],
-  description: 'the preferred zone for leaders; null if any node may lead',
+  description: 'the zone whose nodes are preferred as partition leaders; null if any node may lead',
   examples: ['eu'],
 };
 const encryption = {
@@ -38,7 +38,10 @@ const encryption = {
       description:
         'the id of the encryption key with which the node encrypts new files, or "plain" if it does not encrypt them',
     },
-    neededKeys: { ...array(string), description: 'the ids of the encryption keys that the node needs' },
+    neededKeys: {
+      ...array(string),
+      description: 'the ids of the encryption keys that the node still needs, and that must stay in its list of keys',
+    },
     bytesLeft: {
       ...integer,
       description: 'bytes of files that the node still has to re-encrypt with the key in `key`',
@@ -61,11 +64,15 @@ const clusterNode = object(
     encryption,
     slow: {
       ...object({ cause: { enum: SLOW_CAUSES }, isRecovering: boolean }),
-      description: 'present while the node is much slower than its peers, or is recovering from that',
+      description:
+        'why the node is considered slow; present only while it is much slower than the other nodes, ' +
+        'or is recovering from that',
     },
     roundTripMs: {
       type: 'number',
-      description: 'the round-trip time between this node and the responding node, as the median of recent pings',
+      description:
+        'the round-trip time in milliseconds between the listed node and the node that sent this response, ' +
+        'as the median of recent pings',
     },
     version: {
       ...string,
@@ -84,7 +91,7 @@ const clusterPartition = object(
     partition: integer,
     leader: {
       type: ['string', 'null'],
-      description: 'the node that leads this group; null if the responding node knows no leader',
+      description: 'the node that leads this Raft group; null if the responding node knows no leader',
     },
     replicas: array(string),
     voters: {
@@ -140,7 +147,7 @@ const loss = object({
   meta: {
     ...boolean,
     description:
-      "whether the meta group, which stores the cluster's members and settings, is among the affected groups",
+      "true if this set of Raft groups includes the meta group, which stores the cluster's members and settings",
   },
 });
 
@@ -204,7 +211,8 @@ const statusSchema = object(
     clusterVersion: {
       ...integer,
       description:
-        'the cluster version, which decides the formats that nodes may use; absent if the node supports only version 5',
+        'the cluster version, which decides the data formats and features that nodes may use; ' +
+        'absent if the node runs an old release that supports only cluster version 5',
     },
     revision,
     nodes: array(clusterNode),
@@ -378,7 +386,10 @@ export const CLUSTER = managementOperation(
     operationId: 'setLeaderZone',
     summary: 'Set or clear the leader zone',
     description:
-      'The nodes of this zone lead all partitions and the meta group while the zone is up. Each partition gets a replica there. The setting ends when the last node of the zone is removed.',
+      "Makes the nodes of one zone the leaders of all partitions and of the cluster's metadata, " +
+      'so that writes from that zone are faster. Each partition gets a replica there. ' +
+      'Other zones lead while that zone is down. ' +
+      'The setting is cleared when the last node of the zone is removed.',
     responses: {
       200: described(
         'the leader zone is stored; the leaders move within seconds',

@@ -10,7 +10,7 @@ import { jsonRoute, managementOperation } from './json-route.js';
 
 const ID_PATTERN = /^[0-9a-fA-F]{1,16}$/;
 const ID = { ...string, pattern: ID_PATTERN.source };
-const SECONDS = { ...integer, description: 'a duration in seconds' };
+const SECONDS = { ...integer, description: "a lease's time to live, in seconds" };
 const LEASE = object({ id: ID, grantedTtl: SECONDS, remainingTtl: SECONDS });
 const KEY = object({ key: string, keyBase64: string }, []);
 const READ = { right: 'keys', method: 'get', isPrivate: true } as const;

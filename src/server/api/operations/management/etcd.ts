@@ -18,8 +18,8 @@ const STATUS = object(
         'the etcd revision up to which the history is compacted; reads and watches of older revisions are rejected',
     },
     endpoints: { ...array(string), description: 'the URLs of the etcd ports; empty if this node has no etcd port' },
-    partition: { ...integer, description: 'the partition that has all etcd keys' },
-    leader: { type: ['string', 'null'], description: 'the node that leads this partition' },
+    partition: { ...integer, description: 'the number of the partition that stores all etcd keys' },
+    leader: { type: ['string', 'null'], description: 'the node that leads the partition of the etcd keys' },
   },
   ['enabled', 'partition', 'leader'],
 );

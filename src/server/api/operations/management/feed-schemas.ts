@@ -15,7 +15,9 @@ const headers: Schema = {
 };
 
 const SINK: Schema = {
-  description: 'where the feed delivers; responses omit the secret, and the credentials and query string of a URL',
+  description:
+    "the destination of the feed's changes; in responses, " +
+    'the signing secret and any credentials or query string in the URL are hidden',
   examples: [{ type: 'webhook', url: 'https://hooks.example/cairn' }],
   oneOf: [
     object({ type: { const: 'webhook' }, url: string, secret: { ...string, writeOnly: true }, headers }, [
@@ -64,7 +66,7 @@ const DEFINITION = {
     examples: [{ status: 'paid' }],
   },
   sink: SINK,
-  prev: { ...boolean, description: 'include the previous value of each key', examples: [false] },
+  prev: { ...boolean, description: 'with each change, include the value that the key had before', examples: [false] },
   keysOnly: { ...boolean, description: 'deliver the changes without their values', examples: [false] },
   maxBytes: {
     ...integer,
@@ -82,14 +84,15 @@ const STATUS = {
   revision: {
     ...revision,
     description:
-      "the feed's checkpoint: the revision up to which the sink has confirmed all changes; " +
-      '0 during the initial snapshot',
+      "the revision up to which the sink (the feed's destination) has confirmed all changes; " +
+      '0 while a feed with `initial` is still delivering the existing values',
   },
   lagSeconds: {
     type: 'number',
     minimum: 0,
     description:
-      'how far the feed is behind, in seconds: no change that the sink has yet to confirm is older than this',
+      'how far the feed is behind, in seconds: ' +
+      'an upper bound on the age of the oldest change that the sink has not confirmed',
   },
   error: {
     ...string,
@@ -105,17 +108,22 @@ const STATUS = {
       bytes: integer,
       keys: array(string),
     }),
-    description: 'the batch that the feed retries, with its first 10 keys if the caller may read the prefix',
+    description:
+      'the batch of changes that the feed has failed to deliver and is retrying; ' +
+      'lists its first 10 keys if the caller has the right to read them',
   },
   run: {
     ...integer,
     description:
-      'starts at 1, and increases each time the feed is resumed with `since` or `initial`, ' +
-      'so that a receiver can recognise a replay',
+      'a counter that lets a receiver recognise a replay: it starts at 1, ' +
+      'and increases each time the feed is restarted from another point with `since` or `initial`',
   },
   ...DEFINITION,
-  user: { type: ['string', 'null'], description: 'the feed reads with the rights of this user' },
-  node: { type: ['string', 'null'], description: 'the node that delivers the feed' },
+  user: { type: ['string', 'null'], description: 'the user whose rights the feed uses to read its keys' },
+  node: {
+    type: ['string', 'null'],
+    description: "the id of the node that currently sends the feed's changes to the sink",
+  },
 };
 const ALWAYS = Object.keys(STATUS).filter((name) => !['error', 'failedBatch', 'filter'].includes(name));
 
@@ -129,7 +137,14 @@ export const FEED_DEFINITION = {
 };
 export const FEED = object(STATUS, ALWAYS);
 export const STORED_FEED = object(
-  { ...STATUS, secret: { ...string, description: 'the webhook secret that this call generated; it is shown once' } },
+  {
+    ...STATUS,
+    secret: {
+      ...string,
+      description:
+        'the secret for verifying the signatures of webhook requests, if this call generated one; shown only once',
+    },
+  },
   ALWAYS,
 );
 export const FEED_LIST = object(

@@ -7,16 +7,17 @@ import { jsonRoute, managementOperation } from './json-route.js';
 
 const measured: Schema = {
   type: ['number', 'null'],
-  description: 'the measured value; null if there was nothing to measure in the interval',
+  description:
+    'this percentile of the durations since the previous sample, in milliseconds; null if there was nothing to measure',
 };
 const rate: Schema = {
   type: 'number',
   minimum: 0,
-  description: 'the average rate per second in the sampling interval',
+  description: 'requests per second, averaged over the time since the previous sample',
 };
 const samples = array(
   object({
-    at: { ...time, description: 'the end of the sampling interval' },
+    at: { ...time, description: 'when the sample was taken; it covers the time since the previous sample' },
     requests: object({ reads: rate, writes: rate }),
     latencyMs: object({ readP50: measured, readP99: measured, writeP50: measured, writeP99: measured }),
     errors: { ...rate, description: 'requests per second that the node failed to execute' },
@@ -48,9 +49,9 @@ const slowRequests = object({
   },
   items: array(
     object({
-      at: { ...time, description: 'when the response was sent' },
+      at: { ...time, description: 'when the node sent its response to the slow request' },
       protocol: { enum: ['http', 'tcp', 'etcd'] },
-      kind: { ...string, description: 'the name of the operation, as in the metrics' },
+      kind: { ...string, description: 'the kind of request, named as in the labels of the Prometheus metrics' },
       durationMs: integer,
       status: {
         type: ['integer', 'string'],

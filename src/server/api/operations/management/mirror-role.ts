@@ -34,19 +34,23 @@ const STATUS = object(
       ...array(string),
       description: 'the key prefixes that this edge mirror copies from its source; present only on an edge',
     },
-    name: { ...string, description: 'the name of this standby; only on a standby' },
-    error: { ...string, description: 'why the mirror is not replicating; requires the metrics right' },
+    name: { ...string, description: 'the name that this cluster was given with --standby; present only on a standby' },
+    error: {
+      ...string,
+      description: 'why the mirror is not replicating; shown only to callers with the right "metrics"',
+    },
     warnings: {
       ...array(string),
-      description: "problems that need an operator's attention; requires the metrics right",
+      description: 'problems that need an operator\'s attention; shown only to callers with the right "metrics"',
     },
     standbys: {
       ...array(STANDBY),
-      description: 'the standbys that follow this cluster; only on a source, and requires the metrics right',
+      description:
+        'the standbys that follow this cluster; shown only on a source, and only to callers with the right "metrics"',
     },
     unfencedSource: {
       ...boolean,
-      description: 'true after a forced promotion, while the old source may still take writes',
+      description: 'true after a forced promotion, until the old source confirms that it has stopped accepting writes',
     },
   },
   ['role', 'revision'],
@@ -65,8 +69,9 @@ const PROMOTION_ANSWER = object(
     inexactPartitions: {
       ...array(integer),
       description:
-        'partitions that may also contain changes of the old source after `revision`, ' +
-        'because they lacked the history to undo them; check their data',
+        'the partitions that a forced promotion could not roll back to `revision`, ' +
+        'because their old versions were gone. They may contain later writes of the old source, ' +
+        'including parts of transactions, so check their data',
     },
   },
   ['role', 'forced', 'revision', 'time', 'firstRevision'],
@@ -140,8 +145,9 @@ export const MIRROR_ROLE = managementOperation(
     operationId: 'forgetFormerSource',
     summary: 'Stop trying to demote the former source',
     description:
-      'Stops trying to demote the former source after a forced promotion. If that source runs again, ' +
-      'nothing prevents it from accepting writes.',
+      'After a forced promotion, ' +
+      'this cluster keeps trying to reach its former source to stop it from accepting writes. ' +
+      'This call ends those attempts. If that source runs again, nothing prevents it from accepting writes.',
     responses: {
       200: described(
         'this cluster no longer tries to demote its former source',
@@ -168,7 +174,8 @@ export const MIRROR_ROLE = managementOperation(
     operationId: 'mirrorStatus',
     summary: 'Get the mirror status',
     description:
-      "Returns this node's own view of the mirroring, so the call also works while the source cluster is unreachable.",
+      'Returns whether this cluster is a source or a mirror, with the state and lag of its replication. ' +
+      'The node answers from its own knowledge, so the call also works while the source cluster is unreachable.',
     responses: {
       200: described('role, state and lag; a mirror has every change of its source up to `revision`', STATUS),
     },

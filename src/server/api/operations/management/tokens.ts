@@ -71,7 +71,9 @@ export const TOKENS = managementOperation(
     path: `${PATH}/{id}`,
     operationId: 'revokeToken',
     summary: 'Revoke a token',
-    description: "Revokes a program's token by its id. The id inside a login token also works, and ends that login.",
+    description:
+      "Revokes a program's token by its id. To end a login instead, " +
+      'pass the id that is in the "jti" claim of its token.',
     responses: changes({ id: string }),
     pathParameter: inPath('id'),
     argument: nameOf(/^[\x21-\x7e]{1,200}$/, 'the id of a token'),

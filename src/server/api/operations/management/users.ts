@@ -57,7 +57,9 @@ export const USERS = managementOperation(
     method: 'put',
     operationId: 'setUser',
     summary: 'Create or update a user',
-    description: 'Omitted members are unchanged. Users may change their own password.',
+    description:
+      'Creates the user, or changes the fields that the request contains; omitted fields are unchanged. ' +
+      'Users without the admin right may change only their own password.',
     responses: { ...changes({ name: string }), ...NOT_FOUND },
     body: accessBody(
       {

@@ -31,7 +31,7 @@ const verification = object({
     ...damagedTables,
     description: 'the damaged tables that the verification found, including those that have been repaired since',
   },
-  error: { type: ['string', 'null'], description: 'why a table could not be checked' },
+  error: { type: ['string', 'null'], description: 'why the verification could not check a table file' },
 });
 
 /** The schema of `IntegrityJson`. */
@@ -47,7 +47,7 @@ export const integritySchema: Schema = object({
   verification: {
     ...verification,
     type: ['object', 'null'],
-    description: 'the latest verification since the node started',
+    description: 'the progress or result of the latest check of all table files since the node started',
   },
 });
 
@@ -65,7 +65,9 @@ export const VERIFY = managementOperation(
     method: 'post',
     operationId: 'verifyNode',
     summary: 'Start verifying all tables of a node',
-    description: 'If a verification is already running, no second one starts. Poll the same path for the progress.',
+    description:
+      'Makes the node check all its table files for damage in the background, ' +
+      'unless such a check is already running. Poll the same path with GET for the progress.',
     responses: { 202: described('the verification has started', integritySchema), ...PROBLEMS },
     answer: async ({ argument }, { integrity }) => new Accepted(await integrity.ofNode(argument, { start: true })),
   }),
