@@ -84,8 +84,13 @@ export class MemoryShare {
   grow(bytes: number, wait: MemoryWait): Promise<void> | null {
     if (this.tryGrow(bytes)) return null;
     return new Promise((resolve, reject) => {
-      this.#budget.enqueue(this, bytes, wait, (refusal) => (refusal === null ? resolve() : reject(refusal)));
+      this.enqueue(bytes, wait, (refusal) => (refusal === null ? resolve() : reject(refusal)));
     });
+  }
+
+  /** Waits for the memory that `tryGrow` has refused. Unlike `grow`, this call throws at once if the queue is full. */
+  enqueue(bytes: number, wait: MemoryWait, done: (refusal: CairnError | null) => void): void {
+    this.#budget.enqueue(this, bytes, wait, done);
   }
 
   /** Sets the size without waiting: to shrink an estimate, or to account for memory that already exists. */

@@ -1,7 +1,7 @@
 // A body takes memory from the budget as its bytes arrive, so a declared length alone costs nothing. When the budget is
 // exhausted, the body waits with its socket paused (rule busy-nodes-queue).
 
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
 import type { FrameBudget } from '../../encoding/codec/frame.js';
 import type { Clock } from '../../ports/clock.js';
 import { MAX_MEMORY_WAIT_MS, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
@@ -33,9 +33,10 @@ export class BodyShare implements FrameBudget {
 
   /**
    * Waits for the memory that `grow` has refused, and replaces an earlier wait. `heldBytes` have been read from the
-   * socket, but are not in the budget.
+   * socket, but are not in the budget. If the queue is full, the result is an error, and the caller must drop these
+   * bytes at once: one turn of the event loop can read hundreds of sockets.
    */
-  wait(heldBytes: number, user: string | undefined, done: EndWait): void {
+  wait(heldBytes: number, user: string | undefined, done: EndWait): CairnError | null {
     this.#endWait = done;
     // The call is deferred, because the request that frees the memory may still use the server's scratch objects.
     const wake: EndWait = (refusal) =>
@@ -44,9 +45,14 @@ export class BodyShare implements FrameBudget {
         this.#endWait = null;
         done(refusal);
       });
-    const grown = this.memory.grow(this.#wantedBytes, { bytes: heldBytes, maxWaitMs: MAX_MEMORY_WAIT_MS, user });
-    if (grown === null) wake(null);
-    else grown.then(() => wake(null), wake);
+    try {
+      if (this.memory.tryGrow(this.#wantedBytes)) wake(null);
+      else this.memory.enqueue(this.#wantedBytes, { bytes: heldBytes, maxWaitMs: MAX_MEMORY_WAIT_MS, user }, wake);
+      return null;
+    } catch (error) {
+      this.#endWait = null;
+      return errorOrThrow(error);
+    }
   }
 
   /** Also cancels a wait. Call this however the body ends. A second call has no effect. */

@@ -186,10 +186,11 @@ export class ClientConnection implements Session {
   }
 
   #waitForMemory(): void {
-    this.#share.wait(this.#splitter.chunkBytes, this.identity?.user, (refusal) => {
+    const queueFull = this.#share.wait(this.#splitter.chunkBytes, this.identity?.user, (refusal) => {
       if (refusal !== null) this.#evict(refusal);
       this.#readRequests();
     });
+    if (queueFull !== null) this.#evict(queueFull);
   }
 
   readonly #evict = (reason: CairnError): void => {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import test, { type TestContext } from 'node:test';
 import { chooseServer } from '../../../../src/platform/http/choose-server.js';
-import { AdmissionQueue } from '../../../../src/ports/admission-queue.js';
+import { AdmissionQueue, MAX_QUEUED_BYTES } from '../../../../src/ports/admission-queue.js';
 import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
 import { until } from '../../../integration/data-directory.js';
 import { ManualClock } from '../binary/harness.js';
@@ -86,6 +86,20 @@ test('a body gives its room back however its request ends', async (t) => {
 });
 
 for (const server of ['auto', 'node'] as const) {
+  test(`an upload that finds the queue full gets 503, and the next upload succeeds (${server})`, async (t) => {
+    const { memory } = smallBudget();
+    const fixture = await startFixture(t, { memory, http: chooseServer(server, false).make({}) });
+    const others = [memory.share('request'), memory.share('request'), memory.share('request')] as const;
+    others[0].resize(3 * MIB);
+    others[1].tryGrow(MIB);
+    others[2].enqueue(MIB, { bytes: MAX_QUEUED_BYTES - MIB, maxWaitMs: 1000 }, () => {});
+    const rejected = await postLarge(fixture);
+    assert.equal(rejected.status, 503);
+    assert.match(await rejected.text(), /queue of request bodies is full/);
+    for (const share of others) share.release();
+    assert.equal((await postLarge(fixture)).status, 200);
+  });
+
   test(`Rule busy-nodes-queue: concurrent uploads of many times the budget all succeed (${server})`, async (t) => {
     const { memory, untilUsed } = smallBudget();
     const waits = t.mock.method(AdmissionQueue.prototype, 'enqueue').mock;

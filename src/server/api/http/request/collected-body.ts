@@ -50,14 +50,15 @@ export class CollectedBody {
 
   #hold(chunk: Uint8Array): void {
     const held = this.#held;
-    const queuedBytes = held.capacity;
-    held.append(chunk, 2 * held.length + chunk.length);
-    if (held.capacity === queuedBytes) return;
-    this.#setPaused(true);
-    this.#share.wait(held.capacity, this.#exchange.identity?.user, (refusal) => {
+    if (held.length + chunk.length <= held.capacity) return held.append(chunk, held.capacity);
+    const capacity = 2 * held.length + chunk.length;
+    const queueFull = this.#share.wait(capacity, this.#exchange.identity?.user, (refusal) => {
       if (refusal === null) this.add(held.take());
       else this.fail(refusal);
     });
+    if (queueFull !== null) return this.fail(queueFull);
+    held.append(chunk, capacity);
+    this.#setPaused(true);
   }
 
   #release(): void {
