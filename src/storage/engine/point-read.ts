@@ -23,7 +23,7 @@ export class Hit {
   blockedOn = -1;
 
   takeFrom(table: TableReader): void {
-    this.bytes = table.foundRecord;
+    this.bytes = table.takeFoundBytes();
     this.start = table.foundStart;
     this.length = table.foundLength;
     this.revision = table.foundRevision;
@@ -212,9 +212,9 @@ export class PointRead implements SearchWaiter, BlockReceiver {
       this.#table = table;
       result = table.find(this.#row, 0, this.#row.length, this.#hash, this.#at);
     }
-    const { foundRecord, foundStart, foundLength, foundRevision, blockedOn } = this.#table;
+    const { foundStart, foundLength, foundRevision, blockedOn } = this.#table;
     if (result === FOUND) {
-      this.#done(foundRecord, foundStart, foundLength, foundRevision);
+      this.#done(this.#table.takeFoundBytes(), foundStart, foundLength, foundRevision);
       return;
     }
     this.#block = blockedOn;

@@ -53,8 +53,7 @@ export class TableReader {
   readonly largestRowKey: Uint8Array;
   readonly largestRevision: Revision;
 
-  /** The record of the version that `find` found. */
-  foundRecord: Uint8Array = EMPTY;
+  /** Where the record that `find` found lies in the result of `takeFoundBytes`. */
   foundStart = 0;
   foundLength = 0;
   foundRevision: Revision = 0;
@@ -62,6 +61,7 @@ export class TableReader {
   blockedOn = -1;
 
   readonly #search = new BlockSearch();
+  #foundBytes: Uint8Array = EMPTY;
 
   constructor(meta: TableMeta, source: BlockSource) {
     this.meta = meta;
@@ -131,6 +131,13 @@ export class TableReader {
     }
   }
 
+  /** Call this once after FOUND. If the reader kept the bytes, each table would hold a block outside of the cache. */
+  takeFoundBytes(): Uint8Array {
+    const bytes = this.#foundBytes;
+    this.#foundBytes = EMPTY;
+    return bytes;
+  }
+
   /**
    * Whether a version that comes after all entries of `block` may be in the next one, because that
    * starts in the middle of the row.
@@ -152,7 +159,7 @@ export class TableReader {
   #take(block: Block): FindResult {
     if (!this.#search.sameRow) return ABSENT;
     const entry = this.#search.entry;
-    this.foundRecord = block.bytes;
+    this.#foundBytes = block.bytes;
     this.foundStart = entry.keyAt + entry.unshared;
     this.foundLength = entry.valueLength;
     this.foundRevision = entry.revision;

@@ -59,7 +59,7 @@ async function find(table: TableReader, key: Uint8Array, revision: number): Prom
   }
   if (result === ABSENT) return 'absent';
   const end = table.foundStart + table.foundLength;
-  return `${table.foundRevision} ${hex(table.foundRecord.subarray(table.foundStart, end))}`;
+  return `${table.foundRevision} ${hex(table.takeFoundBytes().subarray(table.foundStart, end))}`;
 }
 
 function expectedFind(sorted: readonly Entry[], key: Uint8Array, revision: number): string {
@@ -131,9 +131,10 @@ test('a 16 MiB value stands in a block of its own', async () => {
   const table = readTable(bytes);
   assert.equal(table.find(list[1]!.key, 0, 5, userKeyHash(list[1]!.key), LATEST), FOUND);
   assert.equal(
-    Buffer.compare(table.foundRecord.subarray(table.foundStart, table.foundStart + table.foundLength), big),
+    Buffer.compare(table.takeFoundBytes().subarray(table.foundStart, table.foundStart + table.foundLength), big),
     0,
   );
+  assert.equal(table.takeFoundBytes().length, 0, 'the reader keeps the block');
   assert.equal(await find(table, list[2]!.key, LATEST), `5 ${hex(VALUE)}`);
 });
 
