@@ -8,9 +8,13 @@ import { varintBytes, writeVarint } from './varint.js';
 /** The protobuf tags of `RangeResponse.kvs`, and of the fields of a KeyValue. */
 const TAGS = { kvs: 0x12, key: 0x0a, createRevision: 0x10, modRevision: 0x18, version: 0x20, value: 0x2a, lease: 0x30 };
 const MIN_SLAB_BYTES = 2 << 10;
-const MAX_SLAB_BYTES = 256 << 10;
+/** Slabs grow quickly to this size, and a chunk ends after this size. */
+const CHUNK_BYTES = 256 << 10;
+/** Later slabs are this share of the list, because malloc returns only large allocations to the system. */
+const SLAB_SHARE = 1 / 8;
+const MAX_SLAB_BYTES = 4 << 20;
 /** A larger field that does not fit into the slab gets its own memory, so that little of a slab stays unused. */
-const MAX_SMALL_FIELD_BYTES = MAX_SLAB_BYTES / 8;
+const SMALL_FIELD_SHARE = 1 / 8;
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /** Encodes the `kvs` of a RangeResponse, in chunks of whole fields. */
@@ -34,8 +38,9 @@ export class KvsWriter {
     const length = messageBytes(found, value);
     const fieldBytes = integerBytes(length) + length;
     if (this.#end + fieldBytes > this.#slab.length) {
-      const isSmall = fieldBytes <= MAX_SMALL_FIELD_BYTES;
-      const slabBytes = Math.min(Math.max(MIN_SLAB_BYTES, fieldBytes, 2 * this.encodedBytes), MAX_SLAB_BYTES);
+      const maxSlabBytes = Math.min(Math.max(CHUNK_BYTES, Math.floor(SLAB_SHARE * this.encodedBytes)), MAX_SLAB_BYTES);
+      const isSmall = fieldBytes <= SMALL_FIELD_SHARE * maxSlabBytes;
+      const slabBytes = Math.min(Math.max(MIN_SLAB_BYTES, fieldBytes, 2 * this.encodedBytes), maxSlabBytes);
       const memory = this.#allocate(isSmall ? slabBytes : fieldBytes);
       if (memory === null) return false;
       this.#endChunk();
@@ -49,6 +54,7 @@ export class KvsWriter {
     }
     this.#end = writeField(this.#slab, this.#end, length, found, value);
     this.encodedBytes += fieldBytes;
+    if (this.#end - this.#start >= CHUNK_BYTES) this.#endChunk();
     return true;
   }
 

@@ -23,3 +23,14 @@ test('the chunks have whole fields and the bytes of the generated encoder, also 
   assert.equal(chunks.flatMap((chunk) => decodeEtcd('RangeResponse', chunk).kvs).length, kvs.length);
   assert.ok(writer.allocatedBytes < 1.2 * writer.encodedBytes);
 });
+
+test('a large list lies mostly in allocations that malloc returns to the system, and has small chunks', () => {
+  const writer = new KvsWriter(() => true);
+  const each = { ...kvs[0]!, value: Buffer.alloc(100_000) };
+  for (let i = 0; i < 500; i++) writer.write(each, true);
+  const chunks = writer.finish();
+  const scattered = chunks.filter(({ buffer }) => buffer.byteLength < 512 << 10);
+  assert.ok(Buffer.concat(scattered).length < writer.encodedBytes / 5);
+  assert.ok(chunks.every(({ length }) => length < 400_000));
+  assert.ok(writer.allocatedBytes < 1.2 * writer.encodedBytes);
+});
