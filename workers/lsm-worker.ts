@@ -5,7 +5,7 @@ import { createBackupJobs, type BackupJobs } from '../src/streams/backup/write/c
 import { createEngineJobs, engineJobSteps, type EngineJobs } from '../src/storage/engine/jobs/jobs.js';
 import { garbageCollector } from '../src/platform/process/garbage-collector.js';
 import { machineLimits } from '../src/platform/process/machine-limits.js';
-import { isNearLimit } from '../src/platform/process/pressure-collection.js';
+import { isAtLimit, isNearLimit } from '../src/platform/process/pressure-collection.js';
 import { gzipNow } from '../src/platform/backup/compressor.js';
 import { answerOf, type JobAnswer } from '../src/platform/threads/job-errors.js';
 import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
@@ -32,6 +32,8 @@ const { memoryBytes } = machineLimits();
 /** A worker that has written no table and no part of a backup for this long is idle. */
 const IDLE_MS = 1000;
 const MAX_UNCOLLECTED_JOBS = 16;
+const STEPS_PER_CHECK = 2;
+let stepCount = 0;
 let uncollectedJobs = 0;
 let idleTimer: NodeJS.Timeout | undefined;
 
@@ -68,7 +70,9 @@ async function answerOfSteps(steps: Generator<void, unknown>): Promise<JobAnswer
     if (!step.ok) return collected(step);
     const { done, value } = step.output as IteratorResult<void, unknown>;
     if (done === true) return collected({ ok: true, output: value });
-    collectGarbage({ type: 'minor' });
+    // A merge holds a block of each input for many steps, and only a full collection frees such blocks.
+    if (++stepCount % STEPS_PER_CHECK === 0 && isAtLimit(memoryBytes)) collectAll();
+    else collectGarbage({ type: 'minor' });
     await setImmediate();
   }
 }

@@ -10,6 +10,8 @@ import { garbageCollector, type CollectGarbage } from './garbage-collector.js';
 const MAX_LIMIT_BYTES = 1 << 30;
 /** The process is near its limit above this share. */
 const PRESSURE_SHARE = 3 / 4;
+/** With less memory left, a collection is worth slowing down a compaction. */
+const LAST_BYTES = 64 << 20;
 /** Between two collections, buffers may take this share of the memory that is left. */
 const HEADROOM_SHARE = 1 / 2;
 /** A smaller growth of the buffers is not worth the pause. */
@@ -22,6 +24,10 @@ export function isNearLimit(limitBytes: number, rss: number = memoryUsage().rss)
   return rss >= PRESSURE_SHARE * limitBytes;
 }
 
+export function isAtLimit(limitBytes: number): boolean {
+  return limitBytes - memoryUsage().rss < LAST_BYTES;
+}
+
 export class MemoryPressure {
   readonly #limitBytes: number;
   /** The smallest size of all buffers since the last collection. */
@@ -31,14 +37,16 @@ export class MemoryPressure {
     this.#limitBytes = limitBytes;
   }
 
-  /** The caller must collect after true. */
+  /** The caller must collect after true, and then call `collected`. */
   needsCollection({ rss, arrayBuffers }: Pick<NodeJS.MemoryUsage, 'rss' | 'arrayBuffers'>): boolean {
     this.#lowestBytes = Math.min(this.#lowestBytes, arrayBuffers);
     if (!isNearLimit(this.#limitBytes, rss)) return false;
     const allowedBytes = Math.max(MIN_GROWTH_SHARE * this.#limitBytes, HEADROOM_SHARE * (this.#limitBytes - rss));
-    if (arrayBuffers < this.#lowestBytes + allowedBytes) return false;
-    this.#lowestBytes = arrayBuffers;
-    return true;
+    return arrayBuffers >= this.#lowestBytes + allowedBytes;
+  }
+
+  collected(remainingBufferBytes: number): void {
+    this.#lowestBytes = remainingBufferBytes;
   }
 }
 
@@ -51,7 +59,13 @@ export function collectUnderPressure(limitBytes: number): () => void {
   const check = (checksLeft: number): void => {
     clearTimeout(timer);
     const usage = memoryUsage();
-    if (pressure.needsCollection(usage)) (collect ??= garbageCollector())();
+    if (pressure.needsCollection(usage)) {
+      collect ??= garbageCollector();
+      collect();
+      // Another thread frees the buffers, and may fall behind. The next collection waits for that thread.
+      collect({ type: 'minor' });
+      pressure.collected(memoryUsage().arrayBuffers);
+    }
     if (checksLeft === 0 || !isNearLimit(limitBytes, usage.rss)) return;
     timer = setTimeout(check, CHECK_INTERVAL_MS, checksLeft - 1).unref();
   };
