@@ -14,7 +14,7 @@ import type { TreeView } from './tree/version-set.js';
 
 /** Tables with smaller blocks on average are not counted. */
 const LARGE_BLOCK_BYTES = 32 << 10;
-/** A seek often reads the block before its target too. */
+/** A seek often reads the block before its target too, which takes memory until the next garbage collection. */
 const BLOCKS_PER_SEEK = 2;
 /** Smaller seeks never wait. */
 const MIN_SEEK_BYTES = 4 << 20;

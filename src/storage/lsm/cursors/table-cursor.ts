@@ -1,4 +1,5 @@
 import { assert } from '../../../base/assert.js';
+import { compareBytes, copyBytes } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { LoadBatch } from '../load-batch.js';
@@ -16,6 +17,13 @@ interface HeldBlock {
   readonly next: HeldBlock | null;
 }
 
+/** A seek that found no entry in the block of its target, and waits for the block with this index. */
+interface CrossingSeek {
+  readonly index: number;
+  readonly rowKey: Uint8Array;
+  readonly revision: Revision;
+}
+
 /** A position in one table. Must be closed, because it pins blocks. */
 export class TableCursor implements Cursor {
   readonly table: TableReader;
@@ -27,6 +35,7 @@ export class TableCursor implements Cursor {
   #wanted = -1;
   /** Keeps the blocks loaded for an unfinished call. Otherwise evictions could make the call retry forever. */
   #held: HeldBlock | null = null;
+  #crossing: CrossingSeek | null = null;
   /** How many times in a row the cursor has moved to an adjacent block. */
   #sequentialBlocks = 0;
 
@@ -70,23 +79,27 @@ export class TableCursor implements Cursor {
   seek(rowKey: Uint8Array, revision: Revision): boolean {
     const index = this.table.meta.index.find(rowKey, 0, rowKey.length, revision);
     if (index < 0) return this.seekToFirst();
+    if (this.#resumesCrossing(index + 1, rowKey, revision)) return this.#moveToFirstOf(index + 1);
     const block = this.#block(index);
     if (block === undefined) return false;
     const cursor = this.#cursorOn(index, block);
     cursor.seek(rowKey, 0, rowKey.length, revision);
     if (cursor.valid) return this.#take(index, cursor);
-    return index + 1 < this.table.blockCount ? this.#moveToFirstOf(index + 1) : this.#leave();
+    if (index + 1 === this.table.blockCount) return this.#leave();
+    return this.#moveToFirstOf(index + 1) || this.#suspendCrossing(cursor, rowKey, revision);
   }
 
   seekBefore(rowKey: Uint8Array, revision: Revision): boolean {
     const index = this.table.meta.index.find(rowKey, 0, rowKey.length, revision);
     if (index < 0) return this.#leave();
+    if (this.#resumesCrossing(index - 1, rowKey, revision)) return this.#moveToLastOf(index - 1);
     const block = this.#block(index);
     if (block === undefined) return false;
     const cursor = this.#cursorOn(index, block);
     cursor.seekBefore(rowKey, 0, rowKey.length, revision);
     if (cursor.valid) return this.#take(index, cursor);
-    return index > 0 ? this.#moveToLastOf(index - 1) : this.#leave();
+    if (index === 0) return this.#leave();
+    return this.#moveToLastOf(index - 1) || this.#suspendCrossing(cursor, rowKey, revision);
   }
 
   seekToFirst(): boolean {
@@ -148,6 +161,24 @@ export class TableCursor implements Cursor {
     this.#spare?.reset(undefined);
   }
 
+  /**
+   * Gives up the block that `searched` is on. A large value fills a block, so most seeks among such values cross into
+   * the adjacent block, and a scan would otherwise hold two values for each of its hundreds of cursors.
+   */
+  #suspendCrossing(searched: BlockCursor, rowKey: Uint8Array, revision: Revision): false {
+    const index = this.#wanted;
+    searched.reset(undefined);
+    this.#release();
+    this.#wanted = index;
+    this.#crossing = { index, rowKey: copyBytes(rowKey), revision };
+    return false;
+  }
+
+  #resumesCrossing(index: number, rowKey: Uint8Array, revision: Revision): boolean {
+    const crossing = this.#crossing;
+    return crossing?.index === index && crossing.revision === revision && compareBytes(crossing.rowKey, rowKey) === 0;
+  }
+
   #block(index: number): Block | undefined {
     if (index === this.#blockIndex && this.#current.block !== undefined) return this.#current.block;
     for (let held = this.#held; held !== null; held = held.next) if (held.index === index) return held.block;
@@ -206,6 +237,7 @@ export class TableCursor implements Cursor {
 
   #release(): void {
     this.#wanted = -1;
+    this.#crossing = null;
     for (let held = this.#held; held !== null; held = held.next) held.block.unpin();
     this.#held = null;
   }
