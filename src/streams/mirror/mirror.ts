@@ -152,7 +152,7 @@ export class Mirror {
     if (this.role.state.divergence !== null) return this.role.state.divergence;
     if (this.role.isSource) return 'this cluster has just been promoted from a standby to the source';
     if (this.link === null) return noSource().message;
-    throw new CairnError('not_ready', 'this cluster is switching between mirror and source; retry');
+    throw new CairnError('not_ready', 'this cluster is switching its role between mirror and source; retry');
   }
 
   #reconcile(): void {

@@ -123,7 +123,7 @@ transaction. Exit code 1 when some keys were rejected, for example by a schema.`
       checkSelection('patch', hasKey ? first : undefined, options);
       if (hasKey) return runPatch(terminal, first!, second, options);
       if (options.filter === undefined)
-        throw new UsageError("--filter is required; give '{}' to patch all JSON values");
+        throw new UsageError("--filter is required; pass --filter '{}' to patch all JSON values");
       const bytes = await patchBytes(terminal, first, options);
       const { writeByFilter } = await import('./filtered-write.js');
       const { patchArgument } = await import('../../input/filter-argument.js');

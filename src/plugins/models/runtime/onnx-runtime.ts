@@ -78,7 +78,7 @@ export class OnnxRuntime {
     // The first model compiles much of the WebAssembly. That time must not count against a user's model.
     const session = await runtime.load(FIRST_MODEL);
     if (!Array.isArray(session.inputMetadata)) {
-      throw new Error(`expected version 1.22 or later, found ${ort.env.versions.web ?? 'an earlier one'}`);
+      throw new Error(`expected onnxruntime-web 1.22 or later, found ${ort.env.versions.web ?? 'an earlier one'}`);
     }
     await runtime.run(session, [['x', { datatype: 'FP32', shape: [1], data: new Float32Array(1) }]], ['y']);
     await session.release();

@@ -54,7 +54,7 @@ async function checkMarker(sink: FileSink, owner: FolderOwner): Promise<void> {
   const marker = await sink.read(MARKER);
   if (marker === null) {
     const update = `cairn feed update ${owner.feed} --to ${sink.address}`;
-    const advice = `mount it on this node, or start over in that folder with \`${update}\``;
+    const advice = `mount the feed's folder on this node, or write to the present folder with \`${update}\``;
     throw new SinkError(`${sink.address}: the feed's marker file ${MARKER} is missing; ${advice}`);
   }
   const { feed, clusterId } = objectIn(marker) ?? {};

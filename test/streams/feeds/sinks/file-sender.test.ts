@@ -84,7 +84,7 @@ test('nothing is written to a folder that is not mounted, through a new link, or
   assert.match(await problem(sender), /is a link to/);
   rmSync(join(top, 'a/changes'));
   renameSync(spec.address, join(outside, 'a'));
-  assert.match(await problem(sender), /is missing; mount it on this node, .* update \S+ --to \//);
+  assert.match(await problem(sender), /is missing; mount the feed's folder on this node, .* update \S+ --to \//);
   assert.deepEqual(readdirSync(top), []);
   symlinkSync(join(outside, 'a'), spec.address);
   assert.match(await problem(sender), /a symbolic link leads out/);

@@ -12,7 +12,7 @@ export function defineLeaderZone(cluster: Command, terminal: Terminal): void {
   const command = cluster
     .command('leader-zone')
     .description('show or set the zone whose nodes lead all partitions')
-    .argument('[zone]', 'the name of an existing zone (cairn serve --zone)')
+    .argument('[zone]', 'the name of an existing zone, as set with cairn serve --zone')
     .option('--unset', 'clear the leader zone, so that partition leaders spread over all zones again')
     .addHelpText(
       'after',

@@ -185,7 +185,7 @@ export class ColumnType {
     if (this.#role === 'number') throw new UsageError(`${problem}. Correct the cell, or leave out --number`);
     if (this.#numbers * 2 < this.#cells - this.#missing) return asText;
     let remedy = '';
-    if (!/\p{N}/u.test(misfit.cell)) remedy = `. --number ${this.#name} stores such cells as null`;
+    if (!/\p{N}/u.test(misfit.cell)) remedy = `. --number ${this.#name} imports numbers, and stores such cells as null`;
     else if (isFormattedNumber(misfit.cell)) {
       remedy = `. --number ${this.#name} reads it as ${withoutFormatting(misfit.cell)}`;
     }
