@@ -178,6 +178,17 @@ const lockWaiters: Load = async (clients) => {
   return times(2000, lock);
 };
 
+/** Each connection of a pool sends one large value, and stays open. */
+const idleUploaders: Load = async (clients) => {
+  const frames = framesOf(1, () => ({ put: { key: bytes('pooled'), value: json(LARGE) } }));
+  const puts: Promise<unknown>[] = [];
+  while (puts.length < 500) {
+    puts.push(...clients.pipeline(frames));
+    await Promise.allSettled(puts.slice(-1));
+  }
+  return puts;
+};
+
 const multiGet = (index: number): RequestFields => ({ multiGet: { keys: largeKeys(index).map(bytes) } });
 const gets = (index: number): object[] => largeKeys(index).map((key) => ({ op: 'get', key }));
 const placedGets = (index: number): object[] => times(15, (i) => ({ op: 'get', key: placedKey(15 * index + i) }));
@@ -225,5 +236,6 @@ export const LOADS: Readonly<Record<string, Load>> = {
   'http-uploads': http(500, (i) => [`${KV}/upload/${i}`, LARGE_BODY, 'PUT']),
   'management-batch-uploads': http(40, () => [`${KV}/batch`, BATCH, 'POST', 'management']),
   'binary-uploads': binary(100, 5, (i) => ({ put: { key: bytes(`upload/${i}`), value: json(LARGE) } })),
+  'binary-idle-uploaders': idleUploaders,
   'etcd-uploads': etcd(500, PUT, etcdPut('upload', LARGE)),
 };

@@ -67,8 +67,20 @@ export class FrameSplitter {
     }
   }
 
-  /** Drops an incomplete frame. Call this when the stream ends, to return its memory to the budget. */
+  /** Drops all unread input. Call this when the stream ends, to return its memory to the budget. */
   drop(): void {
+    this.#releasePartial();
+    this.#chunk = NO_BYTES;
+    this.#at = 0;
+    this.#waiting.length = 0;
+  }
+
+  /** Clears `bytes`, so that an idle connection does not keep its last frame. `next` does this when it returns false. */
+  forgetFrame(): void {
+    this.bytes = NO_BYTES;
+  }
+
+  #releasePartial(): void {
     if (this.#partial !== null) this.#budget?.giveBack(this.#partial.length);
     this.#partial = null;
   }
@@ -81,6 +93,7 @@ export class FrameSplitter {
     do {
       if (this.#partial === null ? this.#nextInPlace() : this.#nextAcrossChunks()) return true;
     } while (this.#nextChunk());
+    this.forgetFrame();
     return false;
   }
 
@@ -118,7 +131,7 @@ export class FrameSplitter {
     this.#collect(Math.min(needed, this.#chunk.length - this.#at));
     if (this.#partialLength < FRAME_HEADER_BYTES + length) return false;
     this.#show(this.#partial!, FRAME_HEADER_BYTES, length);
-    this.drop();
+    this.#releasePartial();
     return true;
   }
 

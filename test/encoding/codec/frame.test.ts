@@ -122,3 +122,14 @@ test('a frame never takes more than eight times the bytes that have arrived, and
     assert.equal(sizes.length, buffers);
   }
 });
+
+test('a splitter keeps neither its last frame nor dropped input', () => {
+  const splitter = new FrameSplitter(1000);
+  const frame = framed([new Uint8Array(500)]);
+  assert.equal(split(splitter, [frame]).length, 1);
+  assert.equal(splitter.bytes.length, 0);
+  splitter.push(frame);
+  splitter.push(frame);
+  splitter.drop();
+  assert.equal(splitter.next(), false);
+});

@@ -170,6 +170,7 @@ export class ClientConnection implements Session {
     }
     this.#output.flush(true);
     this.#reading = false;
+    this.#splitter.forgetFrame();
     if (this.#splitter.inFrame) this.#share.memory.awaitClient(waits ? null : this.#evict);
     if (waits !== this.#paused && this.#state !== 'closed') {
       this.#paused = waits;
