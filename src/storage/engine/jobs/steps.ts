@@ -1,5 +1,5 @@
 /**
- * A job yields after adding this many uncompressed bytes to a table. LZ4 allocates as much memory as its input, even
+ * A job yields after reading this many uncompressed bytes. LZ4 allocates as much memory as its input, even
  * for a small output, and that memory is freed only when the job yields.
  */
 export const STEP_BYTES = 2 * 1024 * 1024;

@@ -30,7 +30,7 @@ export interface MergeOptions {
   readonly lastRow?: Uint8Array | null;
   /** Asked at each row boundary: true stops the merge there. */
   readonly shouldStop: () => boolean;
-  /** The merge yields whenever it has added this much, also within a row, whose versions may take gigabytes. */
+  /** The merge yields whenever it has read this much, also within a row, whose versions may take gigabytes. */
   readonly stepBytes: number;
 }
 
@@ -72,9 +72,10 @@ export function* mergeInto(
     }
     const repeated = sameRow && revision === lastRevision;
     lastRevision = revision;
-    if (repeated || !rules.keeps(revision, cursor.value, cursor.valueStart)) continue;
+    if (!repeated && rules.keeps(revision, cursor.value, cursor.valueStart)) {
     target ??= openTarget();
     target.add(key, keyStart, keyLength, revision, cursor.value, cursor.valueStart, cursor.valueLength);
+}
     bytesOfStep += keyLength + cursor.valueLength;
     if (bytesOfStep < stepBytes) continue;
     bytesOfStep = 0;

@@ -5,7 +5,8 @@ import { ANY_ROW_MAY_BE_OLDER } from '../../../../src/storage/lsm/compaction/old
 import type { Cursor } from '../../../../src/storage/lsm/cursor.js';
 import { makeRowKey, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
 
-test('a merge yields between the versions of one row, and still keeps them in one table', () => {
+/** Merges seven versions of one row. Returns how many are in the table at each yield, and at the end. */
+function addedVersions(floor: number): number[] {
   const key = makeRowKey(spaceOf(1, USER_DATA), Buffer.from('hot'));
   const row = {
     key,
@@ -27,14 +28,20 @@ test('a merge yields between the versions of one row, and still keeps them in on
   let added = 0;
   const target = { estimatedBytes: Infinity, add: () => void added++ };
   const steps = mergeInto(versions as unknown as Cursor, () => target, {
-    floor: 0,
+    floor,
     liveReplicas: new Set([1]),
     olderRows: ANY_ROW_MAY_BE_OLDER,
     targetBytes: 1,
     stepBytes: 2000,
     shouldStop: () => true,
   });
-  const addedAtYields = Array.from(steps, () => added);
-  assert.deepEqual(addedAtYields, [2, 4, 6]);
-  assert.equal(added, 7);
+  return [...Array.from(steps, () => added), added];
+}
+
+test('a merge yields between the versions of one row, and still keeps them in one table', () => {
+  assert.deepEqual(addedVersions(0), [2, 4, 6, 7]);
+});
+
+test('a merge also yields between versions that it drops', () => {
+  assert.deepEqual(addedVersions(8), [1, 1, 1, 1]);
 });
