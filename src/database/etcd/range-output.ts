@@ -83,13 +83,18 @@ export class RangeOutput implements SharedBytes {
   }
 
   #reserve(bytes: number): boolean {
-    const { heldBytes, heldCount } = this.selection;
-    this.#wantedBytes = heldBytes + heldCount * OBJECT_BYTES + this.#writer.allocatedBytes + bytes;
+    this.#wantedBytes = this.#unsortedBytes + this.#writer.allocatedBytes + bytes;
     return !this.#isTooLarge && this.#share.tryGrow(this.#wantedBytes);
   }
 
+  get #unsortedBytes(): number {
+    return this.selection.heldBytes + this.selection.heldCount * OBJECT_BYTES;
+  }
+
+  /** The unused parts of slabs do not count, so that every range within the stated limit fits. */
   get #isTooLarge(): boolean {
     const responseBytes = Math.max(this.#writer.encodedBytes, this.selection.heldBytes);
-    return responseBytes > MAX_RANGE_RESPONSE_BYTES || this.#wantedBytes > this.#maxMemoryBytes;
+    const memoryBytes = this.#unsortedBytes + this.#writer.encodedBytes;
+    return responseBytes > MAX_RANGE_RESPONSE_BYTES || memoryBytes > this.#maxMemoryBytes;
   }
 }
