@@ -33,8 +33,13 @@ export class PayloadSlabs {
       this.#slab = new Uint8Array(this.#slabBytes);
       this.#used = 0;
     }
-    if (this.bytes !== this.#slab) this.#use(this.#slab);
+    this.forgetLarge();
     return this.#used;
+  }
+
+  /** Drops the reference to the last payload, if that payload has its own memory. */
+  forgetLarge(): void {
+    if (this.bytes !== this.#slab) this.#use(this.#slab);
   }
 
   #use(bytes: Uint8Array): void {

@@ -5,7 +5,7 @@ import { Fifo } from '../../base/fifo.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
-import { NO_MEMBER, type Entry, type MemberId } from '../raft/entry.js';
+import { NO_DATA, NO_MEMBER, type Entry, type MemberId } from '../raft/entry.js';
 import type { Raft } from '../raft/raft.js';
 import type { RoleName } from '../raft/ready.js';
 import { MANY_KEYS, RowReader, type RowKey } from './rows.js';
@@ -127,7 +127,7 @@ export class Group {
    * What `findUnapplied` found: the record is `foundBytes[foundStart .. foundStart + foundLength)`.
    */
   foundRevision: Revision = 0;
-  foundBytes: Uint8Array = new Uint8Array(0);
+  foundBytes: Uint8Array = NO_DATA;
   foundStart = 0;
   foundLength = 0;
 
@@ -328,6 +328,9 @@ export class Group {
   #shift(): void {
     const pending = this.#pending.shift()!;
     this.#pendingRows -= pending.rowCount;
+    // Otherwise each group would keep the entries of its last look-up, which may have megabytes.
+    this.foundBytes = NO_DATA;
+    this.#rows.bytes = NO_DATA;
     if (this.#indexed > 0) this.#indexed--;
     if (pending.rows === null) return;
     for (const row of pending.rows) {

@@ -133,3 +133,11 @@ test('reads do not wait for a replica that has far to go, and do for one that is
   group.heardCommit++;
   assert.ok(!group.isCurrent && group.isPresent);
 });
+
+test('a group does not keep an applied entry that a look-up has found', () => {
+  const writer = new Writer();
+  writer.append(['a'], hashOf);
+  assert.equal(writer.find('a', hashOf), 1);
+  writer.apply(1);
+  assert.equal(writer.group.foundBytes.length, 0);
+});

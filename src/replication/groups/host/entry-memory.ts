@@ -15,10 +15,15 @@ export class EntryMemory {
   readonly #shared = new PayloadSlabs(SHARED_SLAB_BYTES);
   /** The index is the id of the group. */
   readonly #byGroup: (PayloadSlabs | undefined)[] = [];
+  #lastUsed = this.#shared;
 
+  /** Room that is reserved in the result is valid until the next call. */
   of(group: Group): PayloadSlabs {
     if (group.raft.configuration.members.length === 1) return this.#shared;
-    return (this.#byGroup[group.groupId] ??= new PayloadSlabs(GROUP_SLAB_BYTES));
+    // Otherwise each group would keep its last large entry.
+    this.#lastUsed.forgetLarge();
+    this.#lastUsed = this.#byGroup[group.groupId] ??= new PayloadSlabs(GROUP_SLAB_BYTES);
+    return this.#lastUsed;
   }
 
   /** Copies received entries. They are long-lived, and as views they would keep a whole network buffer in memory. */

@@ -55,7 +55,8 @@ export const LOGIN: HttpOperation = {
       right: 'anybody',
       operationId: 'logout',
       summary: 'Log out of a browser',
-      description: "Removes a browser's session cookie. The token in the cookie stays valid until it expires or is revoked.",
+      description:
+        "Removes a browser's session cookie. The token in the cookie stays valid until it expires or is revoked.",
       responses: { 200: described('the login cookie is removed', object({ loggedOut: { const: true } })) },
       isUnlimited: true,
       handle(target, request) {

@@ -73,9 +73,9 @@ export function* mergeInto(
     const repeated = sameRow && revision === lastRevision;
     lastRevision = revision;
     if (!repeated && rules.keeps(revision, cursor.value, cursor.valueStart)) {
-    target ??= openTarget();
-    target.add(key, keyStart, keyLength, revision, cursor.value, cursor.valueStart, cursor.valueLength);
-}
+      target ??= openTarget();
+      target.add(key, keyStart, keyLength, revision, cursor.value, cursor.valueStart, cursor.valueLength);
+    }
     bytesOfStep += keyLength + cursor.valueLength;
     if (bytesOfStep < stepBytes) continue;
     bytesOfStep = 0;

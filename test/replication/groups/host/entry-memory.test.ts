@@ -46,3 +46,11 @@ test('groups with one member share memory, as their entries live shortly', () =>
   assert.equal(memory.of(groupOf(3, 1)), memory.of(groupOf(4, 1)));
   assert.notEqual(memory.of(FIRST), memory.of(SECOND));
 });
+
+test('the memory of a group does not keep its last large entry', () => {
+  const memory = new EntryMemory();
+  const slabs = memory.of(FIRST);
+  memory.own(FIRST, entriesOf(new Uint8Array(1 << 20)));
+  memory.of(SECOND);
+  assert.ok(slabs.bytes.length <= 8192);
+});
