@@ -118,7 +118,7 @@ test('key status --wait goes on through restarts until all nodes have the key', 
     management,
   ]);
   assert.deepEqual([code, out], [0, `n1\t${NEW}\t${NEW}\t0\nn2\t${NEW}\t${NEW}\t0\n`]);
-  assert.match(err, /^waiting: 3fa94c21 is not the first key on n1, n2\..*\nwaiting: no node answered/);
+  assert.match(err, /^waiting: 3fa94c21 is not the first key on n1, n2, so .*\nwaiting: no node answered/);
 });
 
 test('key status says when only the backup needs a key', async (t) => {
