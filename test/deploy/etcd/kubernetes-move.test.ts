@@ -116,7 +116,13 @@ test('kube-apiserver goes on after an import, a restore and promotions, without 
     await changeObjects(server, 'undone', 'restored');
     await send(server, 'DELETE', '/api/v1/namespaces/default/events/leased');
     await until('the backup has that second', async () => (await restorableUntilMs()) > pastMs);
-    await first.cairn('restore', backup, '--all', '--to', new Date(pastMs).toISOString(), '--key-file', keyFile);
+    const restore = ['restore', backup, '--all', '--to', new Date(pastMs).toISOString(), '--key-file', keyFile];
+    // The apiserver renews its own lease every ten seconds. A restore skips a key that changes meanwhile.
+    await until('a restore skips no key', async () => {
+      const { code, err } = await first.run(restore);
+      if (code !== 0) assert.match(err, /skipped, because other clients changed them/);
+      return code === 0;
+    });
     await assertObjects(server, past);
   });
 
