@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
+import type { CairnError } from '../../base/errors.js';
 import { jsonProblem } from '../../encoding/codec/json-scan.js';
 import { uncheckedUtf8Chunks, utf8Bytes } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
@@ -159,9 +160,10 @@ function checkJson(text: Buffer, name: string, hint = ''): void {
 }
 
 /** Formats a result of `jsonProblem` with its line and column. Throws a problem that has no offset. */
-export function syntaxErrorText(problem: Error, name: string, textBefore: (offset: number) => string): string {
-  const [, offset, reason] = /^offset (\d+): (.*)$/s.exec(problem.message) ?? [];
-  if (offset === undefined) throw problem;
-  const lines = textBefore(Number(offset)).split(/\r\n?|\n/);
+export function syntaxErrorText(problem: CairnError, name: string, textBefore: (offset: number) => string): string {
+  const offset = problem.extra?.['offset'];
+  if (typeof offset !== 'number') throw problem;
+  const reason = problem.message.replace(`offset ${offset}: `, '');
+  const lines = textBefore(offset).split(/\r\n?|\n/);
   return `${name}:${lines.length}:${lines.at(-1)!.length + 1}: ${reason}`;
 }
