@@ -53,7 +53,7 @@ async function run(bench: Bench): Promise<Figure[]> {
     for (const limit of LIMITS) {
       const contestants = sizes.map((size) => contestant(size, limit));
       const costs = await interleave(bench.rounds, Math.min(bench.seconds, MAX_ROUND_SECONDS), contestants, bench.say);
-      const series = (i: number): Series => ({ name: contestants[i]!.name, unit: 'us', rounds: costs[i]! });
+      const series = (i: number): Series => ({ name: contestants[i]!.name, unit: 'µs', rounds: costs[i]! });
       const title = `CPU time of a write and a first page of ${limit}, on ${contestants[0]!.name}`;
       figures.push(ratioFigure(`etcd-first-page-${limit}`, title, BAR, series(0), series(1)));
     }
