@@ -238,14 +238,16 @@ export class Replicator {
     const { log } = this.#core;
     if (!(index <= log.lastIndex))
       throw new AssertionFailure(`member ${progress.id} acknowledges ${index}; the log ends at ${log.lastIndex}`);
+    const hasNextEntry = index >= progress.next;
     const moved = progress.matched(index);
     if (moved) progress.refusedSnapshots = 0;
     const { partner } = progress;
     if (moved && partner !== null && index > partner.match)
       this.#core.environment.pacing?.cameFirst(progress.rank, partner.rank);
     if (progress.state === 'probe' && index >= progress.next - 1) progress.becomeReplicate();
-    // Only a new acknowledgement shows that the snapshot has arrived.
-    else if (moved && progress.state === 'snapshot' && index >= log.baseIndex) {
+    // The member needs the snapshot until it has the entry that the leader could not send. That entry may be above
+    // `baseIndex`, because the host may have released it.
+    else if (hasNextEntry && progress.state === 'snapshot' && index >= log.baseIndex) {
       progress.becomeProbe(index + 1);
       progress.isCatchingUp = true;
     }

@@ -260,6 +260,27 @@ test('a deposed leader asks for no snapshots, which would be sent under the next
   assert.deepEqual(leader.raft.ready().snapshotsTo, []);
 });
 
+test('a new leader expects its snapshot until the member has the first entry that the leader could not read', () => {
+  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const first = elect(hosts);
+  for (let i = 0; i < 5; i++) first.propose(new Uint8Array(1));
+  settle(hosts.slice(0, 2));
+  first.raft.transferLeadership(2);
+  settle(hosts.slice(0, 2));
+  const { raft } = hosts[1]!;
+  raft.releasePayloadsTo(6);
+  const envelope = { group: GROUP, from: 3, to: 2, term: raft.term, clock: 0 };
+  raft.step({ type: 'append_reject', ...envelope, rejectedIndex: 6, hintIndex: 1, hintTerm: 1, lost: false });
+  raft.entriesLoaded(3, raft.ready().loads[0]!.from, null);
+  assert.deepEqual(raft.ready().snapshotsTo, [3]);
+  raft.snapshotBegun(3, 7);
+  // The first acknowledgement of the term only confirms what the member had before.
+  raft.step({ type: 'append_reply', ...envelope, index: 1 });
+  assert.ok(raft.expectsSnapshot(3, 7));
+  raft.step({ type: 'append_reply', ...envelope, index: 7 });
+  assert.ok(!raft.expectsSnapshot(3, 7));
+});
+
 const TIMEOUT = DEFAULT_RAFT_OPTIONS.electionTicks;
 
 /**
