@@ -11,6 +11,7 @@ import type { KeyFault } from './encryption/encrypting.js';
 import { EtcdWorkload } from './etcd/etcd-workload.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
+import { REPAIR_MS } from './faults/damage-tables.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
 import { drawSlowReaders, perhapsWithShortLogs } from './faults/slow-reader.js';
 import { AttachedFeatures } from './features/attached-features.js';
@@ -382,7 +383,8 @@ async function live(
     injector.run(plan.armedFailpoints),
     attached.inflict(plan.keyFaults),
   ];
-  await scheduler.run(Promise.all(faulty), STUCK_MS);
+  // A repair that never ends must fail by its own rule, whose message names the table.
+  await scheduler.run(Promise.all(faulty), STUCK_MS + REPAIR_MS);
   isUndone = true;
   await scheduler.runFor(Math.max(0, untilMs - scheduler.nowMs));
   cluster.healAll();

@@ -10,7 +10,7 @@ import { joinAnew, restart, type Inflict } from './inflict.js';
  */
 const MIN_DAMAGED_MS = 1_000;
 /** Includes the time until all other faults have ended, and the longest pause between two attempts of a repair. */
-const REPAIR_MS = 60_000;
+export const REPAIR_MS = 60_000;
 const VERIFY_EVERY_MS = 300;
 
 /**

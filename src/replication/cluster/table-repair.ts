@@ -23,7 +23,11 @@ const LAST_PAUSE_MS = 30_000;
 export type TableRepairOptions = Pick<
   ClusterContext,
   'nodeId' | 'host' | 'engine' | 'features' | 'ask' | 'serve' | 'clock' | 'random' | 'logger'
-> & { readonly onFatal: (error: Error) => void };
+> & {
+  /** The size of the pages that this node sends. A page must fit into one response. */
+  readonly pageBytes?: number | undefined;
+  readonly onFatal: (error: Error) => void;
+};
 
 export class TableRepair {
   /** True if no node could send the latest page, and one of the nodes runs a release that cannot send pages. */
@@ -169,12 +173,12 @@ export class TableRepair {
   }
 
   async #serve(request: RepairRequest): Promise<RepairPage> {
-    const { host, engine, clock } = this.#options;
+    const { host, engine, clock, pageBytes } = this.#options;
     const group = host.allGroups[request.groupId];
     const replicaId = group?.replicaId ?? 0;
     const isUsable = (): boolean => group!.isPresent && group!.replicaId === replicaId && !group!.isInstalling;
     if (group === undefined || !isUsable() || group.appliedIndex < request.minIndex) throw lacksReplica();
-    const page = await readVersionPage(engine, clock, replicaId, request).catch((error: unknown) => {
+    const page = await readVersionPage(engine, clock, replicaId, request, pageBytes).catch((error: unknown) => {
       throw error instanceof DiskError ? new CairnError('unavailable', error.message, { cause: error }) : error;
     });
     if (!isUsable()) throw lacksReplica();

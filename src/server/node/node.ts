@@ -200,6 +200,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     ...context,
     damage: local.engine.damage,
     passMs: options.tuning?.scrubPassMs,
+    pageBytes: options.tuning?.parts?.pageBytes,
     onFatal: options.onFatal,
   });
   const localService = new NodeService({

@@ -75,10 +75,11 @@ export async function readVersionPage(
   clock: Clock,
   replicaId: number,
   { after, endKey, maxRevision, floor: minFloor }: VersionRange,
+  pageBytes: number = PAGE_BYTES,
 ): Promise<VersionPage> {
   const floor = Math.max(minFloor, store.keptFrom);
   const upper = rowOfReplica(replicaId, endKey);
-  const writer = new ChunkWriter(PAGE_BYTES);
+  const writer = new ChunkWriter(pageBytes);
   const slice = new Slice(clock);
   const deadlineMs = slice.startedMs + MAX_PAGE_MS;
   let row = rowOfReplica(replicaId, after.key);

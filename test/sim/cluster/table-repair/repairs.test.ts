@@ -31,6 +31,21 @@ test('a damaged follower applies writes during its repair, and fetches no snapsh
   await world.finish();
 });
 
+test('a hole that is larger than the send queue of a node is repaired in several pages', async () => {
+  const world = new DamagedWorld({ groups: 1, limits: { ...LIMITS, entriesPerMessage: 1, sendQueueBytes: 0 } });
+  await world.start();
+  const { maxQueuedBytes } = world.cluster.network.peerLimits;
+  const [leader, follower] = world.byRole(0);
+  world.keys = world.keysOf(0, Math.ceil(maxQueuedBytes! / textOf('').length));
+  for (const key of world.keys) assert.equal(await world.run(world.put(leader, key, textOf(key))), 'ok');
+  await world.scheduler.runFor(100);
+  await world.run(follower.running!.node.engine.flush());
+  world.damageAll(follower);
+  await world.findDamage(follower);
+  await world.untilRepaired(follower);
+  await world.finish();
+});
+
 for (const point of ['engine-manifest-written', 'engine-tables-compacted'] as const) {
   test(`a repair begins again after a power failure at ${point}`, async () => {
     const world = await new DamagedWorld().fill();
