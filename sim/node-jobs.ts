@@ -5,6 +5,8 @@ import { schemaJobs } from '../src/encoding/json/schema/jobs.js';
 import type { Random } from '../src/ports/random.js';
 import { queryPiece } from '../src/database/queries/piece-job.js';
 import { reduceScan } from '../src/database/reads/pool/scan-job.js';
+import { splitJobSteps } from '../src/database/splits/split-job.js';
+import { runSteps } from '../src/storage/engine/jobs/steps.js';
 import type { NodeJobs } from '../src/server/node/node-jobs.js';
 
 /** All jobs as functions over a disk. The simulator calls them inline. */
@@ -19,6 +21,7 @@ export function createNodeJobs(
     ...createEngineJobs(disk, random),
     ...schemaJobs,
     ...createBackupJobs(disk, gzip),
+    splitSlice: (input) => runSteps(splitJobSteps(disk, random, input)),
     reduceScan: (input) => reduceScan(disk, input),
     queryPiece: (input) => queryPiece(disk, input),
   };

@@ -223,6 +223,7 @@ export async function startNode(
       },
       onLogWrite: (durationMs, bytes, records) => metrics.logWrite(durationMs, bytes, records),
       onRemoved,
+      onReopen: () => onFatal(new CairnError('shutting_down', 'the partitions were split: start the node again')),
       backups: { openTarget, compressor: new GzipCompressor() },
       feeds: { sinks: new NodeSinks({ allow: config.feedAllow, dataDir: config.dataDir, clock }) },
     });

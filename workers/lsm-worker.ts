@@ -13,6 +13,7 @@ import { schemaJobs, type SchemaJobs } from '../src/encoding/json/schema/jobs.js
 import { NodeRandom } from '../src/platform/node-random.js';
 import type { PoolWorkerData } from '../src/platform/threads/piscina-executor.js';
 import { queryPiece as collect, type QueryPieceInput } from '../src/database/queries/piece-job.js';
+import { splitJobSteps, type SplitJobInput } from '../src/database/splits/split-job.js';
 import { reduceScan as reduce, type ReduceScanInput } from '../src/database/reads/pool/scan-job.js';
 
 /** The module of the pool's workers. It exports one function for each job of NodeJobs. */
@@ -89,6 +90,10 @@ export function compactionSlice({ input }: Task<'compactionSlice'>): Promise<Job
 
 export function buildSnapshotTable({ input }: Task<'buildSnapshotTable'>): Promise<JobAnswer> {
   return answerOfSteps(engineJobSteps.buildSnapshotTable(disk, random, input));
+}
+
+export function splitSlice({ input }: { readonly input: SplitJobInput }): Promise<JobAnswer> {
+  return answerOfSteps(splitJobSteps(disk, random, input));
 }
 
 export function verifyTable({ input }: Task<'verifyTable'>): Promise<JobAnswer> {

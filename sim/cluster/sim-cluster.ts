@@ -179,6 +179,8 @@ export class SimCluster {
   exportsWithWorkers = false;
   readonly #reached: Reached;
   readonly #watch: RaftWatch;
+  /** By partition count. The groups after a split have new histories. */
+  readonly #laterWatches = new Map<number, RaftWatch>();
   #lastReplaced: string | null = null;
   /** Send queues sometimes drop messages, although the links work. */
   hasFullQueues = false;
@@ -404,11 +406,12 @@ export class SimCluster {
       onRemoved: () => {
         if (host.machine === machine) this.#removed(host);
       },
+      onReopen: () => this.#reopen(host, machine),
       tuning: {
         onRecovered: (groups, log) => {
           // Otherwise leaders would read old entries from the log's segments, and would not send snapshots.
           if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) log.readEntries = () => Promise.resolve(null);
-          this.#watch.started(groups, log, !host.hasBegun);
+          this.#watchOf(groups.groups.length).started(groups, log, !host.hasBegun);
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
         ...(this.#zones === undefined && { tickMs: 10 }),
@@ -632,6 +635,25 @@ export class SimCluster {
     this.#reached.count('ended by a log write that did not return');
     this.kill(host, 'exit');
     this.#startSoon(host);
+  }
+
+  #watchOf(partitions: number): RaftWatch {
+    if (partitions === this.#swarm.groups) return this.#watch;
+    const fail = (error: unknown): void => this.#scheduler.fail(error);
+    const watch = this.#laterWatches.get(partitions) ?? new RaftWatch(this.#reached, null, fail, () => {});
+    if (!this.#laterWatches.has(partitions)) watch.rewound();
+    this.#laterWatches.set(partitions, watch);
+    return watch;
+  }
+
+  /** The node has switched to more partitions. */
+  #reopen(host: Host, machine: SimMachine): void {
+    this.#scheduler.schedule(0, () => {
+      if (host.machine !== machine) return;
+      this.#reached.count('nodes reopened after a split');
+      this.kill(host, 'exit');
+      void this.start(host);
+    });
   }
 
   #startSoon(host: Host): void {

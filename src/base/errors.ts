@@ -59,6 +59,8 @@ export type ErrorCode =
    * commas).
    */
   | 'upgrade_refused'
+  /** The partitions can't be split in this way now. */
+  | 'split_refused'
   | 'node_not_found'
   /** The key or range lies outside the prefixes of an edge. */
   | 'not_mirrored'

@@ -63,6 +63,17 @@ export const FAILPOINTS = {
   'txn-committed': 'a transaction was committed, and nobody was told',
   'txn-lock-ended': 'the end of a lock is in the log of its partition, and not committed',
   'txn-lock-met': 'a reader has met a lock and asks what became of it',
+  'split-tables-copied': 'the tables of the children are in the manifest, and the children lack the latest writes',
+  'split-sealing': 'the cluster map says that an attempt to switch has begun',
+  'split-partition-sealed': 'the seal of a partition is committed',
+  'split-all-sealed': 'all partitions are sealed, and no node is prepared',
+  'split-flushed': "a node has flushed the children's last rows, and has not recorded them",
+  'split-prepared': 'a node has recorded its children, and has not responded',
+  'split-all-prepared': 'all nodes are prepared, and the split is not committed',
+  'split-committed': 'the cluster map says that the split has committed',
+  'split-aborted': 'the cluster map says that an attempt to switch was aborted',
+  'split-switching': 'identity.json has the new partition count, and the manifest has the old groups',
+  'split-groups-replaced': 'the manifest has the new groups, and identity.json still has the record of the split',
   'peers-connected': 'a connection to another node is up',
 } as const satisfies Readonly<Record<string, string>>;
 

@@ -199,6 +199,11 @@ export const MUTATIONS = {
   'latency-round-asks-far-voter': 'over slow links a ReadIndex round asks only the voter that replied first',
   'latency-pair-read-stays-far': 'after one failure of the nearest follower, reads ask a far one for ever',
   'latency-resolve-waits': 'over slow links a resolve waits for an entry to share',
+  'split-seal-not-read': 'a new leader does not look for the seal of its partition',
+  'split-seal-beside-intent': 'a partition is sealed although it has an unresolved intent',
+  'split-commit-unprepared': 'a split commits before all nodes have prepared it',
+  'split-batch-repeated': "a retried batch runs again in a child, because the parent's record has more results",
+  'split-reservation-by-count': 'after a split, a reservation is looked for by the new count alone',
   'table-index-plain': 'the index and the properties of an encrypted table stay plain',
   'cipher-nonce-repeats': 'the nonce of an encrypted block follows from its length',
 } as const satisfies Readonly<Record<string, string>>;

@@ -3,9 +3,16 @@ import { xxHash32 } from './hash.js';
 
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
-const HASH_SPACE = 0x1_0000_0000;
+export const HASH_SPACE = 0x1_0000_0000;
 /** The limits of a partition are chosen for a cluster with this many partitions. */
 const REFERENCE_PARTITIONS = 64;
+
+/** How many partitions a cluster has. */
+export interface PartitionLayout {
+  readonly partitionCount: number;
+  /** The count with which the cluster began. Default: `partitionCount`. */
+  readonly foundingPartitions?: number | undefined;
+}
 
 /**
  * The factor for a limit that each partition enforces by itself. With it, few partitions together accept as much as 64

@@ -174,6 +174,13 @@ const VERSIONS = {
     /** Every leader marks the etcd keys that a restore writes, so replicas can keep the counts of ranges current. */
     'etcd-counts',
   ],
+  16: [
+    /**
+     * `split` and `autoSplit` in the cluster map, seal rows, the RPCs SPLIT and SPLIT_STEP, and a partition count in
+     * identity.json that differs from the founding count. An earlier release would write to a sealed partition.
+     */
+    'splits',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

@@ -25,6 +25,7 @@ const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
     'plugins/runtime',
     'client',
     'streams/backup',
+    'database/splits',
     'database/queries',
     'database/reads',
     'storage/engine',

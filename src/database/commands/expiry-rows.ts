@@ -18,6 +18,7 @@ import type { Key } from './key.js';
 // in memory, as it reads nothing from disk.
 
 export const EXPIRY_KEY_BYTES = 28;
+export const EXPIRY_PARTITION_AT = 16;
 
 export function writeExpiryKey(
   target: Uint8Array,
@@ -27,7 +28,7 @@ export function writeExpiryKey(
 ): void {
   writeOrdered(target, 0, expiresAt);
   writeOrdered(target, 8, written);
-  writeSpace(target, 16, partition);
+  writeSpace(target, EXPIRY_PARTITION_AT, partition);
   writeSpace(target, 20, hash);
   writeSpace(target, 24, crc32c(bytes));
 }
@@ -49,7 +50,7 @@ export function readExpiryKey(bytes: Uint8Array, start: number): ExpiryKey {
   return {
     expiry: readOrdered(bytes, start),
     written: readOrdered(bytes, start + 8),
-    partition: readSpace(bytes, start + 16),
+    partition: readSpace(bytes, start + EXPIRY_PARTITION_AT),
   };
 }
 

@@ -18,6 +18,7 @@ import { INDEXES, readSpace, writeSpace } from '../../storage/lsm/row-key.js';
 
 const PHASES = ['building', 'ready', 'removing'] as const;
 const KEY_BYTES = 12;
+export const PROGRESS_PARTITION_AT = 8;
 const REVISION_BYTES = 8;
 
 export interface IndexProgress {
@@ -45,7 +46,7 @@ export function wholeFrom({ phase, last }: IndexProgress, rowRevision: Revision)
 export function progressKey(id: number, partition: number): Key {
   const bytes = new Uint8Array(KEY_BYTES);
   writeSpace(bytes, 4, id);
-  writeSpace(bytes, 8, partition);
+  writeSpace(bytes, PROGRESS_PARTITION_AT, partition);
   return systemKey(bytes);
 }
 

@@ -78,6 +78,11 @@ export abstract class Step {
 
 export type Work = Command | Step;
 
+/** False for steps that only finish earlier work, such as the resolve of an intent, and for those of the system. */
+export function changesUserKeysAnew(work: Work): boolean {
+  return work.kind !== 'step' || work.txn !== null || work.changesUserKeys;
+}
+
 /** What commands and steps have in common. */
 interface WorkSpec extends Pick<CommandSpec<Command>, 'isLong'> {
   keys(work: Work): readonly Key[];

@@ -18,7 +18,7 @@ import type { Features } from '../../base/versions.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command, Done, Outcome } from '../commands/command.js';
 import { MAX_READ_BYTES, readsTooMuch } from '../commands/effort.js';
-import type { NeedsFetch } from '../commands/state.js';
+import type { NeedsFetch, State } from '../commands/state.js';
 import { exceedsEntry, MAX_INDEX_ROWS, tooLarge, type WriteLimits } from '../commands/write-limits.js';
 import { isCorruption } from '../../storage/engine/damage/read-errors.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -40,7 +40,7 @@ import { Fetched, neededRecord } from './fetched.js';
 import { Idempotency } from './idempotency/idempotency.js';
 import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { PatchAdmission } from './patch-admission.js';
-import { workSpecOf, type Work } from './step.js';
+import { changesUserKeysAnew, workSpecOf, type Work } from './step.js';
 import type { ValueValidator } from './value-validator.js';
 
 /**
@@ -56,6 +56,12 @@ export const MAX_RANGE_WRITES = 4;
  */
 const MAX_FETCHED_MULTIPLE = 3;
 
+/** Keeps a partition from changing, as a split needs it. */
+export interface WriteGuard {
+  /** Returns why the work may not take place now, or null. */
+  refusal(group: Group, work: Work, state: State): CairnError | NeedsFetch | null;
+}
+
 export interface WriterOptions extends WriteLimits {
   readonly host: GroupHost;
   readonly engine: Engine;
@@ -64,6 +70,8 @@ export interface WriterOptions extends WriteLimits {
   readonly locks: LockTable;
   readonly memory: Pick<MemoryBudget, 'maxBytes'>;
   readonly validator: ValueValidator;
+  readonly seals: WriteGuard;
+  readonly foundingPartitions: number;
 }
 
 /** Why work was not taken. 'locked': a transaction has one of its keys. Nothing has happened. */
@@ -85,6 +93,7 @@ export class Writer {
   readonly #checkLatches: CheckLatches;
   readonly #locks: LockTable;
   readonly #validator: ValueValidator;
+  readonly #seals: WriteGuard;
   readonly #maxFetchedBytes: number;
 
   constructor({
@@ -95,10 +104,12 @@ export class Writer {
     locks,
     memory,
     validator,
+    seals,
+    foundingPartitions,
     maxValueBytes,
     maxEntryBytes,
   }: WriterOptions) {
-    this.idempotency = new Idempotency(host.groups.length, features);
+    this.idempotency = new Idempotency({ partitionCount: host.groups.length, foundingPartitions }, features);
     this.limits = { maxValueBytes, maxEntryBytes };
     this.#host = host;
     this.#engine = engine;
@@ -109,6 +120,7 @@ export class Writer {
     this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs);
     this.#locks = locks;
     this.#validator = validator;
+    this.#seals = seals;
     this.#maxFetchedBytes = MAX_FETCHED_MULTIPLE * Math.max(memory.maxBytes, MAX_READ_BYTES);
     locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
   }
@@ -180,8 +192,8 @@ export class Writer {
     const revision = this.#revisionFor(group, work, fetched);
     if (typeof revision !== 'number') return revision;
     const state = this.#state.open(group, revision, fetched, checkStepsOf(work));
-    const unknown = this.#validator.refusal(group, state);
-    if (unknown !== null) return unknown;
+    const rejection = this.#seals.refusal(group, work, state) ?? this.#validator.refusal(group, state);
+    if (rejection !== null) return rejection;
     const isTwoPhase = state.etcd !== null && work.kind === 'step' && work.txn !== null;
     const forbidden = isTwoPhase ? state.etcd!.twoPhaseProblem(work.keys) : null;
     if (forbidden !== null) return forbidden;
@@ -197,9 +209,9 @@ export class Writer {
     if (onlyEntry && (isOverfull || exceedsEntry(outcome))) return 'needs-fetch';
     // The rows that adopt new schemas have overfilled the entry. The batch is split only if that is recorded.
     if (isOverfull && work.kind === 'batch' && work.retry !== undefined) {
-      const rejection = tooLarge(rows.length, this.limits.maxEntryBytes);
+      const overfull = tooLarge(rows.length, this.limits.maxEntryBytes);
       const evaluation = { group, state, limits: this.limits, revision, rows };
-      outcome = this.idempotency.reject(work, work.retry, rejection, evaluation);
+      outcome = this.idempotency.reject(work, work.retry, overfull, evaluation);
       if (outcome === 'needs-fetch') return outcome;
       adopts = this.#validator.adopt(group, rows, false);
     }
@@ -231,8 +243,7 @@ export class Writer {
 
   /** Returns the revision of the entry, if the work may be evaluated now. */
   #revisionFor(group: Group, work: Work, fetched: Fetched | null): Revision | NotTaken {
-    if (this.readOnly !== null && (work.kind !== 'step' || work.txn !== null || work.changesUserKeys))
-      return this.readOnly;
+    if (this.readOnly !== null && changesUserKeysAnew(work)) return this.readOnly;
     const locks = this.#locks;
     const unread = locks.refusal(group);
     if (unread !== null) return unread;

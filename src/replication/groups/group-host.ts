@@ -413,6 +413,12 @@ export class GroupHost {
 
   // --- Leadership.
 
+  /** Begins an election without waiting for the election timeout, unless the group has a leader. */
+  campaign(group: Group): void {
+    group.raft.campaign();
+    this.#loop.turns.schedule(group);
+  }
+
   /** The node that leads the group, as far as this one knows. */
   leaderOf(group: Group): string | null {
     return this.#loop.nodes.leaderOf(group);

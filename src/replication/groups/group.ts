@@ -102,6 +102,8 @@ export class Group {
   isBeingRepaired = false;
   /** True while a repair waits for this replica to apply more entries. */
   delaysRepair = false;
+  /** The log retains the entries above this index for a local reader, unless disk space is short. */
+  keepsLogAbove = Infinity;
   /** Whether the host will call `ready()` at the end of the turn. */
   isScheduled = false;
   /** The rows that waiting writes have read from disk. */

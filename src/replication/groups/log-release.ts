@@ -128,7 +128,7 @@ export class LogRelease {
     // Use the manifest, not the state captured by the flush, which misses replicas that were created since.
     const indexes = this.#engine.flushedIndexes();
     const keepsForOthers = this.#keepsForOthers && !bugPlanted('log-released-under-snapshot');
-    for (const { replicaId, raft, isPresent } of this.#groups) {
+    for (const { replicaId, raft, isPresent, keepsLogAbove } of this.#groups) {
       // The core of a replica that has left is empty. But until the manifest says that it left, the
       // next start still needs its log.
       if (!isPresent) continue;
@@ -137,7 +137,7 @@ export class LogRelease {
       // leader.
       const isAllFlushed = flushed !== undefined && flushed >= raft.lastIndex;
       if (isAllFlushed && !bugPlanted('cluster-tail-kept')) indexes.set(replicaId, Infinity);
-      const { neededAbove } = raft;
+      const neededAbove = Math.min(raft.neededAbove, keepsLogAbove);
       if (keepsForOthers && neededAbove < (indexes.get(replicaId) ?? Infinity)) indexes.set(replicaId, neededAbove);
     }
     return (_group, replicaId) => indexes.get(replicaId) ?? Infinity;

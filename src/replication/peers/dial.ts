@@ -87,6 +87,7 @@ export class Dial implements SocketOwner {
         else this.#warn(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
         this.#finish({ failure: refusal.text ?? 'refused' });
         if (refusal.code === 'removed') this.#host.listeners.onRemoved?.();
+        if (refusal.code === 'split') this.#host.listeners.onSplit?.();
         return;
       }
       outcome = checkHello(hello, self, this.#socket!.certifiedNodes, this.#nodeId);

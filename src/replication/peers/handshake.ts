@@ -27,6 +27,8 @@ export interface PeerSelf {
   /** The cluster version that it knows. */
   readonly clusterVersion: number;
   readonly lineage?: Lineage | undefined;
+  /** Its number of partitions. Absent if it has joined no cluster yet, or runs a release without splits. */
+  readonly partitions?: number | undefined;
 }
 
 /**
@@ -74,6 +76,7 @@ export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose):
     port: self.address.port,
     zone: self.zone || null,
     hasKeys: self.hasKeys || null,
+    partitions: self.partitions ?? null,
     clusterVersion: self.clusterVersion === LOWEST_VERSION ? null : self.clusterVersion,
     ...(lineage && { runs: [...lineage.runs], acceptedRuns: [...lineage.accepted] }),
   };
@@ -177,6 +180,7 @@ export function checkHello(
     address,
     ...(zone ? { zone } : {}),
     ...(hello.hasKeys ? { hasKeys: true } : {}),
+    ...(hello.partitions ? { partitions: hello.partitions } : {}),
     ...(lineage && { lineage }),
     highestVersion: versionMinor ?? 0,
     clusterVersion: Math.max(LOWEST_VERSION, hello.clusterVersion ?? 0),

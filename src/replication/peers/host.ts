@@ -22,6 +22,8 @@ export interface Flushable {
 export interface LinkListeners {
   /** A node refused this one because it was removed from the cluster. */
   readonly onRemoved?: () => void;
+  /** A node refused this one because the cluster has more partitions by now. */
+  readonly onSplit?: () => void;
   /**
    * All messages of one received chunk. The data of entries are views of the chunk. Nobody writes
    * to it, so they may be kept.

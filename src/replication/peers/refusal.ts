@@ -22,6 +22,10 @@ export type RefusalCode =
   | 'incarnation'
   /** The peer's data directory is a copy of a member's directory. */
   | 'copy'
+  /** The refusing node has finished a split that the other node has not. */
+  | 'split'
+  /** The refusing node has not finished a split that the other node has. */
+  | 'before_split'
   | 'purpose'
   | 'corruption'
   | 'too_large'

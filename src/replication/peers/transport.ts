@@ -37,7 +37,7 @@ const NOWHERE: PeerAddress = { host: '', port: 0 };
 
 export interface PeerTransportOptions extends Pick<
   PeerSelf,
-  'nodeId' | 'clusterId' | 'incarnation' | 'zone' | 'hasKeys'
+  'nodeId' | 'clusterId' | 'incarnation' | 'zone' | 'hasKeys' | 'partitions'
 > {
   readonly network: Network;
   readonly clock: Clock;
@@ -138,6 +138,7 @@ export class PeerTransport implements IncomingHost {
       incarnation,
       zone: options.zone ?? '',
       hasKeys: options.hasKeys ?? false,
+      partitions: options.partitions,
       get mapEpoch() {
         return mapEpoch?.() ?? 0;
       },

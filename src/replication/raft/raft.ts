@@ -108,6 +108,12 @@ export class Raft implements Transitions {
     this.#role.tick();
   }
 
+  /** Asks for pre-votes now, if this member knows no leader and no election of its own is under way. */
+  campaign(): void {
+    const { leader, mayStand, isDamaged } = this.#core;
+    if (leader === NO_MEMBER && this.role !== 'candidate' && mayStand && !isDamaged) this.becomeCandidate(true, false);
+  }
+
   /**
    * Appends a command on a leader. `revision` must be above `lastRevision`. The core keeps a
    * reference to `data`, which must not change until it is released. Nothing is sent before

@@ -30,6 +30,7 @@ const KINDS: Readonly<Record<ErrorCode, ProblemKind>> = {
   feed_refused: { status: 409, title: 'Feed refused' },
   membership_refused: { status: 409, title: 'Change of members refused' },
   upgrade_refused: { status: 409, title: 'Upgrade refused' },
+  split_refused: { status: 409, title: 'Split refused' },
   leadership_refused: { status: 409, title: 'Change of leadership refused' },
   read_only: { status: 409, title: 'This cluster is a mirror' },
   mirror_refused: { status: 409, title: 'Mirror refused' },

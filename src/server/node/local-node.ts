@@ -48,6 +48,7 @@ import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
 import { KeyRotation, ROTATION_INTERVAL_MS } from './key-rotation.js';
 import type { NodeJobs } from './node-jobs.js';
 import { writeIdentity, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { committedSplit, finishSplit } from '../../replication/cluster/members/prepared-split.js';
 import { GroupRecovery, type RecoveredGroup } from '../../replication/groups/recovery/recover-groups.js';
 import { Repairs } from '../../replication/groups/recovery/repairs.js';
 
@@ -156,7 +157,7 @@ export interface LocalNode {
  * back into memtables. Resolves when the groups whose only voter is this node serve.
  */
 export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNode> {
-  const { clock, disk, dataDir, identity, tuning } = options;
+  const { clock, disk, dataDir, tuning } = options;
   const parts: Parts = { log: null, host: null, revisionClock: null, logRelease: null, watching: null, groups: [] };
   const engine = await openEngine(options, parts).catch((error: unknown) => {
     // A salvage needs the manifest too.
@@ -164,6 +165,8 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
   });
   let isRepairable = true;
   try {
+    const split = committedSplit(options.identity);
+    const identity = split === null ? options.identity : await finishSplit(engine, disk.blocking, dataDir, split);
     const states = await groupStates(engine, identity);
     const firstReplicas = initialReplicas(identity);
     const replay = new GroupRecovery(engine, identity.nodeId, firstReplicas, states);
@@ -478,7 +481,7 @@ function coreFactory(
 /** The state of each group in the manifest. In a new directory this makes the groups. */
 async function groupStates(engine: Engine, identity: NodeIdentity): Promise<GroupState[]> {
   const ids = groupIds(identity.partitions);
-  const known = engine.recovered.groups;
+  const known = engine.groupStates();
   const isNew = identity.logId === '';
   const replicaIds = isNew ? await engine.createReplicas(ids) : [];
   return ids.map((groupId, i) => {

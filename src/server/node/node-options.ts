@@ -5,6 +5,8 @@ import type { PartReadsOptions } from '../../database/reads/parts/part-reads.js'
 import type { ScanPoolLimits } from '../../database/reads/pool/scan-pool.js';
 import type { RoutedServiceOptions } from '../../database/service/routing/routed-service.js';
 import type { NodeStatus } from '../../database/service/service.js';
+import type { RequestHold } from '../../database/splits/participant.js';
+import type { SplitTuning } from '../../database/splits/tuning.js';
 import type { WatchesOptions } from '../../database/watch/watches.js';
 import type { Network } from '../../ports/network.js';
 import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
@@ -55,6 +57,10 @@ export interface NodeOptions
   readonly mirrorFrom?: MirrorFrom | undefined;
   /** The node was removed from its cluster and must be stopped. */
   readonly onRemoved: () => void;
+  /** Makes new client requests wait at the ports. `drained` resolves when the requests in progress are answered. */
+  readonly holdRequests?: () => RequestHold;
+  /** The node must be closed and opened again, and will then have another partition count. */
+  readonly onReopen: () => void;
   /** Sizes that users have no option for; the simulator makes them tiny. */
   readonly tuning?: LocalNodeOptions['tuning'] & {
     readonly peers?: Partial<PeerLimits>;
@@ -66,6 +72,7 @@ export interface NodeOptions
     readonly indexes?: IndexTuning;
     readonly backups?: Partial<BackupTuning>;
     readonly feeds?: Partial<FeedTuning>;
+    readonly splits?: Partial<SplitTuning>;
     readonly scrubPassMs?: number;
     readonly mirror?: { readonly pageBytes: number };
     /** Wraps the transport of the groups. The simulator loses single messages there. */

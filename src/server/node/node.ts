@@ -40,6 +40,13 @@ import { ValueChecker } from '../../database/schemas/value-checker.js';
 import { LeaderLocks } from '../../database/transactions/leader-locks.js';
 import { OpenRecords } from '../../database/transactions/open-records.js';
 import { Transactions } from '../../database/transactions/transactions.js';
+import { Seals } from '../../database/splits/seals.js';
+import { Splits } from '../../database/splits/splits.js';
+import { DEFAULT_SPLIT_TUNING } from '../../database/splits/tuning.js';
+import { campaignAfterSplit } from '../../replication/cluster/members/first-elections.js';
+import { foundingPartitionsOf } from '../../replication/cluster/members/node-identity.js';
+import { committedSplit } from '../../replication/cluster/members/prepared-split.js';
+import type { PreparedSplit } from '../../replication/cluster/members/split-state.js';
 import { Writer } from '../../database/writes/writer.js';
 import { Consumers } from '../../database/watch/consumer.js';
 import { ResumedWatches } from '../../database/watch/resumed-watches.js';
@@ -70,6 +77,7 @@ export interface Node extends LocalNode, Reads {
   readonly copies: CopyGuard;
   readonly version: ClusterVersion;
   readonly upgrade: Upgrade;
+  readonly splits: Splits;
   readonly settings: Settings;
   readonly writer: Writer;
   readonly transactions: Transactions;
@@ -95,6 +103,7 @@ interface NodeContext
     Pick<LocalNode, 'identity' | 'maxEntryBytes'>,
     Pick<PeerLinks, 'directory'> {
   readonly clusterId: string;
+  readonly foundingPartitions: number;
   readonly settings: Settings;
   readonly map: PartitionMap;
   readonly calls: LeaderCalls;
@@ -131,7 +140,7 @@ export async function openNode(given: NodeOptions): Promise<Node> {
   });
   try {
     await options.onOpened?.(local);
-    return await startServices(options, local, links);
+    return await startServices(options, local, links, committedSplit(identity));
   } catch (error) {
     directory.close();
     await peers.close();
@@ -159,6 +168,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     ...cluster,
     identity,
     clusterId: identity.clusterId,
+    foundingPartitions: foundingPartitionsOf(identity),
     maxEntryBytes,
     directory,
     settings: new Settings({ ...cluster, maxEntryBytes }),
@@ -169,8 +179,13 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
   };
 }
 
-/** Opens the features, listens, and connects to the other nodes. */
-async function startServices(options: NodeOptions, local: LocalNode, links: PeerLinks): Promise<Node> {
+/** Opens the features, listens, and connects to the other nodes. `finished` is the split that this start has finished. */
+async function startServices(
+  options: NodeOptions,
+  local: LocalNode,
+  links: PeerLinks,
+  finished: PreparedSplit | null,
+): Promise<Node> {
   const { nodeId, dataDir } = options;
   const { version, known, peers, directory } = links;
   const { host } = local;
@@ -182,12 +197,15 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const schemaCache = await openSchemaCache(context);
   const records = await OpenRecords.open({ ...context, groups: host.groups });
   const locks = new LeaderLocks({ ...context, records });
-  const writer = new Writer({ ...context, locks, validator: new ValueChecker(schemaCache.known) });
+  const seals = new Seals();
+  const writer = new Writer({ ...context, locks, seals, validator: new ValueChecker(schemaCache.known) });
   const transactions = new Transactions({ ...context, records, locks, writer });
   const claims = new IdempotencyReservations({ ...context, partitionCount: host.groups.length, writer });
   const schemas = new Schemas({ ...context, ...schemaCache, writer });
   const indexes = new Indexes({ ...context, ...schemaCache, ...options.tuning?.indexes, writer, records, locks });
-  const { membership, upgrade } = await openMembers({ ...context, ...links });
+  let onMapChanged = (): void => {};
+  const members = await openMembers({ ...context, ...links, onMapChanged: () => onMapChanged() });
+  const { membership, upgrade } = members;
   await links.copies.start(local.log, membership.map?.nodes);
   const { isJoining } = known;
   const access = await Access.open({ ...context, isJoining });
@@ -275,6 +293,8 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   const feeds =
     options.feeds &&
     (await Feeds.open({ ...context, ...features, sinks: options.feeds.sinks, historyBegin, service, consumers }));
+  const splitTuning = { ...DEFAULT_SPLIT_TUNING, ...options.tuning?.splits };
+  const splits = new Splits({ ...context, ...members, log: local.log, seals, writer, transactions, splitTuning });
   registerRpcs({ ...context, ...features, claims });
   await timelines.start();
   access.start();
@@ -285,6 +305,10 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
   indexes.start();
   await listen(options, links, host, membership);
   void integrity.scrub.start();
+  const campaigns = finished && campaignAfterSplit(host, options.clock, finished.leadsMeta === true);
+  onMapChanged = () => splits.participant.reconcile();
+  known.onSplit = () => splits.participant.splitElsewhere();
+  splits.start();
   return {
     ...local,
     get isDiskHanging() {
@@ -299,6 +323,7 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     peers,
     version,
     upgrade,
+    splits,
     settings: context.settings,
     consumers,
     historyBegin,
@@ -310,6 +335,8 @@ async function startServices(options: NodeOptions, local: LocalNode, links: Peer
     backups: backups ?? null,
     feeds: feeds ?? null,
     async close() {
+      splits.close();
+      campaigns?.cancel();
       etcd.close();
       timelines.close();
       mirror.close();

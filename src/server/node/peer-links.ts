@@ -103,6 +103,7 @@ export async function listen(
       if (report?.isStopping === true) host.leadership.abortTransfersTo(peer);
     },
     onRemoved: () => membership.leaveCluster(),
+    onSplit: () => known.onSplit(),
     onFatal,
   });
   directory.start(

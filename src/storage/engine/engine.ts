@@ -65,6 +65,8 @@ import { nearTables, shareTable, type SharedScan } from './shared-scan.js';
 import type { ReplicaImporter } from './snapshot/replica-importer.js';
 import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.js';
 import { ReplicaTransfers, type ReplicaImportOptions } from './snapshot/replica-transfers.js';
+import { ChildTables, type ChildTablesContext, type ParentReplica } from './split/child-tables.js';
+import { replicaBytes } from './split/replica-tables.js';
 import { EmptyStretches } from './stretches/empty-stretches.js';
 import { ScanShortcuts } from './stretches/scan-shortcuts.js';
 import { DEFAULT_STRETCH_LIMITS, type SurveyContext } from './stretches/survey.js';
@@ -132,6 +134,9 @@ export class Engine {
   readonly #compactor: Compactor;
   readonly #transfers: ReplicaTransfers;
   readonly #retry: Retry;
+  readonly #splitting: ChildTablesContext;
+  /** Resolves when the latest copy for a split uses no file any more. */
+  #copying: Promise<unknown> = Promise.resolve();
   #isClosing = false;
   /** An Int32 each, which workers read. */
   readonly #flushesWaiting = new SharedArrayBuffer(4);
@@ -257,6 +262,7 @@ export class Engine {
       threads: options.compactionThreads ?? 1,
       automatic: options.automaticCompaction ?? true,
     });
+    this.#splitting = { ...compacting, compactor: this.#compactor };
     const writingId = options.keys?.writingId ?? PLAIN;
     this.keyRewrite = new KeyRewrite({ ...compacting, writingId, manifest, compactor: this.#compactor });
     this.#transfers = new ReplicaTransfers({
@@ -349,6 +355,47 @@ export class Engine {
     await this.#versions.commit((version) => {
       const removedGroups = [...version.groups.values()].filter((state) => state.replicaId === replicaId);
       return { droppedReplicas: [replicaId], removedGroups: removedGroups.map((state) => state.groupId) };
+    });
+    this.#compactor.wake();
+  }
+
+  // --- Splits.
+
+  /** The approximate size of the replica's rows in tables. */
+  replicaBytes(replicaId: number): number {
+    return replicaBytes(this.#versions.current, replicaId);
+  }
+
+  /**
+   * Copies all that the replicas have applied into their children. `firstReplicaId` is the result of `ChildTables.run`.
+   * Only one copy may run at a time.
+   */
+  copyToChildren(
+    parents: readonly ParentReplica[],
+    partitionCount: number,
+  ): { readonly tables: Pick<ChildTables, 'progress' | 'stop'>; readonly firstReplicaId: Promise<number> } {
+    const tables = new ChildTables(this.#splitting);
+    const firstReplicaId = this.flush().then(() => tables.run(parents, partitionCount));
+    this.#copying = firstReplicaId.catch(() => {});
+    return { tables, firstReplicaId };
+  }
+
+  /** Drops the children of a split that will not commit. */
+  async dropUnusedReplicas(): Promise<void> {
+    const unusedOf = ({ liveReplicas, groups }: Version): number[] => {
+      const used = new Set(Array.from(groups.values(), ({ replicaId }) => replicaId));
+      return [...liveReplicas].filter((replicaId) => !used.has(replicaId));
+    };
+    if (unusedOf(this.#versions.current.version).length === 0) return;
+    await this.#versions.commit((version) => ({ droppedReplicas: unusedOf(version) }));
+    this.#compactor.wake();
+  }
+
+  /** Gives groups other replicas, which exist already, and drops the replicas that these groups had. */
+  async replaceGroups(states: readonly GroupState[]): Promise<void> {
+    await this.#versions.commit(({ groups, liveReplicas }) => {
+      const former = states.flatMap(({ groupId }) => groups.get(groupId)?.replicaId ?? []);
+      return { groups: states, droppedReplicas: former.filter((replicaId) => liveReplicas.has(replicaId)) };
     });
     this.#compactor.wake();
   }
@@ -728,6 +775,7 @@ export class Engine {
     this.#isClosing = true;
     Atomics.store(new Int32Array(this.#closing), 0, 1);
     await this.#transfers.close();
+    await this.#copying;
     await this.settled();
     await this.#arenaJobs;
     await this.#pages?.close();

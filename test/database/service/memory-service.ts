@@ -77,7 +77,7 @@ export class MemoryStore implements Omit<Service, 'write' | 'query' | 'openWatch
   nowMs = REVISION_EPOCH_MS + 1;
   readonly #histories = new Map<string, History>();
   readonly #systemRows = new Map<string, Version>();
-  readonly #retries = new Idempotency(PARTITIONS, featuresOf(HIGHEST_VERSION));
+  readonly #retries = new Idempotency({ partitionCount: PARTITIONS }, featuresOf(HIGHEST_VERSION));
   readonly #rows = new RowWriter();
   readonly #reader = new RowReader();
   #revision = 4096;

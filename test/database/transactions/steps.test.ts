@@ -80,7 +80,12 @@ function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; re
   };
   const others = [{ part: other!, prepared: found }];
   const host = { latestTrusted: 10_000 };
-  const given = { txn: TXN, idempotency: new Idempotency(8, featuresOf(HIGHEST_VERSION)), maxWaitMs: 0, host };
+  const given = {
+    txn: TXN,
+    idempotency: new Idempotency({ partitionCount: 8 }, featuresOf(HIGHEST_VERSION)),
+    maxWaitMs: 0,
+    host,
+  };
   return {
     live,
     step: new CommitStep({ ...given, live, primary: primary!, others, cleanupQueue: new CleanupQueue() }),

@@ -47,6 +47,8 @@ async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
     return nextRevision(...args);
   };
   const writer = new Writer({
+    seals: { refusal: () => null },
+    foundingPartitions: 1,
     ...node.node.writer.limits,
     host,
     engine,

@@ -38,6 +38,7 @@ export function aloneOn(machine: SimMachine): NodeOptions {
     about: { version: '0', startedAtMs: 0, httpLibrary: '' },
     onFatal: (error) => machine.scheduler.fail(error),
     onHangingDisk: () => machine.scheduler.fail(new Error('a write to the log does not return')),
+    onReopen: () => machine.scheduler.fail(new Error('the only node has split')),
     onRemoved: () => machine.scheduler.fail(new Error('the only node was removed')),
     tuning: { ringBytes: 64 * 1024 },
   };

@@ -5,15 +5,16 @@
 //
 // A retry must not execute a piece twice (rule retries-meet-their-record). So a batch that may be retried is split
 // only after the leader has recorded a permission to split it. Every retry gets that permission again, makes the same
-// pieces, and meets the record of each piece.
+// pieces, and meets the record of each piece. The piece of a key depends only on the key's hash. So this also holds if
+// the partition was split in between, and the retry brings only some of the keys to each child.
 
 import { createHash } from 'node:crypto';
 import { CairnError } from '../../../base/errors.js';
 import { batchAnswer, roomForResults } from '../../commands/batch.js';
-import { isSplitPermission, placementOf } from '../../commands/batch-split.js';
+import { hasSeveralPlacements, isSplitPermission, placementOf } from '../../commands/batch-split.js';
 import type { Batch, BatchOperation, Command, Done, Outcome, Retry } from '../../commands/command.js';
 import { systemKey } from '../../commands/key.js';
-import { partsOf, withSender, type Part } from '../../commands/parts.js';
+import { partsOf, withSender } from '../../commands/parts.js';
 import { exceedsEntry } from '../../commands/write-limits.js';
 import { sleep } from '../../../ports/backoff.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -38,30 +39,31 @@ export class BatchSplitting {
   }
 
   /** Returns the call for a command of one partition. If the command is a batch, the call splits it when necessary. */
-  callOf(partition: number, deadlineMs: number, command: Command, done: Done): RoutedWrite {
+  callOf(partition: number, deadlineMs: number, command: Command, done: Done, depth = 0): RoutedWrite {
     if (command.kind !== 'batch') return new RoutedWrite(partition, deadlineMs, command, done);
     const call: RoutedWrite = new RoutedWrite(partition, deadlineMs, command, (outcome) => {
-      if (exceedsEntry(outcome)) void this.#split(call, outcome).then(done);
+      if (exceedsEntry(outcome)) void this.#split(call, outcome, depth).then(done);
       else done(outcome);
     });
     return call;
   }
 
-  async #split(call: RoutedWrite, rejection: Outcome): Promise<Outcome> {
+  /** `depth` counts the splits that have made this batch. */
+  async #split(call: RoutedWrite, rejection: Outcome, depth: number): Promise<Outcome> {
     const batch = call.command as Batch;
     const { operations, retry, user } = batch;
-    const pieces = piecesOf(operations);
-    if (pieces.length <= 1) return rejection;
+    if (!hasSeveralPlacements(batch) && !isSplitPermission(rejection)) return rejection;
     if (retry !== undefined && !isSplitPermission(rejection)) {
       // A leader of release 0.4.0 gives no permission. It may not have recorded its rejection either.
       if (retry.by === 'key' || retry.isRepeated) return rejection;
       // A leader records a rejection for a session only if the write is marked as repeated.
-      return this.#write(call, { ...batch, retry: { ...retry, isRepeated: true } });
+      return this.#write(call, { ...batch, retry: { ...retry, isRepeated: true } }, depth);
     }
     const results = roomForResults(operations);
-    for (const [number, { items, positions }] of pieces.entries()) {
+    const pieces = partsOf(operations, (operation) => pieceOf(operation, depth));
+    for (const { partition: number, items, positions } of pieces) {
       const piece = withSender<Batch>({ kind: 'batch', operations: items }, retry && retryOfPiece(retry, number), user);
-      const outcome = await this.#write(call, piece);
+      const outcome = await this.#write(call, piece, depth + 1);
       for (const [i, position] of positions.entries()) {
         results[position] = outcome instanceof CairnError ? outcome : outcome.results![i]!;
       }
@@ -73,12 +75,14 @@ export class BatchSplitting {
    * All pieces share the deadline of the first call. The earlier pieces may have filled the memtables, so a piece waits
    * while the leader is overloaded.
    */
-  async #write({ partition, deadlineMs }: RoutedWrite, batch: Batch): Promise<Outcome> {
+  async #write({ partition, deadlineMs }: RoutedWrite, batch: Batch, depth: number): Promise<Outcome> {
     // An earlier attempt of the request may have written the piece.
     let outcome: Outcome = unknownOutcome('the batch was too large to be written within the request timeout');
     while (this.#clock.monotonicMs() < deadlineMs) {
       this.#onWrite?.(partition);
-      outcome = await new Promise((done) => this.#router.resume(this.callOf(partition, deadlineMs, batch, done)));
+      outcome = await new Promise((done) =>
+        this.#router.resume(this.callOf(partition, deadlineMs, batch, done, depth)),
+      );
       if (!(outcome instanceof CairnError) || outcome.code !== 'overloaded') break;
       await sleep(this.#clock, OVERLOAD_PAUSE_MS);
     }
@@ -86,14 +90,9 @@ export class BatchSplitting {
   }
 }
 
-/** Gives each piece about the same number of distinct hashes. Returns one piece if all keys have the same hash. */
-function piecesOf(operations: readonly BatchOperation[]): Part<BatchOperation>[] {
-  const pieceByHash = new Map<number, number>();
-  return partsOf(operations, (operation) => {
-    const hash = placementOf(operation);
-    if (!pieceByHash.has(hash)) pieceByHash.set(hash, pieceByHash.size % PIECES_PER_SPLIT);
-    return pieceByHash.get(hash)!;
-  });
+/** Each split uses the next digit of the hash, from the lowest on. Partitions use the highest digits. */
+function pieceOf(operation: BatchOperation, depth: number): number {
+  return Math.floor(placementOf(operation) / PIECES_PER_SPLIT ** depth) % PIECES_PER_SPLIT;
 }
 
 /** A partition keeps one record for each name, so each piece gets a name that is derived from the name of its batch. */

@@ -2,7 +2,7 @@ import { copyInto, equalRanges } from '../../../base/bytes.js';
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { bugPlanted } from '../../../base/mutations.js';
-import { partitionLimitFactor } from '../../../base/placement.js';
+import { partitionLimitFactor, type PartitionLayout } from '../../../base/placement.js';
 import type { Features } from '../../../base/versions.js';
 import { crc32c } from '../../../encoding/codec/crc32c.js';
 import { ROW_OVERHEAD_BYTES } from '../../../replication/groups/rows.js';
@@ -16,6 +16,7 @@ import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '
 import { tooLarge } from '../../commands/write-limits.js';
 import { DailyCounts, DAY } from './daily-counts.js';
 import { answerBytes, recordedAnswer, type RecordedAnswer } from './recorded-answer.js';
+import { RECORD_COUNTS, RESERVATION_COUNTS, RESERVATION_PREFIX, reservationPartitionOf } from './row-placement.js';
 import type { Evaluation } from '../step.js';
 
 /** The limit for one of 64 partitions within 24 hours. A record takes some 100 bytes. */
@@ -30,8 +31,6 @@ const MAX_NAME_LENGTH = 255;
 export const MAX_RECORD_KEY_BYTES = 1024;
 /** The prefix of the keys of records. */
 const ROW_PREFIX = Buffer.from('key/');
-/** The prefix of the keys of reservations. The key of the request's record follows. */
-const RESERVATION_PREFIX = Buffer.from('claim/');
 /** A fingerprint is two hashes in hexadecimal. */
 export const FINGERPRINT_BYTES = 16;
 /** The answer of a transaction contains the values that it has read. */
@@ -93,11 +92,6 @@ function digitsOf(first: number, second: number): Uint8Array {
   return digits;
 }
 
-/** The partition that has the reservation of an idempotency key. `rowKey` is that of its record. */
-export function reservationPartitionOf(rowKey: Key, partitionCount: number): number {
-  return rowKey.hash % partitionCount;
-}
-
 /** The key of the reservation that belongs to a record. */
 export function reservationKeyOf(recordKey: Uint8Array): Key {
   const bytes = new Uint8Array(RESERVATION_PREFIX.length + recordKey.length);
@@ -109,8 +103,8 @@ export function reservationKeyOf(recordKey: Uint8Array): Key {
 /**
  * Whether the command's only key is in the partition of its reservation, so both share an entry.
  */
-export function bringsOwnReservation(command: Command, { rowKey }: KeyedCall, partitionCount: number): boolean {
-  return hasOneKey(command) && command.key.partition === reservationPartitionOf(rowKey, partitionCount);
+export function bringsOwnReservation(command: Command, { rowKey }: KeyedCall, layout: PartitionLayout): boolean {
+  return hasOneKey(command) && command.key.partition === reservationPartitionOf(rowKey.hash, layout);
 }
 
 /** Whether a record or reservation is that of the request with this fingerprint. */
@@ -129,16 +123,16 @@ export function keyReused(): CairnError {
  * recorded too. A reservation (reservations.ts) is such a row under another key.
  */
 export class IdempotencyKeys {
-  readonly #partitionCount: number;
+  readonly #layout: PartitionLayout;
   readonly #features: Features;
-  readonly #records = new DailyCounts('count/');
-  readonly #reservations = new DailyCounts('claims/');
+  readonly #records = new DailyCounts(RECORD_COUNTS);
+  readonly #reservations = new DailyCounts(RESERVATION_COUNTS);
   /** The keys are cached, because versions that were read from disk are looked up by identity. */
   readonly #ownReservationKeys = new WeakMap<KeyedCall, Key>();
 
-  constructor(partitionCount: number, features: Features) {
+  constructor(layout: PartitionLayout, features: Features) {
     this.#features = features;
-    this.#partitionCount = partitionCount;
+    this.#layout = layout;
   }
 
   /** Returns the recorded answer, or null for a request that is new. */
@@ -168,7 +162,7 @@ export class IdempotencyKeys {
     const counts = counted.of(group, revision, state);
     if (counts === null) return 'needs-fetch';
     const total = counts.before + counts.count;
-    if (total >= (isClaim ? MAX_RESERVATIONS : MAX_RECORDS) * partitionLimitFactor(this.#partitionCount)) {
+    if (total >= (isClaim ? MAX_RESERVATIONS : MAX_RECORDS) * partitionLimitFactor(this.#layout.partitionCount)) {
       rows.clear();
       const what = isClaim ? 'claims of' : 'writes with';
       const found = `${total} ${what} an Idempotency-Key in partition ${group.partition} within a day`;
@@ -204,7 +198,7 @@ export class IdempotencyKeys {
 
   /** Returns null unless the entry of the command has to reserve the key. */
   #ownReservationKey(command: Command, retry: KeyedCall): Key | null {
-    if (!this.#features.has('write-claims') || !bringsOwnReservation(command, retry, this.#partitionCount)) return null;
+    if (!this.#features.has('write-claims') || !bringsOwnReservation(command, retry, this.#layout)) return null;
     let key = this.#ownReservationKeys.get(retry);
     if (key === undefined) this.#ownReservationKeys.set(retry, (key = reservationKeyOf(retry.rowKey.bytes)));
     return key;

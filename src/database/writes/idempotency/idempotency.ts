@@ -7,6 +7,7 @@
 // the write again (rule retries-meet-their-record).
 
 import { CairnError } from '../../../base/errors.js';
+import type { PartitionLayout } from '../../../base/placement.js';
 import type { Features } from '../../../base/versions.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { hasSeveralPlacements, splitPermission } from '../../commands/batch-split.js';
@@ -28,8 +29,8 @@ export class Idempotency {
   readonly #keys: IdempotencyKeys;
   readonly #sessions = new Sessions();
 
-  constructor(partitionCount: number, features: Features) {
-    this.#keys = new IdempotencyKeys(partitionCount, features);
+  constructor(layout: PartitionLayout, features: Features) {
+    this.#keys = new IdempotencyKeys(layout, features);
   }
 
   /** Returns the recorded answer, or evaluates the command and records its answer. */

@@ -1,5 +1,6 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
+import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
 import { decodeResponse, errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
 import { outcomeOf } from '../../commands/command-codec.js';
@@ -37,7 +38,17 @@ export function recordedAnswer(bytes: Uint8Array, revision: Revision): RecordedA
 /** Decodes the outcome in a record. Returns null if it answers another kind of command. */
 export function recordedOutcome(command: Command, { bytes, revision }: RecordedAnswer): Outcome | null {
   if (bytes.length === 0) return specOf(command).plainAnswer(command, revision);
-  return outcomeOf(command, decodeResponse(bytes, 0, bytes.length));
+  const response = decodeResponse(bytes, 0, bytes.length);
+  // The record is from before a split, and has the results for the keys of all children. It does not name their keys.
+  const isOfParent = command.kind === 'batch' && (response.batch?.results?.length ?? 0) > command.operations.length;
+  if (isOfParent && !bugPlanted('split-batch-repeated')) return answerNotKept('the partitions were split since');
+  return outcomeOf(command, response);
+}
+
+/** Tells the client that the write was already executed, but that its result is not known any more. */
+export function answerNotKept(reason: string): CairnError {
+  const message = `this request was already executed, but ${reason}; read the keys to see the result`;
+  return new CairnError('deadline_exceeded', message, { extra: { wasAnswered: true } });
 }
 
 /** The record lives for a day on every replica, so it keeps the first violations only. */

@@ -1,6 +1,7 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
+import type { PartitionLayout } from '../../../base/placement.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import type { Rpc } from '../../../replication/peers/rpc.js';
 import { Backoff } from '../../../ports/backoff.js';
@@ -13,21 +14,16 @@ import { Step, type Evaluation, type Work } from '../step.js';
 import type { LeaderCalls, LocalAnswer } from '../../../replication/cluster/leader-rpc.js';
 import type { WriteLimits } from '../../commands/write-limits.js';
 import type { Writer } from '../writer.js';
-import {
-  bringsOwnReservation,
-  hasFingerprint,
-  keyReused,
-  reservationKeyOf,
-  reservationPartitionOf,
-} from './idempotency-keys.js';
+import { bringsOwnReservation, hasFingerprint, keyReused, reservationKeyOf } from './idempotency-keys.js';
 import { CLAIM, FIND_RECORD, WRITE_CLAIM, type Reservation } from './reservation-rpcs.js';
+import { reservationPartitionOf } from './row-placement.js';
 
 /** A leader that is silent for this long may be gone. Then the next one is asked. */
 const ATTEMPT_MS = 1000;
 const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [5, 50];
 
-export interface IdempotencyReservationsOptions extends WriteLimits, Pick<ClusterContext, 'features' | 'clock'> {
-  readonly partitionCount: number;
+export interface IdempotencyReservationsOptions
+  extends WriteLimits, PartitionLayout, Pick<ClusterContext, 'features' | 'clock'> {
   readonly writer: Pick<Writer, 'execute' | 'writeAhead'>;
   readonly calls: LeaderCalls;
 }
@@ -60,13 +56,13 @@ export class IdempotencyReservations {
   /** Returns true if the command may be written at once. Otherwise it needs `reserve`. */
   reserveNow(command: Command, retry: KeyedCall): boolean {
     if (!hasOneKey(command)) return false;
-    const { partitionCount, writer, features } = this.#options;
+    const { writer, features } = this.#options;
     if (!features.has('write-claims')) return true;
-    if (bringsOwnReservation(command, retry, partitionCount) || bugPlanted('idempotency-write-unclaimed')) return true;
+    if (bringsOwnReservation(command, retry, this.#options) || bugPlanted('idempotency-write-unclaimed')) return true;
     if (problemOf(command, this.#options) !== null) return false;
     const { rowKey, fingerprint } = retry;
     return writer.writeAhead(
-      reservationPartitionOf(rowKey, partitionCount),
+      reservationPartitionOf(rowKey.hash, this.#options),
       reservationBatch(rowKey.bytes, fingerprint),
     );
   }
@@ -82,7 +78,7 @@ export class IdempotencyReservations {
     const problem = command.kind === 'batch' ? null : problemOf(command, this.#options);
     if (problem !== null) throw problem;
     const reservation = { recordKey: rowKey.bytes, fingerprint };
-    const partition = reservationPartitionOf(rowKey, this.#options.partitionCount);
+    const partition = reservationPartitionOf(rowKey.hash, this.#options);
     try {
       await this.#ask(partition, hasOneKey(command) ? WRITE_CLAIM : CLAIM, reservation, this.answer, deadlineMs);
     } catch (error) {
@@ -121,7 +117,7 @@ export class IdempotencyReservations {
 
   /** Serves CLAIM and WRITE_CLAIM, on the leader of the reservation's partition. */
   readonly answer = ({ recordKey, fingerprint }: Reservation): Promise<null> => {
-    const partition = reservationPartitionOf(systemKey(recordKey), this.#options.partitionCount);
+    const partition = reservationPartitionOf(systemKey(recordKey).hash, this.#options);
     return this.#write(partition, reservationBatch(recordKey, fingerprint));
   };
 

@@ -9,7 +9,7 @@ import { RETRIES } from '../../../storage/lsm/row-key.js';
 import type { Command, Outcome, SessionCall } from '../../commands/command.js';
 import { systemKey, type Key } from '../../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State } from '../../commands/state.js';
-import { answerBytes, recordedAnswer, type RecordedAnswer } from './recorded-answer.js';
+import { answerBytes, answerNotKept, recordedAnswer, type RecordedAnswer } from './recorded-answer.js';
 import type { Evaluation } from '../step.js';
 
 /**
@@ -145,16 +145,6 @@ function sequencesOf({ known }: Client, { partition, raft: { term } }: Group): n
   return before.sequences;
 }
 
-/** Tells the client that the write was already executed, but that its result was not kept. */
 const LOST_ANSWER = wire.Response.encode({
-  error: errorToWire(
-    new CairnError(
-      'deadline_exceeded',
-      'this request was already executed, but its response was too large to keep for a retry; ' +
-        'read the keys to see the result',
-      {
-        extra: { wasAnswered: true },
-      },
-    ),
-  ),
+  error: errorToWire(answerNotKept('its response was too large to keep for a retry')),
 }).finish();

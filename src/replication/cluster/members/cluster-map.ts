@@ -3,6 +3,7 @@ import type { Revision } from '../../../base/times.js';
 import { featuresOf, LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../settings.js';
 import type { Member } from './members.js';
+import { isSplitState, type SplitState } from './split-state.js';
 import { isZone, nodesWithoutZone, zonesApply, zonesOf } from './zones.js';
 
 /**
@@ -58,6 +59,10 @@ export interface ClusterMap {
   readonly version?: number;
   /** The zone whose nodes lead. Set only while zones are in effect and this zone has a node. */
   readonly leaderZone?: string;
+  /** The latest split of the partitions. */
+  readonly split?: SplitState;
+  /** Whether the cluster splits its partitions by itself as it grows. */
+  readonly autoSplit?: boolean;
 }
 
 const NODE_STATES: readonly NodeState[] = ['active', 'draining', 'leaving', 'lost'];
@@ -272,6 +277,7 @@ export const CLUSTER_MAP: SettingDefinition<ClusterMap> = defineSetting({
   isValid: (map) =>
     Number.isSafeInteger(map.beganAt ?? 0) &&
     Number.isSafeInteger(versionOf(map)) &&
+    (map.split === undefined || isSplitState(map.split)) &&
     [map.leaderZone, ...map.nodes.map(({ zone }) => zone)].every((zone) => zone === undefined || isZone(zone)) &&
     map.removed.every(({ nodeId, incarnation }) => typeof nodeId === 'string' && typeof incarnation === 'string') &&
     map.nodes.every(

@@ -31,7 +31,12 @@ export interface DesiredPlacements {
 }
 
 /** A pure function of the map, so that all leaders move towards the same goals. */
-export function desiredPlacementsOf(map: ClusterMap, partitions: number, replicationFactor: number): DesiredPlacements {
+export function desiredPlacementsOf(
+  map: ClusterMap,
+  partitions: number,
+  replicationFactor: number,
+  foundingPartitions: number = partitions,
+): DesiredPlacements {
   const active = map.nodes.filter(({ state }) => state === 'active');
   const isSpread = zonesApply(map) && zonesOf({ nodes: active }).length > 1;
   const members = isSpread ? active : active.map(({ nodeId, weight }) => ({ nodeId, weight }));
@@ -50,13 +55,15 @@ export function desiredPlacementsOf(map: ClusterMap, partitions: number, replica
       leader: null,
       ...chosen(isSpread ? idsOf(chooseVoters(active, META_VOTERS, leaderZone)) : undefined),
     },
-    partitions: placePartitions(members, partitions, replicationFactor, leaderZone).map((placement) => ({
-      nodes: placement.replicas,
-      candidates: placement.replicas,
-      maxVoters: replicationFactor,
-      leader: placement.preferredLeader,
-      ...chosen(placement.voters),
-    })),
+    partitions: placePartitions(members, partitions, replicationFactor, leaderZone, foundingPartitions).map(
+      (placement) => ({
+        nodes: placement.replicas,
+        candidates: placement.replicas,
+        maxVoters: replicationFactor,
+        leader: placement.preferredLeader,
+        ...chosen(placement.voters),
+      }),
+    ),
     leaders: idsOf(leaders),
   };
 }

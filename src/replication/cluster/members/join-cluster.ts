@@ -50,7 +50,8 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
   if (known === null) writeIdentity(disk, dataDir, identity);
   const { incarnation } = identity;
   const answer = await askUntilAnswered(options, incarnation);
-  refuseOther('partitions', options.partitions, answer.partitions);
+  const { foundingPartitions } = answer;
+  if (options.partitions !== foundingPartitions) refuseOther('partitions', options.partitions, answer.partitions);
   refuseOther('replication-factor', options.replicationFactor, answer.replicationFactor);
   const { clusterId, partitions, replicationFactor, map, formerAddresses = [] } = answer;
   const contacts = map.nodes.map((node) => ({
@@ -63,6 +64,7 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
     ...atVersion(identity, versionOf(map)),
     clusterId,
     partitions,
+    ...(foundingPartitions !== undefined && { foundingPartitions }),
     replicationFactor,
     contacts,
     mapEpoch: map.epoch,

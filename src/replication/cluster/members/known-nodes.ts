@@ -23,6 +23,8 @@ export interface KnownNodesOptions extends Pick<ClusterVersionOptions, 'dataDir'
  * node that lost its disk knows none (rule new-directory-new-member).
  */
 export class KnownNodes {
+  /** Called when a member has more partitions than this node. */
+  onSplit: () => void = () => {};
   readonly #options: KnownNodesOptions;
   #map: ClusterMap | null = null;
   #addresses: ReadonlyMap<string, PeerAddress>;
@@ -101,6 +103,22 @@ export class KnownNodes {
 
   /** Why the peer is refused, or null. */
   admit(peer: PeerIdentity): Refusal | null {
+    return this.#memberRefusal(peer) ?? this.#countRefusal(peer);
+  }
+
+  /** The same group id names different keys before and after a split (rule one-count-for-a-node). */
+  #countRefusal({ nodeId, partitions }: PeerIdentity): Refusal | null {
+    const { identity } = this.#options;
+    if (partitions === undefined || partitions === identity.partitions) return null;
+    const text =
+      `node "${identity.nodeId}" has ${identity.partitions} partitions, and node "${nodeId}" has ${partitions}: ` +
+      'they connect when both have finished the split';
+    if (partitions < identity.partitions) return { code: 'split', text };
+    this.onSplit();
+    return { code: 'before_split', text };
+  }
+
+  #memberRefusal(peer: PeerIdentity): Refusal | null {
     if (this.#map !== null && wasRemoved(this.#map, peer)) {
       return { code: 'removed', text: nonMemberReason(this.#map, peer)! };
     }

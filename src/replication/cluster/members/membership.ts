@@ -38,6 +38,7 @@ import {
   type MembershipResponse,
   type MembershipRequest,
 } from './requests.js';
+import { committedCount } from './split-state.js';
 
 /** How often a node checks whether something has to change. */
 const POLL_INTERVAL_MS = 500;
@@ -173,8 +174,10 @@ export class Membership {
       return changeOf(request, current);
     });
     if (map === null) throw noMapYet();
-    const { clusterId, partitions, replicationFactor } = this.#options;
-    return { clusterId, partitions, replicationFactor, map };
+    const { clusterId, foundingPartitions, replicationFactor } = this.#options;
+    const partitions = committedCount(map.split, this.#options.partitions);
+    const hasSplit = partitions !== foundingPartitions;
+    return { clusterId, partitions, ...(hasSplit && { foundingPartitions }), replicationFactor, map };
   }
 
   #lead(partition: number, nodeId: string): LeadResponse {

@@ -6,6 +6,7 @@ import type { Clock } from '../../../ports/clock.js';
 import { randomHex, type Random } from '../../../ports/random.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Member } from './members.js';
+import type { PreparedSplit } from './split-state.js';
 
 /**
  * The identity of a data directory, in `<data-dir>/identity.json`: one line of JSON, then the
@@ -25,6 +26,10 @@ export interface NodeIdentity {
   /** The wall clock when the directory was made. Absent if an earlier version has made it. */
   readonly createdAt?: Revision;
   readonly partitions: number;
+  /** The partition count with which the cluster began. Absent until its first split. */
+  readonly foundingPartitions?: number;
+  /** A split that this node has prepared, and has not finished or undone. */
+  readonly split?: PreparedSplit;
   readonly replicationFactor: number;
   /** The founders of the cluster. Empty in a directory that joined later. */
   readonly members: readonly string[];
@@ -113,9 +118,19 @@ export function readIdentity(disk: SyncDisk, directory: string, options: Identit
   }
   // The directory has joined no cluster yet. That cluster will decide the settings below.
   if (identity.clusterId === '') return identity;
-  refuseChange('partitions', identity.partitions, options.partitions, directory);
+  if (![0, identity.partitions, foundingPartitionsOf(identity)].includes(options.partitions)) {
+    throw new CairnError(
+      'configuration',
+      `--partitions ${options.partitions}: ${directory} has ${identity.partitions} partitions; omit the option, ` +
+        'and use `cairn cluster split` to get more partitions',
+    );
+  }
   refuseChange('replication-factor', identity.replicationFactor, options.replicationFactor, directory);
   return identity;
+}
+
+export function foundingPartitionsOf(identity: Pick<NodeIdentity, 'partitions' | 'foundingPartitions'>): number {
+  return identity.foundingPartitions ?? identity.partitions;
 }
 
 function refuseChange(flag: string, stored: number, configured: number, directory: string): void {

@@ -3,8 +3,8 @@ import { LOWEST_VERSION } from '../../../base/versions.js';
 import type { PeerAddress } from '../../peers/handshake.js';
 import type { PeerTransport } from '../../peers/transport.js';
 import type { ClusterContext } from '../context.js';
-import type { Settings } from '../settings.js';
-import { CLUSTER_MAP, type NodeDescriptor } from './cluster-map.js';
+import type { Setting, Settings } from '../settings.js';
+import { CLUSTER_MAP, type ClusterMap, type NodeDescriptor } from './cluster-map.js';
 import type { ClusterVersion } from './cluster-version.js';
 import type { CopyGuard } from './copies/copy-guard.js';
 import type { KnownNodes } from './known-nodes.js';
@@ -33,7 +33,9 @@ export interface MembersOptions extends ClusterContext {
   /** '' or absent for none. */
   readonly zone?: string;
   readonly deadAfterMs?: number;
+  readonly foundingPartitions: number;
   readonly onRemoved: () => void;
+  readonly onMapChanged: () => void;
 }
 
 /**
@@ -41,13 +43,14 @@ export interface MembersOptions extends ClusterContext {
  */
 export async function openMembers(
   options: MembersOptions,
-): Promise<{ readonly membership: Membership; readonly upgrade: Upgrade }> {
+): Promise<{ readonly membership: Membership; readonly upgrade: Upgrade; readonly clusterMap: Setting<ClusterMap> }> {
   const { nodeId, host, identity, settings, peers, version, known, zone = '', logger } = options;
   const warnOfZones = zoneWarnings(nodeId, zone, logger);
   const map = await settings.open(CLUSTER_MAP, (changed) => {
     known.mapChanged(changed);
     peers.refresh();
     warnOfZones(changed);
+    options.onMapChanged();
   });
   // Requests omit the zone while the leader may run a release without zones.
   const inZone = (name = ''): Pick<NodeDescriptor, 'zone'> =>
@@ -92,5 +95,5 @@ export async function openMembers(
     const response = await membership.request({ ...request, highestVersion, ...inZone(hello.zone) });
     return { ...response, formerAddresses: options.copies.formerAddresses };
   });
-  return { membership, upgrade: new Upgrade({ ...options, map }) };
+  return { membership, upgrade: new Upgrade({ ...options, map }), clusterMap: map };
 }

@@ -4,6 +4,7 @@ import type { ClusterMap } from './cluster-map.js';
 import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './desired-placement.js';
 import type { Setting } from '../settings.js';
 import { nextChange } from './next-change.js';
+import { holdsMoves } from './split-state.js';
 import { inOtherZones } from './zones.js';
 
 /**
@@ -18,6 +19,7 @@ const GONE_TICKS = 40;
 export interface RebalancerOptions extends Pick<ClusterContext, 'host' | 'logger'> {
   readonly map: Setting<ClusterMap>;
   readonly partitions: number;
+  readonly foundingPartitions: number;
   readonly replicationFactor: number;
   readonly isUp: (nodeId: string) => boolean;
 }
@@ -43,6 +45,7 @@ export class Rebalancer {
     const { goals } = this;
     if (goals === null) return false;
     let steps = this.#step(host.meta, goals.meta, true) === 'none' ? 0 : 1;
+    if (holdsMoves(map.current!.split, host.groups.length)) return steps > 0;
     let moving = 0;
     for (const [partition, group] of host.groups.entries())
       if (this.#isMoving(group, goals.partitions[partition]!)) moving++;
@@ -61,10 +64,10 @@ export class Rebalancer {
 
   /** The goals of the current cluster map, or null if there is none yet. */
   get goals(): DesiredPlacements | null {
-    const { host, map, partitions, replicationFactor } = this.#options;
+    const { host, map, partitions, foundingPartitions, replicationFactor } = this.#options;
     const { current } = map;
     if (current !== this.#goalsFor && current !== null) {
-      this.#goals = desiredPlacementsOf(current, partitions, replicationFactor);
+      this.#goals = desiredPlacementsOf(current, partitions, replicationFactor, foundingPartitions);
       this.#goalsFor = current;
       const { partitions: placements, leaders } = this.#goals;
       host.leadership.want(placements, { leaders, distant: inOtherZones(current, host.nodeId) });

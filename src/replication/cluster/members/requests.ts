@@ -28,6 +28,8 @@ export type MembershipRequest =
 export interface ClusterResponse {
   readonly clusterId: string;
   readonly partitions: number;
+  /** Absent until the first split. */
+  readonly foundingPartitions?: number;
   readonly replicationFactor: number;
   readonly map: ClusterMap;
   /** For a joining node: the addresses that it must not call (copies/relocation.ts). */

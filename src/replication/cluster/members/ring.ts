@@ -53,13 +53,14 @@ export function placePartitions(
   partitionCount: number,
   replicationFactor: number,
   leaderZone?: string,
+  foundingPartitions: number = partitionCount,
 ): RingPlacement[] {
   const replicaCount = Math.min(replicationFactor, members.length);
   const nodes = nodesOf(members, partitionCount, replicaCount, leaderZone);
   const quotas = [...new Set(nodes.map(({ quota }) => quota))];
   const spare = quotas.reduce((left, { least }) => left - least, replicaCount);
   const chosen = Array.from({ length: partitionCount }, (_, partition) =>
-    chooseReplicas(nodes, tokenOf(`partition/${partition}`), replicaCount, spare),
+    chooseReplicas(nodes, partitionToken(partition, partitionCount, foundingPartitions), replicaCount, spare),
   );
   const voters = quotas.length > 1 ? chosen.map((all) => chooseVoters(all, replicaCount, leaderZone)) : null;
   const inLeaderZone = (all: readonly Node[]): Node[] =>
@@ -219,6 +220,13 @@ function makeRoom(chosen: readonly (readonly Node[])[], leaders: Node[], replica
 
 function leastLed(replicas: readonly Node[]): Node {
   return replicas.reduce((least, node) => (node.leaders / node.weight < least.leaders / least.weight ? node : least));
+}
+
+/** The first child of a partition inherits its token, so that this child usually need not move after a split. */
+function partitionToken(partition: number, count: number, foundingCount: number): number {
+  if (count === foundingCount) return tokenOf(`partition/${partition}`);
+  if (partition % 2 === 1) return tokenOf(`partition/${partition}/${count}`);
+  return partitionToken(partition / 2, count / 2, foundingCount);
 }
 
 /** A position on the ring, from 0 to 2^53 - 1. */

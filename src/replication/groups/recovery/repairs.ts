@@ -106,6 +106,13 @@ function stored(bounds: ReadonlyMap<number, RepairBound>): Stored {
   return { groups: [...bounds].map(([group, { repairIndex, repairTerm }]) => [group, repairIndex, repairTerm]) };
 }
 
+/** Durably removes the bounds of all other groups. */
+export function keepRepairBoundOf(disk: SyncDisk, directory: string, group: number): void {
+  const bounds = readRepairBounds(disk, directory);
+  const kept = new Map([...bounds].filter(([each]) => each === group));
+  if (kept.size < bounds.size) replaceCheckedJson(disk, `${directory}/${FILE}`, stored(kept));
+}
+
 /** Returns the bounds of a data directory by group, and changes no file. */
 export function readRepairBounds(disk: SyncDisk, directory: string): ReadonlyMap<number, RepairBound> {
   return read(disk, `${directory}/${FILE}`);

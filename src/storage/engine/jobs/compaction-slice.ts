@@ -5,7 +5,7 @@ import type { Cursor } from '../../lsm/cursor.js';
 import { LevelCursor } from '../../lsm/cursors/level-cursor.js';
 import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';
 import { TableCursor } from '../../lsm/cursors/table-cursor.js';
-import { mergeInto } from '../../lsm/compaction/merge.js';
+import { mergeInto, type MergeTarget } from '../../lsm/compaction/merge.js';
 import { OlderTables, type RowRange } from '../../lsm/compaction/older-rows.js';
 import { LATEST } from '../../lsm/row-key.js';
 import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
@@ -67,29 +67,43 @@ export function* compactionSliceSteps(
   random: Random,
   input: CompactionSliceInput,
 ): Generator<void, CompactionSliceOutput> {
+  let writer: TableWriter | null = null;
+  const open = (): TableBuilder =>
+    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, { keys: input.keys, random })).builder;
+  try {
+    const resumeAfter = yield* mergeSliceSteps(disk, input, open);
+    return { table: (writer as TableWriter | null)?.finish() ?? null, resumeAfter };
+  } finally {
+    (writer as TableWriter | null)?.close();
+  }
+}
+
+type MergeInput = Omit<CompactionSliceInput, 'fileNumber' | 'path'>;
+
+/** Adds the versions of one slice to a target. Returns the slice's last row, or null at the end of the input. */
+export function* mergeSliceSteps(
+  disk: SyncDisk,
+  input: MergeInput,
+  openTarget: () => MergeTarget,
+): Generator<void, Uint8Array | null> {
   const stopFlags = input.stopFlags.map((buffer) => new Int32Array(buffer));
   const isTold = (): boolean => detour('engine-slice-ended') || stopFlags.some((flag) => Atomics.load(flag, 0) > 0);
   const source = new SyncBlockSource(disk, input.keys);
   const liveReplicas = new Set(input.liveReplicas);
   const olderRows = new OlderTables(input.olderRows);
-  let writer: TableWriter | null = null;
-  const open = (): TableBuilder =>
-    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, { keys: input.keys, random })).builder;
   try {
     const cursor = openInputs(source, input);
     if (input.resumeAfter === null) cursor.seekToFirst();
     else cursor.seek(rowBehind(input.resumeAfter), LATEST);
     const { floor, targetBytes, lastRow } = input;
     const options = { floor, liveReplicas, olderRows, targetBytes, lastRow, stepBytes: STEP_BYTES, shouldStop: isTold };
-    const { resumeAfter } = yield* mergeInto(cursor, open, options);
-    return { table: (writer as TableWriter | null)?.finish() ?? null, resumeAfter };
+    return (yield* mergeInto(cursor, openTarget, options)).resumeAfter;
   } finally {
-    (writer as TableWriter | null)?.close();
     source.close();
   }
 }
 
-function openInputs(source: SyncBlockSource, input: CompactionSliceInput): Cursor {
+function openInputs(source: SyncBlockSource, input: MergeInput): Cursor {
   const open = (table: InputTable): TableReader =>
     'index' in table ? source.attach(table) : source.open(table.path, table.fileNumber);
   return new MergingCursor([

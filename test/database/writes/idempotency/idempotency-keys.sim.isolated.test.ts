@@ -8,7 +8,8 @@ import { watchFailpoints } from '../../../../src/base/failpoints.js';
 import { RETRIES } from '../../../../src/storage/lsm/row-key.js';
 import type { Answer, Command, KeyedCall, Outcome } from '../../../../src/database/commands/command.js';
 import { systemKey } from '../../../../src/database/commands/key.js';
-import { reservationPartitionOf, withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.js';
+import { reservationPartitionOf } from '../../../../src/database/writes/idempotency/row-placement.js';
+import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.js';
 import { Step, type Evaluation } from '../../../../src/database/writes/step.js';
 import { PARTITIONS, txnOf, TxnWorld } from '../../transactions/txn-world.js';
 import { deletionOf, putOf, write, type PutOptions } from '../../../../sim/writing.js';
@@ -168,7 +169,7 @@ function requestsFor(key: string): Command[] {
 function nameIn(partition: number, begin = 'k'): string {
   for (let i = 0; ; i++) {
     const { rowKey } = once(putting('a', ''), `${begin}-${i}`).retry as KeyedCall;
-    if (reservationPartitionOf(rowKey, PARTITIONS) === partition) return `${begin}-${i}`;
+    if (reservationPartitionOf(rowKey.hash, { partitionCount: PARTITIONS }) === partition) return `${begin}-${i}`;
   }
 }
 

@@ -1,0 +1,47 @@
+// The JSON that describes splits of partitions. The node, the `cairn` command and the console share these types.
+
+export const MAX_PARTITIONS = 256;
+
+/**
+ * - `waiting`: the split cannot begin yet, and `problem` says why.
+ * - `copying`: each node copies its replicas in the background.
+ * - `switching`: requests wait while the nodes change to the new partitions.
+ */
+export type SplitStage = 'waiting' | 'copying' | 'switching';
+
+/** A split that has not ended. */
+export interface SplitJson {
+  /** The number of partitions after the split. */
+  readonly partitions: number;
+  readonly stage: SplitStage;
+  readonly isAutomatic: boolean;
+  readonly requestedAt: string;
+  /** Why the split is waiting, or why its last attempt to switch was aborted. */
+  readonly problem?: string;
+}
+
+export interface SplitStatus {
+  /** The current number of partitions. */
+  readonly partitions: number;
+  /** Whether the cluster splits by itself as it grows. */
+  readonly automatic: boolean;
+  /** Null while no split is in progress. */
+  readonly split: SplitJson | null;
+}
+
+/** A `SplitStatus` with what each node reports. */
+export interface SplitProgress extends SplitStatus {
+  readonly nodes: readonly NodeSplitProgress[];
+}
+
+export interface NodeSplitProgress {
+  readonly id: string;
+  /** `catching_up`: the tables are copied, and the node applies the writes that came meanwhile. */
+  readonly state: 'idle' | 'copying' | 'catching_up' | 'ready' | 'not_reached';
+  readonly copiedBytes: number;
+  readonly totalBytes: number;
+  /** The node was started with `--partitions`, which prevents automatic splits. */
+  readonly hasFixedCount: boolean;
+  /** Why the node cannot take part in a split now. */
+  readonly problem?: string;
+}

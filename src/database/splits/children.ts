@@ -1,0 +1,132 @@
+import { CairnError } from '../../base/errors.js';
+import type { NodeSplitProgress } from '../../base/split-json.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { PreparedSplit } from '../../replication/cluster/members/split-state.js';
+import { EngineClosing } from '../../storage/engine/retry.js';
+import { LocalCopy, type LocalCopyOptions } from './local-copy.js';
+import type { SplitTuning } from './tuning.js';
+
+export interface ChildrenOptions extends LocalCopyOptions, Pick<ClusterContext, 'logger'> {
+  readonly foundingPartitions: number;
+  readonly memtableSizeBytes: number;
+  readonly splitTuning: SplitTuning;
+  /** The children that a commit may still need. */
+  readonly prepared: () => PreparedSplit | null;
+  readonly onFatal: (error: Error) => void;
+}
+
+/** Beside the copy, the disk needs room for this many memtables: for flushes, compactions and the log. */
+const SPARE_MEMTABLES = 8;
+const GIB = 2 ** 30;
+
+/** Starts the copy of this node's replicas when a split wants it, restarts it, and drops the children nobody needs. */
+export class Children {
+  readonly #options: ChildrenOptions;
+  #copy: LocalCopy | null = null;
+  /** True until a copy has succeeded or failed, and while children are being dropped. */
+  #isBusy = false;
+  /** No copy begins before `untilMs`. The leader of the meta group has given up by then. */
+  #failure: { readonly message: string; readonly untilMs: number } | null = null;
+  /** Children may also be left from before a restart. */
+  #mayHaveUnused = true;
+  #isListening = false;
+
+  constructor(options: ChildrenOptions) {
+    this.#options = options;
+  }
+
+  /** The copy, if its children are up to date. */
+  get ready(): LocalCopy | null {
+    return this.#copy?.state === 'ready' ? this.#copy : null;
+  }
+
+  /** `to` is the partition count of the wanted copy, or null. Call it periodically. */
+  reconcile(to: number | null): void {
+    if (this.#copy !== null && this.#copy.layout.partitionCount !== to) this.stop();
+    if (this.#copy !== null || this.#isBusy || this.#options.prepared() !== null) return;
+    if (this.#mayHaveUnused) this.#run(this.#dropUnused());
+    else if (to !== null && this.#problem === null) this.#run(this.#makeCopy(to));
+  }
+
+  /** The children stay until `reconcile` drops them. */
+  stop(): void {
+    this.#copy?.stop();
+    this.#copy = null;
+  }
+
+  async report(to: number): Promise<Omit<NodeSplitProgress, 'id' | 'hasFixedCount'>> {
+    const copy = this.#copy?.layout.partitionCount === to ? this.#copy : null;
+    const problem = this.#problem ?? (copy === null ? await this.#spaceProblem() : null);
+    const state = copy === null || copy.state === 'stopped' ? 'idle' : copy.state;
+    const { copiedBytes = 0, totalBytes = 0 } = copy ?? {};
+    return { state, copiedBytes, totalBytes, ...(problem !== null && { problem }) };
+  }
+
+  get #problem(): string | null {
+    const { host, engine, clock } = this.#options;
+    if (this.#failure !== null && clock.monotonicMs() < this.#failure.untilMs) return this.#failure.message;
+    const isDamaged = engine.damage.replicas.size > 0 || host.allGroups.some(({ raft }) => raft.repairing);
+    if (isDamaged) return 'damaged data must be repaired first';
+    const isBehind = host.groups.some((group) => group.isPresent && (group.isInstalling || !group.isCurrent));
+    return isBehind ? 'a replica is catching up or leaving' : null;
+  }
+
+  async #spaceProblem(): Promise<string | null> {
+    const { host, engine, memtableSizeBytes } = this.#options;
+    const parents = host.groups.filter(({ isPresent }) => isPresent);
+    const tableBytes = parents.reduce((sum, { replicaId }) => sum + engine.replicaBytes(replicaId), 0);
+    const neededBytes = tableBytes + SPARE_MEMTABLES * memtableSizeBytes;
+    if ((await engine.freeDiskBytes()) >= neededBytes) return null;
+    return `the disk needs ${Math.ceil(neededBytes / GIB)} GiB of free space for a copy of the data`;
+  }
+
+  #run(work: Promise<void>): void {
+    this.#isBusy = true;
+    void work
+      .catch((error: unknown) => {
+        if (!(error instanceof EngineClosing)) this.#options.onFatal(error as Error);
+      })
+      .finally(() => (this.#isBusy = false));
+  }
+
+  async #dropUnused(): Promise<void> {
+    await this.#options.engine.dropUnusedReplicas();
+    this.#mayHaveUnused = false;
+  }
+
+  async #makeCopy(partitionCount: number): Promise<void> {
+    const { foundingPartitions, clock, logger, splitTuning } = this.#options;
+    const startedMs = clock.monotonicMs();
+    const copy = new LocalCopy(this.#options, { partitionCount, foundingPartitions });
+    this.#copy = copy;
+    this.#mayHaveUnused = true;
+    this.#listen();
+    logger.info({ partitions: partitionCount, bytes: copy.totalBytes }, 'copying the replicas for a split');
+    try {
+      await copy.run();
+      logger.info({ elapsedMs: Math.round(clock.monotonicMs() - startedMs) }, 'the replicas are copied for the split');
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      if (this.#copy !== copy) return;
+      this.stop();
+      const message = `the copy has failed: ${error.message}`;
+      this.#failure = { message, untilMs: clock.monotonicMs() + 2 * splitTuning.problemMs };
+      logger.warn({ reason: error.message }, 'the copy for a split has failed, and will be retried');
+    }
+  }
+
+  /** The listeners are added at the first copy, so that a cluster that never splits pays nothing for them. */
+  #listen(): void {
+    if (this.#isListening) return;
+    this.#isListening = true;
+    for (const group of this.#options.host.groups) {
+      group.onApplied({
+        entry: (entry) => this.#copy?.applied(group, entry),
+        // A snapshot has replaced the parent, or this node has become a member. The copy begins again.
+        gap: () => {
+          if (group.isPresent || this.#copy?.has(group) === true) this.stop();
+        },
+      });
+    }
+  }
+}

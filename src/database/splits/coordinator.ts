@@ -1,0 +1,148 @@
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { failpoint } from '../../base/failpoints.js';
+import type { NodeSplitProgress } from '../../base/split-json.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
+import type { Membership } from '../../replication/cluster/members/membership.js';
+import { pendingSplit, type SplitState } from '../../replication/cluster/members/split-state.js';
+import type { Setting, Settings } from '../../replication/cluster/settings.js';
+import { askNode, askNodes, prepareAll, type SwitchAttemptOptions } from './switch-attempt.js';
+
+export interface CoordinatorOptions extends SwitchAttemptOptions, Pick<ClusterContext, 'logger'> {
+  readonly clusterMap: Setting<ClusterMap>;
+  readonly settings: Pick<Settings, 'role'>;
+  readonly membership: Pick<Membership, 'moves'>;
+}
+
+export const MIRROR_PROBLEM = 'a mirror cannot split; a standby can split after its promotion';
+const REPORT_MS = 2000;
+const FLUSH_MS = 10_000;
+/** After this many aborted attempts, the next attempts no longer wait for long requests. */
+const DRAINING_ATTEMPTS = 3;
+/** After this many aborted attempts, the copies are dropped, so that replicas can move. */
+const MAX_ATTEMPTS = 8;
+/** Each attempt delays clients, so the pause after an aborted attempt doubles up to this many times `attemptMs`. */
+const MAX_PAUSE_FACTOR = 16;
+
+/**
+ * Moves a split from stage to stage. It runs on the leader of the meta group, and keeps nothing that the next leader
+ * would need: each decision is a compare-and-swap of the cluster map.
+ */
+export class Coordinator {
+  /** Counts the attempts to switch that this node has aborted. */
+  abortedAttempts = 0;
+  readonly #options: CoordinatorOptions;
+  /** When a problem first interrupted the copy. */
+  #problemSinceMs: number | null = null;
+  #failures = 0;
+  #restUntilMs = -Infinity;
+
+  constructor(options: CoordinatorOptions) {
+    this.#options = options;
+  }
+
+  /** Takes the next step. Only one call may run at a time. */
+  async reconcile(): Promise<void> {
+    const { clusterMap, host } = this.#options;
+    const map = clusterMap.current;
+    const split = pendingSplit(map?.split, host.groups.length);
+    if (map === null || split === null || split.stage === 'committed') return;
+    // An attempt ends within one call, so this attempt belongs to an earlier leader, or its end was not stored.
+    if (split.stage === 'sealing') return this.#abort(split, 'the leader of the cluster map has changed');
+    const reports = await this.reports(map, split.to);
+    if (split.isAutomatic && reports.some(({ hasFixedCount }) => hasFixedCount)) {
+      await this.#change(split, { stage: 'cancelled' });
+    } else if (split.stage === 'waiting') await this.#begin(split, reports);
+    else await this.#supervise(map, split, reports);
+  }
+
+  reports({ nodes }: ClusterMap, to: number): Promise<NodeSplitProgress[]> {
+    const silent = { state: 'not_reached', copiedBytes: 0, totalBytes: 0, hasFixedCount: false } as const;
+    return Promise.all(
+      nodes.map(async ({ nodeId }) => {
+        const response = await askNode(this.#options, nodeId, { kind: 'report', to }, REPORT_MS).catch(errorOrThrow);
+        return (response instanceof CairnError ? undefined : response.report) ?? { id: nodeId, ...silent };
+      }),
+    );
+  }
+
+  async #begin(split: SplitState, reports: readonly NodeSplitProgress[]): Promise<void> {
+    const { moves } = this.#options.membership;
+    const isMoving = moves === null || moves.waiting + moves.moving > 0;
+    const problem = this.#problemOf(reports) ?? (isMoving ? 'replicas are moving between nodes' : undefined);
+    this.#problemSinceMs = null;
+    if (problem === undefined && !this.#isResting) await this.#change(split, { stage: 'copying', problem });
+    else if (problem !== undefined && problem !== split.problem) await this.#change(split, { problem });
+  }
+
+  async #supervise(map: ClusterMap, split: SplitState, reports: readonly NodeSplitProgress[]): Promise<void> {
+    const { clock, splitTuning } = this.#options;
+    const problem = this.#problemOf(reports);
+    if (problem === undefined) {
+      this.#problemSinceMs = null;
+      if (reports.every(({ state }) => state === 'ready') && !this.#isResting) await this.#switch(map, split);
+      return;
+    }
+    this.#problemSinceMs ??= clock.monotonicMs();
+    if (clock.monotonicMs() - this.#problemSinceMs < splitTuning.problemMs) return;
+    await this.#change(split, { stage: 'waiting', problem });
+  }
+
+  #problemOf(reports: readonly NodeSplitProgress[]): string | undefined {
+    if (this.#options.settings.role.isMirror) return MIRROR_PROBLEM;
+    const silent = reports.find(({ state }) => state === 'not_reached');
+    if (silent !== undefined) return `node ${silent.id} does not respond; start it, or remove it from the cluster`;
+    const unable = reports.find(({ problem }) => problem !== undefined);
+    return unable && `node ${unable.id}: ${unable.problem}`;
+  }
+
+  get #isResting(): boolean {
+    return this.#options.clock.monotonicMs() < this.#restUntilMs;
+  }
+
+  async #switch(map: ClusterMap, split: SplitState): Promise<void> {
+    const { clusterMap, settings } = this.#options;
+    await askNodes(this.#options, map, { kind: 'flush' }, FLUSH_MS);
+    const sealing = await clusterMap.compareAndSwap(map.epoch, () => ({
+      ...map,
+      split: { ...split, stage: 'sealing', attempt: map.epoch + 1 },
+    }));
+    failpoint('split-sealing');
+    try {
+      await prepareAll(this.#options, sealing!, this.#failures < DRAINING_ATTEMPTS);
+      // Any other change of the map aborts the attempt, so no node can have joined without preparing.
+      await clusterMap.change((current) => {
+        if (current!.epoch !== sealing!.epoch) throw new CairnError('split_refused', 'the cluster map has changed');
+        if (settings.role.isMirror || !settings.role.isSettled) throw new CairnError('split_refused', MIRROR_PROBLEM);
+        return { ...current!, split: { ...current!.split!, stage: 'committed', problem: undefined } };
+      });
+      failpoint('split-committed');
+    } catch (error) {
+      await this.#abort(sealing!.split!, errorOrThrow(error).message);
+    }
+  }
+
+  /** Writes resume, and the nodes keep their copies for the next attempt. Does nothing if the attempt has committed. */
+  async #abort(split: SplitState, reason: string): Promise<void> {
+    const { clock, logger, splitTuning } = this.#options;
+    const isLast = this.#failures + 1 === MAX_ATTEMPTS;
+    const problem = `the switch was aborted, and will be retried: ${reason}`;
+    if (!(await this.#change(split, { stage: isLast ? 'waiting' : 'copying', problem }))) return;
+    failpoint('split-aborted');
+    this.abortedAttempts++;
+    this.#restUntilMs = clock.monotonicMs() + splitTuning.attemptMs * Math.min(2 ** this.#failures, MAX_PAUSE_FACTOR);
+    this.#failures = isLast ? 0 : this.#failures + 1;
+    logger.warn({ reason }, 'the switch to the new partitions was aborted, and will be retried');
+  }
+
+  /** Resolves with false if the split is no longer in the state `seen`. */
+  async #change(seen: SplitState, fields: Partial<SplitState>): Promise<boolean> {
+    let isSame = false;
+    await this.#options.clusterMap.change((current) => {
+      const { split } = current!;
+      isSame = split?.to === seen.to && split.stage === seen.stage && split.attempt === seen.attempt;
+      return isSame ? { ...current!, split: { ...split!, ...fields } } : null;
+    });
+    return isSame;
+  }
+}

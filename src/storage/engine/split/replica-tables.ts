@@ -1,0 +1,30 @@
+import { compareBytes } from '../../../base/bytes.js';
+import { LATEST, replicaStart } from '../../lsm/row-key.js';
+import type { OpenTable } from '../tree/table-store.js';
+import type { TreeView } from '../tree/version-set.js';
+
+/** The tables of each level that may have rows of the replica after the row `after`. */
+export function tablesOfReplica(
+  { levels }: TreeView,
+  replicaId: number,
+  after: Uint8Array = replicaStart(replicaId),
+): OpenTable[][] {
+  const end = replicaStart(replicaId + 1);
+  return levels.map((tables) =>
+    tables.filter(({ file }) => compareBytes(file.largestRow, after) > 0 && compareBytes(file.smallestRow, end) < 0),
+  );
+}
+
+/** The size of the blocks that have rows of the replica after the row `after`. */
+export function replicaBytes(view: TreeView, replicaId: number, after: Uint8Array = replicaStart(replicaId)): number {
+  const end = replicaStart(replicaId + 1);
+  let bytes = 0;
+  for (const { reader } of tablesOfReplica(view, replicaId, after).flat()) {
+    const { index } = reader.meta;
+    const first = Math.max(0, index.find(after, 0, after.length, LATEST));
+    const last = index.find(end, 0, end.length, LATEST);
+    const { offsets } = index.arrays;
+    bytes += (offsets[last + 1] ?? 0) - (offsets[first] ?? 0);
+  }
+  return bytes;
+}
