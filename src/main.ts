@@ -25,6 +25,11 @@ import { forgetFormat1 } from './replication/cluster/members/node-identity.js';
 import { readCheckedIdentity } from './server/node/claim-identity.js';
 import type { NodeJobs } from './server/node/node-jobs.js';
 import { openNode, type Node } from './server/node/node.js';
+import { ReopeningNode } from './server/node/reopening-node.js';
+import { RequestGate } from './server/api/request-gate.js';
+import type { RequestHold } from './database/splits/participant.js';
+import { MemoryBudget } from './ports/memory-budget.js';
+import type { JobHold } from './replication/cluster/mirror-role.js';
 import { Plugins } from './plugins/host/plugins.js';
 import { serveClients, type ClientListeners, type ClientOptions } from './server/node/serve-clients.js';
 import { GzipCompressor } from './platform/backup/compressor.js';
@@ -42,6 +47,7 @@ import { LogThreadWriter } from './platform/threads/log-thread-writer.js';
 import { ExpiryMonitor } from './platform/network/certificate-expiry.js';
 import { MirrorCaExpiries, openSourceAccess } from './platform/network/mirror-source.js';
 import { collectWhenIdle } from './platform/process/idle-collection.js';
+import { collectClosedNode } from './platform/process/closed-node-collection.js';
 import { collectUnderPressure } from './platform/process/pressure-collection.js';
 import { concurrentDiskReads } from './platform/process/machine-limits.js';
 import { JwtKeys } from './platform/secrets/jwt-keys.js';
@@ -70,6 +76,8 @@ export interface RunningNode {
   readonly peerPort: number;
   /** Null without --etcd-port. */
   readonly etcdPort: number | null;
+  /** A split replaces this node, and with it `service` and `settings`. */
+  readonly current: Node;
   readonly service: NodeService;
   readonly settings: Node['settings'];
   /** As readyz says. A mirror is ready after its first copy. */
@@ -79,6 +87,9 @@ export interface RunningNode {
    * for the thread that hangs.
    */
   readonly isDiskHanging: boolean;
+  /** Tests make these two calls as a split does. */
+  holdRequests(): RequestHold;
+  reopen(): Promise<void>;
   /** Reopens the file of --audit-log after log rotation. */
   reopenAuditLog(): void;
   /**
@@ -173,14 +184,15 @@ export async function startNode(
       'Log lines that were dropped, because standard output did not accept them fast enough',
       () => output.lostLines,
     );
-    let running: Node | null = null;
+    let running: ReopeningNode | null = null;
     let clients: ClientListeners | null = null;
     let clientPort = 0;
     const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger, clock);
     if (foreignKeys !== null) open.push(() => foreignKeys.close());
     // The block reader's thread would take as much memory as the whole cache of such an edge.
     const isSmall = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
-    const node = await openNode({
+    const gate = new RequestGate(clock);
+    const nodeOptions: Omit<NodeOptions, 'logWriter' | 'onReopen'> = {
       ...options,
       ...ports,
       network: new NodeNetwork({ ...tls?.ofPeerPort(new ThrottledWarnings(logger, clock)), descriptors }),
@@ -191,9 +203,8 @@ export async function startNode(
       compactionThreads: Math.max(1, config.workers - 1),
       concurrentReads: concurrentDiskReads(process.env),
       memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
-      memoryBudgetBytes: memoryBudgetBytes(machine),
-      logWriter: new LogThreadWriter(),
-      ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
+      memory: new MemoryBudget(memoryBudgetBytes(machine), clock),
+      isHolding: () => gate.isHolding,
       ...(!isSmall && { pageThreads: { start: startPageReaderThread, maxThreads: config.scanWorkers } }),
       clientPort: () => clientPort,
       access: {
@@ -212,7 +223,7 @@ export async function startNode(
         // The system keeps the sockets open until the thread that hangs has ended, which may be
         // never.
         clients?.close();
-        void running?.peers.close();
+        void running?.current.peers.close();
         // The data directory stays locked: the write may still reach the disk.
         // Not process.exit, which waits for that thread.
         clock.setTimer(CLOSING_MS, () => {
@@ -223,27 +234,43 @@ export async function startNode(
       },
       onLogWrite: (durationMs, bytes, records) => metrics.logWrite(durationMs, bytes, records),
       onRemoved,
-      onReopen: () => onFatal(new CairnError('shutting_down', 'the partitions were split: start the node again')),
       backups: { openTarget, compressor: new GzipCompressor() },
       feeds: { sinks: new NodeSinks({ allow: config.feedAllow, dataDir: config.dataDir, clock }) },
+    };
+    const node = await ReopeningNode.open({
+      ...ports,
+      gate,
+      open: (hooks, previous) =>
+        openNode({
+          ...nodeOptions,
+          ...hooks,
+          // The other nodes know the port that was picked for 0.
+          peerPort: previous?.peers.port ?? config.peerPort,
+          logWriter: new LogThreadWriter(),
+          ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
+        }),
+      onReopened: collectClosedNode,
+      // A node that waits for its cluster gives up when the process stops.
+      onFatal: (error) => error === stopSignal?.reason || onFatal(error),
     });
     running = node;
     open.push(() => node.close());
-    if (tls !== null && node.identity.upgradedFrom === 1) forgetFormat1(disk.blocking, config.dataDir);
-    tls?.followMembers(() => (node.membership.map?.nodes ?? node.identity.members).length > 1);
+    if (tls !== null && node.current.identity.upgradedFrom === 1) forgetFormat1(disk.blocking, config.dataDir);
+    tls?.followMembers(() => (node.current.membership.map?.nodes ?? node.current.identity.members).length > 1);
     // They start in the same loop turn, so their timers also fire together and wake the process once.
     const loopDelay = new LoopDelaySummary(clock, () => startLoopDelay(open));
     const historyLoopDelay = startLoopDelay(open);
     open.push(() => loopDelay.close());
     const directoryToken = new AdminToken(config.dataDir, keys !== undefined && keys.writingId !== PLAIN);
-    directoryToken.open(node.access.known.hasUsers);
+    directoryToken.open(node.current.access.known.hasUsers);
     descriptors.start();
     if (isEdge(config)) open.push(collectWhenIdle());
     open.push(collectUnderPressure(machine.memoryBytes));
     const httpOptions = { certificate: tls?.forClients ?? null, descriptors };
-    const served = await serveClients(node, {
+    const served = await serveClients(node.current, {
       ...config,
       ...ports,
+      gate,
       cluster: [...config.cluster, ...config.discover],
       network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
       dataHttp: httpServer.make(httpOptions),
@@ -273,8 +300,9 @@ export async function startNode(
       tls.watch(() => served.renewCertificate());
       open.push(() => tls.close());
     }
-    await node.membership.start();
-    plugins?.start(clientPort, () => node.service.readiness().ready, node.mirror.role.jobHold);
+    await node.current.membership.start();
+    plugins?.start(clientPort, () => node.current.service.readiness().ready, jobHoldOf(node));
+    node.serve(served);
     return runningNode(config, clock, node, served, audit, closeAll);
   } catch (error) {
     await closeAll();
@@ -350,6 +378,20 @@ function pluginsOf(
   return new Plugins(config.plugins, { processes, requestTimeoutMs: config.requestTimeoutMs, clock, logger });
 }
 
+/** The plugins outlive a reopening, so their hold follows the current node. */
+function jobHoldOf(node: ReopeningNode): JobHold {
+  const current = (): JobHold => node.current.mirror.role.jobHold;
+  return {
+    get isPossible() {
+      return current().isPossible;
+    },
+    get reason() {
+      return current().reason;
+    },
+    pass: (...parameters) => current().pass(...parameters),
+  };
+}
+
 function foreignIssuer({ jwtIssuer, jwtAudience, jwtRolesClaim }: Config, keys: JwtKeys): ExternalIssuer {
   return {
     issuer: jwtIssuer,
@@ -393,7 +435,7 @@ async function openAuditLog({ auditLog, nodeId }: Config, clock: NodeClock, logg
 function runningNode(
   config: Config,
   clock: NodeClock,
-  node: Node,
+  node: ReopeningNode,
   served: ClientListeners,
   audit: AuditLog | null,
   closeAll: () => Promise<void>,
@@ -401,22 +443,33 @@ function runningNode(
   return {
     httpPort: served.httpPort,
     managementPort: served.managementPort,
-    peerPort: node.peers.port,
+    peerPort: node.current.peers.port,
     clientPort: served.clientPort,
     etcdPort: served.etcdPort,
-    service: node.localService,
-    settings: node.settings,
+    get current() {
+      return node.current;
+    },
+    get service() {
+      return node.current.localService;
+    },
+    get settings() {
+      return node.current.settings;
+    },
     get isReady() {
-      return node.service.readiness().ready;
+      return node.current.service.readiness().ready;
     },
     get isDiskHanging() {
-      return node.isDiskHanging;
+      return node.current.isDiskHanging;
     },
+    holdRequests: () => node.holdRequests(),
+    reopen: () => node.reopen(),
     reopenAuditLog: () => audit?.reopen(),
     async stop() {
-      node.localService.drain();
+      if (!(await node.settle())) return closeAll();
+      const { localService, host } = node.current;
+      localService.drain();
       served.retire();
-      await Promise.all([node.host.leadership.handOver(HAND_OVER_MS), sleep(clock, config.shutdownNoticeMs)]);
+      await Promise.all([host.leadership.handOver(HAND_OVER_MS), sleep(clock, config.shutdownNoticeMs)]);
       await served.drain(config.shutdownTimeoutMs);
       await closeAll();
     },

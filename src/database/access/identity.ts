@@ -90,6 +90,11 @@ export class Identity {
     return new Identity(this.#source, this.user, { ...this.proof, expiresAtMs: this.proof.expiresAtMs + graceMs });
   }
 
+  /** Returns the same credential, checked against the users and roles of `source`. */
+  within(source: IdentitySource): Identity {
+    return source === this.#source ? this : new Identity(source, this.user, this.proof);
+  }
+
   /** What other nodes need to check the user's rights again. Call `refusal` first. */
   get principal(): Principal {
     return this.#principal;

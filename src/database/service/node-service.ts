@@ -86,6 +86,7 @@ export class NodeService implements LocalService {
   readonly #freshness: Freshness<Group>;
   readonly #pairReads: PairReads;
   #draining = false;
+  #isReopening = false;
   /** When every partition was last known to have a leader. */
   #lastLedMs = -Infinity;
 
@@ -307,7 +308,7 @@ export class NodeService implements LocalService {
     const refusal = this.#host.proposing.trouble();
     const leaderless = this.leaderlessPartitions();
     const led = this.#groups.filter((group) => group.isServing).length;
-    const isLed = this.#options.clock.monotonicMs() - this.#lastLedMs < ELECTION_MS;
+    const isLed = this.#isReopening || this.#options.clock.monotonicMs() - this.#lastLedMs < ELECTION_MS;
     const { missingMembers } = this.#host;
     const accessProblem = this.#options.accessProblem();
     const leaders =
@@ -330,6 +331,11 @@ export class NodeService implements LocalService {
 
   status(): NodeStatus {
     return this.#options.status();
+  }
+
+  /** The node closes, and reports its readiness until its successor serves. Meanwhile it needs no leaders. */
+  keepReady(): void {
+    this.#isReopening = this.readiness().ready;
   }
 
   /** From now on the node is not ready, but it still serves calls. */

@@ -63,7 +63,7 @@ export const FOR_KEYS: Demand = { right: 'keys', isAboutAccess: false };
 export const MAX_AUDITED_ID_LENGTH = 64;
 
 export class Admission {
-  readonly #access: Authenticator | null;
+  #access: Authenticator | null;
   readonly #rateLimits: RateLimits;
   readonly #audit: Pick<AuditLog, 'record'> | null;
   readonly #slowRequests: SlowRequestLog;
@@ -73,6 +73,16 @@ export class Admission {
     this.#rateLimits = rateLimits;
     this.#audit = audit;
     this.#slowRequests = slowRequests ?? NO_SLOW_REQUEST_LOG;
+  }
+
+  /** Uses the users and roles of a reopened node from now on. */
+  switchTo({ access = null }: AdmissionOptions): void {
+    this.#access = access;
+  }
+
+  /** Returns the same client for the current node. The client may have been admitted before a reopening. */
+  current(identity: Identity | null): Identity | null {
+    return identity && identity.within(this.#access!);
   }
 
   get isAudited(): boolean {

@@ -8,6 +8,7 @@ import type { NodeStatus } from '../../database/service/service.js';
 import type { RequestHold } from '../../database/splits/participant.js';
 import type { SplitTuning } from '../../database/splits/tuning.js';
 import type { WatchesOptions } from '../../database/watch/watches.js';
+import type { MemoryBudget } from '../../ports/memory-budget.js';
 import type { Network } from '../../ports/network.js';
 import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
 import type { PeerLimits } from '../../replication/peers/limits.js';
@@ -41,6 +42,8 @@ export interface NodeOptions
   readonly maxValueBytes: number;
   /** The memory for the requests and responses of all ports. */
   readonly memoryBudgetBytes?: number;
+  /** A budget that outlives the node, as the ports do. Default: the node has its own, of `memoryBudgetBytes`. */
+  readonly memory?: MemoryBudget;
   readonly deadAfterMs?: number;
   /** The executor's threads for scans. Default: 1. */
   readonly workers?: number;
@@ -61,6 +64,8 @@ export interface NodeOptions
   readonly holdRequests?: () => RequestHold;
   /** The node must be closed and opened again, and will then have another partition count. */
   readonly onReopen: () => void;
+  /** True while requests are held. Nodes then close their connections to each other on purpose. */
+  readonly isHolding?: () => boolean;
   /** Sizes that users have no option for; the simulator makes them tiny. */
   readonly tuning?: LocalNodeOptions['tuning'] & {
     readonly peers?: Partial<PeerLimits>;

@@ -99,7 +99,7 @@ export interface Node extends LocalNode, Reads {
 interface NodeContext
   extends
     ClusterContext,
-    Omit<NodeOptions, 'host' | 'maxEntryBytes'>,
+    Omit<NodeOptions, 'host' | 'maxEntryBytes' | 'memory'>,
     Pick<LocalNode, 'identity' | 'maxEntryBytes'>,
     Pick<PeerLinks, 'directory'> {
   readonly clusterId: string;
@@ -175,7 +175,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     map,
     calls: new LeaderCalls({ ...cluster, map }),
     mirrorView: new MirrorView(options),
-    memory: new MemoryBudget(options.memoryBudgetBytes ?? DEFAULT_MEMORY_BUDGET_BYTES, options.clock),
+    memory: options.memory ?? new MemoryBudget(options.memoryBudgetBytes ?? DEFAULT_MEMORY_BUDGET_BYTES, options.clock),
   };
 }
 

@@ -48,7 +48,7 @@ export interface ObserveOptions extends Pick<ObservedProcess, 'startedAtMs' | 'd
 }
 
 export function startHistory(
-  { engine, log }: Node,
+  currentNode: () => Node,
   { clock, metrics, historyLoopDelay, diskSpace }: ObserveOptions,
 ): MetricsHistory {
   return new MetricsHistory({
@@ -56,6 +56,7 @@ export function startHistory(
     traffic: metrics.traffic,
     diskSpace,
     gauges() {
+      const { engine, log } = currentNode();
       const { levels, compactionWrittenBytes } = engine.stats();
       const loopDelayP99Ms = historyLoopDelay.count === 0 ? null : delaySeconds(historyLoopDelay.percentile(99)) * 1000;
       historyLoopDelay.reset();

@@ -76,7 +76,7 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
 
 /** Opens the peer port and connects to the other nodes. All RPCs must have their handlers. */
 export async function listen(
-  { logger, onFatal }: NodeOptions,
+  { logger, onFatal, isHolding }: NodeOptions,
   { known, copies, peers, directory }: PeerLinks,
   host: GroupHost,
   membership: Membership,
@@ -91,7 +91,8 @@ export async function listen(
       known.acceptedBy(peer);
     },
     onPeerDown: (peer) => {
-      logger.warn({ peer }, 'peer lost');
+      if (isHolding?.() === true) logger.info({ peer }, 'peer disconnected during a split');
+      else logger.warn({ peer }, 'peer lost');
       host.peerDown(peer);
       copies.save();
     },

@@ -5,13 +5,14 @@ import { LeaseBrowser } from '../../database/etcd/leases/lease-browser.js';
 import type { PortName, PluginCalls } from '../api/operations/data-calls.js';
 import { recorded } from '../api/operations/management/access-policy.js';
 import type { DirectoryToken, RecordedChange } from '../api/operations/management/calls.js';
-import type { EtcdServer } from '../api/etcd/etcd-server.js';
-import { startHttpServer, type HttpServer } from '../api/http/http-server.js';
+import type { EtcdServer, EtcdServerOptions } from '../api/etcd/etcd-server.js';
+import { startHttpServer, type HttpServerOptions, type SwitchedServer } from '../api/http/http-server.js';
 import { HISTORY, type MetricsHistory } from '../observability/metrics-history.js';
-import { startManagementServer } from '../api/management/management-server.js';
+import type { RequestGate } from '../api/request-gate.js';
+import { startManagementServer, type ManagementServerOptions } from '../api/management/management-server.js';
 import { SlowRequests, RecentSlowRequests } from '../observability/slow-requests.js';
 import { clusterMapFields } from '../api/binary/cluster-map-answer.js';
-import { TcpServer } from '../api/binary/tcp-server.js';
+import { TcpServer, type TcpServerOptions } from '../api/binary/tcp-server.js';
 import type { Logger } from '../../base/logger.js';
 import { jsonProblem } from '../../encoding/codec/json-scan.js';
 import { STATUS } from '../api/management/cluster-status.js';
@@ -49,6 +50,7 @@ export interface ClientOptions extends ObserveOptions {
   readonly rateLimit: RateLimit | null;
   /** Absent or null without plugins. The caller starts them, and they stop with the ports. */
   readonly plugins?: ServedPlugins | null;
+  readonly gate: RequestGate;
   readonly network: Network;
   readonly dataHttp: Http;
   readonly managementHttp: Http;
@@ -74,6 +76,11 @@ export interface ClientListeners {
   readonly clientPort: number;
   readonly managementPort: number;
   readonly etcdPort: number | null;
+  /**
+   * Connects a node that has just reopened to the ports, for the calls of other nodes. The result makes the ports serve
+   * that node. Call it while the gate holds requests.
+   */
+  prepare(node: Node): () => void;
   /** Keeps serving, including new connections, but closes each HTTP connection after its next response. */
   retire(): void;
   /** Takes no more requests. Resolves when those in progress are answered or the time is over. */
@@ -85,37 +92,41 @@ export interface ClientListeners {
 }
 
 type PortNumbers = Partial<Record<PortName | 'etcd', number>>;
+type LastingParts = ReturnType<typeof lastingParts>;
 type SharedOptions = ReturnType<typeof sharedOptions>;
 
 interface Servers {
-  readonly http: HttpServer;
+  readonly http: SwitchedServer<HttpServerOptions>;
   readonly tcp: TcpServer;
   readonly etcd: EtcdServer | null;
-  readonly management: HttpServer;
+  readonly management: SwitchedServer<ManagementServerOptions>;
+}
+
+/** The node that the ports serve. What outlives a reopening reaches the node only through this object. */
+interface Served {
+  node: Node;
+  /** The jobs that end with the node. */
+  jobs: Monitor[];
 }
 
 /** Opens the ports for clients. If a port is taken, closes the other ports and rejects with `configuration`. */
 export async function serveClients(node: Node, options: ClientOptions): Promise<ClientListeners> {
-  const { clock, logger, adminPassword } = options;
-  const monitors = startMonitors(node, options);
-  const logins = new Logins(node.access, options.passwords, clock);
-  registerMetrics(node, logins, options);
-  const slowRequestLog = new SlowRequests({ thresholdMs: options.slowRequestMs || Infinity, clock, logger });
-  const ports: PortNumbers = {};
-  const shared = sharedOptions(node, logins, options, ports, slowRequestLog);
-  const history = startHistory(node, options);
-  node.peers.serve(HISTORY, async () => ({ nodeId: node.service.nodeId, samples: history.samples }));
-  const open: { close(): void }[] = [...monitors, slowRequestLog, history];
+  const served: Served = { node, jobs: [] };
+  const parts = lastingParts(served, options);
+  const { ports, history } = parts;
+  const shared = sharedOptions(node, parts, options);
+  serveHistory(node, history);
+  observe(served, shared, options);
+  const open: { close(): void }[] = [parts.slowRequestLog, history];
   const close = (): void => {
     options.plugins?.close();
-    for (const part of open.splice(0).reverse()) part.close();
+    for (const part of [...open.splice(0).reverse(), ...served.jobs.splice(0)]) part.close();
   };
-  if (adminPassword !== undefined) open.push(startFirstAdministrator(shared, adminPassword));
   try {
-    const http = await openHttpPort(options, shared);
+    const http = await startHttpServer(httpOptions(options, shared));
     open.push(http);
     ports.http = http.port;
-    const tcp = await openClientPort(node, options, shared);
+    const tcp = await TcpServer.listen(clientPortOptions(node, options, shared));
     // After `drain` nothing is left to close.
     open.push({ close: () => void tcp.close(0) });
     ports.client = tcp.port;
@@ -124,30 +135,87 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
       open.push(etcd);
       ports.etcd = etcd.port;
     }
-    const management = await openManagementPort(node, options, shared, history, etcd);
+    const management = await startManagementServer(managementOptions(node, options, shared, history, etcd));
     open.push(management);
     ports.management = management.port;
-    return { ...listenersOf(node, options, { http, tcp, etcd, management }), close };
+    const servers = { http, tcp, etcd, management };
+    return {
+      ...listenersOf(served, options, servers),
+      prepare: (reopened) => prepare(reopened, served, parts, options, servers),
+      close,
+    };
   } catch (error) {
     close();
     throw error;
   }
 }
 
-/** The options that all ports share. The caller fills in `ports` as each port opens. */
-function sharedOptions(
+function prepare(
   node: Node,
-  logins: Logins,
+  served: Served,
+  parts: LastingParts,
   options: ClientOptions,
-  ports: PortNumbers,
-  slowRequestLog: SlowRequests,
-) {
-  const { host, clock, random, logger, metrics, maxValueBytes, corsOrigins, audit, plugins = null } = options;
+  servers: Servers,
+): () => void {
+  const { http, tcp, etcd, management } = servers;
+  const shared = sharedOptions(node, parts, options);
+  for (const job of served.jobs.splice(0)) job.close();
+  serveHistory(node, parts.history);
+  etcd?.servePeers(etcdOptions(node, options, shared));
+  return () => {
+    served.node = node;
+    observe(served, shared, options);
+    http.switchTo(httpOptions(options, shared));
+    tcp.switchTo(clientPortOptions(node, options, shared));
+    etcd?.switchTo(etcdOptions(node, options, shared));
+    management.switchTo(managementOptions(node, options, shared, parts.history, etcd));
+  };
+}
+
+/** What the ports remember across a reopening. The caller fills in `ports` as each port opens. */
+function lastingParts(served: Served, options: ClientOptions) {
+  const { clock, logger } = options;
+  const access = {
+    get known() {
+      return served.node.access.known;
+    },
+    randomText: (bytes: number) => served.node.access.randomText(bytes),
+    refuseOnEdge: () => served.node.access.refuseOnEdge(),
+  };
+  const slowRequestLog = new SlowRequests({ thresholdMs: options.slowRequestMs || Infinity, clock, logger });
+  const ports: PortNumbers = {};
+  return {
+    ports,
+    logins: new Logins(access, options.passwords, clock),
+    // All ports share the limits, so that a client gains nothing by using several ports.
+    rateLimits: new RateLimits(options.rateLimit),
+    slowRequestLog,
+    slowRequests: new RecentSlowRequests(slowRequestLog, clock),
+    history: startHistory(() => served.node, options),
+  };
+}
+
+function serveHistory({ peers, identity: { nodeId } }: Node, history: MetricsHistory): void {
+  peers.serve(HISTORY, async () => ({ nodeId, samples: history.samples }));
+}
+
+/** Starts the metrics and the jobs of the served node. */
+function observe(served: Served, shared: SharedOptions, options: ClientOptions): void {
+  const { metrics, adminPassword } = options;
+  metrics.replaceNodeMetrics(() => registerMetrics(served.node, shared.logins, options));
+  served.jobs = startMonitors(served.node, options);
+  if (adminPassword !== undefined) served.jobs.push(startFirstAdministrator(shared, adminPassword));
+}
+
+/** The options that all ports share. */
+function sharedOptions(node: Node, { ports, logins, rateLimits, slowRequests }: LastingParts, options: ClientOptions) {
+  const { host, gate, clock, random, logger, metrics, maxValueBytes, corsOrigins, audit, plugins = null } = options;
   const onChanged = (change: RecordedChange): void => recordChange(change, options);
   return {
     openPorts: { clusterId: node.identity.clusterId, ports },
     service: node.service,
     memory: node.memory,
+    gate,
     storeBegin: () => node.historyBegin.revision,
     historyFloor: () => node.engine.historyFloor,
     schemas: node.schemas,
@@ -160,10 +228,9 @@ function sharedOptions(
     clock,
     random,
     logger,
-    slowRequests: new RecentSlowRequests(slowRequestLog, clock),
+    slowRequests,
     audit,
-    // All ports share the limits, so that a client gains nothing by using several ports.
-    rateLimits: new RateLimits(options.rateLimit),
+    rateLimits,
     corsOrigins,
     host,
     // The node prints URLs with its own host names, so those names are always allowed.
@@ -178,19 +245,16 @@ function sharedOptions(
   };
 }
 
-function openHttpPort(
-  { managementHost, httpPort, dataHttp }: ClientOptions,
-  shared: SharedOptions,
-): Promise<HttpServer> {
-  return startHttpServer({ ...shared, managementHost, port: httpPort, http: dataHttp });
+function httpOptions({ managementHost, httpPort, dataHttp }: ClientOptions, shared: SharedOptions): HttpServerOptions {
+  return { ...shared, managementHost, port: httpPort, http: dataHttp };
 }
 
-function openClientPort(
+function clientPortOptions(
   { host, membership, copies, mirror }: Node,
   options: ClientOptions,
   shared: SharedOptions,
-): Promise<TcpServer> {
-  return TcpServer.listen({
+): TcpServerOptions {
+  return {
     ...shared,
     network: options.network,
     port: options.clientPort,
@@ -203,32 +267,37 @@ function openClientPort(
     checkJson: jsonProblem,
     source: mirror.source,
     limits: { maxValueBytes: options.maxValueBytes },
-  });
+  };
 }
 
 async function openEtcdPort(node: Node, options: ClientOptions, shared: SharedOptions): Promise<EtcdServer | null> {
   if (options.etcd === null) return null;
   const { EtcdServer } = await import('../api/etcd/etcd-server.js');
-  return EtcdServer.listen({
+  return EtcdServer.listen(etcdOptions(node, options, shared));
+}
+
+/** Call it only if the node has an etcd port. */
+function etcdOptions(node: Node, options: ClientOptions, shared: SharedOptions): EtcdServerOptions {
+  return {
     ...shared,
-    ...options.etcd,
+    ...options.etcd!,
     advertiseHost: options.advertiseHost,
     etcd: node.etcd,
     feeds: node.feeds,
     features: node.version,
     peers: node.peers,
     membership: node.membership,
-  });
+  };
 }
 
-function openManagementPort(
+function managementOptions(
   node: Node,
   options: ClientOptions,
   shared: SharedOptions,
   history: MetricsHistory,
   etcd: EtcdServer | null,
-): Promise<HttpServer> {
-  return startManagementServer({
+): ManagementServerOptions {
+  return {
     ...shared,
     host: options.managementHost,
     port: options.managementPort,
@@ -249,10 +318,14 @@ function openManagementPort(
     history,
     recentSlowRequests: shared.slowRequests,
     consoleFiles: options.consoleFiles,
-  });
+  };
 }
 
-function listenersOf(node: Node, options: ClientOptions, servers: Servers): Omit<ClientListeners, 'close'> {
+function listenersOf(
+  served: Served,
+  options: ClientOptions,
+  servers: Servers,
+): Omit<ClientListeners, 'prepare' | 'close'> {
   const { http, tcp, etcd, management } = servers;
   return {
     httpPort: http.port,
@@ -266,7 +339,7 @@ function listenersOf(node: Node, options: ClientOptions, servers: Servers): Omit
     renewCertificate: async () => {
       await Promise.all([http.renew(), management.renew()]);
     },
-    drain: (timeoutMs) => drain(node, options, servers, timeoutMs),
+    drain: (timeoutMs) => drain(served.node, options, servers, timeoutMs),
   };
 }
 
@@ -310,15 +383,15 @@ function recordChange(change: RecordedChange, { audit, logger }: ClientOptions):
   if (audit === null || !audit.record({ what, ...change })) logger.info(change, what);
 }
 
-/** Logs when partitions lose their leaders, or writes are refused. */
-function startMonitors(node: Node, { clock, logger }: ClientOptions): Monitor[] {
+/** Logs when partitions lose their leaders, or writes are refused. Both are expected while requests are held. */
+function startMonitors(node: Node, { gate, clock, logger }: ClientOptions): Monitor[] {
   const { host, localService, peers } = node;
   const leaders = monitorLeaders({
     partitions: host.groups.length,
-    leaderless: () => localService.leaderlessPartitions(),
+    leaderless: () => (gate.isHolding ? 0 : localService.leaderlessPartitions()),
     silentNodes: () => peers.stats().peers.flatMap(({ nodeId, up }) => (up ? [] : [nodeId])),
     clock,
     logger,
   });
-  return [leaders, monitorWrites(() => host.proposing.trouble(), clock, logger)];
+  return [leaders, monitorWrites(() => (gate.isHolding ? null : host.proposing.trouble()), clock, logger)];
 }

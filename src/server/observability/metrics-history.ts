@@ -8,7 +8,7 @@ import type { Traffic, TrafficTotals } from './request-metrics.js';
 
 /** What a node measures all the time. */
 export interface NodeGauges extends Pick<HistorySample, 'logBytes' | 'tableBytes' | 'memoryBytes'> {
-  /** The bytes that compactions have written since the start. */
+  /** The bytes that compactions have written since the node has opened. */
   readonly compactedBytes: number;
   /** Covers the time since the previous sample. Null without a measurement. */
   readonly loopDelayP99Ms: number | null;
@@ -96,7 +96,7 @@ export class MetricsHistory {
       freeBytes: this.#freeBytes,
       memoryBytes,
       loopDelayP99Ms: rounded(loopDelayP99Ms),
-      compactedBytes: rate(now.compactedBytes - before.compactedBytes),
+      compactedBytes: rate(increase(before.compactedBytes, now.compactedBytes)),
     };
   }
 
@@ -113,6 +113,11 @@ export class MetricsHistory {
       () => {},
     );
   }
+}
+
+/** A counter that has fallen has begun again at 0. */
+function increase(before: number, now: number): number {
+  return now < before ? now : now - before;
 }
 
 function sum(counts: Float64Array): number {

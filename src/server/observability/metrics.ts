@@ -41,6 +41,8 @@ export class Metrics {
   readonly #logWrites = new Durations();
   #logBytes = 0;
   #logRecords = 0;
+  /** The names that `replaceNodeMetrics` has registered. */
+  #ofNode: readonly string[] = [];
 
   constructor() {
     this.histogram('cairn_log_write_duration_seconds', 'Time that a synced write of the write-ahead log takes', () => [
@@ -72,6 +74,17 @@ export class Metrics {
       requests.all.map(({ label, durations }) => [{ [kind]: label }, durations]),
     );
     return requests;
+  }
+
+  /** Calls `register`, after removing the metrics that the previous `register` has added for a node that has closed. */
+  replaceNodeMetrics(register: () => void): void {
+    for (const name of this.#ofNode) this.registry.removeSingleMetric(name);
+    const keptCount = this.registry.getMetricsAsArray().length;
+    register();
+    this.#ofNode = this.registry
+      .getMetricsAsArray()
+      .slice(keptCount)
+      .map(({ name }) => name);
   }
 
   /** Counts one synced write of the log. */

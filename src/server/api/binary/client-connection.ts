@@ -8,7 +8,7 @@
 //
 // - The first request is the hello. Every request passes `#admit`, which checks the token and the rate limit.
 // - While too many requests are in flight, or the output is full, the connection reads no further request. TCP then
-//   slows the client down.
+//   slows the client down. The same applies while the gate holds requests.
 // - All connections share `host.reader` and `host.writer`. A connection that has put bytes into the writer must flush
 //   them before another connection runs.
 // - Malformed input closes only this connection (rule bad-input-costs-one-connection).
@@ -44,6 +44,7 @@ import { BodyShare } from '../body-share.js';
 import { networkOf } from '../client-address.js';
 import { keyText, type Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
+import type { RequestGate } from '../request-gate.js';
 import type { WriterPool } from '../writer-pool.js';
 import { ConnectionOutput, type OutputHost } from './connection-output.js';
 import { ConnectionStreams } from './connection-streams.js';
@@ -66,6 +67,7 @@ export interface ConnectionHost extends HandshakeHost, OutputHost, RequestObserv
   readonly writers: WriterPool;
   readonly reader: HotRequestReader;
   readonly draining: boolean;
+  readonly gate: Pick<RequestGate, 'isHolding'>;
   /** Asks for `finishTurn` at the end of this loop turn. */
   wake(connection: ClientConnection): void;
   closed(connection: ClientConnection): void;
@@ -181,7 +183,7 @@ export class ClientConnection implements Session {
   }
 
   #mustWait(): boolean {
-    if (this.#share.isWaiting) return true;
+    if (this.#share.isWaiting || (this.host.gate.isHolding && this.#state === 'open')) return true;
     const limits = this.host.limits;
     return this.#inFlight >= limits.maxInFlight || this.#waitingReads >= limits.maxWaitingReads || this.#output.isFull;
   }
@@ -534,6 +536,31 @@ export class ClientConnection implements Session {
     if (this.#paused) this.#readRequests();
     // Watches come last, because they may fill the output again.
     this.#output.sendDeferred();
+  }
+
+  // --- A reopening of the node ---
+
+  get isDrained(): boolean {
+    if (this.#inFlight > 0) return false;
+    for (const stream of this.#streams.values()) if (stream.isExecuting) return false;
+    return true;
+  }
+
+  endStreams(reason: CairnError): void {
+    for (const stream of this.#streams.values()) stream.interrupt(reason);
+  }
+
+  /** A closed connection tells the client that the outcome of its requests is unknown. */
+  abortRequests(): void {
+    if (!this.#isIdle) this.#close();
+  }
+
+  useCurrentNode(): void {
+    this.#serve(this.host.admission.current(this.identity));
+  }
+
+  gateOpened(): void {
+    if (this.#paused) this.#wake();
   }
 
   // --- The end ---

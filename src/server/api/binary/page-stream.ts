@@ -42,6 +42,7 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
   #credits: number;
   #isOpen = false;
   #running = true;
+  #hasSentPage = false;
   /** When the wait for credits or for the peer began; 0 while a page is being read. */
   #waitingSinceMs = 0;
 
@@ -54,6 +55,16 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
   /** The permit that the next page needs. Null for a stream that mostly waits for changes. */
   get workload(): Workload | null {
     return null;
+  }
+
+  /** True until the first page of a range or a query is sent, unless the page waits for the client to read. */
+  get isExecuting(): boolean {
+    return !this.#hasSentPage && this.workload !== null && this.owner.acceptsPages;
+  }
+
+  /** Ends the stream with an error after which its client requests the rest. */
+  interrupt(reason: CairnError): void {
+    this.end(reason);
   }
 
   scheduleBy(scheduler: StreamScheduler, bytes: number): void {
@@ -155,6 +166,7 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
     while (!this.isStopped && this.#mayRead()) {
       this.#waitingSinceMs = 0;
       const isLast = await this.sendPage();
+      this.#hasSentPage = true;
       this.#credits--;
       if (this.workload === null) this.#releasePermit();
       if (isLast && !this.isStopped) this.end(null);

@@ -35,6 +35,10 @@ export class SinglePageStream extends PageStream<Owner> implements Caller {
     return 'query';
   }
 
+  override interrupt(): void {
+    // The work may write, so only the work can tell whether its request may be repeated.
+  }
+
   start(): void {
     this.begin(() => Promise.resolve());
   }

@@ -12,6 +12,7 @@ import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
 import { operationOf } from '../operations/table.js';
 import { statusOfOutcome } from '../problem.js';
+import { RequestGate, type GatedPort } from '../request-gate.js';
 import { WriterPool } from '../writer-pool.js';
 import { AnswerWriter } from './answer-writer.js';
 import { ClientConnection, type ConnectionHost } from './client-connection.js';
@@ -24,6 +25,8 @@ export interface TcpServerOptions extends AdmissionOptions {
   readonly service: Service;
   /** Default: the server has its own budget. */
   readonly memory?: MemoryBudget;
+  /** Default: no request is ever held. */
+  readonly gate?: RequestGate;
   readonly network: Network;
   readonly clock: Clock;
   readonly host: string;
@@ -45,18 +48,19 @@ const DRAIN_NOTICE_MS = 100;
 const DRAIN_POLL_MS = 20;
 
 /** The server of the binary client protocol (proto/README.md). */
-export class TcpServer implements ConnectionHost {
-  readonly service: Service;
+export class TcpServer implements ConnectionHost, GatedPort {
+  service!: Service;
+  readonly gate: RequestGate;
   readonly admission: Admission;
   readonly limits: TcpLimits;
   readonly logger: Logger;
-  readonly source: Source | null;
-  readonly etcdKeyspace: EtcdKeyspace | null;
-  readonly requests: UnaryRequests;
+  source: Source | null = null;
+  etcdKeyspace: EtcdKeyspace | null = null;
+  requests!: UnaryRequests;
   readonly getSeries: RequestSeries;
   readonly putSeries: RequestSeries;
   readonly clock: Clock;
-  readonly clusterMap: () => ClusterMapFields;
+  clusterMap!: () => ClusterMapFields;
   readonly writer = new AnswerWriter();
   readonly sparePageBuffers: Uint8Array[] = [];
   readonly writers = new WriterPool();
@@ -72,20 +76,18 @@ export class TcpServer implements ConnectionHost {
   #onEmpty: (() => void) | null = null;
 
   private constructor(options: TcpServerOptions) {
-    this.service = options.service;
     this.admission = new Admission(options);
     this.limits = { ...DEFAULT_TCP_LIMITS, ...options.limits };
     this.memory = options.memory ?? new MemoryBudget(DEFAULT_MEMORY_BUDGET_BYTES, options.clock);
     this.logger = options.logger ?? SILENT_LOGGER;
-    this.clusterMap = options.clusterMap ?? (() => ({}));
     this.#checkJson = options.checkJson;
-    this.source = options.source ?? null;
-    this.etcdKeyspace = options.etcdKeyspace ?? null;
-    this.requests = this.requestsOf(this.service, '');
     this.clock = options.clock;
     this.#metrics = options.metrics.addProtocol('tcp', statusOfOutcome);
     this.getSeries = this.seriesOf('get');
     this.putSeries = this.seriesOf('put');
+    this.gate = options.gate ?? new RequestGate(options.clock);
+    this.gate.add(this);
+    this.switchTo(options);
   }
 
   /** Rejects with a NetworkError when the port is taken. */
@@ -102,6 +104,34 @@ export class TcpServer implements ConnectionHost {
     });
     server.#sweepLater();
     return server;
+  }
+
+  /** Serves the node in `options` from now on. The connections keep their users. */
+  switchTo(options: TcpServerOptions): void {
+    this.service = options.service;
+    this.admission.switchTo(options);
+    this.clusterMap = options.clusterMap ?? (() => ({}));
+    this.source = options.source ?? null;
+    this.etcdKeyspace = options.etcdKeyspace ?? null;
+    this.requests = this.requestsOf(this.service, '');
+    for (const connection of this.#connections) connection.useCurrentNode();
+  }
+
+  get isDrained(): boolean {
+    for (const connection of this.#connections) if (!connection.isDrained) return false;
+    return true;
+  }
+
+  holdChanged(isHolding: boolean): void {
+    if (!isHolding) for (const connection of this.#connections) connection.gateOpened();
+  }
+
+  endStreams(reason: CairnError): void {
+    for (const connection of this.#connections) connection.endStreams(reason);
+  }
+
+  abortRequests(): void {
+    for (const connection of this.#connections) connection.abortRequests();
   }
 
   requestsOf(service: Service, user: string): UnaryRequests {

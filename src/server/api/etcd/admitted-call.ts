@@ -13,12 +13,14 @@ import type { MemoryBudget } from '../../../ports/memory-budget.js';
 import type { RequestOutcome, RequestSeries } from '../../observability/request-metrics.js';
 import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
 import { asCairnError } from '../problem.js';
+import type { RequestGate } from '../request-gate.js';
 import { failureOf, type Credential } from './failures.js';
 import type { Method, MethodCaller, MethodHost } from './method.js';
 
-/** What the calls of one server share. */
+/** What the calls of one server share. The parts of the node are replaced when the node reopens. */
 export interface CallHost extends MethodHost {
   readonly admission: Admission;
+  readonly gate: RequestGate;
   readonly features: Features;
   readonly memory: MemoryBudget;
   readonly logger: Logger;
@@ -111,12 +113,12 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
 
   /** Checks the headers, so that the request of a rejected client is never buffered. */
   begin(): void {
-    const { admission, features, etcd } = this.host;
+    const { admission, features, etcd, gate } = this.host;
     if (this.isPublic) return;
     try {
       if (admission.needsUser(this.method)) this.identity = this.#identify();
       if (!features.has('etcd')) throw needsUpgrade();
-      if (this.requiresLeader && etcd.keyspace.leader === null) throw NO_LEADER;
+      if (this.requiresLeader && etcd.keyspace.leader === null && !gate.isHolding) throw NO_LEADER;
     } catch (error) {
       const refusal = errorOrThrow(error);
       this.end(this.method.explain?.(refusal, this.host) ?? refusal);
@@ -128,7 +130,8 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
     const connection = this.#connection;
     const token = this.#token;
     if (token !== '') return this.identifyToken(token);
-    return (connection.certified ??= admission.identifyClient(connection.client, ''));
+    connection.certified = admission.current(connection.certified) ?? admission.identifyClient(connection.client, '');
+    return connection.certified;
   }
 
   protected identifyToken(token: string): Identity {
@@ -150,6 +153,20 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   /** Checks the user again, because credentials expire and authentication can be turned on. */
   refusal(): CairnError | null {
     return this.host.admission.refusal(this.identity, this.method);
+  }
+
+  /** Resolves when the gate opens, or the client has gone. Rejects with `overloaded` if too many requests wait. */
+  protected waitAtGate(): Promise<void> {
+    return new Promise((resolve) => {
+      const leaveGate = this.host.gate.wait(0, () => {
+        this.onAborted = null;
+        resolve();
+      });
+      this.onAborted = () => {
+        leaveGate();
+        resolve();
+      };
+    });
   }
 
   /** Charges a request to the client's rate limit. Health checks and logins are exempt. */

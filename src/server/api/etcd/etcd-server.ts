@@ -10,20 +10,25 @@ import { UNKNOWN_KIND, type RequestSeries } from '../../observability/request-me
 import { Admission, MAX_AUDITED_ID_LENGTH, type AdmissionOptions } from '../admission.js';
 import { addressOfPeer, networkOf } from '../client-address.js';
 import type { BrowserGuardOptions } from '../http/browser-guard.js';
+import { OpenRequests } from '../open-requests.js';
 import { statusOfOutcome } from '../problem.js';
-import { NO_LEADER, type EtcdConnection } from './admitted-call.js';
+import { interrupted, type GatedPort } from '../request-gate.js';
+import { NO_LEADER } from './admitted-call.js';
 import { Gateway } from './gateway/gateway.js';
 import { Members, type MembersOptions } from './members.js';
 import type { Method, StreamMethod } from './method.js';
 import { StreamCall, type StreamHost } from './stream-call.js';
 import { METHODS } from './table.js';
-import { UnaryCall } from './unary-call.js';
+import { UnaryCall, type UnaryHost } from './unary-call.js';
 import { WaitingCalls } from './waiting-calls.js';
 
 export type EtcdServerOptions = AdmissionOptions &
   BrowserGuardOptions &
   MembersOptions &
-  Pick<StreamHost, 'etcd' | 'service' | 'access' | 'accessCalls' | 'feeds' | 'features' | 'clock' | 'logger'> & {
+  Pick<
+    StreamHost,
+    'etcd' | 'service' | 'access' | 'accessCalls' | 'feeds' | 'features' | 'clock' | 'logger' | 'gate'
+  > & {
     readonly grpc: Grpc;
     /** 0 picks a free port. */
     readonly port: number;
@@ -38,8 +43,8 @@ const TICK_MS = 1000;
 const MAX_LEADERLESS_TICKS = 3;
 
 /** Serves the table of methods over gRPC, and through the JSON gateway. */
-export class EtcdServer {
-  readonly #host: StreamHost;
+export class EtcdServer implements GatedPort {
+  readonly #host: StreamHost & UnaryHost;
   readonly #routes = new Map<string, { readonly method: Method; readonly series: RequestSeries }>();
   readonly #unknownSeries: RequestSeries;
   #listener!: GrpcListener;
@@ -53,6 +58,7 @@ export class EtcdServer {
       members: new Members(options, options.etcd.keyspace),
       nextTurn: sharedNextTurn(options.clock),
       streams: new Set(),
+      executing: new OpenRequests(),
       waiting: new WaitingCalls(options.etcd, options.clock),
     };
     const metrics = options.metrics.addProtocol('etcd', statusOfOutcome);
@@ -77,7 +83,40 @@ export class EtcdServer {
     const host = advertiseHost || service.status().advertiseHost || options.host;
     members.start({ scheme: grpc.scheme, host, port: server.port });
     server.#tick();
+    options.gate.add(server);
     return server;
+  }
+
+  /** Answers the other nodes through the node in `options`, which has just opened. */
+  servePeers(options: EtcdServerOptions): void {
+    const members = new Members(options, options.etcd.keyspace, this.#host.members);
+    members.start();
+    Object.assign(this.#host, { members });
+  }
+
+  /** Serves the node in `options` from now on. Call it only while the gate holds requests. */
+  switchTo(options: EtcdServerOptions): void {
+    this.#host.admission.switchTo(options);
+    Object.assign(this.#host, options, { waiting: new WaitingCalls(options.etcd, options.clock) });
+  }
+
+  get isDrained(): boolean {
+    return this.#host.executing.all.length === 0 && this.#host.waiting.isSettled;
+  }
+
+  /** A waiter must delete its key when it ends, which is impossible once a split has sealed the partition. */
+  holdChanged(isHolding: boolean): void {
+    if (!isHolding) return;
+    const reason = interrupted(false);
+    for (const stream of this.#host.streams) if (stream.isWaiter) stream.end(reason);
+  }
+
+  endStreams(reason: CairnError = new CairnError('shutting_down', 'the node is shutting down')): void {
+    for (const stream of this.#host.streams) stream.end(reason);
+  }
+
+  abortRequests(): void {
+    for (const call of [...this.#host.executing.all]) call.abandon();
   }
 
   /** The client URLs of the member list, for a client that has reached this node at `authority`. */
@@ -92,7 +131,7 @@ export class EtcdServer {
   #connected(client: GrpcClient): (call: GrpcCall) => GrpcReceiver {
     const address = addressOfPeer(client.peer);
     const network = networkOf(address);
-    const connection: EtcdConnection<StreamHost> = { host: this.#host, client, address, network, certified: null };
+    const connection = { host: this.#host, client, address, network, certified: null };
     return (call) => {
       const path = call.header(':path');
       const { method, series } = this.#routes.get(path) ?? { method: unknownMethod(path), series: this.#unknownSeries };
@@ -102,8 +141,9 @@ export class EtcdServer {
   }
 
   #tick(): void {
-    const { clock, etcd, features, members, streams } = this.#host;
+    const { clock, etcd, features, gate, members, streams } = this.#host;
     this.#timer = clock.setTimer(TICK_MS, () => this.#tick());
+    if (gate.isHolding) return;
     if (features.has('etcd')) members.greetNewNodes();
     this.#leaderlessTicks = etcd.keyspace.leader === null ? this.#leaderlessTicks + 1 : 0;
     if (this.#leaderlessTicks < MAX_LEADERLESS_TICKS) return;
@@ -114,19 +154,14 @@ export class EtcdServer {
   async drain(timeoutMs: number): Promise<void> {
     // GOAWAY comes first, so that clients open their streams again on another node.
     const drained = this.#listener.drain();
-    this.#endStreams();
+    this.endStreams();
     await Promise.all([succeedsWithin(this.#host.clock, drained, timeoutMs), this.#host.waiting.drain(timeoutMs)]);
   }
 
   close(): void {
     this.#timer?.cancel();
-    this.#endStreams();
+    this.endStreams();
     this.#listener.close();
-  }
-
-  #endStreams(): void {
-    const error = new CairnError('shutting_down', 'the node is shutting down');
-    for (const stream of this.#host.streams) stream.end(error);
   }
 }
 

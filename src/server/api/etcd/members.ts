@@ -44,17 +44,19 @@ export class Members {
   readonly #clusterId: bigint;
   readonly #memberId: bigint;
   /** Null for a node without an etcd port. */
-  readonly #addresses = new Map<string, MemberAddress | null>();
+  readonly #addresses: Map<string, MemberAddress | null>;
 
-  constructor(options: MembersOptions, keyspace: EtcdKeyspace) {
+  /** A node that has reopened keeps the addresses of its `previous` members. */
+  constructor(options: MembersOptions, keyspace: EtcdKeyspace, previous?: Members) {
+    this.#addresses = previous === undefined ? new Map() : previous.#addresses;
     this.#options = options;
     this.#keyspace = keyspace;
     this.#clusterId = idOf(options.service.status().clusterId);
     this.#memberId = this.#idOfNode(options.service.nodeId);
   }
 
-  /** Makes this node a member. */
-  start(own: MemberAddress): void {
+  /** Makes this node a member. After a reopening, its address is known already. */
+  start(own: MemberAddress = this.#addresses.get(this.#options.service.nodeId)!): void {
     const { service, peers } = this.#options;
     this.#addresses.set(service.nodeId, own);
     peers.serve(ETCD_ADDRESS, async (address, from) => {

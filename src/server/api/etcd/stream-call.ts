@@ -27,8 +27,27 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
     return !this.isOpen;
   }
 
+  /** True for Lock and Campaign, which have a key in the keyspace while they wait. */
+  get isWaiter(): boolean {
+    return this.method.respondsOnce === true;
+  }
+
   override begin(): void {
     super.begin();
+    if (this.host.gate.isHolding) this.#openAfterHold().catch((error: unknown) => this.endWithThrown(error));
+    else this.#open();
+  }
+
+  async #openAfterHold(): Promise<void> {
+    const { host } = this;
+    this.call.pause();
+    while (host.gate.isHolding && this.isOpen) await this.waitAtGate();
+    this.identity = host.admission.current(this.identity);
+    this.#open();
+    this.call.resume();
+  }
+
+  #open(): void {
     const { host } = this;
     if (this.isOpen) host.access.follow({ watch: this, refusal: () => this.refusal() });
     if (!this.isOpen) return;
@@ -106,6 +125,7 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
   }
 
   override aborted(): void {
+    if (this.#handler === null) super.aborted();
     this.#close();
   }
 

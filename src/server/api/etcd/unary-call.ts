@@ -3,8 +3,10 @@ import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
 import { MAX_MEMORY_WAIT_MS } from '../../../ports/grpc.js';
 import type { MemoryShare } from '../../../ports/memory-budget.js';
 import { OK } from '../../observability/request-metrics.js';
+import type { OpenRequests } from '../open-requests.js';
 import { throwIf } from '../problem.js';
-import { AdmittedCall } from './admitted-call.js';
+import { interrupted } from '../request-gate.js';
+import { AdmittedCall, type CallHost } from './admitted-call.js';
 import type { UnaryMethod } from './method.js';
 
 /** The memory of a running call beside its request. It bounds the calls that still run after they were cancelled. */
@@ -12,9 +14,15 @@ const CALL_BYTES = 4 << 10;
 /** A request with a few keys and no large value. */
 const SHORT_REQUEST_BYTES = 1 << 10;
 
+export interface UnaryHost extends CallHost {
+  /** The calls that have passed the gate. */
+  readonly executing: OpenRequests<UnaryCall>;
+}
+
 /** A call with one request and one response. */
-export class UnaryCall extends AdmittedCall<UnaryMethod> {
+export class UnaryCall extends AdmittedCall<UnaryMethod, UnaryHost> {
   readonly isUnary = true;
+  listIndex = -1;
   #hasRequest = false;
   #share: MemoryShare | null = null;
 
@@ -31,6 +39,17 @@ export class UnaryCall extends AdmittedCall<UnaryMethod> {
   /** Lists can wait for a minute, and must not keep the memory that Puts and lease calls need meanwhile. */
   onResponseQueued(): void {
     if (this.#share!.bytes <= CALL_BYTES + SHORT_REQUEST_BYTES) this.#share!.release();
+  }
+
+  /** Ends a call whose node has closed. */
+  abandon(): void {
+    this.end(interrupted(this.method.traffic !== 'read'));
+    this.#finish();
+  }
+
+  #finish(): void {
+    this.host.executing.delete(this);
+    this.#share!.release();
   }
 
   async #run(message: Uint8Array): Promise<void> {
@@ -51,8 +70,11 @@ export class UnaryCall extends AdmittedCall<UnaryMethod> {
       }
       // The calls of a turn run together. Alternating with the code of HTTP/2 would empty the CPU's caches for each call.
       await host.nextTurn();
+      while (host.gate.isHolding && this.isOpen) await this.waitAtGate();
       // The audit line of a cancelled call may be written already, without a key.
       if (!this.isOpen) return this.aborted();
+      host.executing.add(this);
+      this.identity = host.admission.current(this.identity);
       const request = decodeEtcd(method.request, message);
       if (host.admission.isAudited) this.names = method.audited?.(request) ?? null;
       throwIf(this.refusal() ?? this.rateRefusal(request));
@@ -63,7 +85,7 @@ export class UnaryCall extends AdmittedCall<UnaryMethod> {
     } catch (error) {
       this.endWithThrown(error);
     } finally {
-      share.release();
+      this.#finish();
     }
   }
 }

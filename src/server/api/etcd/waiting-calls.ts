@@ -26,7 +26,7 @@ export class WaitingCalls {
   readonly #etcd: Etcd;
   readonly #clock: Clock;
   /** A cancelled call counts until it has deleted its key. */
-  readonly #running = new Set<Promise<void>>();
+  readonly #running = new Map<Promise<void>, { readonly isOpen: boolean }>();
   #bytes = 0;
 
   constructor(etcd: Etcd, clock: Clock) {
@@ -46,7 +46,7 @@ export class WaitingCalls {
       receive: (request) => {
         if (hasRequest) return null;
         hasRequest = true;
-        return this.#admit(bytesOf(request), async () => {
+        return this.#admit(stream, bytesOf(request), async () => {
           stream.send(await run(request, waiter, stream));
         }).then(
           () => stream.end(null),
@@ -61,12 +61,17 @@ export class WaitingCalls {
     };
   }
 
-  /** Call it after the streams have ended. Resolves when their keys are deleted, or the time is over. */
-  async drain(timeoutMs: number): Promise<void> {
-    await succeedsWithin(this.#clock, Promise.allSettled(this.#running), Math.min(timeoutMs, CLEAN_UP_MS));
+  /** False until the calls that have ended have deleted their keys. */
+  get isSettled(): boolean {
+    return [...this.#running.values()].every((stream) => stream.isOpen);
   }
 
-  async #admit(bytes: number, work: () => Promise<void>): Promise<void> {
+  /** Call it after the streams have ended. Resolves when their keys are deleted, or the time is over. */
+  async drain(timeoutMs: number): Promise<void> {
+    await succeedsWithin(this.#clock, Promise.allSettled(this.#running.keys()), Math.min(timeoutMs, CLEAN_UP_MS));
+  }
+
+  async #admit(stream: { readonly isOpen: boolean }, bytes: number, work: () => Promise<void>): Promise<void> {
     if (this.#running.size >= MAX_WAITING_CALLS || this.#bytes + bytes > MAX_WAITING_BYTES) {
       const expected =
         `this node allows at most ${MAX_WAITING_CALLS} waiting calls with ${MAX_WAITING_BYTES} bytes in total ` +
@@ -74,7 +79,7 @@ export class WaitingCalls {
       throw new CairnError('overloaded', `${expected}; retry`);
     }
     const running = work();
-    this.#running.add(running);
+    this.#running.set(running, stream);
     this.#bytes += bytes;
     try {
       await running;

@@ -1,4 +1,5 @@
 import type { Identity } from '../../../database/access/identity.js';
+import type { CairnError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
@@ -8,6 +9,8 @@ import type { Random } from '../../../ports/random.js';
 import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../ports/memory-budget.js';
 import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
+import { OpenRequests, type ListedRequest } from '../open-requests.js';
+import { RequestGate, type GatedPort } from '../request-gate.js';
 import { WriterPool } from '../writer-pool.js';
 import { BrowserGuard, type BrowserGuardOptions } from './browser-guard.js';
 import { KeyDecoder } from './request/key.js';
@@ -24,11 +27,30 @@ export interface HttpLimits {
   readonly maxBodyBytes: number;
 }
 
+/**
+ * What an unanswered request is doing, as the gate sees it:
+ * - `waiting`: for its body or at the gate. It can go on with a reopened node.
+ * - `executing`: in the node.
+ * - `streaming`: its response has begun, and needs the node for the rest.
+ * - `detached`: it needs no open node. For example, a plugin's own requests wait at the gate.
+ */
+export type RequestStage = 'waiting' | 'executing' | 'streaming' | 'detached';
+
+/** An `Exchange`, as its context sees it. */
+interface OpenExchange extends ListedRequest {
+  readonly stage: RequestStage;
+  useCurrentNode(): void;
+  endStream(reason: CairnError): void;
+  abandon(): void;
+}
+
 /** The defaults of the limits are 1 MiB for a value, and 16 MiB for a body. */
 export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOptions, Partial<HttpLimits> {
   readonly service: Service;
   /** Default: the server has its own budget. */
   readonly memory?: MemoryBudget;
+  /** Default: no request is ever held. */
+  readonly gate?: RequestGate;
   /** The first revision of this store (`HistoryBegin.revision`). Default: 0. */
   readonly storeBegin?: () => number;
   /** `Engine.historyFloor`. Default: 0. */
@@ -40,16 +62,20 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
 }
 
 const SCRATCH_BYTES = 64 << 10;
+const noRevision = (): number => 0;
 
 /**
  * What all requests of one server share. `key`, `headers`, `scanner` and `writer` are scratch
  * objects that are valid only during the current call stack.
  */
-export class HttpContext {
+export class HttpContext implements GatedPort {
   readonly nodeId: string;
-  readonly partitionCount: number;
-  readonly storeBegin: () => number;
-  readonly historyFloor: () => number;
+  /** Changes when the node reopens, which can happen while a request waits for its body. */
+  partitionCount!: number;
+  storeBegin!: () => number;
+  historyFloor!: () => number;
+  readonly gate: RequestGate;
+  readonly exchanges = new OpenRequests<OpenExchange>();
   readonly admission: Admission;
   readonly metrics: Metrics;
   readonly clock: Clock;
@@ -75,14 +101,10 @@ export class HttpContext {
   #inFlight = 0;
   #idleCallbacks: (() => void)[] = [];
   readonly #jsonHeads: string[] = [];
-  readonly #service: Service;
+  #service!: Service;
 
   constructor(options: HttpContextOptions) {
-    this.#service = options.service;
     this.nodeId = options.service.nodeId;
-    this.partitionCount = options.service.partitionCount;
-    this.storeBegin = options.storeBegin ?? (() => 0);
-    this.historyFloor = options.historyFloor ?? (() => 0);
     this.admission = new Admission(options);
     this.metrics = options.metrics;
     this.clock = options.clock;
@@ -95,6 +117,31 @@ export class HttpContext {
     this.memory = options.memory ?? new MemoryBudget(DEFAULT_MEMORY_BUDGET_BYTES, options.clock);
     this.turnLimit = new TurnLimit(options.clock);
     this.guard = new BrowserGuard(options);
+    this.gate = options.gate ?? new RequestGate(options.clock);
+    this.gate.add(this);
+    this.switchTo(options);
+  }
+
+  /** Serves the node in `options` from now on, also to the requests that wait. */
+  switchTo(options: Pick<HttpContextOptions, 'service' | 'storeBegin' | 'historyFloor' | 'access'>): void {
+    this.#service = options.service;
+    this.partitionCount = options.service.partitionCount;
+    this.storeBegin = options.storeBegin ?? noRevision;
+    this.historyFloor = options.historyFloor ?? noRevision;
+    this.admission.switchTo(options);
+    for (const exchange of this.exchanges.all) exchange.useCurrentNode();
+  }
+
+  get isDrained(): boolean {
+    return this.exchanges.all.every(({ stage }) => stage !== 'executing');
+  }
+
+  endStreams(reason: CairnError): void {
+    for (const exchange of [...this.exchanges.all]) exchange.endStream(reason);
+  }
+
+  abortRequests(): void {
+    for (const exchange of [...this.exchanges.all]) exchange.abandon();
   }
 
   /** Returns the service with the rights of the user. Handlers get no other one. */

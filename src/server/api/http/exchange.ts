@@ -5,15 +5,18 @@
 
 import type { Identity } from '../../../database/access/identity.js';
 import type { Allowance } from '../../../database/access/rate-limits.js';
+import type { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
 import type { Command, Done } from '../../../database/commands/command.js';
+import { hashKey, type Key } from '../../../database/commands/key.js';
 import type { RequestSeries } from '../../observability/request-metrics.js';
 import type { HttpResponse } from '../../../ports/http.js';
 import type { MemoryShare } from '../../../ports/memory-budget.js';
 import type { Service } from '../../../database/service/service.js';
 import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
 import type { AuditedCall, Right } from '../admission.js';
-import type { HttpContext } from './context.js';
+import { interrupted } from '../request-gate.js';
+import type { HttpContext, RequestStage } from './context.js';
 import type { BodyState, ChunkListener } from './request/discard-body.js';
 import type { RequestId } from './request/request-id.js';
 import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type AnswerTarget } from './response/answer.js';
@@ -25,10 +28,10 @@ import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type Answ
 export class Exchange implements AnswerTarget {
   readonly context: HttpContext;
   readonly response: HttpResponse;
-  readonly identity: Identity | null;
+  identity: Identity | null;
   readonly right: Right;
   readonly isAboutAccess: boolean;
-  readonly service: Service;
+  service: Service;
   readonly allowance: Allowance | null;
   readonly address: string;
   readonly audited: AuditedCall | null;
@@ -46,6 +49,12 @@ export class Exchange implements AnswerTarget {
   /** The request has `Prefer: return=representation`. */
   readonly wantsValue: boolean;
   share: MemoryShare | null = null;
+  stage: RequestStage = 'executing';
+  listIndex = -1;
+  /** Why a streamed response must end now, or null. */
+  interruption: CairnError | null = null;
+  /** Wakes a stream that waits for something else than its client. */
+  onInterrupted: (() => void) | null = null;
   #isOpen = true;
   /** The request was counted when its answer began. */
   #isCounted = false;
@@ -73,6 +82,7 @@ export class Exchange implements AnswerTarget {
     this.idempotencyKey = target.context.headers.idempotencyKey;
     this.wantsValue = target.context.headers.wantsValue;
     this.context.begin();
+    this.context.exchanges.add(this);
     this.response.onAborted(() => this.#abort());
   }
 
@@ -88,6 +98,14 @@ export class Exchange implements AnswerTarget {
   /** The response takes this share with it if its client is slow. */
   newShare(): MemoryShare {
     return (this.share = this.context.memory.share('response'));
+  }
+
+  /** Returns a key that was hashed for `partitionCount` before the body arrived, with its partition of now. */
+  placed(key: Key, partitionCount: number): Key {
+    if (partitionCount === this.context.partitionCount) return key;
+    const rehashed = hashKey(key.bytes, this.context.partitionCount);
+    this.partition = rehashed.partition;
+    return rehashed;
   }
 
   /** Executes a command. With an Idempotency-Key it takes effect once. */
@@ -150,6 +168,24 @@ export class Exchange implements AnswerTarget {
     if (!this.#isCounted) requestEnded(this, status);
   }
 
+  useCurrentNode(): void {
+    this.identity = this.context.admission.current(this.identity);
+    this.service = this.context.serviceFor(this.identity);
+  }
+
+  endStream(reason: CairnError): void {
+    if (this.stage !== 'streaming') return;
+    this.interruption = reason;
+    this.onInterrupted?.();
+  }
+
+  /** Ends the request if it depends on a node that has closed. */
+  abandon(): void {
+    if (!this.#isOpen) return;
+    if (this.stage === 'streaming') this.response.close();
+    else if (this.stage === 'executing') this.fail(interrupted(this.series.traffic !== 'read'));
+  }
+
   /** A response that can't be sent at once is counted as in flight before the exchange ends, so a drain waits. */
   #send(write: () => void): void {
     this.#isOpen = false;
@@ -165,6 +201,7 @@ export class Exchange implements AnswerTarget {
   #finish(): void {
     this.#isOpen = false;
     this.onAborted = null;
+    this.context.exchanges.delete(this);
     this.context.end();
   }
 

@@ -34,6 +34,12 @@ export interface HttpServer {
   close(): void;
 }
 
+/** A server that goes on when its node reopens. */
+export interface SwitchedServer<Options> extends HttpServer {
+  /** Takes the parts of the new node from `options`. Call it only while the gate holds requests. */
+  switchTo(options: Options): void;
+}
+
 /** How long `drain` waits for the first request of a connection that was just accepted. */
 const FIRST_REQUEST_MS = 100;
 
@@ -74,11 +80,17 @@ export type HttpServerOptions = OpenServerOptions &
 /**
  * Opens the data port (docs/reference/http-api.md). Rejects with `configuration` when it is taken.
  */
-export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
+export async function startHttpServer(options: HttpServerOptions): Promise<SwitchedServer<HttpServerOptions>> {
   const context = new HttpContext(options);
   const routes = new Routes<DataCalls>(context, { ...options, portName: 'http', openapi: servedOpenApi });
   const redirect = consoleRedirect(options.host, options.managementHost ?? options.host);
   for (const operation of [...ALL_OPERATIONS, redirect]) routes.add(operation, operation.routes);
   routes.others('keys are under /api/v1/kv/, and the health checks /readyz and /livez are on the management port');
-  return openServer(options, context, routes.all);
+  return {
+    ...(await openServer(options, context, routes.all)),
+    switchTo(reopened) {
+      context.switchTo(reopened);
+      routes.switchTo(reopened);
+    },
+  };
 }

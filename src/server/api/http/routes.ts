@@ -14,8 +14,11 @@ import { addressText, networkOf } from '../client-address.js';
 import type { DataCalls } from '../operations/data-calls.js';
 import type { Parameter } from '../operations/openapi-parts.js';
 import type { Route } from '../operations/operation.js';
+import { throwIf } from '../problem.js';
 import { tokenOf } from './authentication.js';
 import type { HttpContext } from './context.js';
+import { Exchange } from './exchange.js';
+import { CopiedRequest } from './request/copied-request.js';
 import type { BodyState } from './request/discard-body.js';
 import { EMPTY_QUERY, parseQuery, type Query } from './request/query.js';
 import { headerName } from './request/request-headers.js';
@@ -38,6 +41,8 @@ interface Checks extends Required<Demand> {
   readonly template: string;
   readonly isUnlimited: boolean;
   readonly takesBody: boolean;
+  /** Whether the request waits for the gate before its handler runs. */
+  readonly isHeldEarly: boolean;
   readonly parameters: ReadonlySet<string>;
   /** The `If-*` headers that a write honours, and `idempotency-key`, in lower case. */
   readonly honouredHeaders: ReadonlySet<string>;
@@ -59,7 +64,7 @@ export class Routes<Calls extends DataCalls> {
 
   add(operation: RequestKind, routes: readonly Route<Calls>[]): void {
     for (const route of routes) {
-      const pattern = route.path.replace(/\{(?:key|prefix|file|path)\}/, '*').replace(/\{(\w+)\}/g, ':$1');
+      const pattern = patternOf(route);
       const path = new RegExp(`^${pattern.replace(/:\w+/g, '[^/]+').replace('*', '.*')}$`);
       for (const method of route.method === 'get' ? (['get', 'head'] as const) : [route.method]) {
         const kind = method === 'get' || method === 'head' ? method : 'other';
@@ -67,6 +72,11 @@ export class Routes<Calls extends DataCalls> {
         this.#known.push({ method: method.toUpperCase(), path });
       }
     }
+  }
+
+  /** Replaces the parts of a node that has reopened. The object stays, because waiting requests refer to it. */
+  switchTo(calls: Partial<Calls>): void {
+    Object.assign(this.#calls, calls);
   }
 
   /**
@@ -109,6 +119,7 @@ export class Routes<Calls extends DataCalls> {
       isAboutAccess: route.isAboutAccess === true,
       isUnlimited: route.isUnlimited === true,
       takesBody: route.requestBody !== undefined,
+      isHeldEarly: route.requestBody === undefined && route.isNeverHeld !== true,
       parameters: new Set(namesIn('query')),
       honouredHeaders: new Set(headers.filter((name) => name.startsWith('if-') || name === 'idempotency-key')),
     };
@@ -124,17 +135,34 @@ export class Routes<Calls extends DataCalls> {
   #receive(route: Route<Calls>, checks: Checks, response: HttpResponse, request: HttpRequest, kind: Kind): void {
     const target = this.#admit(response, request, checks, kind);
     if (target === null) return;
-    const { headers, mistakes } = this.#context;
+    const { headers, mistakes, gate } = this.#context;
     try {
       if (kind === 'other' && route.isRead !== true) checkWrite(checks, target);
       if (!checks.takesBody && headers.hasBody) mistakes.warnOnce('body', target.requestId);
       const query = queryOf(route, checks, target, request.getQuery());
       // Such a handler may fail after the body has passed unnoticed.
       if (!checks.takesBody) target.bodyState = 'complete';
-      route.handle(target, request, query, this.#calls);
+      if (gate.isHolding && checks.isHeldEarly) this.#hold(route, target, request, query);
+      else route.handle(target, request, query, this.#calls);
     } catch (error) {
       writeProblem(target, error);
     }
+  }
+
+  /** Runs the handler of an admitted request when the gate opens. */
+  #hold(route: Route<Calls>, target: AnswerTarget, request: HttpRequest, query: Query): void {
+    const { headers, admission, gate } = this.#context;
+    const copy = new CopiedRequest(request, patternOf(route).split('/:').length - 1);
+    const leaveGate = gate.wait(copy.bytes, () =>
+      held.answerWith((resumed) => {
+        headers.read(copy);
+        throwIf(admission.refusal(resumed.identity, resumed));
+        route.handle(resumed, copy, query, this.#calls);
+      }),
+    );
+    const held = new Exchange(target);
+    held.stage = 'waiting';
+    held.onAborted = leaveGate;
   }
 
   /**
@@ -178,6 +206,10 @@ export class Routes<Calls extends DataCalls> {
     writeProblem(target, refusal);
     return null;
   }
+}
+
+function patternOf({ path }: Route<never>): string {
+  return path.replace(/\{(?:key|prefix|file|path)\}/, '*').replace(/\{(\w+)\}/g, ':$1');
 }
 
 function checkWrite(checks: Checks, target: AnswerTarget): void {

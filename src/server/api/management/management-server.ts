@@ -1,5 +1,5 @@
 import { HttpContext } from '../http/context.js';
-import { openServer, type HttpServerOptions, type HttpServer } from '../http/http-server.js';
+import { openServer, type HttpServerOptions, type SwitchedServer } from '../http/http-server.js';
 import { Routes } from '../http/routes.js';
 import type { ManagementCalls } from '../operations/management/calls.js';
 import { servedOpenApi } from '../operations/openapi.js';
@@ -13,7 +13,9 @@ export type ManagementServerOptions = Omit<HttpServerOptions, 'access' | 'logins
  * console may only call the port that it comes from. Rejects with `configuration` when the port is
  * taken.
  */
-export async function startManagementServer(options: ManagementServerOptions): Promise<HttpServer> {
+export async function startManagementServer(
+  options: ManagementServerOptions,
+): Promise<SwitchedServer<ManagementServerOptions>> {
   const { access, logins } = options.accessCalls;
   const context = new HttpContext({ ...options, access: access.known });
   const routes = new Routes<ManagementCalls>(context, {
@@ -27,7 +29,13 @@ export async function startManagementServer(options: ManagementServerOptions): P
   routes.others(
     `this port serves the console at /, /openapi.json, /api/v1/kv/ and the other data calls, ${topPaths().join(', ')}`,
   );
-  return openServer(options, context, routes.all);
+  return {
+    ...(await openServer(options, context, routes.all)),
+    switchTo(reopened) {
+      context.switchTo({ ...reopened, access: reopened.accessCalls.access.known });
+      routes.switchTo(reopened);
+    },
+  };
 }
 
 /** The management paths that have no variable and do not lie below another one. */

@@ -79,10 +79,10 @@ export const INDEXES: HttpOperation = {
         501: problem('not_implemented: the cluster version is too low for this call; run `cairn cluster upgrade`'),
         503: UNAVAILABLE,
       },
-      handle(target, request, _query, { indexes }) {
+      handle(target, request, _query, calls) {
         const name = nameOf(request);
         const create = async (exchange: Exchange, definition: unknown): Promise<void> =>
-          answerJson(exchange, await indexes.create(name, definition));
+          answerJson(exchange, await calls.indexes.create(name, definition));
         receiveJson(target, (exchange, body) => exchange.failOn(create(exchange, definitionOf(body))), MAX_QUERY_BYTES);
       },
     },

@@ -50,6 +50,8 @@ export interface Route<Calls> extends Demand {
 
   /** Exempt from rate limits: the node must respond even to a client that has exceeded its limit. */
   readonly isUnlimited?: true;
+  /** It does not wait while the node reopens, and so must work on a closed node. */
+  readonly isNeverHeld?: true;
   /** It changes nothing, although its method is not GET. */
   readonly isRead?: true;
   /** It accepts any query, which has no effect. */
@@ -65,7 +67,8 @@ export interface Route<Calls> extends Demand {
   /**
    * Runs after the checks, while the context has the headers of the request. An error that it
    * throws becomes the answer, but a handler that has made an `Exchange` must answer errors through
-   * that.
+   * that. A route with a body waits for the gate in `readBody`, and the node may reopen before the body is
+   * passed on. So read `calls`, the service and the partition count only then.
    */
   readonly handle: (target: AnswerTarget, request: HttpRequest, query: Query, calls: Calls) => void;
 }

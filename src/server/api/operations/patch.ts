@@ -101,12 +101,13 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
   const { headers, key, limits, partitionCount } = target.context;
   try {
     key.decode(request.getUrl(), KEY_OFFSET);
-    const hashed = key.hashed(partitionCount);
-    exchange.partition = hashed.partition;
+    const early = key.hashed(partitionCount);
+    exchange.partition = early.partition;
     const format = formatOf(headers.contentType);
     const condition = writeCondition(target);
     const expiry = expiryParameter(query);
     readBody(exchange, limits.maxValueBytes, (patch) => {
+      const hashed = exchange.placed(early, partitionCount);
       const replacesValue = format === 'merge' && patch[skipSpace(patch, 0, patch.length)] === OPEN_BRACKET;
       exchange.write({ kind: 'patch', key: hashed, format, patch, expiry, condition }, (outcome) =>
         answerWritten(exchange, replacesValue ? { key: hashed, hint: ARRAY_HINT } : { key: hashed }, outcome),

@@ -134,7 +134,7 @@ function receive(
   checkRight(target, method, key);
   const plugin = plugins?.named(name);
   if (plugin === undefined) throw noPlugin(name);
-  const { contentType, contentLength, hasBody } = context.headers;
+  const { contentType, contentLength } = context.headers;
   if (takesBody && contentLength > LARGE_BODY_BYTES && contentLength <= context.limits.maxBodyBytes) {
     throwIf(plugin.refusal(contentLength));
   }
@@ -143,11 +143,12 @@ function receive(
   const token = identity === null ? '' : tokenOf(request, context.guard);
   const exchange = new Exchange(target);
   const send = (body: PluginCall['body'], bytes: number): void => {
+    exchange.stage = 'detached';
     const id = plugin.call({ method, path, query, body, bytes, user, token }, (result) => answer(exchange, result));
     exchange.onAborted = () => plugin.cancel(id);
   };
   try {
-    if (!takesBody || !hasBody) return send(null, 0);
+    if (!takesBody) return send(null, 0);
     const isJson = isJsonContentType(contentType) || mediaTypeOf(contentType).endsWith('+json');
     const use = (body: Uint8Array): void => {
       // A client can hold the body back until its right is gone.

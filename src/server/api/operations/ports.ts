@@ -39,6 +39,7 @@ export const PORTS: HttpOperation = {
         ),
       },
       isUnlimited: true,
+      isNeverHeld: true,
       handle(target, _request, _query, { portName: port, openPorts = { clusterId: '', ports: {} } }) {
         const { service } = target;
         const answer: PortsAnswer = { nodeId: service.nodeId, ready: service.readiness().ready, port, ...openPorts };

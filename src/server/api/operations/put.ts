@@ -94,8 +94,8 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
   try {
     // Copies the key: other requests may use the decoder before the body is complete.
     key.decode(request.getUrl(), KEY_OFFSET);
-    const put: WrittenKey = { key: key.hashed(partitionCount) };
-    exchange.partition = put.key.partition;
+    const early = key.hashed(partitionCount);
+    exchange.partition = early.partition;
     const { contentType } = headers;
     const isJson = isJsonContentType(contentType);
     if (!isJson) checkRawContentType(contentType);
@@ -105,6 +105,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
       exchange,
       isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes,
       (body) => {
+        const put: WrittenKey = { key: exchange.placed(early, partitionCount) };
         if (isJson) putJson(exchange, put, body, condition);
         else putRaw(exchange, put, { value: body, contentType, expiry: NEVER, condition });
       },

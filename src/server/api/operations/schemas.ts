@@ -181,7 +181,7 @@ async function visibleSchemas({ identity }: Exchange, schemas: SchemaCalls): Pro
   return all.filter(({ prefix }) => identity === null || identity.maySeeSchema(keyBytes(prefix)));
 }
 
-function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, { schemas }: DataCalls): void {
+function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, calls: DataCalls): void {
   const prefix = prefixOf(request);
   const mode = modeOf(query);
   const isDry = booleanParameter(query, 'dryRun');
@@ -197,6 +197,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, { s
     scanner.release();
     refuseWrapped(body.subarray(start, end));
     const wanted = { prefix, mode, schema: Buffer.from(body.subarray(start, end)).toString('utf8') };
+    const { schemas } = calls;
     exchange.failOn(isDry ? tryOut(exchange, schemas, wanted, isStream) : set(exchange, schemas, wanted));
   });
 }

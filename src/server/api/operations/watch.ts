@@ -148,14 +148,14 @@ class EventStream {
       if (exchange.isOpen) exchange.response.close();
     };
     watch.onProgress = (revision) => this.#sendProgress(revision);
+    exchange.onInterrupted = () => watch.close();
   }
 
   /** Rejects if nothing was sent yet. Then the answer can still be an ordinary error. */
   async run(): Promise<void> {
-    const { context } = this.#exchange;
     try {
       await this.#sendState();
-      while (this.#exchange.isOpen && !context.draining) {
+      while (this.#exchange.isOpen && !this.#mustEnd) {
         let event = await this.#watch.next();
         if (event === null) break;
         const bytes = this.#bytesOf(event);
@@ -171,17 +171,22 @@ class EventStream {
     }
   }
 
+  /** The node stops or reopens. */
+  get #mustEnd(): boolean {
+    return this.#exchange.context.draining || this.#exchange.interruption !== null;
+  }
+
   async #sendState(): Promise<void> {
     const { state, from } = this.#watch;
     if (state === null) return;
     const { memory } = this.#watch;
     while (!state.done) {
-      if (this.#exchange.context.draining) return;
+      if (this.#mustEnd) return;
       await memory.reservePart(RESERVED_PART_BYTES);
       const bytes = await this.#written(async (writer) => {
         await state.read(STATE_ITEMS, STATE_BYTES, (item) => writeStateEvent(writer, item, this.#keysOnly));
       });
-      if (!this.#exchange.isOpen) return;
+      if (!this.#exchange.isOpen || this.#exchange.interruption !== null) return;
       memory.resizePart(bytes.length);
       this.#watch.awaitClient(true);
       // A filter may find nothing for long, and a proxy closes a connection that is silent.
@@ -240,8 +245,7 @@ class EventStream {
 
   /** Reports progress while nothing changes. A client that does not read gets no report. */
   #sendProgress(revision: number): boolean {
-    const { isOpen, context } = this.#exchange;
-    if (!isOpen || context.draining) return false;
+    if (!this.#exchange.isOpen || this.#mustEnd) return false;
     if (!this.#stream.isBusy) void this.#send(progressBytes(revision));
     return true;
   }

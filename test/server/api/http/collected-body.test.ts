@@ -5,6 +5,7 @@ import test from 'node:test';
 import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
 import type { Exchange } from '../../../../src/server/api/http/exchange.js';
 import { CollectedBody } from '../../../../src/server/api/http/request/collected-body.js';
+import { RequestGate } from '../../../../src/server/api/request-gate.js';
 import { ManualClock } from '../binary/harness.js';
 
 const KIB = 1 << 10;
@@ -17,6 +18,7 @@ function smallNode() {
   clock.defer = (callback) => void deferred.push(callback);
   const memory = new MemoryBudget(10 * MIB, clock);
   memory.share('request').tryGrow(20 * MIB);
+  const gate = new RequestGate(clock);
 
   function upload() {
     const state = { isPaused: false, resumes: 0, outcome: '', bytes: Buffer.alloc(0) };
@@ -25,7 +27,7 @@ function smallNode() {
       resume: () => Object.assign(state, { isPaused: false, resumes: state.resumes + 1 }),
     };
     const fail = ({ message }: Error) => (state.outcome = message);
-    const exchange = { context: { memory, clock }, response, isOpen: true, fail };
+    const exchange = { context: { memory, clock, gate }, response, isOpen: true, fail };
     const use = (bytes: Uint8Array) => Object.assign(state, { outcome: 'executed', bytes: Buffer.from(bytes) });
     const body = new CollectedBody(exchange as unknown as Exchange, 8 * MIB, 16 * MIB, use);
     let sentBytes = 0;
@@ -43,7 +45,7 @@ function smallNode() {
   function pass(seconds: number): void {
     for (let i = 0; i < 4 * seconds; i++) clock.advance(250);
   }
-  return { memory, upload, endTurn, pass };
+  return { memory, gate, upload, endTurn, pass };
 }
 
 const CONTENT = Buffer.alloc(8 * MIB, 'a pattern of 23 letters');
@@ -60,6 +62,23 @@ test('Rule memory-is-budgeted: bodies that arrive whole in one turn wait, as far
   }
   assert.ok(uploads.every(({ bytes, isPaused }) => bytes.equals(CONTENT) && !isPaused));
   assert.equal(memory.usedBytes, memory.overdraftBytes);
+});
+
+test('a body that waits at the gate keeps its share, so that the next body waits in its socket', async () => {
+  const { gate, upload, endTurn } = smallNode();
+  const hold = gate.hold();
+  const [first, second] = [upload(), upload()];
+  first.send();
+  second.send(512 * KIB);
+  endTurn();
+  assert.deepEqual([first.outcome, first.isPaused, second.isPaused], ['', false, true]);
+  hold.release();
+  endTurn();
+  await new Promise(setImmediate);
+  assert.ok(first.bytes.equals(CONTENT));
+  endTurn();
+  endTurn();
+  assert.equal(second.isPaused, false);
 });
 
 test('a fast client waits at its first chunk, and a slow client loses its reservation instead of its request', () => {

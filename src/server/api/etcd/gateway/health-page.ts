@@ -30,7 +30,7 @@ export class HealthPage {
       isPublic: true,
       isUnary: true,
       begin: () => {
-        if (isLiveness || this.#nodeProblem() !== '') return respondNow();
+        if (isLiveness || this.#host.gate.isHolding || this.#nodeProblem() !== '') return respondNow();
         this.#waiting.add(call);
         if (!this.#isChecking) void this.#checkKeyspace();
       },
@@ -46,6 +46,8 @@ export class HealthPage {
   }
 
   async #checkKeyspace(): Promise<void> {
+    // A node that reopens cannot be checked, and counts as healthy if it is ready.
+    if (this.#host.gate.isHolding) return;
     this.#isChecking = true;
     const position = await this.#host.etcd.keyspace.position(true).catch(errorOrThrow);
     this.#isKeyspaceOpen = !(position instanceof CairnError);
@@ -55,12 +57,12 @@ export class HealthPage {
   }
 
   #problem(): string {
-    return this.#nodeProblem() || (this.#isKeyspaceOpen ? '' : UNAVAILABLE);
+    return this.#nodeProblem() || (this.#isKeyspaceOpen || this.#host.gate.isHolding ? '' : UNAVAILABLE);
   }
 
   #nodeProblem(): string {
-    const { etcd, service } = this.#host;
-    if (etcd.keyspace.leader === null) return 'RAFT NO LEADER';
+    const { etcd, service, gate } = this.#host;
+    if (etcd.keyspace.leader === null && !gate.isHolding) return 'RAFT NO LEADER';
     return service.readiness().ready ? '' : 'NOT READY: see /readyz on the management port';
   }
 }

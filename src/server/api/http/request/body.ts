@@ -14,7 +14,7 @@ import { requireJson } from './content-type.js';
  * A body over `limitBytes` is answered with 413.
  *
  * A body that arrives in one chunk is not copied. Others take room in the budget of all bodies, and
- * wait when there is none.
+ * wait when there is none. A complete body also waits while the gate holds requests.
  */
 export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uint8Array) => void, isRaw = false): void {
   const { contentLength: declaredBytes, contentEncoding } = exchange.context.headers;
@@ -25,6 +25,7 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
   let collected: CollectedBody | null = null;
   let received = 0;
   exchange.bodyState = 'reading';
+  exchange.stage = 'waiting';
   exchange.response.onData((chunk, isLast) => {
     if (!exchange.isOpen) return exchange.onDiscardedChunk?.(chunk, isLast);
     if (isLast) exchange.bodyState = 'complete';
@@ -34,7 +35,7 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
       (collected ?? exchange).fail(tooLarge(limitBytes, isLast ? received : -1));
       return;
     }
-    if (isLast && before === 0) {
+    if (isLast && before === 0 && !exchange.context.gate.isHolding) {
       run(exchange, use, new Uint8Array(chunk), contentEncoding, isRaw);
       return;
     }
@@ -69,6 +70,7 @@ function run(
   contentEncoding: string,
   isRaw: boolean,
 ): void {
+  exchange.stage = 'executing';
   try {
     // A client can hold the body back for days, and its token may be revoked meanwhile.
     const refusal = exchange.context.admission.refusal(exchange.identity, exchange);

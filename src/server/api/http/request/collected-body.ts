@@ -32,6 +32,7 @@ export class CollectedBody {
   #isPaused = false;
   #isComplete = false;
   #restartsTimeout = false;
+  #leaveGate: (() => void) | null = null;
 
   /** `declaredBytes` is negative if the length is unknown. `use` gets the whole body, and must not throw. */
   constructor(exchange: Exchange, declaredBytes: number, limitBytes: number, use: (body: Uint8Array) => void) {
@@ -114,12 +115,30 @@ export class CollectedBody {
 
   #finish(chunk: Uint8Array): void {
     const body = this.#body;
-    const share = this.#share;
     body.append(chunk, body.length + chunk.length);
     this.#held.free();
-    this.#exchange.onAborted = null;
     this.#resume();
-    share.memory.awaitClient(null);
+    this.#share.memory.awaitClient(null);
+    if (this.#exchange.context.gate.isHolding) this.#waitAtGate();
+    else this.#deliver();
+  }
+
+  /** The body keeps its share, so that further large bodies wait in their sockets. */
+  #waitAtGate(): void {
+    const { memory } = this.#share;
+    const { capacity } = this.#body;
+    const unbudgetedBytes = memory.tryGrow(capacity) ? 0 : capacity - memory.bytes;
+    try {
+      this.#leaveGate = this.#exchange.context.gate.wait(unbudgetedBytes, () => this.#deliver());
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  #deliver(): void {
+    const body = this.#body;
+    const share = this.#share;
+    this.#exchange.onAborted = null;
     if (body.length <= SMALL_MESSAGE_BYTES) share.giveBack();
     else this.#exchange.context.clock.defer(() => share.giveBack());
     this.#use(body.bytes);
@@ -144,6 +163,7 @@ export class CollectedBody {
   }
 
   #release(): void {
+    this.#leaveGate?.();
     this.#share.giveBack();
     this.#body.free();
     this.#held.free();

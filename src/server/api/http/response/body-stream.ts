@@ -59,6 +59,7 @@ export class BodyStream {
   constructor(exchange: Exchange, options: BodyStreamOptions) {
     this.#exchange = exchange;
     this.#options = options;
+    exchange.stage = 'streaming';
     exchange.onAborted = () => {
       this.#stopWaiting();
       options.onAborted?.();

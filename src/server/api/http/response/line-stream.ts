@@ -29,6 +29,7 @@ export async function streamLines(
       await stream.send(writer.view());
       writer.reset();
     }
+    if (exchange.interruption !== null) throw exchange.interruption;
     return exchange.isOpen;
   };
 

@@ -18,6 +18,7 @@ export const HEALTH = managementOperation(
     summary: 'Check whether the process is alive',
     responses: { 200: described('the process is alive', status('live')) },
     isUnlimited: true,
+    isNeverHeld: true,
     ignoresQuery: true,
     handle: (target) => writeJson(target, { status: 'live' }),
   },
@@ -39,6 +40,7 @@ export const HEALTH = managementOperation(
       503: described('the node is shutting down, or cannot serve requests', status('not ready')),
     },
     isUnlimited: true,
+    isNeverHeld: true,
     handle(target, _request, query, { service }) {
       const { ready, checks } = query.has('caughtUp') ? withReplicaCheck(service.readiness()) : service.readiness();
       const shown = query.has('verbose') ? checks : checks.filter(({ ok }) => !ok);
@@ -54,11 +56,13 @@ export const HEALTH = managementOperation(
     summary: 'Get Prometheus metrics',
     responses: { 200: { description: 'Prometheus text format', content: { 'text/plain': {} } } },
     isUnlimited: true,
+    isNeverHeld: true,
     ignoresQuery: true,
     handle: (target) =>
-      answerLater(target, async (exchange) =>
-        exchange.answer(200, PROMETHEUS_TEXT, await target.context.metrics.text()),
-      ),
+      answerLater(target, async (exchange) => {
+        exchange.stage = 'detached';
+        exchange.answer(200, PROMETHEUS_TEXT, await target.context.metrics.text());
+      }),
   },
 );
 
