@@ -35,13 +35,13 @@ function head({ host, token }: LoadedCluster, requestLine: string, bodyBytes = 0
   return `${requestLine} HTTP/1.1\r\nHost: ${host}\r\nAuthorization: Bearer ${token}\r\n${body}\r\n`;
 }
 
-async function reopenAll(nodes: readonly RunningNode[]): Promise<void> {
-  await Promise.all(nodes.map((node) => node.holdRequests().drained));
-  await Promise.all(nodes.map((node) => node.reopen()));
+async function split(nodes: readonly RunningNode[], partitions: number): Promise<void> {
+  await nodes[0]!.current.splits.request({ kind: 'split', partitions });
+  await until('all nodes have reopened', () => nodes.every(({ service }) => service.partitionCount === partitions));
 }
 
-test('Rule requests-wait-for-a-reopening: three nodes reopen behind their ports', async (t) => {
-  const cluster = await LoadedCluster.start(t, 3, ['--partitions', '4']);
+test('Rule requests-wait-for-a-reopening: three nodes split behind their ports', async (t) => {
+  const cluster = await LoadedCluster.start(t, 3, ['--partitions', '1']);
   const { nodes, host, token } = cluster;
   const first = nodes[0]!;
   const metric = async (name: string): Promise<number[]> => {
@@ -52,7 +52,7 @@ test('Rule requests-wait-for-a-reopening: three nodes reopen behind their ports'
 
   await t.test('clients of all ports get no error, and the nodes log no warning', async () => {
     await cluster.startLoad();
-    await reopenAll(nodes);
+    await split(nodes, 4);
     await cluster.progress();
     await cluster.stopLoad();
     assert.deepEqual(cluster.warnings, []);
@@ -79,7 +79,7 @@ test('Rule requests-wait-for-a-reopening: three nodes reopen behind their ports'
     assert.deepEqual([await keysOf('held-'), await keysOf('left')], [2, 0]);
   });
 
-  await t.test('slow uploads and streams delay no reopening; uploads go on, and streams end', async () => {
+  await t.test('slow uploads and streams delay no split; uploads go on, and streams end', async () => {
     const requestsBefore = await metric('cairn_tcp_requests_total{kind="put",code="ok"}');
     const uploads = await Promise.all(nodes.map(({ httpPort }) => rawConnection(t, host, httpPort)));
     for (const [i, { socket }] of uploads.entries())
@@ -92,10 +92,11 @@ test('Rule requests-wait-for-a-reopening: three nodes reopen behind their ports'
     const watch = cluster.binaryClient(first, 5).watch({ prefix: 'watched', initial: true });
     await Promise.all([etcdWatch.next(), watch.next(), until('the watch has begun', () => events.text !== '')]);
 
-    await reopenAll(nodes);
+    await split(nodes, 16);
     for (const { socket } of uploads) socket.write('lue":1}');
     await until('the uploads are answered', () => uploads.every(({ text }) => text !== ''));
     for (const { text } of uploads) assert.match(text, /^HTTP\/1.1 200/);
+    for (const i of uploads.keys()) await cluster.ok(first.httpPort, 'GET', `/api/v1/kv/slow${i}`);
     assert.equal((await etcdWatch.status).code, GRPC_CODES.unavailable);
     assert.match(events.text, /\r\n0\r\n\r\n$/);
     await cluster.ok(first.httpPort, 'PUT', '/api/v1/kv/watched', { value: 1 });
