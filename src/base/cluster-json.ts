@@ -3,6 +3,7 @@
 import type { EncryptionStatus } from './encryption-status.js';
 import type { IntegrityJson } from './integrity-json.js';
 import type { Slowness } from './slowness.js';
+import type { SplitStatus } from './split-json.js';
 
 /** What GET /api/v1/cluster answers: the cluster as one node knows it. */
 export interface ClusterStatus {
@@ -21,6 +22,8 @@ export interface ClusterStatus {
   readonly members: MembersStatus | null;
   /** Absent while no node has a zone. Its round trips are those from the node that answers. */
   readonly zones?: ZoneStatus;
+  /** Absent before release 0.5.0. */
+  readonly splits?: SplitStatus;
 }
 
 export interface NodeEntry {

@@ -13,6 +13,7 @@ import type { PluginsJson } from '../../base/plugin-json.js';
 import type { PromotionJson } from '../../base/promotion-json.js';
 import type { IndexDefinitionJson, IndexJson } from '../../base/query-json.js';
 import type { Role } from '../../base/roles.js';
+import type { SplitProgress } from '../../base/split-json.js';
 import type * as json from './bodies.js';
 
 /** A request whose response has a body of the type `Json`. */
@@ -47,6 +48,17 @@ export const listSlowRequests: Call<json.List<SlowRequestJson>> = call('GET', '/
 export const listPlugins: Call<PluginsJson> = call('GET', '/plugins');
 export const compactTables: Call<{ durationMs: number }> = call('POST', '/compact');
 export const upgradeCluster: Call<{ version: number }> = call('POST', '/cluster/upgrade');
+export const getSplit: Call<SplitProgress> = call('GET', '/cluster/split');
+export const cancelSplit: Call<SplitProgress> = call('DELETE', '/cluster/split');
+
+/** The split continues after the response. */
+export function beginSplit(partitions: number): Call<SplitProgress> {
+  return call('POST', '/cluster/split', { partitions });
+}
+
+export function setAutomaticSplits(automatic: boolean): Call<SplitProgress> {
+  return call('POST', '/cluster/split', { automatic });
+}
 
 export function changeNode(change: json.NodeChange): Call<{ nodes: readonly MemberEntry[] }> {
   return call('POST', '/cluster/nodes', change);

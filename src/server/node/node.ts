@@ -295,7 +295,7 @@ async function startServices(
     (await Feeds.open({ ...context, ...features, sinks: options.feeds.sinks, historyBegin, service, consumers }));
   const splitTuning = { ...DEFAULT_SPLIT_TUNING, ...options.tuning?.splits };
   const splits = new Splits({ ...context, ...members, log: local.log, seals, writer, transactions, splitTuning });
-  registerRpcs({ ...context, ...features, claims });
+  registerRpcs({ ...context, ...features, claims, splits });
   await timelines.start();
   access.start();
   backups?.start();

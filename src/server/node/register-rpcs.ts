@@ -18,6 +18,7 @@ import type { PartitionMap } from '../../replication/cluster/partition-map.js';
 import { CALL } from '../../database/service/routing/routed-call.js';
 import { COORDINATE, END_LOCK, LOCK, OUTCOMES } from '../../database/transactions/rpcs.js';
 import type { Transactions } from '../../database/transactions/transactions.js';
+import type { Splits } from '../../database/splits/splits.js';
 import { CHANGES } from '../../database/watch/changes-rpc.js';
 import type { Watches } from '../../database/watch/watches.js';
 import { throwIf } from '../api/problem.js';
@@ -33,6 +34,7 @@ export interface RpcHandlers extends ClusterContext {
   readonly transactions: Transactions;
   readonly claims: IdempotencyReservations;
   readonly watches: Watches;
+  readonly splits: Pick<Splits, 'status'>;
   readonly access: Access;
   readonly maxValueBytes: number;
 }
@@ -40,7 +42,7 @@ export interface RpcHandlers extends ClusterContext {
 /** Serves the RPCs of the data path. Settings, members and reads serve their own when they open. */
 export function registerRpcs(handlers: RpcHandlers): void {
   const { host, clock, logger, serve, map, maxValueBytes } = handlers;
-  const { localService, membership, partServer, queries, transactions, claims, watches, access } = handlers;
+  const { localService, membership, partServer, queries, transactions, claims, watches, splits, access } = handlers;
   const calls = new ForwardedCalls({
     local: localService,
     map,
@@ -75,6 +77,12 @@ export function registerRpcs(handlers: RpcHandlers): void {
     Promise.all(attempts.map((attempt) => coordinator.outcomeOf(attempt, readTimestamp))),
   );
   serve(STATUS, async () =>
-    clusterStatus(localService.status(), localService.readiness().ready, membersStatus(membership), membership.zones),
+    clusterStatus(
+      localService.status(),
+      localService.readiness().ready,
+      membersStatus(membership),
+      membership.zones,
+      splits.status,
+    ),
   );
 }

@@ -313,6 +313,7 @@ function managementOptions(
     askStatus: (nodeId, timeoutMs) => node.peers.call(STATUS, nodeId, null, timeoutMs),
     askHistory: (nodeId, timeoutMs) => node.peers.call(HISTORY, nodeId, null, timeoutMs),
     upgrade: () => node.upgrade.run(),
+    splits: node.splits,
     integrity: node.integrity,
     compact: () => node.engine.compact(),
     history,

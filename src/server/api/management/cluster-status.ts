@@ -7,6 +7,7 @@ import type {
   NodeStatuses,
 } from '../../../base/cluster-json.js';
 import { CairnError } from '../../../base/errors.js';
+import type { SplitStatus } from '../../../base/split-json.js';
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import { withRoundTripsOf } from '../../../replication/cluster/zones/zone-status.js';
 import { jsonCodec, NOTHING, type Rpc } from '../../../replication/peers/rpc.js';
@@ -27,6 +28,7 @@ export function clusterStatus(
   isReady: boolean,
   members: MembersStatus | null,
   zones: ZoneStatus | null = null,
+  splits?: SplitStatus,
 ): ClusterStatus {
   const { nodeId, storage } = status;
   const tableBytes = storage.levels.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -43,6 +45,7 @@ export function clusterStatus(
     // Before the upgrade the nodes have zones that the map does not have.
     members: members && { ...members, nodes: members.nodes.map((node) => ({ ...node, ...zoneOf(node.id) })) },
     ...(zones === null ? {} : { zones }),
+    ...(splits && { splits }),
     nodes: [
       {
         id: nodeId,

@@ -34,6 +34,7 @@ import { RECENT_HISTORY } from './management/history.js';
 import { MIRROR_ROLE } from './management/mirror-role.js';
 import { ROLES } from './management/roles.js';
 import { SETTINGS } from './management/settings.js';
+import { SPLIT } from './management/split.js';
 import { TOKENS } from './management/tokens.js';
 import { USERS } from './management/users.js';
 import { MIRROR } from './mirror.js';
@@ -98,6 +99,7 @@ const OPERATIONS = {
   ports: PORTS,
   health: HEALTH,
   cluster: CLUSTER,
+  split: SPLIT,
   compact: COMPACT,
   verify: VERIFY,
   history: RECENT_HISTORY,

@@ -6,6 +6,7 @@ import type { DescribedChange } from '../../../../database/access/described-chan
 import type { Logins } from '../../../../database/access/logins.js';
 import type { EtcdKeyspace } from '../../../../database/etcd/keyspace.js';
 import type { LeaseBrowser } from '../../../../database/etcd/leases/lease-browser.js';
+import type { Splits } from '../../../../database/splits/splits.js';
 import type { ConsoleFile } from '../../../../ports/http.js';
 import type { Settings } from '../../../../replication/cluster/settings.js';
 import type { Backups } from '../../../../streams/backup/backups.js';
@@ -40,6 +41,7 @@ export interface ManagementCalls extends DataCalls {
   readonly askHistory: (nodeId: string, timeoutMs: number) => Promise<NodeHistory>;
   /** Raises the cluster version as far as all nodes can run it, and resolves with that version. */
   readonly upgrade: () => Promise<number>;
+  readonly splits: Pick<Splits, 'status' | 'request'>;
   /** Merges all tables; resolves when that is done. */
   readonly compact: () => Promise<unknown>;
   readonly integrity: { ofNode(nodeId: string, request: { readonly start: boolean }): Promise<IntegrityJson> };

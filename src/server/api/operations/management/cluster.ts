@@ -20,6 +20,7 @@ import {
 } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
 import { Accepted, IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { splitStatusProperties } from './split.js';
 import { integritySchema } from './verify.js';
 
 const PATH = '/api/v1/cluster';
@@ -233,6 +234,10 @@ const statusSchema = object(
         'null until all initial nodes of a new cluster have reached each other',
     },
     zones: zonesSchema,
+    splits: {
+      ...object(splitStatusProperties),
+      description: 'the partition count, and the split in progress; absent if the node runs a release before 0.5.0',
+    },
   },
   ['nodeId', 'clusterId', 'revision', 'nodes', 'partitions', 'members'],
 );
@@ -407,8 +412,14 @@ export const CLUSTER = managementOperation(
   }),
 );
 
-export function ownStatus({ service, members }: ManagementCalls): ClusterStatus {
-  return clusterStatus(service.status(), service.readiness().ready, membersStatus(members), members.zones);
+export function ownStatus({ service, members, splits }: ManagementCalls): ClusterStatus {
+  return clusterStatus(
+    service.status(),
+    service.readiness().ready,
+    membersStatus(members),
+    members.zones,
+    splits.status,
+  );
 }
 
 async function changeNode({ members: body }: JsonCall, { members }: ManagementCalls): Promise<object> {
