@@ -64,10 +64,7 @@ export async function measureFailovers(
   const each: number[] = [];
   const gaps: number[] = [];
   for (let i = 0; i < count; i++) {
-    const hasIdleNodes = cluster.partitions < cluster.names.length;
-    const victim = hasIdleNodes ? await leadingMost(cluster) : cluster.names[i % cluster.names.length]!;
-    const led = await balanced(cluster, victim);
-    await sleep(QUIET_MS);
+    const { victim, led } = await chooseVictim(cluster, i);
     steady.reset();
     const others = cluster.others(victim);
     const killedMs = performance.now();
@@ -97,16 +94,25 @@ export async function measureFailovers(
   ].join('\n');
 }
 
-/**
- * Waits until the node leads its share, or as much as it gets. Returns the partitions that it
- * leads.
- */
-async function balanced(cluster: Cluster, node: string): Promise<number[]> {
+/** The partitions are read last, because leadership may move at any time, and a follower's death is no failover. */
+async function chooseVictim(cluster: Cluster, round: number): Promise<{ victim: string; led: number[] }> {
+  const hasIdleNodes = cluster.partitions < cluster.names.length;
+  for (;;) {
+    const victim = hasIdleNodes ? await leadingMost(cluster) : cluster.names[round % cluster.names.length]!;
+    await untilBalanced(cluster, victim);
+    await sleep(QUIET_MS);
+    const led = ledBy(await cluster.leaders()).get(victim);
+    if (led !== undefined) return { victim, led };
+  }
+}
+
+/** Waits until the node leads its share, or as much as it gets. */
+async function untilBalanced(cluster: Cluster, node: string): Promise<void> {
   const share = Math.floor(cluster.partitions / cluster.names.length);
   const endMs = performance.now() + BALANCE_MS;
   for (;;) {
     const led = ledBy(await cluster.leaders()).get(node) ?? [];
-    if (led.length >= share || (led.length > 0 && performance.now() > endMs)) return led;
+    if (led.length >= share || (led.length > 0 && performance.now() > endMs)) return;
     await sleep(100);
   }
 }

@@ -79,9 +79,13 @@ export class Scenario {
       `${fault}: ended; ${victim} led ${partitions.filter(({ leader }) => leader === victim).length} partitions, and ${failures}`,
     );
 
+    await waitFor(`${victim} recovers`, async () =>
+      (await this.#cluster.metric(victim, 'cairn_node_slow')) === 0 ? null : 'that it is still slow',
+    );
+    // With very few partitions, a healthy node may lead none.
     await waitFor(`${victim} leads again`, async () => {
       const led = await this.#ledCount(victim);
-      return led >= Math.min(ledBefore, Math.ceil(partitions.length / 4)) ? null : `${led} partitions`;
+      return led >= Math.min(ledBefore, Math.floor(partitions.length / 4)) ? null : `${led} partitions`;
     });
     return samples.filter(({ startedMs }) => startedMs >= GRACE_MS);
   }
