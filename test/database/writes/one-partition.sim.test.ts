@@ -56,6 +56,18 @@ test('a batch and a transaction may change more than 20,000 index rows', async (
   assert.equal(indexes.stats.rowsWritten, 50_000);
 });
 
+test('a transaction whose index rows exceed an entry is rejected, and changes nothing', async (t) => {
+  const sim = await started(t);
+  const { indexes } = sim.node;
+  await sim.run(indexes.create('tags', { prefix: 'k', fields: ['tags[]'] }));
+  while ((await sim.run(indexes.get('tags'))).readyPartitions === 0) await sim.machine.scheduler.runFor(20);
+  const puts = times(200, (i) => putOperation(1, `k${i}`.padEnd(1000), TAGS));
+  assert.equal(await txnCode(sim, puts), 'too_large');
+  const areAbsent = puts.map(({ key }): Compare => ({ target: 'exists', key, exists: false }));
+  assert.equal(await txnCode(sim, puts.slice(0, 1), areAbsent), 'ok');
+  assert.equal(indexes.stats.rowsWritten, 100);
+});
+
 test('a batch whose expiry rows exceed an entry is written', async (t) => {
   const sim = await started(t);
   const expiring = times(2200, (i) => putOf(1, `${i}`.padEnd(4096), '1', { ttlSeconds: 60 }) as BatchOperation);
