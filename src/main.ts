@@ -204,6 +204,7 @@ export async function startNode(
       concurrentReads: concurrentDiskReads(process.env),
       memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
       memory: new MemoryBudget(memoryBudgetBytes(machine), clock),
+      tableMetas: new Map(),
       isHolding: () => gate.isHolding,
       ...(!isSmall && { pageThreads: { start: startPageReaderThread, maxThreads: config.scanWorkers } }),
       clientPort: () => clientPort,
@@ -250,8 +251,10 @@ export async function startNode(
           ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
         }),
       onReopened: collectClosedNode,
-      // A node that waits for its cluster gives up when the process stops.
-      onFatal: (error) => error === stopSignal?.reason || onFatal(error),
+      onFatal(error) {
+        // A node that waits for its cluster gives up when the process stops.
+        if (error !== stopSignal?.reason) onFatal(error);
+      },
     });
     running = node;
     open.push(() => node.close());

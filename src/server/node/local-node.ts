@@ -100,6 +100,7 @@ export interface LocalNodeOptions {
   /** Reads blocks of tables; without it they are read through `disk`. */
   readonly blockReaderThread?: BlockReaderThread;
   readonly pageThreads?: PageThreads;
+  readonly tableMetas?: EngineOptions['tableMetas'];
   readonly logger: Logger;
   readonly transport: RaftTransport;
   readonly roundTrips: RoundTrips;
@@ -274,6 +275,7 @@ function openEngine(options: LocalNodeOptions, parts: Parts): Promise<Engine> {
     blockCacheSizeBytes: options.blockCacheSizeBytes,
     ...(blockReaderThread === undefined ? {} : { blockReaderThread }),
     pageThreads: options.pageThreads,
+    tableMetas: options.tableMetas,
     compactionThreads: options.compactionThreads ?? 1,
     concurrentReads: options.concurrentReads,
     historyWindowMs: options.historyWindowMs,

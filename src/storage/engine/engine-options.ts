@@ -12,6 +12,7 @@ import type { Random } from '../../ports/random.js';
 import type { BlockCache } from './cache/block-cache.js';
 import type { EngineJobs } from './jobs/jobs.js';
 import type { PageThreads } from './pages/page-protocol.js';
+import type { TableMeta } from '../lsm/table/table-meta.js';
 import type { StretchLimits } from './stretches/survey.js';
 
 /** The applied state that a memtable covers. Always captured between two entries (rule data-and-index-together). */
@@ -30,6 +31,11 @@ export interface EngineOptions {
   readonly random?: Random;
   readonly memtableSizeBytes: number;
   readonly blockCacheSizeBytes: number;
+  /**
+   * Passes the indexes and filters of tables to the next engine on this directory, by file number. `close` fills the
+   * map, and `open` empties it. So the time of a reopening does not grow with the data.
+   */
+  readonly tableMetas?: Map<number, TableMeta> | undefined;
   /** Lets the simulator supply a cache that checks its users. */
   readonly createBlockCache?: (capacityBytes: number) => BlockCache;
   /** Superseded versions stay readable this long. */

@@ -169,12 +169,13 @@ export class Engine {
           );
     const loader = new BlockLoader(cache, reader, options.clock, options.concurrentReads ?? CONCURRENT_BLOCK_READS);
     const store = new TableStore(disk, tablesDirectory, keys, cache, loader, reader);
-    const tables = await openTables(store, version).catch(async (error: unknown) => {
+    const tables = await openTables(store, version, options.tableMetas).catch(async (error: unknown) => {
       await store.closeAll();
       await reader?.close();
       await manifest.close();
       throw error;
     });
+    options.tableMetas?.clear();
     const retry = new Retry(options);
     let engine: Engine | null = null;
     const onError = (error: unknown): void => {
@@ -779,6 +780,7 @@ export class Engine {
     await this.settled();
     await this.#arenaJobs;
     await this.#pages?.close();
+    for (const meta of this.#store.metas) this.#options.tableMetas?.set(meta.fileNumber, meta);
     await this.#store.closeAll();
     await this.#options.blockReaderThread?.stop();
     await this.#manifest.close();

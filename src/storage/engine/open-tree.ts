@@ -7,6 +7,7 @@ import { CURRENT_NAME } from './manifest/format.js';
 import { Manifest } from './manifest/manifest.js';
 import type { ManifestKeys } from './manifest/manifest-keys.js';
 import { parseTableName, tableName } from './tree/table-name.js';
+import type { TableMeta } from '../lsm/table/table-meta.js';
 import type { OpenTable, TableStore } from './tree/table-store.js';
 
 const TABLES_OPENED_AT_ONCE = 8;
@@ -73,12 +74,16 @@ export async function collectOrphans(
 }
 
 /** Opens every table of the version; its footer, index and filter are checked. */
-export async function openTables(store: TableStore, version: Version): Promise<Map<number, OpenTable>> {
+export async function openTables(
+  store: TableStore,
+  version: Version,
+  metas?: ReadonlyMap<number, TableMeta>,
+): Promise<Map<number, OpenTable>> {
   const waiting = version.levels.flat();
   const tables = new Map<number, OpenTable>();
   const openNext = async (): Promise<void> => {
     for (let file = waiting.pop(); file !== undefined; file = waiting.pop()) {
-      tables.set(file.fileNumber, await store.openOrMarkLost(file));
+      tables.set(file.fileNumber, await store.openOrMarkLost(file, metas?.get(file.fileNumber)));
     }
   };
   await Promise.all(Array.from({ length: TABLES_OPENED_AT_ONCE }, openNext));

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { xxHash32 } from '../../../src/base/hash.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import type { TableMeta } from '../../../src/storage/lsm/table/table-meta.js';
 import { bytesOf, newDisk, openHarness, putRecord, write } from './engine-harness.js';
 
 const KEY = bytesOf('key');
@@ -35,4 +36,19 @@ test('a scan that outlasts the engine fails with shutting_down, and can release 
   cursor.close();
   await engine.settled();
   assert.deepEqual(errors, []);
+});
+
+test('the next engine takes over the indexes of the tables, and reads their rows', async () => {
+  const [disk, tableMetas] = [newDisk(), new Map<number, TableMeta>()];
+  const { engine: first } = await openHarness(disk, { tableMetas });
+  await first.createReplicas([1]);
+  write(first, 1, KEY, 1, putRecord('first'));
+  await first.flush();
+  await first.close();
+  const [meta] = tableMetas.values();
+  const { engine: next } = await openHarness(disk, { tableMetas });
+  assert.equal(tableMetas.size, 0);
+  assert.notEqual(await next.read(SPACE, KEY, xxHash32(KEY, 0, KEY.length), LATEST), null);
+  await next.close();
+  assert.equal(tableMetas.get(meta!.fileNumber), meta);
 });

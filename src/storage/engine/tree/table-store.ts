@@ -81,15 +81,15 @@ export class TableStore implements BlockSource {
 
   /**
    * Opens a complete and durable table. Rejects with a CorruptionError if the file is missing or damaged, and with
-   * `configuration` if its key is missing.
+   * `configuration` if its key is missing. With `meta`, the table's index and filter are not read again.
    */
-  async open(table: TableFile): Promise<OpenTable> {
+  async open(table: TableFile, meta?: TableMeta): Promise<OpenTable> {
     const { fileNumber } = table;
     if (this.#handles.has(fileNumber)) throw new AssertionFailure(`table ${fileNumber} is open already`);
     let file: DiskFile | undefined;
     try {
       file = await this.#disk.open(this.path(fileNumber), 'read');
-      const reader = new TableReader(await this.#readMeta(file, table), this);
+      const reader = new TableReader(meta ?? (await this.#readMeta(file, table)), this);
       const onDamage = (block: number, error: CorruptionError): void => this.onDamage(fileNumber, block, error);
       this.#cache.addFile(fileNumber, reader.blockCount);
       this.#handles.set(fileNumber, { file, reader, loads: new Map(), expectedBytes: 0, isClosed: false, onDamage });
@@ -102,9 +102,9 @@ export class TableStore implements BlockSource {
   }
 
   /** Like `open`, but a damaged table is added to `lostTables`, and gets a reader whose reads fail. */
-  async openOrMarkLost(table: TableFile): Promise<OpenTable> {
+  async openOrMarkLost(table: TableFile, meta?: TableMeta): Promise<OpenTable> {
     try {
-      return await this.open(table);
+      return await this.open(table, meta);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
       this.#lost.set(table.fileNumber, error);
@@ -198,6 +198,12 @@ export class TableStore implements BlockSource {
   async remove(fileNumber: number, pause?: () => Promise<void>): Promise<void> {
     const path = this.path(fileNumber);
     if (await this.#disk.exists(path)) await this.#disk.remove(path, pause);
+  }
+
+  /** The indexes and filters of the open tables, unless they are damaged. */
+  get metas(): TableMeta[] {
+    const all = Array.from(this.#handles.values(), ({ reader }) => reader.meta);
+    return all.filter(({ filterError }) => filterError === undefined);
   }
 
   async closeAll(): Promise<void> {
