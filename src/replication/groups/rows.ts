@@ -30,8 +30,11 @@ import { PayloadSlabs } from '../../base/payload-slabs.js';
 export const ROW_HEADER_BYTES = 7;
 const REVISION_BYTES = 8;
 const OWN_REVISION = 0x8000;
-/** The maximum extra space that is reserved when the buffer grows. */
-const MAX_SPARE_BYTES = 64 << 10;
+/**
+ * The buffer doubles up to this size. A larger buffer grows by at least a quarter: the entry keeps its spare room while
+ * it is in memory, but fixed steps would make the copying quadratic.
+ */
+const MAX_DOUBLED_BYTES = 64 << 10;
 /** In `RowWriter.keyHash`: the entry has several rows. */
 export const MANY_KEYS = -1;
 const EMPTY = new Uint8Array(0);
@@ -195,7 +198,9 @@ export class RowWriter {
   }
 
   #makeRoom(length: number): void {
-    if (this.#at + length > this.#end) this.reserve(Math.max(length, Math.min(this.length, MAX_SPARE_BYTES)));
+    if (this.#at + length <= this.#end) return;
+    const used = this.length;
+    this.reserve(Math.max(length, Math.min(used, MAX_DOUBLED_BYTES), used >>> 2));
   }
 
   /** Returns where the record goes. */

@@ -69,3 +69,14 @@ test('a payload that is cut off is a CorruptionError, or ends between two rows',
     else assert.throws(() => read(payload.slice(0, length)), CorruptionError, `${length} bytes`);
   }
 });
+
+test('an entry that grows row by row is copied only a few times, and keeps little spare room', (t) => {
+  const slabs = new PayloadSlabs(4096);
+  const reserve = t.mock.method(slabs, 'reserve');
+  const writer = new RowWriter().open(slabs);
+  const key = new Uint8Array(1000);
+  while (writer.length < 4 << 20) writer.deleteDerived(1, key, 0, key.length, 0);
+  const allocatedBytes = reserve.mock.calls.reduce((sum, call) => sum + call.arguments[0], 0);
+  assert.ok(allocatedBytes < 7 * writer.length, `${allocatedBytes} bytes were allocated`);
+  assert.ok(slabs.bytes.length <= 1.25 * writer.length);
+});
