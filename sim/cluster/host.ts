@@ -21,6 +21,8 @@ export class Host {
   running: Running | null = null;
   /** The options of the latest start. */
   options: NodeOptions | null = null;
+  /** Lets a staged test change the options of each start. */
+  changeOptions: (options: NodeOptions) => NodeOptions = (options) => options;
   isStarting = false;
   /** Stops waiting for a start when the process is killed. */
   endOfLife: () => void = () => {};

@@ -445,7 +445,7 @@ export class SimCluster {
       },
     };
     host.options = options;
-    const node = await openNode(this.#site?.optionsOf(options) ?? options);
+    const node = await openNode(host.changeOptions(this.#site?.optionsOf(options) ?? options));
     if (host.machine !== machine) return;
     void node.membership.start();
     host.isStarting = false;

@@ -155,7 +155,7 @@ test('a taken port, a wrong option, another node, other partitions, another form
     [['--no-such-option', '1'], /no-such-option/],
     [['--log-segment-size-mb', '1'], /--log-segment-size-mb/],
     [['--node-id', 'n2'], /n1.*n2.*--node-id/],
-    [['--partitions', '32'], /--partitions 32.*64/],
+    [['--partitions', '32'], /--partitions 32: .* has 1 partition;/],
     [['--replication-factor', '5'], /--replication-factor 5.*3/],
   ];
   const before = listing(directory);

@@ -160,8 +160,8 @@ export const OPTIONS = {
     placeholder: '<count>',
     defaultText: '',
     help:
-      'number of partitions of the key space, a power of two up to 256; ' +
-      'fixed when the data directory is created (default: 64, or 1 on an edge mirror)',
+      'number of partitions of a new cluster, a power of two up to 256; turns automatic splits off ' +
+      '(default: a small cluster starts with 1, and splits as it grows; an edge mirror keeps 1)',
     parse: parsePartitionCount,
     unset: 0,
   },

@@ -1,15 +1,16 @@
 import { createHash } from 'node:crypto';
 import { CairnError, CorruptionError } from '../../base/errors.js';
-import { HIGHEST_VERSION } from '../../base/versions.js';
+import { featuresOf, HIGHEST_VERSION } from '../../base/versions.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
 import type { PeerAddress } from '../../replication/peers/handshake.js';
 import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../../storage/engine/manifest/format.js';
+import { withAutomaticCount } from '../../replication/cluster/members/founding-count.js';
 import { joinCluster, type JoinClusterOptions } from '../../replication/cluster/members/join-cluster.js';
 import type { Member } from '../../replication/cluster/members/members.js';
 import {
   createIdentity,
-  DEFAULT_PARTITIONS,
   DEFAULT_REPLICATION_FACTOR,
+  EARLIER_DEFAULT_PARTITIONS,
   IDENTITY_FILE,
   readIdentity,
   writeIdentity,
@@ -27,7 +28,7 @@ export interface BootstrapOptions {
   /** The failure domain of this node; '' or absent for none. */
   readonly zone?: string;
   readonly dataDir: string;
-  /** 0 means the count that the data directory has. */
+  /** 0 means the count that the data directory has. A new cluster then chooses its count, and splits by itself. */
   readonly partitions: number;
   readonly replicationFactor: number;
   /** The initial members of a new cluster, including this node. Empty for a single node. */
@@ -65,7 +66,7 @@ export function readCheckedIdentity(disk: SyncDisk, options: BootstrapOptions): 
  * of the running one that it joins. Removes what an interrupted first start has left.
  */
 export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity> {
-  const { dataDir, disk, join, random, clock } = options;
+  const { dataDir, disk, join } = options;
   let known = readCheckedIdentity(disk, options);
   if (join.length > 0 && (known === null || known.clusterId === '')) {
     if (options.own.port === 0) {
@@ -82,9 +83,15 @@ export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity
   }
   if (known !== null && known.logId !== '') return known;
   removeLeftovers(disk, dataDir, known);
-  const identity = known ?? createIdentity(identityOptions(options), random, clock);
+  const identity = known ?? founderIdentity(options);
   if (known === null) writeIdentity(disk, dataDir, identity);
   return identity;
+}
+
+function founderIdentity(options: ClaimOptions): NodeIdentity {
+  const { partitions, highestVersion = HIGHEST_VERSION, random, clock } = options;
+  const identity = createIdentity(identityOptions(options), random, clock);
+  return partitions === 0 && featuresOf(highestVersion).has('splits') ? withAutomaticCount(identity) : identity;
 }
 
 /** The nodes that this one was told of, by --cluster or when it joined. */
@@ -114,11 +121,12 @@ function identityOptions({ cluster, ...options }: BootstrapOptions): IdentityOpt
 
 /**
  * The same on all nodes that are given the same members, partitions and replication factor. Nodes
- * with other options refuse each other.
+ * with other options refuse each other. All releases must compute the same id, whatever their default count is.
  */
 export function clusterIdOf({ cluster, partitions, replicationFactor, mirrorFrom }: BootstrapOptions): string {
   const members = cluster.map(({ nodeId, host, port }) => `${nodeId}=${host}:${port}`).join(',');
-  const text = `${members} ${partitions || DEFAULT_PARTITIONS} ${replicationFactor || DEFAULT_REPLICATION_FACTOR}`;
+  const count = partitions || EARLIER_DEFAULT_PARTITIONS;
+  const text = `${members} ${count} ${replicationFactor || DEFAULT_REPLICATION_FACTOR}`;
   // A founder without --mirror-from would take writes in the partitions that it leads.
   const role = mirrorFrom === undefined ? '' : ` mirror ${JSON.stringify(mirrorFrom.prefixes)}`;
   return createHash('sha256')

@@ -34,7 +34,7 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
   const contacts = contactsOf(options, identity);
   const highest = options.highestVersion ?? HIGHEST_VERSION;
   const version = new ClusterVersion({ identity, highest, dataDir, disk, logger });
-  const known = new KnownNodes({ identity, contacts, version, dataDir, disk, logger });
+  const known = new KnownNodes({ identity, contacts, version, dataDir, disk, logger, onReopen: options.onReopen });
   const isAlone = (): boolean => !known.others.some((other) => peers.isUp(other));
   const address = (): PeerAddress => ownAddress(options, contacts, peers.port);
   const copies = new CopyGuard({
@@ -81,6 +81,7 @@ export async function listen(
   host: GroupHost,
   membership: Membership,
 ): Promise<void> {
+  known.isEmpty = () => host.allGroups.every(({ raft }) => raft.term === 0);
   await peers.listen({
     onMessages: (from, messages) => host.receive(from, messages),
     beforeSending: () => host.beforeSending(),

@@ -1,6 +1,7 @@
 import { isOutOfSpace } from '../../../ports/disk.js';
 import { bugPlanted } from '../../../base/mutations.js';
-import type { Contact, NodeIdentity } from './node-identity.js';
+import { adoptEarlierDefault, mustAdoptCountOf } from './founding-count.js';
+import { EARLIER_DEFAULT_PARTITIONS, type Contact, type NodeIdentity } from './node-identity.js';
 import { PeerBindings } from './peer-bindings.js';
 import type { PeerIdentity, PeerAddress } from '../../peers/handshake.js';
 import type { Refusal } from '../../peers/refusal.js';
@@ -12,6 +13,8 @@ export interface KnownNodesOptions extends Pick<ClusterVersionOptions, 'dataDir'
   /** The peers that were known when this data directory was created. Those without an incarnation are founders. */
   readonly contacts: readonly Contact[];
   readonly version: ClusterVersion;
+  /** This founder has adopted the partition count of another founder, and must be opened again. */
+  readonly onReopen: () => void;
 }
 
 /**
@@ -25,12 +28,15 @@ export interface KnownNodesOptions extends Pick<ClusterVersionOptions, 'dataDir'
 export class KnownNodes {
   /** Called when a member has more partitions than this node. */
   onSplit: () => void = () => {};
+  /** Whether no group of this node has a term, and hence no vote or entry. */
+  isEmpty: () => boolean = () => false;
   readonly #options: KnownNodesOptions;
   #map: ClusterMap | null = null;
   #addresses: ReadonlyMap<string, PeerAddress>;
   /** Peers that know a newer map, by node id. */
   readonly #newer = new Map<string, PeerIdentity>();
   readonly #bindings: PeerBindings;
+  #hasAdoptedCount = false;
 
   /** Reads which data directories this one has met. Throws a CorruptionError when it can't. */
   constructor(options: KnownNodesOptions) {
@@ -103,7 +109,34 @@ export class KnownNodes {
 
   /** Why the peer is refused, or null. */
   admit(peer: PeerIdentity): Refusal | null {
-    return this.#memberRefusal(peer) ?? this.#countRefusal(peer);
+    return this.#adoptionRefusal(peer) ?? this.#memberRefusal(peer) ?? this.#countRefusal(peer);
+  }
+
+  /**
+   * Adopts the count of another founder if necessary, and then refuses all peers (rule founders-agree-on-the-count).
+   * This comes before the cluster version is lowered, because an older release could otherwise open the directory with
+   * the wrong count after a crash.
+   */
+  #adoptionRefusal(peer: PeerIdentity): Refusal | null {
+    const { identity, disk, dataDir, logger, onReopen } = this.#options;
+    if (!this.#hasAdoptedCount) {
+      if (!mustAdoptCountOf(peer, identity) || !this.#isStillFounding) return null;
+      if (!adoptEarlierDefault(disk, dataDir)) return { code: 'not_admitted', text: this.#diskFullReason };
+      this.#hasAdoptedCount = true;
+      logger.info(
+        { peer: peer.nodeId },
+        `the new cluster starts with ${EARLIER_DEFAULT_PARTITIONS} partitions and without automatic splits, ` +
+          'because a node runs an older release or has --partitions',
+      );
+      onReopen();
+    }
+    return { code: 'not_admitted', text: `node "${identity.nodeId}" is adopting the partition count of its cluster` };
+  }
+
+  /** Adopting a count deletes the log and the tables, so the record of the peers is not trusted alone. */
+  get #isStillFounding(): boolean {
+    const isUnbound = (nodeId: string): boolean => this.#bindings.incarnationOf(nodeId) === undefined;
+    return this.missingMembers.some(isUnbound) && this.isEmpty();
   }
 
   /** The same group id names different keys before and after a split (rule one-count-for-a-node). */
@@ -112,7 +145,9 @@ export class KnownNodes {
     if (partitions === undefined || partitions === identity.partitions) return null;
     const text =
       `node "${identity.nodeId}" has ${identity.partitions} partitions, and node "${nodeId}" has ${partitions}: ` +
-      'they connect when both have finished the split';
+      (this.missingMembers.length > 0
+        ? `they connect when both have adopted ${EARLIER_DEFAULT_PARTITIONS}`
+        : 'they connect when both have finished the split');
     if (partitions < identity.partitions) return { code: 'split', text };
     this.onSplit();
     return { code: 'before_split', text };

@@ -16,6 +16,8 @@ export interface MembershipControllerOptions extends Pick<ClusterContext, 'host'
   readonly initialMembers: () => readonly NodeDescriptor[] | null;
   /** The revision at which the data directory was made. */
   readonly createdAt: Revision | undefined;
+  /** This node has founded the cluster without `--partitions`. */
+  readonly hasAutomaticCount?: boolean | undefined;
   readonly version: ClusterVersion;
   /** Knows the partitions that have no replica here. */
   readonly directory: Pick<LeaderCache, 'refresh' | 'report'>;
@@ -36,7 +38,7 @@ export class MembershipController {
   }
 
   async reconcile(): Promise<void> {
-    const { host, map, createdAt, version } = this.#options;
+    const { host, map, createdAt, hasAutomaticCount, version } = this.#options;
     if (!host.meta.isServing) return;
     if (map.current === null) {
       const initialMembers = this.#options.initialMembers();
@@ -44,7 +46,8 @@ export class MembershipController {
       await map.change((current) => {
         if (current !== null) return null;
         const beganAt = version.has('store-begin') ? storeBegin(host, createdAt) : undefined;
-        return firstMap(initialMembers, beganAt, version.current);
+        const autoSplit = hasAutomaticCount === true && version.has('splits');
+        return { ...firstMap(initialMembers, beganAt, version.current), ...(autoSplit && { autoSplit }) };
       });
       return;
     }

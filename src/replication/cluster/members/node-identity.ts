@@ -26,6 +26,8 @@ export interface NodeIdentity {
   /** The wall clock when the directory was made. Absent if an earlier version has made it. */
   readonly createdAt?: Revision;
   readonly partitions: number;
+  /** This founder has computed its count, so the first cluster map turns automatic splits on (founding-count.ts). */
+  readonly hasAutomaticCount?: true;
   /** The partition count with which the cluster began. Absent until its first split. */
   readonly foundingPartitions?: number;
   /** A split that this node has prepared, and has not finished or undone. */
@@ -87,7 +89,8 @@ export interface IdentityOptions {
   readonly highestVersion?: number;
 }
 
-export const DEFAULT_PARTITIONS = 64;
+/** The default count of the releases without splits. */
+export const EARLIER_DEFAULT_PARTITIONS = 64;
 export const DEFAULT_REPLICATION_FACTOR = 3;
 
 /**
@@ -121,7 +124,8 @@ export function readIdentity(disk: SyncDisk, directory: string, options: Identit
   if (![0, identity.partitions, foundingPartitionsOf(identity)].includes(options.partitions)) {
     throw new CairnError(
       'configuration',
-      `--partitions ${options.partitions}: ${directory} has ${identity.partitions} partitions; omit the option, ` +
+      `--partitions ${options.partitions}: ${directory} has ${identity.partitions} ` +
+        `${identity.partitions === 1 ? 'partition' : 'partitions'}; omit the option, ` +
         'and use `cairn cluster split` to get more partitions',
     );
   }
@@ -149,7 +153,7 @@ export function createIdentity(options: IdentityOptions, random: Random, clock: 
     clusterId: options.clusterId ?? randomHex(random, 16),
     incarnation: randomHex(random, 16),
     createdAt: revisionAtMs(clock.wallMs()),
-    partitions: options.partitions === 0 ? DEFAULT_PARTITIONS : options.partitions,
+    partitions: options.partitions === 0 ? EARLIER_DEFAULT_PARTITIONS : options.partitions,
     replicationFactor: options.replicationFactor === 0 ? DEFAULT_REPLICATION_FACTOR : options.replicationFactor,
     members: options.members ?? [options.nodeId],
     contacts: options.contacts ?? [],

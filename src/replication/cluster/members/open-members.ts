@@ -74,6 +74,7 @@ export async function openMembers(
       known.initialMembersMet(descriptor())?.map((node) => ({ ...node, ...inZone(peers.zoneOf(node.nodeId) ?? '') })) ??
       null,
     createdAt: identity.createdAt,
+    hasAutomaticCount: identity.hasAutomaticCount,
     isUp: (other) => peers.isUp(other),
     deadAfterMs: options.deadAfterMs ?? DEAD_AFTER_MS,
   });

@@ -1,0 +1,179 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Host } from '../../../../sim/cluster/host.js';
+import { DATA_DIR } from '../../../../sim/cluster/sim-cluster.js';
+import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
+import { readCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
+import { IDENTITY_FILE, type NodeIdentity } from '../../../../src/replication/cluster/members/node-identity.js';
+import { nodesOf, split, untilSplit } from '../../../database/splits/splitting.js';
+
+const BEFORE_SPLITS = FEATURE_VERSIONS.splits - 1;
+
+/** Founders without `--partitions`, which have not started yet. They are expected to agree on `groups` partitions. */
+function founders(nodes: number, groups: number, seed = 1): StagedCluster {
+  const world = new StagedCluster(seed, { nodes, groups });
+  for (const host of world.cluster.hosts) setPartitions(host, 0);
+  return world;
+}
+
+function setPartitions(host: Host, partitions: number): void {
+  host.changeOptions = (options) => ({ ...options, partitions });
+}
+
+function storedIdentity({ machine }: Host): NodeIdentity {
+  return readCheckedJson(machine.disk.blocking, `${DATA_DIR}/${IDENTITY_FILE}`) as NodeIdentity;
+}
+
+async function startInTurn(world: StagedCluster, names: readonly string[]): Promise<void> {
+  for (const name of names) {
+    await world.run(world.cluster.start(world.host(name)));
+    await world.run(world.cluster.sleep(300));
+  }
+}
+
+async function assertFormed(world: StagedCluster, partitions: number, automatic: boolean): Promise<void> {
+  await untilSplit(world, partitions);
+  await world.until('the cluster has its map', () => nodesOf(world).every(({ membership }) => membership.map !== null));
+  for (const { splits, identity } of nodesOf(world)) {
+    assert.deepEqual(splits.status, { partitions, automatic, split: null });
+    assert.equal(identity.foundingPartitions, undefined);
+  }
+  const { hosts } = world.cluster;
+  assert.equal(await world.run(world.put(hosts[0]!, 'a', 'stored')), 'ok');
+  assert.equal(await world.run(world.get(hosts.at(-1)!, 'a')), 'stored');
+}
+
+for (const [nodes, partitions, discovery] of [
+  [1, 1, 'never'],
+  [3, 1, 'never'],
+  [3, 1, 'always'],
+  [9, 16, 'always'],
+] as const) {
+  const option = discovery === 'never' ? '--cluster' : '--discover';
+  test(`${nodes} founders with ${option} start with ${partitions} partitions and automatic splits`, async () => {
+    const world = founders(nodes, partitions);
+    world.cluster.discovery = discovery;
+    await world.start();
+    await assertFormed(world, partitions, true);
+    world.cluster.stopAll();
+  });
+}
+
+test('a cluster that was founded with --partitions does not split by itself when the option is omitted later', async () => {
+  const world = founders(1, 2);
+  const host = world.host('n1');
+  setPartitions(host, 2);
+  await world.start();
+  world.cluster.kill(host, 'exit');
+  setPartitions(host, 0);
+  await world.start();
+  await assertFormed(world, 2, false);
+  world.cluster.stopAll();
+});
+
+const FOUNDERS_WITH_64: Readonly<Record<string, (world: StagedCluster, host: Host) => Promise<void> | void>> = {
+  'an older release': (_, host) => void (host.highestVersion = BEFORE_SPLITS),
+  '--partitions 64': (_, host) => setPartitions(host, 64),
+  'a directory that an older release has begun': async (world, host) => {
+    const { highestVersion } = host;
+    host.highestVersion = BEFORE_SPLITS;
+    await world.run(world.cluster.start(host));
+    world.cluster.kill(host, 'exit');
+    host.highestVersion = highestVersion;
+  },
+};
+
+for (const [what, prepare] of Object.entries(FOUNDERS_WITH_64)) {
+  for (const order of ['n1 n2 n3', 'n2 n1 n3', 'n2 n3 n1']) {
+    test(`Rule founders-agree-on-the-count: n1 has ${what}, and the founders start in the order ${order}`, async () => {
+      const world = founders(3, 64);
+      await prepare(world, world.host('n1'));
+      await startInTurn(world, order.split(' '));
+      await assertFormed(world, 64, false);
+      world.cluster.stopAll();
+    });
+  }
+}
+
+test('Rule founders-agree-on-the-count: a founder adopts 64 from another founder that has adopted it', async () => {
+  const world = founders(3, 64);
+  world.host('n1').highestVersion = BEFORE_SPLITS;
+  world.cutOff(world.host('n1'), [world.host('n2')]);
+  await startInTurn(world, ['n3', 'n2', 'n1']);
+  await world.until('n3 has 64 partitions', () => world.groupsOf(world.host('n3')).length === 64);
+  assert.equal(world.metaLeader(), undefined);
+  world.cluster.stopAll();
+});
+
+test('Rule founders-agree-on-the-count: founders that lose power while they adopt 64 still form the cluster', async () => {
+  for (let delayMs = 0; delayMs < 12; delayMs += 3) {
+    const world = founders(3, 64, 1 + delayMs);
+    const host = world.host('n2');
+    world.host('n1').highestVersion = BEFORE_SPLITS;
+    await startInTurn(world, ['n2', 'n3']);
+    void world.cluster.start(world.host('n1'));
+    await world.until('n2 has adopted the count', () => {
+      const { partitions, format } = storedIdentity(host);
+      assert.ok(partitions === 64 || format > BEFORE_SPLITS, 'an older release cannot open another count');
+      return partitions === 64;
+    });
+    if (delayMs > 0) await world.run(world.cluster.sleep(delayMs));
+    world.cluster.kill(host, 'power-loss');
+    await world.run(world.cluster.start(host));
+    await assertFormed(world, 64, false);
+    world.cluster.stopAll();
+  }
+});
+
+test('Rule founders-agree-on-the-count: a founder with data never adopts 64, even if it has lost its list of peers', async () => {
+  const world = founders(3, 1);
+  await world.start();
+  await assertFormed(world, 1, true);
+  const [kept, wiped] = [world.host('n1'), world.host('n2')];
+  const { logId } = storedIdentity(kept);
+  world.cluster.loseDisk(wiped);
+  wiped.isJoiner = false;
+  wiped.hasBegun = false;
+  setPartitions(wiped, 64);
+  world.cluster.kill(kept, 'exit');
+  kept.machine.disk.blocking.remove(`${DATA_DIR}/peers.json`);
+  await startInTurn(world, ['n2', 'n1']);
+  await world.run(world.cluster.sleep(3000));
+  assert.deepEqual([storedIdentity(kept).partitions, storedIdentity(kept).logId], [1, logId]);
+  world.cluster.stopAll();
+});
+
+test('founders keep their data when their own cluster splits to 64', async () => {
+  const world = founders(3, 1);
+  await world.start();
+  await assertFormed(world, 1, true);
+  await split(world, 64);
+  for (const host of world.cluster.hosts) assert.equal(await world.run(world.get(host, 'a')), 'stored');
+  world.cluster.stopAll();
+});
+
+test('an older release joins a single node whose directory an older release has made', async () => {
+  const world = founders(1, 64);
+  await FOUNDERS_WITH_64['a directory that an older release has begun']!(world, world.host('n1'));
+  await world.start();
+  const joiner = world.cluster.add('n2');
+  joiner.highestVersion = BEFORE_SPLITS;
+  await world.run(world.cluster.start(joiner));
+  await assertFormed(world, 64, false);
+  assert.equal(joiner.highestVersion, BEFORE_SPLITS);
+  world.cluster.stopAll();
+});
+
+test('a node whose join was interrupted takes the count of its cluster', async () => {
+  const world = founders(1, 1);
+  await world.start();
+  const joiner = world.cluster.add('n2');
+  void world.cluster.start(joiner);
+  await world.until('the identity is half written', () => storedIdentity(joiner)?.clusterId === '');
+  world.cluster.kill(joiner, 'power-loss');
+  await world.run(world.cluster.start(joiner));
+  await assertFormed(world, 1, true);
+  assert.equal(storedIdentity(joiner).hasAutomaticCount, undefined);
+  world.cluster.stopAll();
+});
