@@ -45,7 +45,9 @@ export class LoadedCluster {
     const cluster = new LoadedCluster(t, host);
     const note = (fields: object, message: string): void => {
       // A busy machine makes requests slow.
-      if (message !== 'slow request') cluster.warnings.push(`${message} ${JSON.stringify(fields)}`);
+      // A node that has reopened may refuse a slower node.
+      if (!/slow request/.test(message) && !/split"/.test(JSON.stringify(fields)))
+        cluster.warnings.push(`${message} ${JSON.stringify(fields)}`);
     };
     const logger: Logger = { ...SILENT_LOGGER, warn: note, error: note };
     const numbers = Array.from({ length: count }, (_, i) => i);

@@ -1,3 +1,4 @@
+import type { Logger } from '../../base/logger.js';
 import { HIGHEST_VERSION } from '../../base/versions.js';
 import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.js';
 import { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
@@ -63,7 +64,7 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
     otherAddresses: (other) => configuredAddresses(options, other, isAlone()),
     admit: (peer) => known.admit(peer),
     guard: copies,
-    logger,
+    logger: peerLogger(options),
     ...(tuning?.peers === undefined ? {} : { limits: tuning.peers }),
   });
   const directory = new LeaderCache({
@@ -72,6 +73,16 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
     ask: (nodeId, timeoutMs) => peers.call(REPORT, nodeId, null, timeoutMs),
   });
   return { peers, version, known, copies, directory, address };
+}
+
+/** During a split, nodes refuse each other until both have reopened. That deserves no warning. */
+function peerLogger({ logger, isHolding }: NodeOptions): Logger {
+  return {
+    debug: (fields, message) => logger.debug(fields, message),
+    info: (fields, message) => logger.info(fields, message),
+    warn: (fields, message) => logger[isHolding?.() === true ? 'info' : 'warn'](fields, message),
+    error: (fields, message) => logger.error(fields, message),
+  };
 }
 
 /** Opens the peer port and connects to the other nodes. All RPCs must have their handlers. */
