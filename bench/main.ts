@@ -25,7 +25,8 @@ const USAGE = `npm run bench [-- OPTION...]
   --against COMMIT  run that commit and today's build at the same time, and compare their CPU time
                     for a GET, a range, a PUT and a batch; other rows run only with --only.
                     With --only partitions, that commit is the side with 64 partitions
-  --partitions N    start all nodes with N partitions (64). The row "partitions" compares N (1) with 64
+  --partitions N    start all nodes with N partitions. By default the nodes choose, but --against and the
+                    rows of transactions and moves use 64. The row "partitions" compares N (1) with 64
   --figures NAMES   rows skip figures whose names contain none of these words, where this saves time
   --page            only the figures of docs/benchmarks.md, without the row capacity
   --publish FILES   run nothing; write the tables of docs/benchmarks.md and the README's figures and

@@ -4,7 +4,8 @@ import { localPort } from './loopback.js';
 import type { Bench } from './row.js';
 import { sum } from './statistics.js';
 
-export const DEFAULT_PARTITIONS = 64;
+/** The count for rows that are about several partitions, and the default of the releases without splits. */
+export const MANY_PARTITIONS = 64;
 const READY_LIMIT_MS = 60_000;
 /** Leaderships move one after the other, and figures from before that are of no use. */
 const BALANCED_LIMIT_MS = 25_000;
@@ -29,10 +30,13 @@ interface ClusterSetting extends Pick<Bench, 'folder' | 'quick' | 'say' | 'parti
   readonly build?: string | undefined;
 }
 
-/** Starts the nodes and waits until their leaderships are spread, except in a quick run. */
+/**
+ * Starts the nodes and waits until their leaderships are spread, except in a quick run. Without `partitions`, the nodes
+ * choose the count.
+ */
 export async function startCairnCluster(
   setting: ClusterSetting,
-  partitions = setting.partitions ?? DEFAULT_PARTITIONS,
+  partitions = setting.partitions,
   flags: readonly string[] = [],
   size = 3,
 ): Promise<CairnCluster> {
@@ -48,7 +52,7 @@ export async function startCairnCluster(
           `--node-id=${name}`,
           `--peer-port=${firstPort + i}`,
           `--cluster=${members}`,
-          `--partitions=${partitions}`,
+          ...(partitions === undefined ? [] : [`--partitions=${partitions}`]),
           ...flags,
         ],
         build,
@@ -63,9 +67,11 @@ export async function startCairnCluster(
     (await fetch(`${nodes[0]!.managementUrl}/api/v1/cluster`)).json() as Promise<Status>;
   let led: readonly number[] = [];
   const balanced = async (): Promise<boolean> => {
-    led = (await status()).nodes.map(({ partitionsLed }) => partitionsLed);
-    const mostLed = Math.max(Math.ceil(partitions / size), (MAX_IMBALANCE * partitions) / size);
-    return sum(led) >= partitions && Math.max(...led) <= mostLed;
+    const current = await status();
+    const count = current.partitions.length;
+    led = current.nodes.map(({ partitionsLed }) => partitionsLed);
+    const mostLed = Math.max(Math.ceil(count / size), (MAX_IMBALANCE * count) / size);
+    return sum(led) >= count && Math.max(...led) <= mostLed;
   };
   await until(quick ? 0 : BALANCED_LIMIT_MS, 'spread leaderships', balanced).catch((error: Error) => {
     if (!quick) say(error.message);

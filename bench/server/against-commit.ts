@@ -2,6 +2,7 @@
 // a shared machine changes by half within minutes, which would hide a loss of a tenth. So both nodes
 // get their load at the same time, and meet the same noise.
 import path from 'node:path';
+import { MANY_PARTITIONS } from '../runner/cairn-cluster.js';
 import { startCairn, type CairnNode } from '../runner/cairn-node.js';
 import { isInstalled } from '../runner/child.js';
 import { buildForBench } from '../runner/commit-build.js';
@@ -24,8 +25,8 @@ const CALLS: readonly { readonly call: Call; readonly title: string; readonly co
 ];
 
 /** The ranges read tables, and the GETs a memtable. */
-async function startFilled(folder: string, build?: string): Promise<CairnNode> {
-  const node = await startCairn(folder, [], build);
+async function startFilled(folder: string, partitions: number, build?: string): Promise<CairnNode> {
+  const node = await startCairn(folder, [`--partitions=${partitions}`], build);
   await preload(node, KEY_COUNT, rangeKeyOf);
   await compact(node);
   await preload(node);
@@ -40,14 +41,16 @@ async function microsecondsOf(node: CairnNode, call: Call, connections: number):
   return ((node.child.cpuMs() - before) * 1000) / requests;
 }
 
-async function run(commit: string, { folder, quick, rounds, wants, say }: Bench): Promise<readonly Figure[]> {
+async function run(commit: string, bench: Bench): Promise<readonly Figure[]> {
+  // The default count depends on the commit, and both sides need the same layout.
+  const { folder, quick, rounds, wants, say, partitions = MANY_PARTITIONS } = bench;
   const name = commit.slice(0, 7);
   const build = await buildForBench(commit);
   // Two runs of autocannon share this thread, and do not load their nodes equally.
   if (!isInstalled('wrk')) say("wrk is not installed, so today's build may look up to a quarter slower than it is");
   const nodes = await Promise.all([
-    startFilled(path.join(folder, 'today')),
-    startFilled(path.join(folder, name), build),
+    startFilled(path.join(folder, 'today'), partitions),
+    startFilled(path.join(folder, name), partitions, build),
   ]);
   const figures: Figure[] = [];
   for (const { call, title, connections } of CALLS) {

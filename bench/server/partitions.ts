@@ -2,7 +2,7 @@
 // the same noise. The busiest node has a figure of its own, because with one partition a single node leads all writes.
 import path from 'node:path';
 import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
-import { DEFAULT_PARTITIONS, startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.js';
+import { MANY_PARTITIONS, startCairnCluster, type CairnCluster } from '../runner/cairn-cluster.js';
 import { isInstalled } from '../runner/child.js';
 import { byClient, CALLS_PER_NODE, CLUSTER_KEYS, loadKeys, overHttp } from '../runner/cluster-load.js';
 import { RANGES_PER_NODE, type Send } from '../runner/cluster-load.js';
@@ -54,7 +54,7 @@ async function sendTransactions({ nodes }: CairnCluster, seconds: number): Promi
     connections: CALLS_PER_NODE,
     pipeline: 1,
     // The load generator counts the keys of each hash tag, and has a tag for each of the 64 partitions.
-    keys: Math.round(CLUSTER_KEYS / DEFAULT_PARTITIONS),
+    keys: Math.round(CLUSTER_KEYS / MANY_PARTITIONS),
     seconds,
   });
   return requests - refused;
@@ -78,10 +78,10 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const { against, partitions = 1 } = bench;
   const build = against === undefined ? undefined : await buildForBench(against);
   const clusters = await Promise.all([
-    startCairnCluster({ ...bench, folder: path.join(bench.folder, 'reference'), build }, DEFAULT_PARTITIONS),
+    startCairnCluster({ ...bench, folder: path.join(bench.folder, 'reference'), build }, MANY_PARTITIONS),
     startCairnCluster({ ...bench, folder: path.join(bench.folder, 'measured') }, partitions),
   ]);
-  const names = [`${against?.slice(0, 7) ?? 'today'} with ${DEFAULT_PARTITIONS}`, `today with ${partitions}`];
+  const names = [`${against?.slice(0, 7) ?? 'today'} with ${MANY_PARTITIONS}`, `today with ${partitions}`];
   for (const cluster of clusters) await loadKeys(cluster);
   for (const { name, title, gain, send } of WORKLOADS.filter((each) => bench.wants(`partitions-${each.name}`))) {
     const round = (seconds: number): Promise<number[][]> =>

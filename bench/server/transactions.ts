@@ -1,5 +1,5 @@
 import { binaryLoad, buildBinaryLoad, type BinaryLoadResult, type TxnLoad } from '../runner/binary-load.js';
-import { startCairnCluster } from '../runner/cairn-cluster.js';
+import { MANY_PARTITIONS, startCairnCluster } from '../runner/cairn-cluster.js';
 import { startCairn } from '../runner/cairn-node.js';
 import { KEY_COUNT, VALUE_TEXT } from '../runner/data-set.js';
 import { etcdTxn } from '../runner/etcd-requests.js';
@@ -72,11 +72,12 @@ interface Servers {
 }
 
 async function start(bench: Bench, nodes: 1 | 3): Promise<Servers> {
+  const { partitions = MANY_PARTITIONS } = bench;
   if (nodes === 1) {
-    const { clientPort, child } = await startCairn(bench.folder);
+    const { clientPort, child } = await startCairn(bench.folder, [`--partitions=${partitions}`]);
     return { ports: [clientPort], leaders: null, stop: () => child.stop() };
   }
-  const cluster = await startCairnCluster(bench);
+  const cluster = await startCairnCluster(bench, partitions);
   return {
     ports: cluster.nodes.map(({ clientPort }) => clientPort),
     leaders: cluster.leaders,

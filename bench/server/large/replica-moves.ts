@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterStatus } from '../../../src/base/cluster-json.js';
 import { neededBytes } from '../../../src/server/config/default-sizes.js';
 import { compiled } from '../../runner/c-program.js';
+import { MANY_PARTITIONS } from '../../runner/cairn-cluster.js';
 import { startCairn, type CairnNode } from '../../runner/cairn-node.js';
 import { localPort } from '../../runner/loopback.js';
 import type { Bench, Figure, Row } from '../../runner/row.js';
@@ -23,8 +24,10 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const ids = shuffledIds(bench.keys ?? (bench.quick ? 20_000 : 2_000_000));
   const firstPort = await localPort(4);
   const cluster = `--cluster=${[0, 1, 2].map((i) => `n${i + 1}=127.0.0.1:${firstPort + i}`).join(',')}`;
+  // With the default count, the fourth node would cause a split.
+  const layout = `--partitions=${bench.partitions ?? MANY_PARTITIONS}`;
   const start = (i: number, membership = cluster): Promise<CairnNode> => {
-    const flags = [...CACHE_FLAGS, `--node-id=n${i + 1}`, `--peer-port=${firstPort + i}`, membership];
+    const flags = [...CACHE_FLAGS, layout, `--node-id=n${i + 1}`, `--peer-port=${firstPort + i}`, membership];
     return startCairn(path.join(bench.folder, `n${i + 1}`), flags);
   };
   const nodes = await Promise.all([start(0), start(1), start(2)]);
