@@ -65,7 +65,8 @@ after(() => {
 async function makeTables(server: ServerProcess): Promise<void> {
   for (const version of [1, 2]) await inParallel(TABLE_KEYS, 8, (i) => remember(server, `table:${i}`, version, 2000));
   assert.equal((await call(agent, server.managementPort, 'POST', '/api/v1/compact')).status, 200);
-  await inParallel(TABLE_KEYS / 3, 8, (i) => remember(server, `table:${i * 3}`, 3, 2000));
+  // The first keys stay in the lower table, so that reads need its first block.
+  await inParallel(TABLE_KEYS / 3, 8, (i) => remember(server, `table:${i * 3 + 2}`, 3, 2000));
 }
 
 async function remember(server: ServerProcess, key: string, version: number, bytes: number): Promise<void> {

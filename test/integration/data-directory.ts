@@ -14,6 +14,9 @@ import { call, type Answer } from './http-call.js';
  */
 export const SMALL = ['--memtable-size-mb', '1', '--log-segment-size-mb', '18'];
 
+/** For tests of what spans partitions: the log that they share, merged scans, and transactions. */
+export const SEVERAL_PARTITIONS = ['--partitions', '16'];
+
 /** Long enough for everything that does happen, also on a very busy machine. */
 export const TIMEOUT_MS = 120_000;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Agent } from 'node:http';
 import { test } from 'node:test';
-import { temporaryDirectory } from './data-directory.js';
+import { SEVERAL_PARTITIONS, temporaryDirectory } from './data-directory.js';
 import { call, keepAliveAgent } from './http-call.js';
 import { startServer, type ServerProcess } from './server-process.js';
 
@@ -64,7 +64,7 @@ test(`Rule answered-is-durable: every answered write is there after each of ${RO
   let total = 0;
   for (let round = 0; round <= ROUNDS; round++) {
     // A small memtable, so that some kills meet flushes and compactions.
-    const server = await startServer(directory, ['--memtable-size-mb', '1']);
+    const server = await startServer(directory, ['--memtable-size-mb', '1', ...SEVERAL_PARTITIONS]);
     const agent = keepAliveAgent(WRITERS);
     try {
       for (const [writer, keys] of histories.entries()) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
-import { afterwards, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
+import { afterwards, SEVERAL_PARTITIONS, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data-directory.js';
 import { startInProcess } from './node-in-process.js';
 
 /** They fill more than one memtable, and are more than the main thread reads itself. */
@@ -9,7 +9,7 @@ const KEYS = Array.from({ length: 6000 }, (_, i) => `item:${10_000 + i}`);
 const VALUE = 'v'.repeat(150);
 
 test("a node's worker threads count, export and query keys from tables and memtables", async (t) => {
-  const node = await startInProcess(temporaryDirectory(t), SMALL);
+  const node = await startInProcess(temporaryDirectory(t), [...SMALL, ...SEVERAL_PARTITIONS]);
   afterwards(t, () => node.stop());
   const client = new CairnClient({ endpoints: [`127.0.0.1:${node.clientPort}`], deadlineMs: TIMEOUT_MS });
   afterwards(t, () => client.close());

@@ -31,7 +31,8 @@ const directory = mkdtempSync(join(tmpdir(), 'cairn-memory-'));
 let server: ServerProcess;
 
 before(async () => {
-  server = await startServer(join(directory, 'data'), [...SMALL, '--block-cache-size-mb', '16']);
+  // A scan holds a block of each partition, so many partitions need the most memory.
+  server = await startServer(join(directory, 'data'), [...SMALL, '--partitions', '64', '--block-cache-size-mb', '16']);
   await inParallel(KEYS, 8, (i) => put(agent, server.httpPort, `key:${i}`, valueOf(`key:${i}`, 1, VALUE_BYTES)));
   // What reading costs once: caches, scratch memory, compiled code.
   await (

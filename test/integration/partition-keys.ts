@@ -1,7 +1,7 @@
 import { xxHash32 } from '../../src/base/hash.js';
 import { partitionOf } from '../../src/base/placement.js';
 
-/** How many a data directory has unless told otherwise. */
+/** The count of the clusters in the chaos tests, unless they name another. */
 export const PARTITIONS = 64;
 
 /** A key with the prefix in each partition, by the partition's number. */
