@@ -91,6 +91,11 @@ export class Calls {
     return this.#leaders?.of(key, start, length) ?? this.pool;
   }
 
+  /** A follower that fails costs an attempt, so a get with a single attempt goes to the leader. */
+  routeOfGet(key: Uint8Array): Channels {
+    return this.#leaders !== null && this.#limits.maxAttempts > 1 ? this.#leaders.ofGet(key) : this.routeTo(key);
+  }
+
   /** Costs nothing for a call without options. */
   tolerated<T extends object>(options: T, tolerance: Tolerance): T {
     return options === NO_OPTIONS ? options : tolerated(options, tolerance, 'options', this.isStrict);

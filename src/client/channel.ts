@@ -107,6 +107,10 @@ export class Channel {
     return this.#calls.size > 0;
   }
 
+  get callCount(): number {
+    return this.#calls.size;
+  }
+
   /** Connects and says hello. */
   static connect(options: ChannelOptions): Connecting {
     const { clock, connectTimeoutMs, host, port } = options;

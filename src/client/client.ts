@@ -5,7 +5,6 @@
 
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
-import { requestFrameBytes, writeGetFrame, writePutFrame, type WriteName } from '../encoding/codec/client-hot-codec.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { sendBatch } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
@@ -57,6 +56,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from './options.js';
+import { encodeGet, encodePlainPut } from './hot-frames.js';
 import type { ClientPorts } from './client-ports.js';
 import { deleteMany, patchMany } from './filtered-write.js';
 import type {
@@ -143,7 +143,7 @@ export class BinaryClient {
     const { at = 0 } = options;
     const consistency = this.#calls.consistency.fieldsOf(options);
     if (consistency !== LINEARIZABLE) return this.#getStale(keyBytes, options, consistency);
-    return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
+    return this.#calls.unary(options, at === 0 ? this.#calls.routeOfGet(keyBytes) : this.#calls.routeTo(keyBytes), {
       isRead: true,
       encode: (id) => (at === 0 ? encodeGet(id, keyBytes) : encodeRequestFrame({ id, get: { key: keyBytes, at } })),
       decode: entryOf,
@@ -705,18 +705,6 @@ export class BinaryClient {
 /** Costs nothing for a call without options. */
 function checkOptions(options: object, rules: RuleSet): void {
   if (options !== NO_OPTIONS) checkMembers(options, rules, 'options');
-}
-
-function encodeGet(id: number, key: Uint8Array): Uint8Array {
-  const frame = Buffer.allocUnsafe(requestFrameBytes(id, key.length, 0));
-  writeGetFrame(frame, 0, id, key);
-  return frame;
-}
-
-function encodePlainPut(id: number, key: Uint8Array, value: Uint8Array, name: WriteName | null): Uint8Array {
-  const frame = Buffer.allocUnsafe(requestFrameBytes(id, key.length, value.length, name));
-  writePutFrame(frame, 0, id, key, value, name);
-  return frame;
 }
 
 function entryOf(response: ResponseFields): RawEntry | null {

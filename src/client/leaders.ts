@@ -1,22 +1,14 @@
 import { xxHash32 } from '../base/hash.js';
 import { partitionOf } from '../base/placement.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
-import { unavailable } from './errors.js';
-import type { Endpoint } from './first-channel.js';
-import { EndpointPool, type Channels, type PoolOptions } from './pool.js';
+import { FollowerReads } from './follower-reads.js';
+import { NodeRoute, type NodeName } from './node-route.js';
+import type { Channels, EndpointPool, PoolOptions } from './pool.js';
 import { UnaryCall } from './unary-call.js';
 
 /** The client fetches a new map with the first call after this time. */
 const MAP_AGE_MS = 2_000;
-/** After a refusal, calls for that node go to the given endpoints for this time. */
-const AVOID_MS = 1_000;
-/**
- * If a leader's address leads to another node, the client avoids the address for this time. The cause can be temporary:
- * a DNS cache keeps the former IP address of a pod, which another pod may have received.
- */
-const WRONG_NODE_AVOID_MS = 60_000;
 const ASK_MS = 5_000;
 
 type MapAnswer = NonNullable<ResponseFields['clusterMap']>;
@@ -30,9 +22,13 @@ export class Leaders {
   readonly #options: PoolOptions;
   readonly #ports: ClientPorts;
   readonly #others: EndpointPool;
-  #nodes = new Map<string, LeaderNode>();
+  #nodes = new Map<string, NodeRoute>();
   /** The leader of each partition. */
-  #leaders: readonly (LeaderNode | null)[] = [];
+  #leaders: readonly (NodeRoute | null)[] = [];
+  /** Set while one node leads all partitions, and has followers. */
+  #followerReads: FollowerReads | null = null;
+  /** The nodes of `#followerReads`, as text. */
+  #followerReadsName = '';
   #askedMs = -Infinity;
   #isAsking = false;
   #isClosed = false;
@@ -52,6 +48,13 @@ export class Leaders {
     return this.#leaders[partition] ?? this.#others;
   }
 
+  /** The route of a linearizable get, which may lead to a follower. */
+  ofGet(key: Uint8Array): Channels {
+    if (this.#followerReads === null) return this.of(key, 0, key.length);
+    this.#refresh();
+    return this.#followerReads.route(key);
+  }
+
   /** Pings each leader, and closes the connections of those that are silent. */
   suspect(): void {
     for (const node of this.#nodes.values()) node.pool.suspect();
@@ -59,6 +62,7 @@ export class Leaders {
 
   close(): void {
     this.#isClosed = true;
+    this.#followerReads?.close();
     for (const node of this.#nodes.values()) node.pool.close();
   }
 
@@ -87,96 +91,45 @@ export class Leaders {
       });
   }
 
-  #take({ nodes, leaders }: MapAnswer, clusterId: string): void {
+  #take({ nodes, leaders, followers }: MapAnswer, clusterId: string): void {
     const before = this.#nodes;
     this.#nodes = new Map();
     const listed = (nodes ?? []).map(({ nodeId, host, port }) => {
       if (!nodeId || !host || !port) return null;
-      const name = `${clusterId} ${nodeId} ${host}:${port}`;
-      const node = before.get(name) ?? this.#newNode({ nodeId, clusterId, host, port });
-      before.delete(name);
-      this.#nodes.set(name, node);
+      const name = { nodeId, clusterId, host, port };
+      const text = textOf(name);
+      const node = before.get(text) ?? this.#newNode(name);
+      before.delete(text);
+      this.#nodes.set(text, node);
       return node;
     });
     for (const gone of before.values()) gone.pool.close();
     this.#leaders = (leaders ?? []).map((position) => listed[position - 1] ?? null);
+    this.#takeFollowers([...new Set(followers)].flatMap((position) => listed[position - 1]?.name ?? []));
   }
 
-  #newNode(node: NodeName): LeaderNode {
+  #takeFollowers(followers: readonly NodeName[]): void {
+    const leader = this.#leaders[0] ?? null;
+    const spreads = leader !== null && followers.length > 0 && this.#leaders.every((each) => each === leader);
+    const name = spreads ? [leader.name, ...followers].map(textOf).join() : '';
+    if (name === this.#followerReadsName) return;
+    this.#followerReadsName = name;
+    this.#followerReads?.close();
+    this.#followerReads = null;
+    if (!spreads) return;
+    const routes = followers.map((follower) => this.#newNode(follower));
+    this.#followerReads = new FollowerReads(leader, routes, this.#ports.clock);
+  }
+
+  #newNode(node: NodeName): NodeRoute {
     const onRefused = (): void => {
       // Another node leads by now: the next call fetches a new map.
       this.#askedMs = -Infinity;
     };
-    return new LeaderNode(node, this.#options, this.#ports, this.#others, onRefused);
+    return new NodeRoute(node, this.#options, this.#ports, this.#others, onRefused);
   }
 }
 
-interface NodeName extends Endpoint {
-  readonly nodeId: string;
-  readonly clusterId: string;
-}
-
-/** The route to one leader: a channel to that node if it is connected, otherwise to a configured endpoint. */
-class LeaderNode implements Channels {
-  /** The pool whose only endpoint is this leader. */
-  readonly pool: EndpointPool;
-  readonly #name: NodeName;
-  readonly #ports: ClientPorts;
-  readonly #others: EndpointPool;
-  readonly #onRefused: () => void;
-  #avoidUntilMs = -Infinity;
-  #isConnecting = false;
-
-  constructor(name: NodeName, options: PoolOptions, ports: ClientPorts, others: EndpointPool, onRefused: () => void) {
-    this.#name = name;
-    this.#ports = ports;
-    this.pool = new EndpointPool({ ...options, endpoints: [name] }, ports);
-    this.#others = others;
-    this.#onRefused = onRefused;
-  }
-
-  get ready(): Channel | null {
-    if (this.#ports.clock.monotonicMs() < this.#avoidUntilMs) return this.#others.ready;
-    const own = this.pool.ready;
-    // The client may have gone on in another cluster since this connection was made.
-    if (own !== null && this.pool.cluster.has(own.server)) return own;
-    own?.end();
-    this.#connect();
-    return this.#others.ready;
-  }
-
-  /** A call never waits for a connection to the leader, because any node can forward the call. */
-  connect(): Promise<Channel> {
-    return this.#others.connect();
-  }
-
-  leave(channel: Channel): void {
-    this.#avoidUntilMs = this.#ports.clock.monotonicMs() + AVOID_MS;
-    this.#onRefused();
-    if (channel !== this.pool.ready) this.#others.leave(channel);
-  }
-
-  pause(failures: number, retryAfterMs?: number): Promise<void> {
-    return this.#others.pause(failures, retryAfterMs);
-  }
-
-  #connect(): void {
-    if (this.#isConnecting) return;
-    this.#isConnecting = true;
-    this.pool
-      .connect()
-      .then((channel) => {
-        const { nodeId, clusterId } = channel.server;
-        if (nodeId === this.#name.nodeId && clusterId === this.#name.clusterId) return;
-        this.#avoidUntilMs = this.#ports.clock.monotonicMs() + WRONG_NODE_AVOID_MS;
-        const found = `${nodeId} of cluster ${clusterId}`;
-        channel.destroy(
-          unavailable(`the leader's address belongs to another node: expected ${this.#name.nodeId}, found ${found}`),
-        );
-      })
-      .catch(() => undefined)
-      .finally(() => {
-        this.#isConnecting = false;
-      });
-  }
+function textOf({ clusterId, nodeId, host, port }: NodeName): string {
+  return `${clusterId} ${nodeId} ${host}:${port}`;
 }

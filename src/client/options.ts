@@ -42,6 +42,7 @@ export interface ClientOptions<GivenToken extends Token = any> {
   readonly maxBackoffMs?: number;
   /**
    * By default the client learns which node leads each partition, and sends calls straight to it.
+   * If one node leads all partitions, a busy client also sends gets to the followers.
    * False: calls go to `endpoints` only.
    */
   readonly routing?: boolean;

@@ -263,6 +263,10 @@ function clientPortOptions(
         membership.map,
         host.groups.map((group) => host.leaderOf(group)),
         (member) => copies.isCurrentAddress(member),
+        (nodeId) =>
+          host.groups.every(({ raft }) =>
+            raft.configuration.members.some((member) => member.nodeId === nodeId && member.incoming === 'voter'),
+          ),
       ),
     checkJson: jsonProblem,
     source: mirror.source,

@@ -1,0 +1,88 @@
+import type { Channel } from './channel.js';
+import type { ClientPorts } from './client-ports.js';
+import { unavailable } from './errors.js';
+import type { Endpoint } from './first-channel.js';
+import { EndpointPool, type Channels, type PoolOptions } from './pool.js';
+
+/** After a refusal, calls for that node go to the given endpoints for this time. */
+const AVOID_MS = 1_000;
+/**
+ * If a node's address leads to another node, the client avoids the address for this time. The cause can be temporary:
+ * a DNS cache keeps the former IP address of a pod, which another pod may have received.
+ */
+const WRONG_NODE_AVOID_MS = 60_000;
+
+export interface NodeName extends Endpoint {
+  readonly nodeId: string;
+  readonly clusterId: string;
+}
+
+/** The route to one node of the map: a channel to that node if it is connected, otherwise to a configured endpoint. */
+export class NodeRoute implements Channels {
+  /** The pool whose only endpoint is this node. */
+  readonly pool: EndpointPool;
+  readonly name: NodeName;
+  readonly #ports: ClientPorts;
+  readonly #others: EndpointPool;
+  readonly #onRefused: () => void;
+  #avoidUntilMs = -Infinity;
+  #isConnecting = false;
+
+  constructor(name: NodeName, options: PoolOptions, ports: ClientPorts, others: EndpointPool, onRefused: () => void) {
+    this.name = name;
+    this.#ports = ports;
+    this.pool = new EndpointPool({ ...options, endpoints: [name] }, ports);
+    this.#others = others;
+    this.#onRefused = onRefused;
+  }
+
+  get ready(): Channel | null {
+    return this.own ?? this.#others.ready;
+  }
+
+  /** The channel to this node itself. Without one, this begins to connect, unless the node is being avoided. */
+  get own(): Channel | null {
+    if (this.#ports.clock.monotonicMs() < this.#avoidUntilMs) return null;
+    const own = this.pool.ready;
+    // The client may have gone on in another cluster since this connection was made.
+    if (own !== null && this.pool.cluster.has(own.server)) return own;
+    own?.end();
+    this.#connect();
+    return null;
+  }
+
+  /** A call never waits for a connection to this node, because any node can forward the call. */
+  connect(): Promise<Channel> {
+    return this.#others.connect();
+  }
+
+  leave(channel: Channel): void {
+    this.#avoidUntilMs = this.#ports.clock.monotonicMs() + AVOID_MS;
+    this.#onRefused();
+    if (channel !== this.pool.ready) this.#others.leave(channel);
+  }
+
+  pause(failures: number, retryAfterMs?: number): Promise<void> {
+    return this.#others.pause(failures, retryAfterMs);
+  }
+
+  #connect(): void {
+    if (this.#isConnecting) return;
+    this.#isConnecting = true;
+    this.pool
+      .connect()
+      .then((channel) => {
+        const { nodeId, clusterId } = channel.server;
+        if (nodeId === this.name.nodeId && clusterId === this.name.clusterId) return;
+        this.#avoidUntilMs = this.#ports.clock.monotonicMs() + WRONG_NODE_AVOID_MS;
+        const found = `${nodeId} of cluster ${clusterId}`;
+        channel.destroy(
+          unavailable(`the leader's address belongs to another node: expected ${this.name.nodeId}, found ${found}`),
+        );
+      })
+      .catch(() => undefined)
+      .finally(() => {
+        this.#isConnecting = false;
+      });
+  }
+}
