@@ -49,3 +49,29 @@ test('literals and ranges of sources that come again in any order are appended e
     writer.reset();
   }
 });
+
+test('bytes that form a NaN as a float are copied unchanged', () => {
+  const signallingNan = [1, 0, 0, 0, 0, 0, 0xf0, 0x7f];
+  const source = Uint8Array.from({ length: 40 }, (_, i) => signallingNan[i % 8]!);
+  const writer = new ByteWriter(1);
+  for (let i = 0; i < 3; i++) writer.bytes(source, 0, source.length);
+  assert.deepEqual(Buffer.from(writer.view()), Buffer.concat([source, source, source]));
+});
+
+test('plain accepts exactly the bytes that need no escape, at each place of a word', () => {
+  const source = new Uint8Array(40);
+  const writer = new ByteWriter(1);
+  // A source that has provided two values is read by words.
+  for (let i = 0; i < 2; i++) writer.bytes(source, 0, source.length);
+  for (const neighbour of [0x20, 0x23, 0x5d, 0x7e]) {
+    for (let place = 0; place < 5; place++) {
+      for (let byte = 0; byte < 256; byte++) {
+        source.fill(neighbour)[1 + place] = byte;
+        writer.length = 0;
+        const isPlain = byte < 0x7f && JSON.stringify(String.fromCharCode(byte)).length === 3;
+        assert.equal(writer.plain(source, 1, 5), isPlain, `${byte} at ${place}`);
+        if (isPlain) assert.deepEqual([...writer.view()], [...source.subarray(1, 6)]);
+      }
+    }
+  }
+});

@@ -56,6 +56,11 @@ export class ByteWriter {
     this.length = at;
   }
 
+  byte(byte: number): void {
+    this.#reserve(1);
+    this.#buffer[this.length++] = byte;
+  }
+
   /** A faster `ascii`, for constant text that is written for every item of a page. */
   literal({ length, first, second, third }: Literal): void {
     this.#reserve(LITERAL_BYTES);
@@ -109,7 +114,17 @@ export class ByteWriter {
     const buffer = this.#buffer;
     const at = this.length;
     this.length = at + length;
-    for (let i = 0; i < length; i++) {
+    let i = 0;
+    const from = this.#copier.cachedView(source);
+    if (from !== null) {
+      const words = this.#words;
+      for (; i + 4 <= length; i += 4) {
+        const word = from.getInt32(start + i, true);
+        if (!isPlainWord(word)) return false;
+        words.setInt32(at + i, word, true);
+      }
+    }
+    for (; i < length; i++) {
       const byte = source[start + i]!;
       if (byte < 0x20 || byte >= 0x7f || byte === 0x22 || byte === 0x5c) return false;
       buffer[at + i] = byte;
@@ -135,8 +150,9 @@ export class ByteWriter {
       this.#digits(value, digitCount(value));
       return;
     }
-    this.#digits(high, digitCount(high));
-    this.#digits(value - high * 1e8, 8);
+    if (high >= 1e7) this.#eightDigits(high);
+    else this.#digits(high, digitCount(high));
+    this.#eightDigits(value - high * 1e8);
   }
 
   /** The buffer, with room for `count` more bytes. The caller writes them and moves `length`. */
@@ -161,9 +177,21 @@ export class ByteWriter {
     this.length = at + count;
   }
 
+  /** Revisions have 16 digits, so each half takes this path. */
+  #eightDigits(value: number): void {
+    const high = ((value | 0) / 10_000) | 0;
+    const at = this.length;
+    this.#words.setInt32(at, fourDigits(high), true);
+    this.#words.setInt32(at + 4, fourDigits((value | 0) - high * 10_000), true);
+    this.length = at + 8;
+  }
+
   #reserve(count: number): void {
-    const needed = this.length + count;
-    if (needed <= this.#buffer.length) return;
+    if (this.length + count > this.#buffer.length) this.#grow(this.length + count);
+  }
+
+  /** Separate from `#reserve`, which is then small enough to be inlined everywhere. */
+  #grow(needed: number): void {
     const grown = Buffer.allocUnsafe(Math.max(needed, this.#buffer.length * 2));
     this.#buffer.copy(grown, 0, 0, this.length);
     this.#use(grown);
@@ -173,6 +201,16 @@ export class ByteWriter {
     this.#buffer = buffer;
     this.#words = dataViewOf(buffer);
   }
+}
+
+/** Whether all four bytes are printable ASCII, other than a quote or a backslash. */
+function isPlainWord(word: number): boolean {
+  // Each term sets the high bit of some byte if, and only if, one of the bytes is of that kind.
+  const belowSpace = (word - 0x2020_2020) | 0;
+  const aboveTilde = word | (word + 0x0101_0101);
+  const quote = ((word ^ 0x2222_2222) - 0x0101_0101) | 0;
+  const backslash = ((word ^ 0x5c5c_5c5c) - 0x0101_0101) | 0;
+  return ((belowSpace | aboveTilde | quote | backslash) & 0x8080_8080) === 0;
 }
 
 function digitCount(value: number): number {

@@ -7,7 +7,13 @@ import { viewOf } from '../versions.js';
 
 const KEY = new Literal('{"key":"');
 const VALUE = new Literal('"value":');
+const KEY_END_AND_VALUE = new Literal('","value":');
 const REVISION = new Literal(',"revision":');
+const QUOTE = 0x22;
+const CLOSING_BRACE = 0x7d;
+
+/** Where the key's text begins within an item. */
+export const LIST_ITEM_KEY_OFFSET: number = KEY.length;
 
 /** `"value":...,"revision":n[,"expiresAt":...]`; a raw value as `"valueBase64","contentType"`. */
 export function writeVersionMembers(writer: ByteWriter, version: VersionView): void {
@@ -39,22 +45,28 @@ export function writePastVersion(writer: ByteWriter, { deleted, expired, ...vers
   writer.ascii(expired ? ',"expired":true}' : '}');
 }
 
-/** One item of a range, as an object. */
-export function writeListItem(writer: ByteWriter, item: ItemView, keysOnly: boolean): void {
+/** One item of a range, as an object. Returns true if the key's bytes stand unchanged at LIST_ITEM_KEY_OFFSET. */
+export function writeListItem(writer: ByteWriter, item: ItemView, keysOnly: boolean): boolean {
   const start = writer.length;
   writer.literal(KEY);
-  if (writer.plain(item.key, item.keyStart, item.keyLength)) writer.ascii('"');
-  else {
-    writer.length = start;
-    writeOddKey(writer, copyOf(item.key, item.keyStart, item.keyLength));
-  }
-  if (keysOnly) {
-    writeRevisionMembers(writer, item);
+  const isPlain = writer.plain(item.key, item.keyStart, item.keyLength);
+  if (isPlain && !keysOnly && item.contentType === '') {
+    writer.literal(KEY_END_AND_VALUE);
+    writer.bytes(item.bytes, item.start, item.length);
   } else {
-    writer.ascii(',');
-    writeVersionMembers(writer, item);
+    if (isPlain) writer.byte(QUOTE);
+    else {
+      writer.length = start;
+      writeOddKey(writer, copyOf(item.key, item.keyStart, item.keyLength));
+    }
+    if (!keysOnly) {
+      writer.ascii(',');
+      writeValueMembers(writer, item);
+    }
   }
-  writer.ascii('}');
+  writeRevisionMembers(writer, item);
+  writer.byte(CLOSING_BRACE);
+  return isPlain;
 }
 
 /** The common prefix of a group of keys: `{"prefix"}`, or `{"prefixBase64"}` if the prefix is not UTF-8. */

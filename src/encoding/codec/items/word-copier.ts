@@ -7,7 +7,7 @@ const MAX_WORD_COPY_BYTES = 320;
 const MAX_BYTE_COPY_BYTES = 128;
 
 /**
- * Copies the values of a page four bytes at a time, which is three times as fast as a loop over bytes. That needs a
+ * Copies the values of a page eight bytes at a time, which is several times as fast as a loop over bytes. That needs a
  * DataView of the source, and making one costs more than a copy. A source therefore gets a view only when it is used
  * again. Two views are cached, as a page may alternate between a memtable and a span of the tables.
  */
@@ -22,11 +22,17 @@ export class WordCopier {
     const from = length >= MIN_WORD_COPY_BYTES && length <= MAX_WORD_COPY_BYTES ? this.#viewOf(source) : null;
     if (from !== null) {
       // The last word may overlap the one before.
-      const last = length - 4;
-      for (let i = 0; i < last; i += 4) view.setInt32(at + i, from.getInt32(start + i, true), true);
-      view.setInt32(at + last, from.getInt32(start + last, true), true);
+      const last = length - 8;
+      for (let i = 0; i < last; i += 8) copyWord(view, at + i, from, start + i);
+      copyWord(view, at + last, from, start + last);
     } else if (length <= MAX_BYTE_COPY_BYTES) for (let i = 0; i < length; i++) target[at + i] = source[start + i]!;
     else copyShared(target, at, source.subarray(start, start + length));
+  }
+
+  /** The view of a source from which values were just copied, or null. */
+  cachedView(source: Uint8Array): DataView | null {
+    if (source === this.#latest) return this.#latestView;
+    return source === this.#earlier ? this.#earlierView : null;
   }
 
   /** Drops the references to the sources, which may be whole memtables. */
@@ -42,6 +48,16 @@ export class WordCopier {
     this.#latest = source;
     this.#latestView = view;
     return view;
+  }
+}
+
+/** Only a float has eight bytes without an allocation. A NaN may lose its bits, so it is copied as two integers. */
+function copyWord(target: DataView, at: number, source: DataView, start: number): void {
+  const word = source.getFloat64(start, true);
+  if (!Number.isNaN(word)) target.setFloat64(at, word, true);
+  else {
+    target.setInt32(at, source.getInt32(start, true), true);
+    target.setInt32(at + 4, source.getInt32(start + 4, true), true);
   }
 }
 

@@ -163,14 +163,16 @@ function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): 
   answerLater(target, (exchange) => withResponseMemory(exchange, retryBytes, (memory) => attempt(exchange, memory)));
 }
 
+const VERSIONS_PARAMETER = /(?:^|&)versions(?:[=&]|$)/;
+/** Any parameter that a read of one key does not have. */
+const RANGE_PARAMETER = /(?:^|&)(?!&|$|(?:at|consistency|minRevision|raw)(?:[=&]|$))/;
+
 /**
  * The key "range" has the same path as ranges. The query reads that key if it has `versions`, or
  * only parameters that a read of one key has too.
  */
 function readsKey(queryText: string): boolean {
-  const parts = queryText.split('&');
-  if (parts.some((part) => /^versions(?:=|$)/.test(part))) return true;
-  return parts.every((part) => part === '' || /^(?:at|consistency|minRevision|raw)(?:=|$)/.test(part));
+  return VERSIONS_PARAMETER.test(queryText) || !RANGE_PARAMETER.test(queryText);
 }
 
 async function answerPage(
@@ -192,8 +194,8 @@ async function answerPage(
   let headers = `application/json${exchange.context.dataHeaders(-1)}`;
   headers += stalenessHeader(range.isStale, scan.stalenessMs);
   if (page.count > 0 && (page.isCut || !scan.done)) {
-    const position = { revision: scan.revision, lastKey: page.lastKey.bytes };
-    const cursor = encodeCursor(position, range.parameters);
+    const position = { revision: scan.revision, lastKey: page.lastKey };
+    const cursor = encodeCursor(position, range.parameters.text);
     writer.ascii(`,"cursor":"${cursor}"`);
     headers += nextPageHeader(RANGE_PATH, range.parameters, cursor);
   }

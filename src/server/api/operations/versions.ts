@@ -8,10 +8,10 @@ import type { VersionsPage } from '../../../database/reads/scan.js';
 import { trackRead } from '../binary/unary-requests.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
 import {
-  cursorParameters,
   limitParameter,
   MAX_PAGE_BYTES,
   nextPageHeader,
+  PageParameters,
   decodeCursor,
   encodeCursor,
 } from '../http/request/pages.js';
@@ -58,7 +58,7 @@ interface VersionsRequest {
   /** Only versions below this revision are listed; 0 lists all. */
   readonly before: number;
   /** The parameters that a cursor is bound to. */
-  readonly parameters: string;
+  readonly parameters: PageParameters;
 }
 
 /** Throws `invalid_request` for parameters that need `versions=true`. */
@@ -94,9 +94,9 @@ function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest
     throw invalidRequest('versions=true cannot be combined with consistency=stale');
   }
   const key = context.key.hashed(context.partitionCount);
-  const parameters = cursorParameters(query);
+  const parameters = new PageParameters(query);
   const cursor = query.get('cursor');
-  const position = cursor === undefined ? null : decodeCursor(cursor, parameters);
+  const position = cursor === undefined ? null : decodeCursor(cursor, parameters.text);
   if (position !== null && compareBytes(position.lastKey, key.bytes) !== 0) {
     throw new CairnError('invalid_cursor', 'cursor: this cursor belongs to another key');
   }
@@ -151,7 +151,7 @@ async function answerPage(
   writer.integer(minRevision);
   let headers = `application/json${context.dataHeaders(key.partition)}`;
   if (isCut || !page.done) {
-    const cursor = encodeCursor({ revision: before, lastKey: key.bytes }, request.parameters);
+    const cursor = encodeCursor({ revision: before, lastKey: key.bytes }, request.parameters.text);
     writer.ascii(`,"cursor":"${cursor}"`);
     headers += nextPageHeader(request.path, request.parameters, cursor);
   }

@@ -96,7 +96,7 @@ class RowKeyBuffer {
 export class VisibleCursor implements Cursor {
   valid = false;
   key: Uint8Array = EMPTY;
-  readonly keyStart = 0;
+  keyStart = 0;
   keyLength = 0;
   revision: Revision = 0;
   value: Uint8Array = EMPTY;
@@ -187,11 +187,9 @@ export class VisibleCursor implements Cursor {
   next(): boolean {
     if (this.#operation !== 'next') {
       assert(this.valid, 'next of a cursor without a position');
-      const standing = this.#standing;
-      this.#begin('next', EMPTY, LATEST);
-      this.#passing = this.#current;
-      if (standing === 'at') this.#move = 'step';
-      else this.#seekChild('seek', this.#current.view(), 0);
+      if (this.#standing === 'at') return this.#stepForward();
+      this.#beginNext();
+      this.#seekChild('seek', this.#current.view(), 0);
     }
     return this.#forward() || this.#suspend();
   }
@@ -227,6 +225,42 @@ export class VisibleCursor implements Cursor {
     this.#operation = 'none';
   }
 
+  /** The child's next entry is usually the visible version of another row. Such a step needs no state to resume from. */
+  #stepForward(): boolean {
+    const child = this.#child;
+    const hasMoved = child.next();
+    if (hasMoved && child.valid) {
+      const { revision, value, valueStart } = child;
+      if (revision <= this.#at && !this.#isAbsent(value, valueStart, revision) && !haveSameKey(this, child)) {
+        this.key = child.key;
+        this.keyStart = child.keyStart;
+        this.keyLength = child.keyLength;
+        this.revision = revision;
+        this.value = value;
+        this.valueStart = valueStart;
+        this.valueLength = child.valueLength;
+        // A key that is stored with its record stays valid as long as the record. Other keys change with the next move.
+        if (this.key !== value) this.#copyKey();
+        return true;
+      }
+    }
+    this.#beginNext();
+    this.#move = hasMoved ? 'stay' : 'step';
+    return (hasMoved && this.#forward()) || this.#suspend();
+  }
+
+  /** Makes the current key independent of the child. */
+  #copyKey(): void {
+    this.#current.take(this);
+    this.key = this.#current.bytes;
+    this.keyStart = 0;
+  }
+
+  #beginNext(): void {
+    this.#begin('next', EMPTY, LATEST);
+    this.#passing = this.#current;
+  }
+
   /** Includes a pending seek, so that the key never falls back to before the end of a shortcut. */
   #reachedKey(isForward: boolean): Uint8Array {
     if (this.#move === 'seek' || this.#move === 'seekBefore') return copyBytes(this.#seekKey);
@@ -241,6 +275,7 @@ export class VisibleCursor implements Cursor {
   }
 
   #begin(operation: Operation, rowKey: Uint8Array, revision: Revision): void {
+    if (this.valid && this.key !== this.#current.bytes) this.#copyKey();
     this.#operation = operation;
     this.#standing = 'unknown';
     this.#targetKey = rowKey.length === 0 ? EMPTY : copyBytes(rowKey);
@@ -447,6 +482,7 @@ export class VisibleCursor implements Cursor {
     this.#looking = this.#current;
     this.#current = row;
     this.key = row.bytes;
+    this.keyStart = 0;
     this.keyLength = row.length;
     this.revision = revision;
     this.value = value;
@@ -463,4 +499,11 @@ export class VisibleCursor implements Cursor {
     this.#operation = 'none';
     return true;
   }
+}
+
+/** Compares from the end, because neighbouring keys differ there. */
+function haveSameKey(a: Cursor, b: Cursor): boolean {
+  if (a.keyLength !== b.keyLength) return false;
+  for (let i = a.keyLength - 1; i >= 0; i--) if (a.key[a.keyStart + i] !== b.key[b.keyStart + i]) return false;
+  return true;
 }

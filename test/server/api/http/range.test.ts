@@ -87,6 +87,21 @@ for (const reverse of [false, true]) {
   });
 }
 
+test('a page goes on behind its last key, whether or not that key needs escapes', async (t) => {
+  const fixture = await startFixture(t);
+  const keys = ['a', 'b"', 'c', 'dé', 'e\\', 'f', 'g'];
+  await filled(fixture, keys);
+  for (const limit of [1, 2, 3]) {
+    let page = await range(fixture, `prefix=&limit=${limit}`);
+    const seen = keysOf(page);
+    while (page.cursor !== undefined) {
+      page = await range(fixture, `prefix=&limit=${limit}&cursor=${page.cursor}`);
+      seen.push(...keysOf(page));
+    }
+    assert.deepEqual(seen, keys);
+  }
+});
+
 test('a cursor with other parameters than it was made for, or that was altered, is 400 invalid_cursor', async (t) => {
   const fixture = await startFixture(t);
   await filled(fixture, ['a1', 'a2', 'a3', 'a4']);

@@ -10,6 +10,8 @@ export const KEY_OFFSET = KEY_PATH.indexOf('{');
 const PERCENT = 0x25;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
+/** V8 keeps a typed array of this size on its heap, which costs far less than the buffer that TextEncoder allocates. */
+const MAX_HEAP_ARRAY_BYTES = 64;
 const UTF8 = new TextEncoder();
 const REPLACEMENT_CHARACTER = '\ufffd';
 
@@ -75,7 +77,14 @@ export class KeyDecoder {
 
 /** Returns a plain Uint8Array, never a Buffer: `slice` of a Buffer does not copy. */
 export function keyBytes(text: string): Uint8Array {
-  return UTF8.encode(text);
+  if (text.length > MAX_HEAP_ARRAY_BYTES) return UTF8.encode(text);
+  const bytes = new Uint8Array(text.length);
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code >= 0x80) return UTF8.encode(text);
+    bytes[i] = code;
+  }
+  return bytes;
 }
 
 /** Decodes percent-encoded UTF-8. `what` names the text in the error. */
@@ -83,6 +92,7 @@ export function decodePercent(encoded: string, what: string, code: 'invalid_key'
   if (encoded.includes(REPLACEMENT_CHARACTER)) {
     throw new CairnError(code, `${what}: expected UTF-8, found other bytes; percent-encode them`);
   }
+  if (!encoded.includes('%')) return encoded;
   try {
     return decodeURIComponent(encoded);
   } catch {

@@ -27,23 +27,50 @@ export function limitParameter(query: Query): number {
   return limit;
 }
 
-/** All parameters but the cursor, as text. A cursor is valid only with the same ones. */
-export function cursorParameters(query: Query): string {
-  return [...query]
-    .filter(([name]) => name !== 'cursor')
-    .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map((pair) => JSON.stringify(pair))
-    .join();
+/** Text that needs no escapes. Testing for it costs less than a call of the encoder. */
+const PLAIN_IN_JSON = /^[\w.:/-]*$/;
+const PLAIN_IN_URL = /^[\w.-]*$/;
+
+/** All parameters but the cursor. A cursor is valid only with the same ones. A list with one page encodes nothing. */
+export class PageParameters {
+  readonly #query: Query;
+  #sortedNames: string[] | null = null;
+
+  /** The names in `query` must be those of a route, which need no escapes. */
+  constructor(query: Query) {
+    this.#query = query;
+  }
+
+  /** The pairs of name and value as JSON arrays. Cursors contain a checksum of this text, so it must never change. */
+  get text(): string {
+    let text = '';
+    for (const name of this.#names) {
+      const value = this.#query.get(name)!;
+      text += `${text === '' ? '' : ','}["${name}",${PLAIN_IN_JSON.test(value) ? `"${value}"` : JSON.stringify(value)}]`;
+    }
+    return text;
+  }
+
+  /** The start of a URL's query: each pair ends with `&`. */
+  get queryText(): string {
+    let text = '';
+    for (const name of this.#names) {
+      const value = this.#query.get(name)!;
+      text += `${name}=${PLAIN_IN_URL.test(value) ? value : encodeURIComponent(value)}&`;
+    }
+    return text;
+  }
+
+  get #names(): readonly string[] {
+    this.#sortedNames ??= [...this.#query.keys()].filter((name) => name !== 'cursor').sort((a, b) => (a < b ? -1 : 1));
+    return this.#sortedNames;
+  }
 }
 
 /** The header `Link` of a page that is not the last, with its line break. */
-export function nextPageHeader(path: string, parameters: string, cursor: string): string {
-  let query = '';
-  for (const [name, value] of JSON.parse(`[${parameters}]`) as [string, string][]) {
-    query += `${encodeURIComponent(name)}=${encodeURIComponent(value)}&`;
-  }
+export function nextPageHeader(path: string, parameters: PageParameters, cursor: string): string {
   // A cursor is base64url, which needs no escapes.
-  return `\r\nLink: <${path}?${query}cursor=${cursor}>; rel="next"`;
+  return `\r\nLink: <${path}?${parameters.queryText}cursor=${cursor}>; rel="next"`;
 }
 
 /** Where the next page of a range begins. */

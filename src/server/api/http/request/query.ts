@@ -17,7 +17,11 @@ export function parseQuery(text: string | undefined, known: ReadonlySet<string>,
   if (text === undefined || text === '') return EMPTY_QUERY;
   if (text === 'consistency=stale' && known.has('consistency')) return STALE_QUERY;
   const query = new Map<string, string>();
-  for (const part of text.split('&')) {
+  // `split` would call into the runtime, which costs more than the rest of this loop.
+  for (let start = 0, end = 0; start < text.length; start = end + 1) {
+    end = text.indexOf('&', start);
+    if (end === -1) end = text.length;
+    const part = text.slice(start, end);
     if (part === '') continue;
     const equals = part.indexOf('=');
     const name = decode(equals === -1 ? part : part.slice(0, equals), 'a parameter name');

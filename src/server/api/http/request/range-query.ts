@@ -5,7 +5,7 @@ import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import type { ScanOptions } from '../../../../database/reads/scan.js';
 import { rangeBehind, shortBound } from '../../../../database/reads/user-keys.js';
 import { keyBytes } from './key.js';
-import { cursorParameters, limitParameter, decodeCursor } from './pages.js';
+import { limitParameter, decodeCursor, PageParameters } from './pages.js';
 import { booleanParameter, consistencyOf, LINEARIZABLE, timestampParameter, type Query } from './query.js';
 
 /** These parameters have no meaning for a count. */
@@ -21,7 +21,7 @@ export interface RangeRequest {
   /** A stream that a browser saves as a file. A link can't ask for one by `Accept`. */
   readonly isDownload: boolean;
   /** The parameters that a cursor is bound to. */
-  readonly parameters: string;
+  readonly parameters: PageParameters;
 }
 
 /** Reads and checks the parameters of a range. Throws `invalid_request`, `invalid_cursor`. */
@@ -37,12 +37,12 @@ export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
   let endKey = nonEmpty(boundOf(query, 'endKey'));
   if (prefix.length > 0) [startKey, endKey] = withinPrefix(prefix, startKey, endKey);
   const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
-  const parameters = cursorParameters(query);
+  const parameters = new PageParameters(query);
   const consistency = consistencyOf(query);
   let at = timestampParameter(query, storeBegin);
   const cursor = query.get('cursor');
   if (cursor !== undefined) {
-    const position = decodeCursor(cursor, parameters);
+    const position = decodeCursor(cursor, parameters.text);
     at = position.revision;
     ({ startKey, endKey } = rangeBehind(
       { startKey, endKey, reverse, keysOnly, ...(groups && { groups }) },

@@ -1,20 +1,26 @@
+import { copyBytes } from '../../../../base/bytes.js';
 import { GroupedKeys } from '../../../../base/key-groups.js';
 import type { ItemView } from '../../../../encoding/codec/versions.js';
-import { LastKey } from '../../../../database/reads/scan-items.js';
 import type { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
-import { groupElement, writeListItem } from '../../../../encoding/codec/items/list-item.js';
+import { groupElement, LIST_ITEM_KEY_OFFSET, writeListItem } from '../../../../encoding/codec/items/list-item.js';
 import { MAX_PAGE_BYTES } from '../request/pages.js';
 import type { RangeRequest } from '../request/range-query.js';
 
+const COMMA = 0x2c;
+
 /** Writes the members `items` and `prefixes` of a page. */
 export class RangePage {
-  readonly lastKey = new LastKey();
   readonly #writer: ByteWriter;
   readonly #range: RangeRequest;
   readonly #groups: GroupedKeys | null;
   readonly #prefixes: string[] = [];
   #prefixBytes = 0;
   #items = 0;
+  /** Where the writer has the last key, so that no item needs a copy of its key. */
+  #keyStart = 0;
+  #keyEnd = 0;
+  /** The last key, if the writer does not have it unchanged. */
+  #copiedKey: Uint8Array | null = null;
   /** Something was left out, so there is another page. */
   isCut = false;
 
@@ -40,35 +46,52 @@ export class RangePage {
     return MAX_PAGE_BYTES - this.#writer.length - this.#prefixBytes;
   }
 
+  /** The key of the last item or group. Valid until the writer changes. */
+  get lastKey(): Uint8Array {
+    return this.#copiedKey ?? this.#writer.view().subarray(this.#keyStart, this.#keyEnd);
+  }
+
   readonly take = (item: ItemView): void => {
     if (this.isCut) return;
     const { key, keyStart, keyLength } = item;
     const group = this.#groups?.next(key.subarray(keyStart, keyStart + keyLength)) ?? null;
-    if (group === 'again') return;
-    const { count } = this;
-    const writer = this.#writer;
-    const before = writer.length;
-    const prefix = group === null ? '' : groupElement(group);
-    if (group === null) {
-      if (this.#items > 0) writer.ascii(',');
-      writeListItem(writer, item, this.#range.scan.keysOnly);
-    }
-    // Escapes and base64 make items longer than the scan counted. Each page has at least one item.
-    if (count === this.#range.limit || (count > 0 && this.bytesLeft < prefix.length)) {
-      writer.length = before;
-      this.isCut = true;
-      return;
-    }
-    if (group === null) this.#items++;
-    else {
-      this.#prefixes.push(prefix);
-      this.#prefixBytes += prefix.length + 1;
-    }
-    this.lastKey.keep(item);
+    if (group === null) this.#addItem(item);
+    else if (group !== 'again') this.#addPrefix(item, groupElement(group));
   };
 
   end(): void {
     this.#writer.ascii(']');
     if (this.#groups !== null) this.#writer.utf8(`,"prefixes":[${this.#prefixes.join()}]`);
+  }
+
+  #addItem(item: ItemView): void {
+    const writer = this.#writer;
+    const before = writer.length;
+    if (this.#items > 0) writer.byte(COMMA);
+    const keyStart = writer.length + LIST_ITEM_KEY_OFFSET;
+    const isPlain = writeListItem(writer, item, this.#range.scan.keysOnly);
+    this.isCut = !this.#hasRoom(0);
+    if (this.isCut) {
+      writer.length = before;
+      return;
+    }
+    this.#items++;
+    this.#keyStart = keyStart;
+    this.#keyEnd = keyStart + item.keyLength;
+    this.#copiedKey = isPlain ? null : copyBytes(item.key, item.keyStart, item.keyLength);
+  }
+
+  #addPrefix({ key, keyStart, keyLength }: ItemView, prefix: string): void {
+    this.isCut = !this.#hasRoom(prefix.length);
+    if (this.isCut) return;
+    this.#prefixes.push(prefix);
+    this.#prefixBytes += prefix.length + 1;
+    this.#copiedKey = copyBytes(key, keyStart, keyLength);
+  }
+
+  /** Escapes and base64 make items longer than the scan counted. Each page has at least one item. */
+  #hasRoom(bytes: number): boolean {
+    const { count } = this;
+    return count < this.#range.limit && (count === 0 || this.bytesLeft >= bytes);
   }
 }
