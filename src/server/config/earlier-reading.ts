@@ -6,7 +6,11 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
-import { IDENTITY_FILE, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import {
+  foundingPartitionsOf,
+  IDENTITY_FILE,
+  type NodeIdentity,
+} from '../../replication/cluster/members/node-identity.js';
 import type { OptionDefinition } from './option-definition.js';
 import type { ConfigFile, FileValues } from './config-file.js';
 
@@ -79,7 +83,7 @@ function opensAsWritten(written: FileValues, { effective }: Surroundings): boole
   const isAlone = !cluster.includes(',') && effective(written, 'join') === '';
   return (
     fits('node-id', identity.nodeId) &&
-    fits('partitions', identity.partitions) &&
+    (fits('partitions', identity.partitions) || fits('partitions', foundingPartitionsOf(identity))) &&
     fits('replication-factor', identity.replicationFactor) &&
     (isAlone || (identity.format > 1 && identity.members.length !== 1))
   );

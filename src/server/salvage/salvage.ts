@@ -1,6 +1,7 @@
 // A cluster that has lost a majority cannot elect a leader, so no node serves the keys that are still on its disk. A
 // salvage reads stopped data directories without Raft and without the engine, and writes an ordinary full backup. It
 // changes no byte of the directories, and reports each loss and doubt as a finding. README.md describes the steps.
+import { CairnError } from '../../base/errors.js';
 import { groupBy } from '../../base/group-by.js';
 import { covers, type KeyRange } from '../../base/key-ranges.js';
 import { isoTime, revisionToMs, type Revision } from '../../base/times.js';
@@ -24,7 +25,7 @@ import { differentClusters, GroupLog } from './group-log.js';
 import { GroupRows, type FoundRow } from './group-rows.js';
 import type { Replica } from './replica.js';
 import { mergeRows, valueOf, type Row } from './rows.js';
-import { readLog, readTables, type StoppedDirectory } from './stopped-directory.js';
+import { readLog, readTables, withPartitions, type StoppedDirectory } from './stopped-directory.js';
 import { Transactions } from './transactions.js';
 
 /** Limits the memory for flushed log entries, of which a node retains gigabytes for a lagging follower. */
@@ -58,12 +59,15 @@ export class Salvage {
   #outdated = 0;
 
   /** Verifies the tables and reads the logs. Throws `configuration` for directories of different clusters or copies. */
-  constructor(directories: readonly StoppedDirectory[]) {
-    const { clusterId, partitions } = directories[0]!.identity;
+  constructor(given: readonly StoppedDirectory[]) {
+    const partitions = Math.max(...given.map(({ identity }) => identity.partitions));
+    const directories = given.map((directory) => withPartitions(directory, partitions));
+    const { clusterId } = directories[0]!.identity;
     const foreign = directories.find(({ identity }) => identity.clusterId !== clusterId);
     if (foreign !== undefined) throw differentClusters(directories[0]!, foreign);
     const byGroup = groupBy(readReplicas(directories, this.#findings), ({ state }) => state.groupId);
     refuseRecreatedCluster(byGroup.get(META_GROUP) ?? []);
+    refuseEarlierCounts(directories, partitions);
     for (const groupId of groupIds(partitions)) {
       const replicas = byGroup.get(groupId);
       if (replicas !== undefined) this.#logs.set(groupId, new GroupLog(replicas));
@@ -167,6 +171,20 @@ function refuseRecreatedCluster(metaReplicas: readonly Replica[]): void {
     ({ incarnations }) => !incarnations.some((id) => id !== '' && first!.incarnations.includes(id)),
   );
   if (foreign !== undefined) throw differentClusters(first!, foreign);
+}
+
+/** Call it after the checks for copies and other clusters, for which its advice would be wrong. */
+function refuseEarlierCounts(directories: readonly StoppedDirectory[], partitions: number): void {
+  const earlier = directories.find(({ identity }) => identity.partitions < partitions);
+  if (earlier === undefined) return;
+  const options = directories.flatMap(({ path, identity }) =>
+    identity.partitions === partitions ? `--data-dir ${path}` : [],
+  );
+  throw new CairnError(
+    'configuration',
+    `${earlier.path} is from before the split into ${partitions} partitions; pass only ${options.join(' ')}. ` +
+      'If that reports a loss, salvage the other directories into a second backup',
+  );
 }
 
 function settingRow(settings: GroupRows, name: string): FoundRow | undefined {

@@ -10,6 +10,8 @@ import type { Random } from '../../ports/random.js';
 import { initialReplicas } from '../../replication/cluster/members/bootstrap.js';
 import { RunsFile, type RunsState } from '../../replication/cluster/members/copies/runs-file.js';
 import { DATA_FORMAT, IDENTITY_FILE, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { childStates, committedSplit } from '../../replication/cluster/members/prepared-split.js';
+import { META_GROUP } from '../../replication/groups/group-ids.js';
 import { readRepairBounds } from '../../replication/groups/recovery/repairs.js';
 import { initialConfiguration } from '../../replication/raft/configuration.js';
 import { decodeConfiguration } from '../../replication/raft/configuration-codec.js';
@@ -75,6 +77,15 @@ function usableIdentity(disk: Disk, path: string): NodeIdentity {
   return identity;
 }
 
+/**
+ * A node may have stopped before its switch, although another node has the new partition count. The split has then
+ * committed, and the directory's prepared children are its replicas (rule all-prepare-before-commit).
+ */
+export function withPartitions(directory: StoppedDirectory, partitions: number): StoppedDirectory {
+  const { identity } = directory;
+  return identity.split?.to === partitions ? { ...directory, identity: { ...identity, partitions } } : directory;
+}
+
 function refusal(path: string, problem: string): CairnError {
   return new CairnError('configuration', `${path} ${problem}`);
 }
@@ -97,7 +108,11 @@ export function readTables(
   const [levelZero = [], ...deeper] = version.levels.map((files) => files.map(check));
   const runs = [...levelZero.map((table) => [table]), ...deeper];
   const founders = initialReplicas(identity);
-  return Array.from(version.groups.values(), (state) => {
+  const states = new Map(version.groups);
+  // The manifest may still have the parents of a split.
+  const split = committedSplit(identity);
+  for (const child of split === null ? [] : childStates(split)) states.set(child.groupId, child);
+  return Array.from(states.values(), (state) => {
     const configuration =
       state.configuration.length > 0
         ? decodeConfiguration(state.configuration)
@@ -137,6 +152,11 @@ export function readLog(
   const repairs = readRepairs(disk, path, findings);
   for (const replica of replicas) {
     const { lastIndex, state } = replica;
+    // Until a node has finished a split, the bounds belong to the parents, and the children have no entries to lose.
+    if (committedSplit(identity) !== null && state.groupId !== META_GROUP) {
+      replica.mayLackEnd = false;
+      continue;
+    }
     const isRepairing =
       repairs === null || (repairs.get(state.groupId)?.repairIndex ?? 0) > Math.max(lastIndex, state.appliedIndex);
     replica.mayLackEnd ||= isRepairing || (lacksStart && lastIndex === 0);
