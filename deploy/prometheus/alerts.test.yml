@@ -41,6 +41,30 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 0 }]
 
+  # A split that waits for a node, and one whose switch keeps failing, are stuck. A long copy is not.
+  - interval: 1m
+    input_series:
+      - { series: 'cairn_split_age_seconds{instance="w1",cluster_id="waiting"}', values: '0+60x80' }
+      - { series: 'cairn_split_age_seconds{instance="w2",cluster_id="waiting"}', values: '0+60x80' }
+      - { series: 'cairn_split_age_seconds{instance="cut-off",cluster_id="waiting"}', values: '0x80' }
+      - { series: 'cairn_split_bytes{instance="w1",cluster_id="waiting",kind="copied"}', values: '0x80' }
+      - { series: 'cairn_split_age_seconds{instance="c1",cluster_id="copying"}', values: '0+60x80' }
+      - { series: 'cairn_split_bytes{instance="c1",cluster_id="copying",kind="copied"}', values: '0+1000x80' }
+      - { series: 'cairn_split_aborted_attempts_total{instance="c1",cluster_id="copying"}', values: '0x40 1x39' }
+      - { series: 'cairn_split_age_seconds{instance="a1",cluster_id="aborting"}', values: '0+60x80' }
+      - { series: 'cairn_split_bytes{instance="a1",cluster_id="aborting",kind="copied"}', values: '0+1000x80' }
+      - { series: 'cairn_split_aborted_attempts_total{instance="a1",cluster_id="aborting"}', values: '0+1x80' }
+      - { series: 'cairn_split_age_seconds{instance="d1",cluster_id="done"}', values: '0+60x20 0x59' }
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing"}) or vector(0)
+        eval_time: 1h
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count by (alertname, cluster_id) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="CairnSplitStuck",cluster_id="waiting"}', value: 1 }
+          - { labels: '{alertname="CairnSplitStuck",cluster_id="aborting"}', value: 1 }
+
   # Damage, slow nodes and certificates. A repair that makes progress is not critical.
   - interval: 1m
     input_series:

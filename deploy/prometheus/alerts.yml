@@ -16,7 +16,7 @@ groups:
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} knows no leader of {{ $value }} partitions, so their reads and writes fail. Look for nodes that are down or cannot be reached.'
+          summary: '{{ $labels.instance }} knows no leader for {{ $value }} of the partitions, so reads and writes fail there. Look for nodes that are down or cannot be reached.'
 
       - alert: CairnNotReady
         expr: cairn_ready == 0
@@ -136,6 +136,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Cluster {{ $labels.cluster_id }} would not survive the loss of zone {{ $labels.zone }}. `cairn doctor --management HOST:8081` says why.'
+
+      # A node that is cut off may not know of the split, so the median of the nodes counts. A long copy is all right.
+      - alert: CairnSplitStuck
+        expr: |
+          quantile by (cluster_id) (0.5, cairn_split_age_seconds) > 3600
+            unless (sum by (cluster_id) (changes(cairn_split_bytes{kind="copied"}[15m])) > 0
+              unless sum by (cluster_id) (increase(cairn_split_aborted_attempts_total[1h])) > 4)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The split of cluster {{ $labels.cluster_id }} was requested {{ $value | humanizeDuration }} ago, and makes no progress. `cairn cluster split` says why.'
 
       # Messages to a node that is down are dropped too. CairnPeerNotReached reports that.
       - alert: CairnMessagesDropped

@@ -42,6 +42,8 @@ export interface NodeEntry {
   /** Absent before release 0.4.0. */
   readonly integrity?: IntegrityJson;
   readonly startedAt?: string;
+  /** The node was started with `--partitions`, which prevents automatic splits. Absent before release 0.5.0. */
+  readonly hasFixedCount?: boolean;
   readonly httpLibrary?: string;
   readonly dataDir?: string;
   readonly advertiseHost?: string | undefined;

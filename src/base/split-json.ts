@@ -7,7 +7,8 @@ export const MAX_PARTITIONS = 256;
  * - `copying`: each node copies its replicas in the background.
  * - `switching`: requests wait while the nodes change to the new partitions.
  */
-export type SplitStage = 'waiting' | 'copying' | 'switching';
+export const SPLIT_STAGES = ['waiting', 'copying', 'switching'] as const;
+export type SplitStage = (typeof SPLIT_STAGES)[number];
 
 /** A split that has not ended. */
 export interface SplitJson {
@@ -34,12 +35,15 @@ export interface SplitProgress extends SplitStatus {
   readonly nodes: readonly NodeSplitProgress[];
 }
 
-export interface NodeSplitProgress {
+export interface CopyProgress {
+  readonly copiedBytes: number;
+  readonly totalBytes: number;
+}
+
+export interface NodeSplitProgress extends CopyProgress {
   readonly id: string;
   /** `catching_up`: the tables are copied, and the node applies the writes that came meanwhile. */
   readonly state: 'idle' | 'copying' | 'catching_up' | 'ready' | 'not_reached';
-  readonly copiedBytes: number;
-  readonly totalBytes: number;
   /** The node was started with `--partitions`, which prevents automatic splits. */
   readonly hasFixedCount: boolean;
   /** Why the node cannot take part in a split now. */

@@ -190,7 +190,7 @@ const CLUSTER_COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'cluster',
-    summary: 'show the state of a cluster; finish an upgrade',
+    summary: 'show the state of a cluster; split its partitions; finish an upgrade',
     load: async () => (await import('./commands/admin/cluster-command.js')).defineCluster,
   },
   {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import type { NodeStatuses } from '../../src/base/cluster-json.js';
 import { temporaryDirectory, until } from '../integration/data-directory.js';
 import { NO_BROWSER, openConsole, openSharedConsole, tooWide } from './console-page.js';
 
@@ -19,6 +20,28 @@ test('a killed node is seen, and so is its return', { skip: NO_BROWSER }, async 
   assert.deepEqual(await accessibilityFindings(), [], 'a cluster without a node');
   await cluster.startNode('n3');
   await health.filter({ hasText: 'All 16 partitions have 3 replicas' }).waitFor();
+});
+
+test('a split is shown with its progress, and then the new partitions are', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster, expected, accessibilityFindings } = await openConsole(t, { nodes: 1, view: '#/cluster' });
+  const split = { partitions: 32, stage: 'copying', isAutomatic: true, requestedAt: new Date().toISOString() };
+  // A real copy of so little data ends between two polls.
+  await page.route('**/api/v1/cluster/nodes', async (route) => {
+    const { items, ...rest } = (await (await route.fetch()).json()) as NodeStatuses;
+    await route.fulfill({ json: { ...rest, items: items.map((item) => ({ ...item, splits: { split } })) } });
+  });
+  const nodes = [{ id: 'n1', state: 'copying', copiedBytes: 1 << 20, totalBytes: 4 << 20 }];
+  await page.route('**/api/v1/cluster/split', (route) => route.fulfill({ json: { nodes } }));
+  await page.getByText('The automatic split into 32 partitions is copying the data.').waitFor();
+  assert.equal(await page.getByLabel('Copy on n1').getAttribute('value'), '25');
+  assert.deepEqual(await accessibilityFindings(), []);
+
+  await page.unrouteAll({ behavior: 'wait' });
+  expected.push(/ 50[34] /);
+  const url = `http://${cluster.host}:${cluster.servers.get('n1')!.managementPort}/api/v1/cluster/split`;
+  assert.equal((await fetch(url, { method: 'POST', body: '{"partitions":32}' })).status, 200);
+  await page.getByRole('heading', { name: 'All 32 partitions are on this one node' }).waitFor();
+  assert.equal(await page.getByRole('heading', { name: 'Split of the partitions' }).count(), 0);
 });
 
 test('a partition gets another leader', { skip: NO_BROWSER }, async (t) => {

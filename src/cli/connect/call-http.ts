@@ -76,6 +76,7 @@ function needsTls(address: string): UsageError {
 const REFUSED_CHANGES: ReadonlySet<string> = new Set([
   'access_refused',
   'upgrade_refused',
+  'split_refused',
   'index_refused',
   'feed_refused',
   'model_in_use',

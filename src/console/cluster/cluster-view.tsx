@@ -23,6 +23,7 @@ import { MirrorState } from './mirror-state.js';
 import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
 import { SlowRequests } from './slow-requests.js';
+import { SplitState } from './split-state.js';
 import { ZoneTable } from './zone-table.js';
 
 export function ClusterView(): JSX.Element {
@@ -53,6 +54,7 @@ export function ClusterView(): JSX.Element {
         </Button>
       </PageHead>
       <UpgradeReminder state={state} />
+      {state.split !== null && <SplitState split={state.split} />}
       <MirrorState />
       {state.zones !== null && <ZoneTable zones={state.zones} />}
       <NodeTable state={state} />

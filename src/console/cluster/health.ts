@@ -1,7 +1,10 @@
 import type { EncryptionProgress, MemberEntry, NodeMoves, NodeStatuses, ZoneStatus } from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { IntegrityJson } from '../../base/integrity-json.js';
+import type { SplitJson } from '../../base/split-json.js';
 import { problemsOf, type NodeProblem } from '../../client/management/node-problems.js';
+import { partitionsHave } from '../../client/management/split-text.js';
+import { capitalized, count } from '../parts/text.js';
 
 /** The cluster version of release 0.1.1, whose nodes report none. */
 const UNREPORTED_VERSION = 5;
@@ -50,6 +53,7 @@ export interface ClusterState {
   /** Partitions that still have to move, and those under way. */
   readonly waiting: number;
   readonly moving: number;
+  readonly split: SplitJson | null;
   /** Null while no node has a zone. */
   readonly zones: ZoneStatus | null;
   /** Null while no node needs a key. */
@@ -112,6 +116,7 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
     partitions,
     waiting: own.members?.waiting ?? 0,
     moving: own.members?.moving ?? 0,
+    split: own.splits?.split ?? null,
     zones: zones ?? null,
     encryption: encryption ?? null,
   };
@@ -122,34 +127,37 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
   const silent = nodes.filter(({ state }) => state === 'no answer').map(({ id }) => id);
   const leaderless = partitions.filter(({ leader }) => leader === null).length;
   const all = `${partitions.length} partitions`;
+  const isSingle = partitions.length === 1;
   const names = listed(silent);
   const verb = silent.length === 1 ? 'does' : 'do';
   const problems = nodes.flatMap((node) => node.problems);
   const damage = problems.find(({ kind }) => kind === 'damaged');
   if (damage !== undefined) return { level: 'bad', sentence: damage.summary, advice: quotingCommands(damage.advice) };
   if (leaderless > 0) {
-    const part = leaderless === partitions.length ? `None of the ${all}` : `${leaderless} of ${all}`;
-    const state = leaderless === partitions.length ? 'has a leader' : `${leaderless === 1 ? 'has' : 'have'} no leader`;
+    const state =
+      leaderless === partitions.length && !isSingle
+        ? `None of the ${all} has a leader`
+        : `${capitalized(partitionsHave(leaderless, partitions.length))} no leader`;
     return {
       level: 'bad',
-      sentence: `${part} ${state}${silent.length === 0 ? '' : `; ${names} ${verb} not answer`}`,
-      advice:
-        'Their keys are unavailable until a leader is elected. This takes one or two seconds if a majority of the replicas is running.',
+      sentence: `${state}${silent.length === 0 ? '' : `; ${names} ${verb} not answer`}`,
+      advice: `${leaderless === 1 ? 'Its' : 'Their'} keys are unavailable until a leader is elected. This takes one or two seconds if a majority of the replicas is running.`,
     };
   }
   if (silent.length > 0) {
     return {
       level: 'warning',
-      sentence: `${names} ${verb} not answer; all ${all} still serve`,
+      sentence: `${names} ${verb} not answer; ${isSingle ? 'the cluster still serves' : `all ${all} still serve`}`,
       advice: `Start ${silent.length === 1 ? 'it' : 'them'} again. Until then, the loss of another node can make some data unavailable.`,
     };
   }
   if (problems[0] !== undefined) return { level: 'warning', sentence: problems[0].summary, advice: problems[0].advice };
   const fewest = Math.min(...partitions.map(({ replicas }) => replicas.length));
   if (waiting + moving > 0) {
+    const moves = `${waiting + moving} ${waiting + moving === 1 ? 'moves' : 'move'} to other nodes`;
     return {
       level: 'moving',
-      sentence: `All ${all} serve; ${waiting + moving} ${waiting + moving === 1 ? 'moves' : 'move'} to other nodes`,
+      sentence: isSingle ? 'The cluster serves; its data moves to other nodes' : `All ${all} serve; ${moves}`,
       advice: 'No action is needed.',
     };
   }
@@ -164,7 +172,7 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
   if (nodes.length === 1) {
     return {
       level: 'good',
-      sentence: `All ${all} are on this one node`,
+      sentence: `All ${isSingle ? 'data is' : `${all} are`} on this one node`,
       advice: 'Add two nodes, and the data survives the loss of any one of them.',
     };
   }
@@ -172,7 +180,7 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
     fewest < 3
       ? 'With a third node, the cluster also serves while one of them is gone.'
       : 'If any one node fails, the others continue to serve, and no data is lost.';
-  const sentence = `All ${all} have ${fewest} replicas`;
+  const sentence = `All ${isSingle ? 'data has' : `${all} have`} ${count(fewest, 'replica')}`;
   if (zones === null) return { level: 'good', sentence, advice };
   const isSafe = zones.state === 'active' && zones.items.every(({ mayFail }) => mayFail);
   return { level: isSafe ? 'good' : 'warning', sentence, advice: quotingCommands(zones.summary) };

@@ -13,19 +13,21 @@ import { readClusterAgain } from './current-cluster.js';
 import { colorOf } from './node-colors.js';
 import type { ClusterState, PartitionState } from './health.js';
 
-/** Under load, followers are always some entries behind. */
-const BEHIND_ENTRIES = 50;
+/** Under load, followers are always some entries behind, and further if fewer partitions share the writes. */
+const BEHIND_ENTRIES = 3200;
+const MIN_BEHIND_ENTRIES = 50;
 
 /** All partitions, in the colors of their leaders. */
 export function PartitionMap({ state }: { readonly state: ClusterState }): JSX.Element {
   const [open, setOpen] = useState<number | null>(null);
   const chosen = state.partitions.find(({ partition }) => partition === open);
+  const behindEntries = Math.max(MIN_BEHIND_ENTRIES, BEHIND_ENTRIES / state.partitions.length);
   return (
     <Card name="partitions" title="Partitions and their leaders">
       <div class="partitions">
         {state.partitions.map((partition) => {
           const lag = Math.max(0, ...partition.lags.values());
-          const behind = lag < BEHIND_ENTRIES ? 0 : lag;
+          const behind = lag < behindEntries ? 0 : lag;
           return (
             <button
               type="button"

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 import type { IndexJson } from '../../base/query-json.js';
+import { count } from '../parts/text.js';
 
 export function IndexState({ index }: { readonly index: IndexJson }): JSX.Element {
   const { name, state, readyPartitions, partitions } = index;
@@ -9,7 +10,7 @@ export function IndexState({ index }: { readonly index: IndexJson }): JSX.Elemen
       <span class="label moving">building</span>
       <progress value={readyPartitions} max={partitions} aria-label={`Build of ${name}`} />
       <span class="count">
-        {readyPartitions} of {partitions} partitions
+        {readyPartitions} of {count(partitions, 'partition')}
       </span>
     </span>
   );

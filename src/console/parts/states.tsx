@@ -3,6 +3,7 @@ import { ApiError } from '../api/request.js';
 import { violationsOf, violationText } from '../api/schemas.js';
 import { Button } from './button.js';
 import { Icon, type IconName } from './icons.js';
+import { capitalized } from './text.js';
 
 interface EmptyProps {
   readonly icon: IconName;
@@ -116,7 +117,7 @@ export function describedError(error: unknown): { code: string; title: string; t
 }
 
 function sentence(text: string): string {
-  const begun = text.charAt(0).toUpperCase() + text.slice(1);
+  const begun = capitalized(text);
   return /[.!?]$/.test(begun) ? begun : `${begun}.`;
 }
 

@@ -55,3 +55,7 @@ export function clockTime(timeMs: number): string {
   const clock = time.toLocaleTimeString('en-GB');
   return isToday ? clock : `${time.toLocaleDateString('en-CA')} ${clock}`;
 }
+
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

@@ -315,8 +315,8 @@ export class NodeService implements LocalService {
       missingMembers.length > 0
         ? `a new node starts only after it has connected to each initial member: it waits for ${missingMembers.join(', ')}`
         : leaderless > 0
-          ? `${leaderless} partitions have no leader`
-          : `leads ${led} of ${this.#groups.length} partitions`;
+          ? `${leaderless} ${leaderless === 1 ? 'partition has' : 'partitions have'} no leader`
+          : `leads ${led} of ${this.#groups.length} ${this.#groups.length === 1 ? 'partition' : 'partitions'}`;
     return {
       ready: !this.#draining && isLed && accessProblem === null,
       laggingReplicas: this.#host.allGroups.filter(isLagging).length,

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import type { NodeSplitProgress } from '../../base/split-json.js';
+import type { CopyProgress, NodeSplitProgress } from '../../base/split-json.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { PreparedSplit } from '../../replication/cluster/members/split-state.js';
 import { EngineClosing } from '../../storage/engine/retry.js';
@@ -38,6 +38,10 @@ export class Children {
   /** The copy, if its children are up to date. */
   get ready(): LocalCopy | null {
     return this.#copy?.state === 'ready' ? this.#copy : null;
+  }
+
+  get progress(): CopyProgress {
+    return this.#copy ?? { copiedBytes: 0, totalBytes: 0 };
   }
 
   /** `to` is the partition count of the wanted copy, or null. Call it periodically. */

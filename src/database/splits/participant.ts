@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
+import type { CopyProgress } from '../../base/split-json.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/clock.js';
 import { isOutOfSpace, type Disk } from '../../ports/disk.js';
@@ -63,6 +64,10 @@ export class Participant {
     this.#options = options;
     this.#prepared = options.identity.split ?? null;
     this.#children = new Children({ ...options, prepared: () => this.#prepared });
+  }
+
+  get progress(): CopyProgress {
+    return this.#children.progress;
   }
 
   /** Call it when the cluster map has changed, and periodically. */

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import type { SplitProgress, SplitStatus } from '../../base/split-json.js';
+import type { CopyProgress, SplitProgress, SplitStatus } from '../../base/split-json.js';
 import { requireFeature } from '../../base/versions.js';
 import type { Timer } from '../../ports/clock.js';
 import { every, everyOnMetaLeader, everyWhenIdle } from '../../replication/cluster/jobs.js';
@@ -71,6 +71,15 @@ export class Splits {
     };
   }
 
+  /** True if this node was started with --partitions. */
+  get hasFixedCount(): boolean {
+    return this.#options.partitions > 0;
+  }
+
+  get localProgress(): CopyProgress {
+    return this.participant.progress;
+  }
+
   /**
    * Asks the leader of the meta group, and resolves when the request is stored. The split itself runs in the
    * background. Rejects with `split_refused` or `invalid_request`. It is safe to repeat a request.
@@ -83,9 +92,9 @@ export class Splits {
   }
 
   #splitIfDue(): Promise<unknown> | null {
-    const { clusterMap, host, settings, partitions: fixedCount } = this.#options;
+    const { clusterMap, host, settings } = this.#options;
     const map = clusterMap.current;
-    if (map?.autoSplit !== true || fixedCount > 0 || settings.role.isMirror) return null;
+    if (map?.autoSplit !== true || this.hasFixedCount || settings.role.isMirror) return null;
     const partitions = this.#policy.wantedCount(map);
     const planned = pendingSplit(map.split, host.groups.length)?.to ?? host.groups.length;
     return partitions > planned ? this.request({ kind: 'split', partitions, isAutomatic: true }) : null;

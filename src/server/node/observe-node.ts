@@ -33,6 +33,7 @@ import {
 } from '../observability/process-metrics.js';
 import { observeIndexes, observeQueries } from '../observability/query-metrics.js';
 import { observeMemoryBudget, observeQueues } from '../observability/queue-metrics.js';
+import { observeSplits } from '../observability/split-metrics.js';
 import { observeZones } from '../observability/zone-metrics.js';
 import type { Node } from './node.js';
 
@@ -100,6 +101,7 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   metrics.observeNode(node, loopDelay);
   observeGroups(metrics, node.host.groups);
   observeMoves(metrics, node.membership);
+  observeSplits(metrics, node.identity.clusterId, node.splits, clock);
   observeZones(metrics, node.identity.clusterId, () => node.membership.zones);
   observeEncryption(metrics, () => node.encryption.status());
   observeIntegrity(metrics, () => node.integrity.status(), node.engine.damage);

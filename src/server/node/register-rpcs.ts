@@ -34,7 +34,7 @@ export interface RpcHandlers extends ClusterContext {
   readonly transactions: Transactions;
   readonly claims: IdempotencyReservations;
   readonly watches: Watches;
-  readonly splits: Pick<Splits, 'status'>;
+  readonly splits: Pick<Splits, 'status' | 'hasFixedCount'>;
   readonly access: Access;
   readonly maxValueBytes: number;
 }
@@ -82,7 +82,7 @@ export function registerRpcs(handlers: RpcHandlers): void {
       localService.readiness().ready,
       membersStatus(membership),
       membership.zones,
-      splits.status,
+      splits,
     ),
   );
 }

@@ -63,6 +63,15 @@ test('the health of a cluster is one sentence, and the worst comes first', () =>
   );
 });
 
+test('the sentences of a cluster with one partition count no partitions', () => {
+  const leaders = ['n1'];
+  assert.equal(sentence({ leaders }), 'All data has 3 replicas');
+  assert.equal(sentence({ leaders, ids: ['n1'] }), 'All data is on this one node');
+  assert.equal(sentence({ leaders, waiting: 1 }), 'The cluster serves; its data moves to other nodes');
+  assert.equal(sentence({ leaders, silent: ['n3'] }), 'n3 does not answer; the cluster still serves');
+  assert.equal(sentence({ leaders: [null] }), 'The only partition has no leader');
+});
+
 test('a partition whose leader does not answer has none', () => {
   assert.equal(sentence({ silent: ['n2'] }), '1 of 2 partitions has no leader; n2 does not answer');
 });

@@ -1,9 +1,11 @@
 import { Option, type Command } from 'commander';
 import { setTimeout as after } from 'node:timers/promises';
+import { partitionsHave } from '../../../client/management/split-text.js';
 import type { ManagementOptions } from '../../connect/call-management.js';
 import { fetchOverview } from './cluster/fetch-status.js';
 import { defineLeaderZone } from './cluster/leader-zone.js';
 import { renderOverview, renderRaw } from './cluster/render.js';
+import { defineSplit } from './cluster/split.js';
 import { defineUpgrade } from './cluster/upgrade.js';
 import { addOutputOption, timeoutOption } from '../../connect/connection-options.js';
 import { messageOf, NotServingError } from '../../exit-code.js';
@@ -71,6 +73,7 @@ Examples:
     .action(runStatus.bind(null, terminal));
   addOutputOption(addAccessOptions(status), 'table');
   defineLeaderZone(cluster, terminal);
+  defineSplit(cluster, terminal);
   defineUpgrade(cluster, terminal);
 }
 
@@ -99,6 +102,6 @@ async function printOverview(terminal: Terminal, options: Options, clear: string
   else if (output === 'raw') await write(terminal, renderRaw(overview));
   else await write(terminal, clear + renderOverview(overview, options.partitions === true, Date.now()));
   if (withoutLeader.length > 0) {
-    throw new NotServingError(`${withoutLeader.length} of ${groups.length} partitions have no leader`);
+    throw new NotServingError(`${partitionsHave(withoutLeader.length, groups.length)} no leader`);
   }
 }

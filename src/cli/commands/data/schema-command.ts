@@ -82,8 +82,12 @@ function sayUnchecked(terminal: Terminal, pointers: readonly string[] = []): voi
 
 function sayPending(terminal: Terminal, pending: readonly number[] | undefined): void {
   if (pending === undefined) return;
-  const text = `${pending.length} partitions do not answer (${pending.slice(0, 10).join(', ')}...)`;
-  say(terminal, `stored, but ${text}: they apply the change when they are available. Repeat the command to check`);
+  const text =
+    pending.length === 1
+      ? `partition ${pending[0]} does not answer: it applies the change when it is available`
+      : `${pending.length} partitions do not answer (${pending.slice(0, 10).join(', ')}...): ` +
+        'they apply the change when they are available';
+  say(terminal, `stored, but ${text}. Repeat the command to check`);
 }
 
 async function list(terminal: Terminal, options: Options): Promise<void> {

@@ -7,11 +7,11 @@ import type {
   NodeStatuses,
 } from '../../../base/cluster-json.js';
 import { CairnError } from '../../../base/errors.js';
-import type { SplitStatus } from '../../../base/split-json.js';
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import { withRoundTripsOf } from '../../../replication/cluster/zones/zone-status.js';
 import { jsonCodec, NOTHING, type Rpc } from '../../../replication/peers/rpc.js';
 import type { NodeStatus } from '../../../database/service/service.js';
+import type { Splits } from '../../../database/splits/splits.js';
 import { encryptionProgress, reportsEncryption, usesEncryption } from './encryption-progress.js';
 
 /** A healthy node answers at once, and one that hangs must not delay the answer. */
@@ -28,7 +28,7 @@ export function clusterStatus(
   isReady: boolean,
   members: MembersStatus | null,
   zones: ZoneStatus | null = null,
-  splits?: SplitStatus,
+  splits?: Pick<Splits, 'status' | 'hasFixedCount'>,
 ): ClusterStatus {
   const { nodeId, storage } = status;
   const tableBytes = storage.levels.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -45,7 +45,7 @@ export function clusterStatus(
     // Before the upgrade the nodes have zones that the map does not have.
     members: members && { ...members, nodes: members.nodes.map((node) => ({ ...node, ...zoneOf(node.id) })) },
     ...(zones === null ? {} : { zones }),
-    ...(splits && { splits }),
+    ...(splits && { splits: splits.status }),
     nodes: [
       {
         id: nodeId,
@@ -57,6 +57,7 @@ export function clusterStatus(
         version: status.version,
         ...(status.integrity && { integrity: status.integrity }),
         startedAt: new Date(status.startedAtMs).toISOString(),
+        ...(splits && { hasFixedCount: splits.hasFixedCount }),
         httpLibrary: status.httpLibrary,
         dataDir: status.dataDir,
         advertiseHost: status.advertiseHost,

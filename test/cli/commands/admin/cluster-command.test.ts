@@ -164,7 +164,7 @@ test('a partition without a leader is shown and makes the exit code 6', async (t
   assert.equal(code, 6);
   assert.match(out, /2 partitions: 1 WITHOUT A LEADER/);
   assert.match(out, /^0 +none +7 /m);
-  assert.match(err, /1 of 2 partitions have no leader/);
+  assert.match(err, /1 of 2 partitions has no leader/);
   assert.equal((await status([n1], '-o', 'raw')).out, '0\t-\t7\t-\n1\tn1\t1\t0\n');
 });
 
@@ -218,4 +218,18 @@ test('the status names a slow node and the cause', async (t) => {
   const { code, out } = await runCli(['cluster', 'status', '--management', await node(t, { ...answer, nodes })]);
   assert.equal(code, 0);
   assert.match(out, /^n2 has slow disk writes\.[^]*^n2 +connected, slow /m);
+});
+
+test('the status has the partitions of the nodes that have finished a split', async (t) => {
+  const before = await node(t, answerOf('n1', [{ leader: null, term: 9 }]));
+  const after = await node(t, answerOf('n2', [{ leader: 'n2' }, { leader: 'n2' }]));
+  const { code, out } = await runCli(['cluster', 'status', '--management', `${before},${after}`]);
+  assert.deepEqual([code, /2 partitions: each with a leader, terms 1 to 1/.test(out)], [0, true]);
+});
+
+test('the status of a single partition does not count partitions', async (t) => {
+  const management = await node(t, answerOf('n1', [{ leader: null }]));
+  const { out, err } = await runCli(['cluster', 'status', '--management', management]);
+  assert.match(out, /the only partition has no leader and cannot serve\n[^]*1 partition: WITHOUT A LEADER/);
+  assert.match(err, /the only partition has no leader/);
 });

@@ -52,7 +52,7 @@ export async function startMemoryManagement(
     etcdEndpoints: unexpected,
     settings: { restore: unexpected },
     upgrade: unexpected,
-    splits: { status: { partitions: 64, automatic: false, split: null }, request: unexpected },
+    splits: { status: { partitions: 64, automatic: false, split: null }, hasFixedCount: false, request: unexpected },
     askStatus: unexpected,
     askHistory: unexpected,
     integrity: { ofNode: unexpected },

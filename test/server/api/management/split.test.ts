@@ -21,6 +21,7 @@ async function start(t: TestContext, options: Partial<ManagementServerOptions> =
     ...options,
     splits: {
       status: STATUS,
+      hasFixedCount: false,
       async request(request) {
         if (request.kind === 'split' && request.partitions < 4) throw new CairnError('split_refused', 'no merge');
         requests.push(request);

@@ -5,6 +5,7 @@ import type {
   PartitionEntry,
   ZoneStatus,
 } from '../../../../base/cluster-json.js';
+import type { SplitStatus } from '../../../../base/split-json.js';
 import { LOWEST_VERSION } from '../../../../base/versions.js';
 
 export interface NodeView extends Omit<NodeEntry, 'storage'> {
@@ -45,6 +46,8 @@ export interface Overview {
   readonly failures: readonly { readonly endpoint: string; readonly reason: string }[];
   /** Absent while no node has a zone. */
   readonly zones?: ZoneStatus;
+  /** Absent if all nodes run a release without splits. */
+  readonly splits?: SplitStatus;
 }
 
 /**
@@ -58,9 +61,11 @@ export function overviewOf(
   failures: Overview['failures'],
 ): Overview {
   const [first] = answers;
-  const groups = first!.partitions.map(({ partition }) =>
-    groupOf(answers.flatMap((answer) => answer.partitions[partition] ?? [])),
-  );
+  // A node that has not finished a split describes other partitions under the same numbers.
+  const count = Math.max(...answers.map(({ partitions }) => partitions.length));
+  const current = answers.filter(({ partitions }) => partitions.length === count);
+  const groups = current[0]!.partitions.map((_, i) => groupOf(current.map(({ partitions }) => partitions[i]!)));
+  const splits = latestSplits(current);
   const members = latestMembers(answers);
   const ids = new Set(answers.flatMap(({ nodes }) => nodes.map(({ id }) => id)));
   const versions = answers.flatMap(({ clusterVersion }) => clusterVersion ?? []);
@@ -77,6 +82,7 @@ export function overviewOf(
     waiting: members?.waiting ?? 0,
     moving: members?.moving ?? 0,
     failures,
+    ...(splits && { splits }),
   };
 }
 
@@ -100,6 +106,12 @@ function groupOf(entries: readonly PartitionEntry[]): GroupView {
 function latestMembers(answers: readonly ClusterStatus[]): MembersStatus | null {
   const known = answers.flatMap(({ members }) => members ?? []);
   return known.length === 0 ? null : known.reduce((best, other) => (other.epoch > best.epoch ? other : best));
+}
+
+/** The cluster map also has the state of a split. */
+function latestSplits(answers: readonly ClusterStatus[]): SplitStatus | undefined {
+  const newestFirst = answers.toSorted((a, b) => (b.members?.epoch ?? 0) - (a.members?.epoch ?? 0));
+  return newestFirst.find(({ splits }) => splits !== undefined)?.splits;
 }
 
 function nodeOf(

@@ -1,5 +1,7 @@
-import type { ZoneEntry, ZoneStatus } from '../../../../base/cluster-json.js';
+import type { NodeEntry, ZoneEntry, ZoneStatus } from '../../../../base/cluster-json.js';
+import type { SplitStatus } from '../../../../base/split-json.js';
 import { problemsOf } from '../../../../client/management/node-problems.js';
+import { describeSplit, partitionCount, partitionsHave } from '../../../../client/management/split-text.js';
 import { table } from '../../../terminal/output.js';
 import { upgradeState, type GroupView, type NodeView, type Overview } from './overview.js';
 
@@ -15,7 +17,7 @@ const MAX_TABLES = 3;
  * of those in trouble.
  */
 export function renderOverview(overview: Overview, allGroups: boolean, nowMs: number): string {
-  const { clusterId, revision, groups, waiting, moving, zones } = overview;
+  const { clusterId, revision, groups, waiting, moving, zones, splits, nodes } = overview;
   const isMoving = waiting + moving > 0;
   const unhealthy = unhealthyGroups(overview);
   const shown = allGroups ? groups : unhealthy.slice(0, MAX_GROUPS);
@@ -25,7 +27,7 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
     `cluster ${clusterId}, revision ${revision}\n${upgrade === null ? '' : `${upgrade.sentence}\n`}`,
     nodeTable(overview, isMoving, nowMs),
     zones === undefined ? '' : renderZones(zones),
-    `${groupsInWords(overview)}\n`,
+    `${groupsInWords(overview)}\n${splits === undefined ? '' : splitLines(splits, nodes)}`,
     ...(isMoving ? [`partitions that move to other nodes: ${moving} now, ${waiting} waiting\n`] : []),
   ];
   if (shown.length > 0) {
@@ -34,6 +36,18 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
     parts.push(table(['PARTITION', 'LEADER', 'TERM', 'COMMITTED', 'LAG'], shown.map(groupRow)) + more);
   }
   return parts.filter((part) => part !== '').join('\n');
+}
+
+/** Says whether splits are automatic, and describes the split in progress. */
+export function splitLines(
+  { automatic, split }: SplitStatus,
+  nodes: readonly Pick<NodeEntry, 'id' | 'hasFixedCount'>[],
+): string {
+  const fixed = nodes.filter(({ hasFixedCount }) => hasFixedCount === true).map(({ id }) => id);
+  const obstacle = `--partitions on ${fixed.join(', ')}`;
+  const on = fixed.length === 0 ? 'on' : `on, but prevented by ${obstacle}`;
+  const off = fixed.length === 0 ? 'off' : `off, and also prevented by ${obstacle}`;
+  return `automatic splits are ${automatic ? on : off}\n${split === null ? '' : `${describeSplit(split)}\n`}`;
 }
 
 function nodeTable({ nodes, zones }: Overview, isMoving: boolean, nowMs: number): string {
@@ -58,11 +72,10 @@ function causes({ nodes, failures, groups, withoutLeader }: Overview): string {
   const down = nodesDown(nodes);
   const affected = groups.filter(({ replicas }) => replicas.some((id) => down.has(id))).length;
   if (withoutLeader.length > 0) {
-    lines.push(`${withoutLeader.length} of ${groups.length} partitions have no leader and do not serve\n`);
+    lines.push(`${partitionsHave(withoutLeader.length, groups.length)} no leader and cannot serve\n`);
   } else if (affected > 0) {
-    lines.push(
-      `${affected} of ${groups.length} partitions have a replica on a node that is down; each still has a leader\n`,
-    );
+    const subject = partitionsHave(affected, groups.length);
+    lines.push(`${subject} a replica on a node that is down; ${affected === 1 ? 'it' : 'each'} still has a leader\n`);
   }
   return lines.join('');
 }
@@ -99,14 +112,15 @@ function groupsInWords({ groups, withoutLeader }: Overview): string {
   const terms = groups.map(({ term }) => term);
   const lags = groups.flatMap((group) => largestLag(group) ?? []);
   const isSingle = groups.length === 1;
-  const count = isSingle ? '1 partition' : `${groups.length} partitions`;
   const allLed = isSingle ? 'with a leader' : 'each with a leader';
-  const led = withoutLeader.length === 0 ? allLed : `${withoutLeader.length} WITHOUT A LEADER`;
+  const leaderless = isSingle ? 'WITHOUT A LEADER' : `${withoutLeader.length} WITHOUT A LEADER`;
+  const led = withoutLeader.length === 0 ? allLed : leaderless;
   const termRange = isSingle ? `term ${terms[0]}` : `terms ${Math.min(...terms)} to ${Math.max(...terms)}`;
   const unknown = groups.length - lags.length - withoutLeader.length;
   const lag = lags.length === 0 ? '' : `, at most ${Math.max(...lags)} entries behind`;
-  const rest = unknown === 0 ? '' : ` (lag of ${unknown} not known: their leaders did not answer)`;
-  return `${count}: ${led}, ${termRange}${lag}${rest}`;
+  const whose = unknown === 1 ? 'its leader' : 'their leaders';
+  const rest = unknown === 0 ? '' : ` (lag${isSingle ? '' : ` of ${unknown}`} not known: ${whose} did not answer)`;
+  return `${partitionCount(groups.length)}: ${led}, ${termRange}${lag}${rest}`;
 }
 
 /**

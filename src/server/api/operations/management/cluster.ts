@@ -20,7 +20,7 @@ import {
 } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
 import { Accepted, IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
-import { splitStatusProperties } from './split.js';
+import { hasFixedCount, splitStatusProperties } from './split.js';
 import { integritySchema } from './verify.js';
 
 const PATH = '/api/v1/cluster';
@@ -81,6 +81,7 @@ const clusterNode = object(
         "the node's Cairn release; this field and the following fields are present only for the responding node",
     },
     startedAt: time,
+    hasFixedCount,
     integrity: integritySchema,
     sizeBytes: integer,
     storage: { type: 'object' },
@@ -413,13 +414,7 @@ export const CLUSTER = managementOperation(
 );
 
 export function ownStatus({ service, members, splits }: ManagementCalls): ClusterStatus {
-  return clusterStatus(
-    service.status(),
-    service.readiness().ready,
-    membersStatus(members),
-    members.zones,
-    splits.status,
-  );
+  return clusterStatus(service.status(), service.readiness().ready, membersStatus(members), members.zones, splits);
 }
 
 async function changeNode({ members: body }: JsonCall, { members }: ManagementCalls): Promise<object> {

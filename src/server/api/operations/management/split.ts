@@ -1,5 +1,5 @@
 import { invalidRequest } from '../../../../base/errors.js';
-import { MAX_PARTITIONS, type SplitProgress } from '../../../../base/split-json.js';
+import { MAX_PARTITIONS, SPLIT_STAGES, type SplitProgress } from '../../../../base/split-json.js';
 import { array, boolean, described, integer, object, problem, string, time, type Schema } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
 import { IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
@@ -11,7 +11,7 @@ const pendingSplit = object(
   {
     partitions: { ...integer, description: 'the number of partitions after the split' },
     stage: {
-      enum: ['waiting', 'copying', 'switching'],
+      enum: SPLIT_STAGES,
       description:
         '"waiting": the split cannot begin yet; "copying": each node copies its replicas in the background; ' +
         '"switching": requests wait while the nodes change to the new partitions',
@@ -30,6 +30,11 @@ export const splitStatusProperties: Readonly<Record<string, Schema>> = {
   split: { ...pendingSplit, type: ['object', 'null'], description: 'the split in progress; null if there is none' },
 };
 
+export const hasFixedCount: Schema = {
+  ...boolean,
+  description: 'true if the node was started with `--partitions`, which prevents automatic splits',
+};
+
 const nodeProgress = object(
   {
     id: string,
@@ -39,10 +44,7 @@ const nodeProgress = object(
     },
     copiedBytes: integer,
     totalBytes: integer,
-    hasFixedCount: {
-      ...boolean,
-      description: 'true if the node was started with `--partitions`, which prevents automatic splits',
-    },
+    hasFixedCount,
     problem: { ...string, description: 'why the node cannot take part in a split now' },
   },
   ['id', 'state', 'copiedBytes', 'totalBytes', 'hasFixedCount'],

@@ -1,0 +1,32 @@
+import type { JSX } from 'preact';
+import type { NodeSplitProgress, SplitJson } from '../../base/split-json.js';
+import * as calls from '../../client/management/calls.js';
+import { copiedPercent, describeSplit } from '../../client/management/split-text.js';
+import { Card } from '../parts/card.js';
+import { bytes, capitalized } from '../parts/text.js';
+import { usePolledCall } from '../state/poll.js';
+
+const EVERY_MS = 1_500;
+
+/** The split in progress. Only this card asks all nodes for their progress. */
+export function SplitState({ split }: { readonly split: SplitJson }): JSX.Element {
+  const nodes = usePolledCall(calls.getSplit, EVERY_MS).value?.nodes ?? [];
+  return (
+    <Card name="split" title="Split of the partitions">
+      <p class={split.problem === undefined ? 'note' : 'note warning'}>{capitalized(describeSplit(split))}.</p>
+      {split.stage === 'copying' && nodes.map((node) => <NodeCopy key={node.id} node={node} />)}
+    </Card>
+  );
+}
+
+function NodeCopy({ node }: { readonly node: NodeSplitProgress }): JSX.Element {
+  const { id, state, copiedBytes, totalBytes, problem } = node;
+  const isCopied = state === 'catching_up' || state === 'ready';
+  const text = state === 'copying' ? `${bytes(copiedBytes)} of ${bytes(totalBytes)}` : state.replaceAll('_', ' ');
+  return (
+    <p class="note node-copy">
+      <progress value={isCopied ? 100 : copiedPercent([node])} max={100} aria-label={`Copy on ${id}`} />
+      {id}: {problem ?? text}
+    </p>
+  );
+}

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { CairnError } from '../../../../src/base/errors.js';
+import type { SplitJson, SplitProgress } from '../../../../src/base/split-json.js';
+import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
+import { MemoryService } from '../../../database/service/memory-service.js';
+import { startMemoryManagement } from '../../../server/api/management/memory-management.js';
+import { runCli, type Ran } from '../../run-cli.js';
+
+const DONE: SplitProgress = { partitions: 8, automatic: false, split: null, nodes: [] };
+const UNSPLIT: SplitProgress = { ...DONE, partitions: 1 };
+
+function pending(fields: Partial<SplitJson>): SplitProgress {
+  const requestedAt = '2026-01-01T00:00:00.000Z';
+  return { ...UNSPLIT, split: { partitions: 8, stage: 'copying', isAutomatic: false, requestedAt, ...fields } };
+}
+
+/** Runs the command against a node that gives these responses in turn, and checks that all are fetched. */
+async function cairn(
+  t: TestContext,
+  words: string,
+  responses: (SplitProgress | CairnError)[],
+  clusterVersion: number = FEATURE_VERSIONS.splits,
+): Promise<Ran> {
+  const service = new MemoryService();
+  const status = { ...service.status(), clusterVersion };
+  service.status = () => status;
+  const request = async (): Promise<SplitProgress> => {
+    const response = responses.shift()!;
+    if (response instanceof CairnError) throw response;
+    return response;
+  };
+  const { port } = await startMemoryManagement(t, {
+    service,
+    splits: { status: UNSPLIT, hasFixedCount: false, request },
+  });
+  const ran = await runCli(['cluster', 'split', ...words.split(' '), '--management', `127.0.0.1:${port}`]);
+  assert.deepEqual(responses, []);
+  return ran;
+}
+
+test('the command says why a split waits, and outlasts an interrupted request', async (t) => {
+  const { code, out, err } = await cairn(t, '--partitions 8', [
+    pending({ stage: 'waiting', problem: 'replicas are moving between nodes' }),
+    new CairnError('deadline_exceeded', 'interrupted'),
+    DONE,
+  ]);
+  assert.deepEqual([code, out], [0, '8 partitions\nautomatic splits are off\n']);
+  assert.match(err, /cannot be undone.*disk space.*\nthe split into 8 partitions is waiting: replicas are moving/);
+});
+
+test('the command fails if its split is cancelled or replaced by a smaller split', async (t) => {
+  for (const response of [UNSPLIT, pending({ partitions: 2 })]) {
+    const { code, err } = await cairn(t, '--partitions 8', [response]);
+    assert.deepEqual([code, /was cancelled/.test(err)], [4, true]);
+  }
+});
+
+test('below cluster version 16, the error names the upgrade', async (t) => {
+  const { code, err } = await cairn(t, '--partitions 8', [], FEATURE_VERSIONS.splits - 1);
+  assert.equal(code, 1);
+  assert.match(err, /^error: .*needs cluster version 16.*`cairn cluster upgrade`/);
+});
+
+test('wrong options change nothing', async (t) => {
+  const wrong = [
+    '--partitions 6',
+    '--partitions 512',
+    '--partitions 2 --cancel',
+    '--automatic yes',
+    '--cancel --no-wait',
+  ];
+  for (const words of wrong) assert.equal((await cairn(t, words, [])).code, 2, words);
+});
