@@ -10,7 +10,7 @@ export class RevisionMerge {
   /** For each list: the index of its next revision, and that revision. */
   readonly #nexts: number[];
   readonly #heads: Revision[];
-  /** The lists as a binary heap, by their heads. There are 64 partitions, each with several runs. */
+  /** The lists as a binary heap, by their heads. There are up to 256 partitions, each with several runs. */
   readonly #heap: number[];
 
   /** Begins at the first revision above `after`. */

@@ -35,7 +35,7 @@ async function start(t: TestContext, options: Partial<ManagementServerOptions> =
     url,
     async call(method, body, token) {
       const headers: Record<string, string> = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-      const response = await fetch(`${url}/split`, { method, body: body ?? null, headers });
+      const response = await fetch(`${url}/split`, { method, headers, ...(body !== undefined && { body }) });
       const answer = (await response.json()) as { code?: string };
       return [response.status, answer.code ?? answer];
     },
