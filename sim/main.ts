@@ -19,7 +19,7 @@ thread pool. A seed decides the cluster, the clients, the faults and the order o
 same seed is always the same run. Each run causes faults for ${FAULTS_MS / 1000} s of virtual time and heals everything.
 It checks Raft's safety after every event, that all groups serve and all keys are writable 5 s after
 the healing, that no acknowledged write is lost, and that each key's history is linearizable.
-Each seed also chooses any set of seven features. A feature's flag turns it on or off in every run.
+Each seed also chooses any set of eight features. A feature's flag turns it on or off in every run.
   --seeds N         number of seeds (100)
   --first-seed K    first seed (1)
   --fault KIND      only seeds whose runs may have this fault: node-change, power-loss, rewind, ...
@@ -32,6 +32,7 @@ Each seed also chooses any set of seven features. A feature's flag turns it on o
   --backups yes|no  a backup to a target that fails
   --mirrors yes|no  a source with an edge or a standby, and promotions
   --etcd yes|no     the etcd keyspace, with its watches and leases
+  --splits yes|no   splits of all partitions, with crashes at their steps
   --minutes M       stop after M minutes, and report what was done
   --replay SEED     run one seed and print its faults
   --seed SEED       the same as --replay; with --seeds the same as --first-seed
@@ -110,6 +111,7 @@ function read(parameters: readonly string[]) {
       backups: { type: 'string' },
       mirrors: { type: 'string' },
       etcd: { type: 'string' },
+      splits: { type: 'string' },
       replay: { type: 'string' },
       faults: { type: 'string' },
       until: { type: 'string' },

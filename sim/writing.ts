@@ -4,7 +4,7 @@ import type { Service } from '../src/database/service/service.js';
 import type { BatchOperation, Command, Outcome, Put, Retry } from '../src/database/commands/command.js';
 import type { Condition } from '../src/database/commands/condition.js';
 import { plainPut } from '../src/database/commands/put.js';
-import { hashKey } from '../src/database/commands/key.js';
+import { hashKey, type Key } from '../src/database/commands/key.js';
 import { withRetry } from '../src/database/writes/idempotency/idempotency-keys.js';
 
 /** What tests write to. */
@@ -47,6 +47,26 @@ export function putOperation(partitionCount: number, key: Bytes, value: Bytes): 
 
 export function deletionOf(partitionCount: number, key: Bytes): BatchOperation {
   return { kind: 'delete', key: hashKey(bytesOf(key), partitionCount), condition: null };
+}
+
+/** The same command for a node with another number of partitions. */
+export function placed(command: Command, partitionCount: number): Command {
+  const place = ({ bytes }: Key): Key => hashKey(bytes, partitionCount);
+  const withKey = <T extends { readonly key: Key }>(item: T): T => ({ ...item, key: place(item.key) });
+  switch (command.kind) {
+    case 'batch':
+      return { ...command, operations: command.operations.map(withKey) };
+    case 'txn': {
+      const { compares, success, failure } = command;
+      return { ...command, compares: compares.map(withKey), success: success.map(withKey), failure: failure.map(withKey) };
+    }
+    case 'deleteUnchanged':
+      return { ...command, keys: command.keys.map(place) };
+    case 'etcd':
+      throw new Error('the etcd keyspace places its own commands');
+    default:
+      return withKey(command);
+  }
 }
 
 export function write(target: WriteTarget, command: Command): Promise<Outcome> {

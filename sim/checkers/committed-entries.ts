@@ -15,6 +15,13 @@ export class CommittedEntries {
     return this.#entries.length;
   }
 
+  /** What a child of a split inherits. */
+  upTo(lastIndex: number): CommittedEntries {
+    const copy = new CommittedEntries();
+    for (const entry of this.#entries.slice(0, lastIndex)) copy.#entries.push({ ...entry, inTerm: 0 });
+    return copy;
+  }
+
   termAt(index: number): number | undefined {
     return index === 0 ? 0 : this.#entries[index - 1]?.term;
   }

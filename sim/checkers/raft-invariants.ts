@@ -46,7 +46,9 @@ class Group {
   readonly leaders = new Map<number, string>();
   /** The last entry of each leader's log when it was elected, by term. */
   readonly elections = new Map<number, { readonly member: string; readonly log: LogMirror }>();
-  readonly committed = new CommittedEntries();
+  committed = new CommittedEntries();
+  /** The index from which the children of a committed split have started. */
+  sealIndex = Infinity;
   readonly applied = new Map<number, AppliedEntry>();
   lastApplied = 0;
   readonly chain = new Map<string, LogEntry & { readonly previousTerm: number; readonly member: string }>();
@@ -177,6 +179,18 @@ export class RaftInvariants {
     } else if (members.has(name)) this.forgot(group, name);
   }
 
+  /**
+   * A split has committed. The log of `child` continues that of `parent` after `sealIndex`. Its revisions must not be
+   * below `revision`, the highest of all seals.
+   */
+  split(parent: number, sealIndex: number, child: number, revision: number): void {
+    const state = this.#group(parent);
+    state.sealIndex = sealIndex;
+    for (const entry of state.applied.values()) checkSeal(parent, sealIndex, entry);
+    this.#group(child).committed = state.committed.upTo(sealIndex);
+    this.#revisions.begin(child, revision);
+  }
+
   /** The member's current term, whenever it changes. */
   term(group: number, name: string, term: number): void {
     const member = this.#member(group, name);
@@ -296,6 +310,7 @@ export class RaftInvariants {
     if (entry.index !== member.appliedIndex + 1) fail('apply in order', `it had applied ${member.appliedIndex}`);
     if (entry.index > member.commitIndex) fail('apply committed', `it has committed ${member.commitIndex}`);
     member.appliedIndex = entry.index;
+    checkSeal(group, state.sealIndex, entry);
     const other = state.applied.get(entry.index);
     if (other !== undefined) {
       if (other.hash !== entry.hash || other.term !== entry.term || other.revision !== entry.revision) {
@@ -381,6 +396,12 @@ export class RaftInvariants {
     if (member === undefined) members.set(name, (member = new Member()));
     return member;
   }
+}
+
+function checkSeal(group: number, sealIndex: number, { index, keys }: AppliedEntry): void {
+  if (index <= sealIndex || keys.length === 0) return;
+  const problem = `group ${group} was split at ${sealIndex}, and its entry ${index} writes ${keys.join(', ')}`;
+  throw new InvariantViolation('nothing-follows-a-seal', problem);
 }
 
 function failer(group: number, name: string, doing: string): (rule: string, what: string) => never {

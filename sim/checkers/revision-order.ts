@@ -25,6 +25,11 @@ export class RevisionOrder {
     this.#lastOfGroup.delete(group);
   }
 
+  /** The group is a child of a split, and gives no revision below this one. */
+  begin(group: number, revision: number): void {
+    this.#lastOfGroup.set(group, revision);
+  }
+
   /** Takes the group's next entry. Returns what is wrong with its revision, or null. */
   give(group: number, { revision, keys, index }: AppliedEntry): string | null {
     const last = this.#lastOfGroup.get(group) ?? 0;

@@ -169,8 +169,9 @@ export class BackingUp {
           tuning: cluster.backupTuning,
           logger: SILENT_LOGGER,
         });
+        running.onClosing.push(() => run.stop());
         machine.events.arrive(() => {
-          if (!machine.disk.isOff) run.run().catch((error: unknown) => scheduler.fail(error));
+          if (!running.hasEnded) run.run().catch((error: unknown) => scheduler.fail(error));
         });
         await scheduler.sleep(prng.unit() * LONGEST_TWIN_MS);
         run.stop();
@@ -206,7 +207,7 @@ export class BackingUp {
     const { machine, node } = running;
     let answer: boolean | null = null;
     machine.events.arrive(() => {
-      if (machine.disk.isOff) return;
+      if (running.hasEnded) return;
       node.backups!.set(plan).then(
         () => (answer = true),
         (error: unknown) => {

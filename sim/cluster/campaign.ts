@@ -67,7 +67,7 @@ export interface Seeds {
 /** Runs a seed as a campaign does. The seed decides about the partitions and each feature, unless the options do. */
 export function runSeed(given: RunOptions): Promise<RunResult> {
   const features = { ...featuresOf(given.seed), ...given.features };
-  const options = { ...given, features, partitions: given.partitions ?? partitionCountOf(given.seed) };
+  const options = { ...given, features, partitions: given.partitions ?? partitionCountOf(given.seed, features.splits) };
   if (features.mirrors) return runMirrors({ ...options, hasRewind: mayRewind(given.seed) });
   return features.zones ? runZones(options) : runCluster({ ...options, hasSlowReaders: true });
 }

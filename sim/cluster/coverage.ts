@@ -5,6 +5,7 @@ import type { Feature, Features } from './features/features.js';
 import { TROUBLES } from './feeds/receivers.js';
 import { MIRROR_FAULTS } from './mirrors/mirror-faults.js';
 import { DISK_FAULTS } from './mirrors/site-faults.js';
+import { SPLIT_FAILPOINTS } from './splits/split-plan.js';
 
 const READS = ['get', 'multi-get', 'range', 'query'];
 
@@ -233,6 +234,22 @@ const OF_FEATURES: readonly { readonly needs: readonly Feature[]; readonly marks
       'etcd quiet periods',
     ],
   },
+  {
+    needs: ['splits'],
+    marks: [
+      'splits from one partition',
+      'splits from several partitions',
+      'second splits',
+      'automatic splits',
+      'splits cancelled',
+      'splits retargeted',
+      'splits after an upgrade',
+      'nodes reopened after a split',
+      'rows of parents compared with their children',
+      ...SPLIT_FAILPOINTS.flatMap((name) => [`crash of one node at ${name}`, `crash of all nodes at ${name}`]),
+    ],
+  },
+  { needs: ['mirrors', 'splits'], marks: ['sources that split', 'promoted standbys that split'] },
   { needs: ['encryption', 'backups'], marks: ['encrypted backups restored'] },
   { needs: ['mirrors', 'zones'], marks: ['mirrors that followed a source without a zone'] },
   { needs: ['mirrors', 'feeds'], marks: ['feeds of a former source checked', 'feeds of a promoted source checked'] },

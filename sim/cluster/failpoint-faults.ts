@@ -31,12 +31,12 @@ const SHORT_REIGN_MS = 40;
 const LONGEST_REIGN_MS = 1000;
 
 /** The process exits at the failpoint. */
-const exit: FailpointFault = (world, host, prng, leftMs) => end(world, host, 'exit', prng, leftMs);
+export const exit: FailpointFault = (world, host, prng, leftMs) => end(world, host, 'exit', prng, leftMs);
 
-const losePower: FailpointFault = (world, host, prng, leftMs) => end(world, host, 'power-loss', prng, leftMs);
+export const losePower: FailpointFault = (world, host, prng, leftMs) => end(world, host, 'power-loss', prng, leftMs);
 
 /** The power fails a little later. */
-const losePowerSoon: FailpointFault = async (world, host, prng, leftMs) => {
+export const losePowerSoon: FailpointFault = async (world, host, prng, leftMs) => {
   const { machine } = host;
   await world.scheduler.sleep(Math.min(leftMs, prng.unit() * prng.pick(SOON_MS)));
   if (host.machine === machine) await end(world, host, 'power-loss', prng, leftMs);
@@ -56,7 +56,7 @@ const losePowerBehindSlowWrites: FailpointFault = async (world, host, prng, left
  * Pauses the process after this event. When it resumes, it reads the calls of clients together with the messages of its
  * peers.
  */
-const pause: FailpointFault = async ({ cluster, scheduler }, host, prng, leftMs) => {
+export const pause: FailpointFault = async ({ cluster, scheduler }, host, prng, leftMs) => {
   const { events } = host.machine;
   if (events.isPaused) return;
   const pauseMs = Math.min(leftMs, prng.unit() * prng.pick(OUTAGES_MS));
@@ -70,7 +70,7 @@ const pause: FailpointFault = async ({ cluster, scheduler }, host, prng, leftMs)
  * Cuts the links from the node to the others, or to one of them. In half of the cases it hears
  * nothing from them either.
  */
-const cutOff: FailpointFault = async ({ cluster, scheduler }, host, prng, leftMs) => {
+export const cutOff: FailpointFault = async ({ cluster, scheduler }, host, prng, leftMs) => {
   const { network, names } = cluster;
   const all = names.filter((name) => name !== host.name);
   if (all.length === 0) return;
@@ -96,7 +96,7 @@ const delayTimer: FailpointFault = (_world, host, prng, leftMs) => {
 };
 
 /** All machines lose power, and their clocks are behind when they are back. */
-const loseAllPower: FailpointFault = async ({ cluster, scheduler }, _host, prng, leftMs) => {
+export const loseAllPower: FailpointFault = async ({ cluster, scheduler }, _host, prng, leftMs) => {
   const behindMs = prng.pick(BEHIND_MS);
   const up = cluster.hosts.filter(({ isDown }) => !isDown);
   for (const host of up) {
@@ -170,7 +170,7 @@ async function end(
 }
 
 function leads(host: Host, partition: number): boolean {
-  return host.running?.node.host.groups[partition]!.isServing === true;
+  return host.running?.node.host.groups[partition]?.isServing === true;
 }
 
 function hasCommittedAll(cluster: SimCluster, partition: number): boolean {

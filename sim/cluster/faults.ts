@@ -200,6 +200,8 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     // With one voter fewer, the group may need the vote of a damaged replica to elect the leader that would repair it.
     // Or one of the two remaining voters may just have lost its disk.
     if (cluster.damaged !== null || cluster.hasLostDisk) return null;
+    // This fault bypasses the rebalancer, which leaves a sealed partition alone.
+    if (cluster.isSwitching) return null;
     const partition = prng.below(cluster.groups);
     const raft = cluster.leaderOf(partition)?.running?.node.host.groups[partition]!.raft;
     // A single voter follows its own clock, whatever others show.
@@ -218,8 +220,8 @@ async function promote(cluster: SimCluster, partition: number, member: MemberId)
   for (let i = 0; i < PROMOTION_TRIES; i++) {
     const raft = cluster.leaderOf(partition)?.running?.node.host.groups[partition]!.raft;
     const isLearner = raft?.configuration.member(member)?.incoming === 'learner';
-    if (isLearner) raft?.proposeConfig({ promote: [member] }, raft.configurationIndex);
-    else if (raft?.configuration.joint === false) return;
+    if (isLearner && !cluster.isSwitching) raft?.proposeConfig({ promote: [member] }, raft.configurationIndex);
+    if (!isLearner && raft?.configuration.joint === false) return;
     await cluster.hosts[0]!.machine.scheduler.sleep(PROMOTION_MS);
   }
 }

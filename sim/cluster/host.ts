@@ -6,10 +6,25 @@ import type { DamagedTables } from './faults/damaged-tables.js';
 import type { FlippedRecord } from './flipped-record.js';
 
 export const DEFAULT_LOG_WRITE_MS = 3;
+export const DATA_DIR = '/data';
 
-export interface Running {
+/** A node that has opened. After a split, its process goes on with another node. */
+export class Running {
   readonly machine: SimMachine;
   readonly node: Node;
+  /** Each is called before the node closes for a split. */
+  readonly onClosing: (() => void)[] = [];
+  isClosed = false;
+
+  constructor(machine: SimMachine, node: Node) {
+    this.machine = machine;
+    this.node = node;
+  }
+
+  /** No further request reaches the node. */
+  get hasEnded(): boolean {
+    return this.isClosed || this.machine.disk.isOff;
+  }
 }
 
 /** One machine of the cluster and the process on it, if one is up. */

@@ -80,11 +80,13 @@ export class HotKeys {
     // The placement key sends all transactions to one leader, which counts the uses of the shared key. Some have a
     // third key.
     const keys = [`{cold-${burst}}${slot}`, ...(slot % 4 === 0 ? [name] : []), `hot-${burst}`];
+    // Both copies must get the same kind of name, even if a split lies between them.
+    const { foundingPartitions } = this.#options.cluster.lineage;
     const answer = await this.#calls.ask(async ({ service }) => {
       const success = keys.map((key) => ({ ...deletionOf(service.partitionCount, key), condition: null }));
       const txn: Txn = { kind: 'txn', compares: [], success, failure: [] };
       // In one partition, a first attempt that changes nothing leaves no record of its session.
-      const isSpread = success.some(({ key }) => key.partition !== success[0]!.key.partition);
+      const isSpread = new Set(keys.map((key) => deletionOf(foundingPartitions, key).key.partition)).size > 1;
       if (!bySession || !isSpread) return write(service, withRetry(txn, name));
       const client = 'hot-keys'.padEnd(16);
       return write(service, { ...txn, retry: { by: 'session', client, slot, sequence: burst + 1, isRepeated } });

@@ -12,10 +12,11 @@ const ONE_SHARE = 0.55;
 const MANY_SHARE = 0.02;
 const MANY = 64;
 const FEW = [2, 3, 4, 8];
+const FEW_BEFORE_SPLITS = [2, 2, 4, 8];
 
 /** The number of partitions of a seed in a campaign. */
-export function partitionCountOf(seed: number): number {
+export function partitionCountOf(seed: number, splits = false): number {
   const dice = new Prng(PARTITION_SEEDS + seed);
   if (dice.chance(MANY_SHARE)) return MANY;
-  return dice.chance(ONE_SHARE) && !hasWideTransactions(seed) ? 1 : dice.pick(FEW);
+  return dice.chance(ONE_SHARE) && !hasWideTransactions(seed) ? 1 : dice.pick(splits ? FEW_BEFORE_SPLITS : FEW);
 }

@@ -1,5 +1,7 @@
 import { xxHash32 } from '../../src/base/hash.js';
 import type { GroupHost } from '../../src/replication/groups/group-host.js';
+import type { PreparedSplit } from '../../src/replication/cluster/members/split-state.js';
+import type { Configuration } from '../../src/replication/raft/configuration.js';
 import type { Log } from '../../src/storage/log/log.js';
 import type { Entry, MemberId } from '../../src/replication/raft/entry.js';
 import type { Raft } from '../../src/replication/raft/raft.js';
@@ -13,6 +15,7 @@ import { DiskLog } from '../checkers/disk-log.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { RaftInvariants } from '../checkers/raft-invariants.js';
 import type { Reached } from './reached.js';
+import type { Lineage } from './splits/lineage.js';
 
 /**
  * Calls that change a core. `propose` is not one of them: the entry's bytes are written after it,
@@ -33,11 +36,11 @@ export type News = 'elected' | 'log replaced';
 /** Called in the middle of the event. */
 type OnNews = (news: News, nodeId: string) => void;
 
-/** Called for each entry that is appended to a log, possibly more than once. */
-export type OnEntry = (groupId: number, entry: Entry, previousTerm: number) => void;
+/** Called for each entry that is appended to a log, possibly more than once. `Lineage` numbers the groups. */
+export type OnEntry = (group: number, entry: Entry, previousTerm: number) => void;
 
 /** Called for each entry that a replica applies while it runs. Such an entry is committed. */
-export type OnApplied = (groupId: number, index: number, term: number) => void;
+export type OnApplied = (group: number, index: number, term: number) => void;
 
 export interface Election {
   readonly node: string;
@@ -49,6 +52,7 @@ export interface Election {
 
 /** The last observed state of one Raft core. */
 interface Seen {
+  /** As `Lineage` numbers it. */
   readonly group: number;
   readonly name: string;
   readonly raft: Raft;
@@ -79,6 +83,7 @@ export class RaftWatch {
   readonly #cores = new Map<number, Map<string, Raft>>();
   readonly #disks = new WeakMap<Raft, DiskLog>();
   readonly #reached: Reached;
+  readonly #lineage: Lineage;
   readonly #fail: (error: unknown) => void;
   readonly #rows = new RowReader();
   /** The replica that a group of a node has now. */
@@ -92,8 +97,9 @@ export class RaftWatch {
   readonly onApplied: OnApplied[] = [];
   readonly #ceiling: ClockCeiling | null;
 
-  constructor(reached: Reached, ceiling: ClockCeiling | null, fail: (error: unknown) => void, onNews: OnNews) {
+  constructor(reached: Reached, lineage: Lineage, ceiling: ClockCeiling | null, fail: (error: unknown) => void, onNews: OnNews) {
     this.#reached = reached;
+    this.#lineage = lineage;
     this.#ceiling = ceiling;
     this.#fail = fail;
     this.#onNews = onNews;
@@ -106,9 +112,19 @@ export class RaftWatch {
   started(host: GroupHost, log: Log, isFirst: boolean): void {
     const groups = host.allGroups.filter(({ isPresent }) => isPresent);
     if (isFirst) for (const { groupId, raft } of groups) this.#invariants?.neverBegan(groupId, String(raft.id));
-    for (const group of groups) this.#check(() => this.#startedGroup(group));
-    for (const group of host.allGroups) this.#coverCores(group);
-    this.#coverLog(groups, log);
+    const numberOf = (groupId: number): number => this.#lineage.groupOf(groupId, host.groups.length);
+    for (const group of groups) this.#check(() => this.#startedGroup(group, numberOf(group.groupId)));
+    for (const group of host.allGroups) this.#coverCores(group, numberOf(group.groupId));
+    this.#coverLog(groups, log, numberOf);
+  }
+
+  /** Call this when the first node has committed a split, before any child starts. */
+  split(split: PreparedSplit): void {
+    const revision = Math.max(...split.parents.map((seal) => seal.revision));
+    for (const child of this.#lineage.split(split)) {
+      const { parent, index } = this.#lineage.originOf(child)!;
+      this.#invariants?.split(parent, index, child, revision);
+    }
   }
 
   /** As in `RaftInvariants`. */
@@ -123,14 +139,14 @@ export class RaftWatch {
   }
 
   /** Replicas come and go while the node runs. */
-  #coverCores(group: Group): void {
+  #coverCores(group: Group, number: number): void {
     let { raft } = group;
     Object.defineProperty(group, 'raft', {
       get: () => raft,
       set: (next: Raft) => {
         raft = next;
         this.#current.delete(group);
-        if (group.isPresent) this.#check(() => this.#startedGroup(group));
+        if (group.isPresent) this.#check(() => this.#startedGroup(group, number));
       },
     });
     const applied = group.applied.bind(group);
@@ -138,13 +154,13 @@ export class RaftWatch {
       const { index, term, revision } = entry;
       const seen = this.#current.get(group);
       if (seen !== undefined) this.#check(() => this.#applied(seen, index, term, revision));
-      for (const hear of this.onApplied) hear(group.groupId, index, term);
+      for (const hear of this.onApplied) hear(number, index, term);
       applied(entry);
     };
   }
 
   /** Recovery treats all entries up to a commit index in the log as committed. This checks that they are. */
-  #coverLog(groups: readonly Group[], log: Log): void {
+  #coverLog(groups: readonly Group[], log: Log, numberOf: (groupId: number) => number): void {
     const watched = new Set(groups.map(({ groupId }) => groupId));
     const written = new Map<number, Map<number, number>>();
     for (const { replicaId, raft } of groups) {
@@ -166,7 +182,7 @@ export class RaftWatch {
     log.appendHardState = (group, replicaId, term, vote, commit) => {
       if (!watched.has(group)) return appendHardState(group, replicaId, term, vote, commit);
       const from = checked.get(replicaId) ?? 0;
-      this.#check(() => this.#invariants?.commitWritten(group, from, commit, written.get(replicaId) ?? new Map()));
+      this.#check(() => this.#invariants?.commitWritten(numberOf(group), from, commit, written.get(replicaId) ?? new Map()));
       checked.set(replicaId, Math.max(from, commit));
       return appendHardState(group, replicaId, term, vote, commit);
     };
@@ -181,7 +197,7 @@ export class RaftWatch {
     }
   }
 
-  #startedGroup(group: Group): void {
+  #startedGroup(group: Group, number: number): void {
     const { raft } = group;
     const name = String(raft.id);
     const { term, vote, commit } = raft.hardState;
@@ -190,9 +206,10 @@ export class RaftWatch {
     const entries: LogEntry[] = [];
     for (let index = base + 1; index <= raft.lastIndex; index++) {
       entries.push(entryAt(raft, index));
-      for (const hear of this.onEntry) hear(group.groupId, raft.entry(index), raft.termAt(index - 1));
+      for (const hear of this.onEntry) hear(number, raft.entry(index), raft.termAt(index - 1));
     }
-    this.#invariants?.recovered(group.groupId, name, {
+    this.#checkFirstVoters(number, raft);
+    this.#invariants?.recovered(number, name, {
       term,
       votedFor: vote === 0 ? null : String(vote),
       repairing: raft.repairing,
@@ -206,10 +223,10 @@ export class RaftWatch {
     if (entries.length > 0) this.#reached.count('logs recovered');
     if (raft.repairing) this.#reached.count('groups damaged');
     if (raft.lastIndex > commit) this.#reached.count('uncommitted tails recovered');
-    this.#coresOf(group.groupId).set(name, raft);
+    this.#coresOf(number).set(name, raft);
     const terms = entries.map((entry) => entry.term);
     const seen: Seen = {
-      group: group.groupId,
+      group: number,
       name,
       raft,
       term,
@@ -225,6 +242,16 @@ export class RaftWatch {
     this.#disks.set(raft, seen.disk);
     this.#look(seen);
     this.#cover(group, seen);
+  }
+
+  #checkFirstVoters(group: number, raft: Raft): void {
+    const origin = this.#lineage.originOf(group);
+    if (origin?.index !== raft.lastIndex) return;
+    const parent = [...this.#coresOf(origin.parent).values()].reduce((a, b) => (b.commitIndex > a.commitIndex ? b : a));
+    const expected = votersOf(parent.configurationAt(parent.commitIndex)!.configuration);
+    const found = votersOf(raft.configuration);
+    if (found === expected) return;
+    throw new InvariantViolation('children-keep-their-voters', `group ${group}: expected ${expected}, found ${found}`);
   }
 
   #cover(group: Group, seen: Seen): void {
@@ -278,7 +305,9 @@ export class RaftWatch {
       this.#reached.count('elections');
       this.#tell('elected', raft);
       const node = raft.configuration.member(raft.id)?.nodeId ?? name;
-      this.onElection({ node, groupId: group, term, isHandedOver: this.#handedOver.get(group) === term - 1 });
+      const groupId = this.#lineage.placeOf(group).partition + 1;
+      const isHandedOver = this.#handedOver.get(group) === term - 1;
+      if (this.#lineage.isCurrent(group)) this.onElection({ node, groupId, term, isHandedOver });
     }
     if (raft.role === 'leader' && raft.durableIndex > 0) invariants?.acknowledged(group, name, raft.durableIndex);
     if (raft.commitIndex !== seen.commit) {
@@ -355,10 +384,11 @@ export class RaftWatch {
 
   /**
    * A leader that is elected late, in a term that is already over, commits nothing. So reads of
-   * later terms don't bind it.
+   * later terms don't bind it. All reads of its parent do.
    */
   #readBefore(group: number, term: number): number {
-    let latest = 0;
+    const origin = this.#lineage.originOf(group);
+    let latest = origin === undefined ? 0 : this.#readBefore(origin.parent, Infinity);
     for (const [readTerm, clock] of this.#readClocks.get(group) ?? []) {
       if (readTerm < term && clock > latest) latest = clock;
     }
@@ -449,6 +479,11 @@ function mustBeOnDisk({ disk, raft, group, name }: Seen, rule: string, does: str
   if (isThere) return;
   const what = `${does} ${index} of term ${raft.termAt(index)} before its disk has it`;
   throw new InvariantViolation(rule, `group ${group}, ${name} ${what}`);
+}
+
+function votersOf(configuration: Configuration): string {
+  const ids = [...configuration.voters, ...configuration.outgoingVoters];
+  return ids.map((id) => `${id} on ${configuration.member(id)!.nodeId}`).join(', ');
 }
 
 function entryAt(raft: Raft, index: number): LogEntry {

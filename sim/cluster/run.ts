@@ -28,6 +28,8 @@ import { asSmallCluster } from './small-cluster.js';
 import { checkLogsShrink } from './standing/flushed-logs.js';
 import { checkSharesReleased, scheduleLargeReads } from './standing/memory-shares.js';
 import { SchemaChanges } from './schema-changes.js';
+import { canSplit, drawSplitPlan, type SplitPlan } from './splits/split-plan.js';
+import { Splitting } from './splits/splitting.js';
 import { StandingChecks } from './standing/standing-checks.js';
 import {
   drawSwarm,
@@ -52,6 +54,8 @@ const REPLACE_MS = 40_000;
 export const FAULTS_MS = 8_000;
 /** The number of the first fault of attached features in the plan. */
 export const FIRST_FEATURE_FAULT = 1001;
+/** The number of the first split in the plan. */
+const FIRST_SPLIT = 2001;
 /** The number of calls in a run. Many more would take too long to check. */
 const CALLS = 1_500;
 /** A run with queries has fewer ordinary calls, because the document clients add their own. */
@@ -110,7 +114,7 @@ const STUCK_MS = 60_000;
 export interface RunOptions {
   readonly seed: number;
   /** Only these faults of the seed's plan, by number. */
-  readonly only?: ReadonlySet<number>;
+  readonly only?: ReadonlySet<number> | undefined;
   /** Heals everything at this time. */
   readonly untilMs?: number;
   /** Two of three clients that watch have a filter, as they have in all runs with queries. */
@@ -159,7 +163,9 @@ export async function runCluster({
   hasSlowReaders = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
-  const drawn = withPartitions(swarmOf(seed, prng), partitions);
+  const founded = withPartitions(swarmOf(seed, prng), partitions);
+  const splits = given?.splits === true ? splitPlanOf({ seed, only, untilMs }, founded.groups, FAULTS_MS) : null;
+  const drawn = withPartitions(founded, founded.groups, splits?.maxPartitions);
   const faults = drawFaultPlan(prng.fork(), drawn, FAULTS_MS);
   const armedFailpoints = drawArmedFailpoints(new Prng(FAILPOINT_SEEDS + seed), faults.length + 1, FAULTS_MS);
   const readerDice = new Prng(SLOW_READER_SEEDS + seed);
@@ -173,7 +179,7 @@ export async function runCluster({
   const ring = seed % SMALLEST_RING_EVERY === 0 ? ({ ringBytes: 'smallest' } as const) : {};
   const queryDice = diceOf('queries', seed);
   const chosen = { queries: chooses('queries', seed, queryDice), backups: chooses('backups', seed) };
-  const features = { ...NO_FEATURES, ...chosen, ...given };
+  const features = { ...NO_FEATURES, ...chosen, ...given, splits: splits !== null };
   const setup = features.queries ? { queries: drawQuerySetup(queryDice) } : null;
   const cluster = new SimCluster({ scheduler, prng: prng.fork(), swarm, reached, ...ring, ...setup });
   const queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
@@ -187,7 +193,10 @@ export async function runCluster({
   cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && !features.backups;
   const oracle = new ClientOracle(cluster, scheduler, history);
   const attached = new AttachedFeatures({ cluster, scheduler, oracle, features, seed, slowness: 1 });
+  const splitting = splits && new Splitting({ cluster, scheduler, plan: splits, slowness: 1 });
   const plan = {
+    splits: [...(splits?.splits ?? []), ...(splits?.faults ?? [])],
+    calls: callsOf(splits?.splits.at(-1)?.partitions ?? swarm.groups, queries),
     faults: shortened([...faults, ...slowReaders], only, untilMs),
     armedFailpoints: shortened(armedFailpoints, only, untilMs),
     keyFaults: shortened(attached.drawFaults(FIRST_FEATURE_FAULT, FAULTS_MS), only, untilMs),
@@ -200,7 +209,7 @@ export async function runCluster({
     reached,
     sleep: (ms) => scheduler.sleep(ms),
     nowMs: () => scheduler.nowMs,
-    callEveryMs: (FAULTS_MS * shape.clients) / callsOf(cluster, queries),
+    callEveryMs: (FAULTS_MS * shape.clients) / plan.calls,
     mark: features.encryption ? MARK : '',
   });
   const dice = new Prng(WATCH_SEEDS + seed);
@@ -232,7 +241,7 @@ export async function runCluster({
   if (hasSlowReaders) scheduleLargeReads(cluster, scheduler, new Prng(LARGE_READ_SEEDS + seed), workload.keys, untilMs);
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd };
+    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd, splitting };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
     await salvaging.check();
   } catch (error) {
@@ -252,7 +261,7 @@ export async function runCluster({
     digest: trace.digest,
     swarm,
     features,
-    plan: [...plan.faults, ...plan.keyFaults, ...plan.armedFailpoints],
+    plan: [...plan.faults, ...plan.keyFaults, ...plan.armedFailpoints, ...plan.splits],
     reached,
     operations: history.asked,
     answered: history.answered,
@@ -261,7 +270,20 @@ export async function runCluster({
   };
 }
 
-function callsOf({ groups }: SimCluster, queries: QueryWorkload | null): number {
+/** The splits of a run whose faults last `durationMs`. Null if the cluster cannot split. Each site draws its own. */
+export function splitPlanOf(
+  { seed, only, untilMs = Infinity }: Pick<RunOptions, 'seed' | 'only' | 'untilMs'>,
+  partitions: number,
+  durationMs: number,
+  site = 0,
+): SplitPlan | null {
+  if (!canSplit(partitions)) return null;
+  const prng = new Prng(diceOf('splits', seed).fork().uint32() + site);
+  const plan = drawSplitPlan(prng, partitions, FIRST_SPLIT + 100 * site, durationMs);
+  return { ...plan, splits: shortened(plan.splits, only, untilMs), faults: shortened(plan.faults, only, untilMs) };
+}
+
+function callsOf(groups: number, queries: QueryWorkload | null): number {
   if (groups > MAX_FEW_GROUPS) return CALLS_WITH_MANY_GROUPS;
   return queries === null ? CALLS : CALLS_BESIDE_QUERIES;
 }
@@ -322,12 +344,16 @@ interface Others {
   readonly hotKeys: HotKeys | null;
   readonly queries: QueryWorkload | null;
   readonly etcd: EtcdWorkload | null;
+  readonly splitting: Splitting | null;
 }
 
 interface Plan {
   readonly faults: readonly PlannedFault<Fault>[];
   readonly armedFailpoints: readonly ArmedFailpoint[];
   readonly keyFaults: readonly KeyFault[];
+  readonly splits: readonly PlannedFault[];
+  /** The number of calls that clients make during the faults. */
+  readonly calls: number;
 }
 
 async function live(
@@ -339,7 +365,7 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd }: Others,
+  { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd, splitting }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -353,11 +379,19 @@ async function live(
     etcd?.probe(node, withinMs);
   };
   const injector = new FailpointInjector(cluster, scheduler, reached);
-  watchFailpoints(injector);
+  watchFailpoints({
+    passed: (name) => {
+      injector.passed(name);
+      splitting?.faults.passed(name);
+    },
+    takes: (name) => injector.takes(name),
+  });
+  // A split may outlast the faults, and needs clients until it ends.
+  const calls = splitting === null ? plan.calls : 2 * plan.calls;
   const running = Promise.all([
     cluster.startAll(),
     ...Array.from({ length: clients }, (_, number) =>
-      workload.run(number, cluster.client(null, access?.anyUser()), Math.ceil(callsOf(cluster, queries) / clients)),
+      workload.run(number, cluster.client(null, access?.anyUser()), Math.ceil(calls / clients)),
     ),
   ]);
   schemas?.start();
@@ -370,7 +404,7 @@ async function live(
   if (schemas !== null) etcd?.addSchema();
   const watching = Promise.all(watchings.map((each) => each.run()));
   const onProbe = (probe: Promise<void>): void => void probes.push(probe);
-  const all = [...plan.faults, ...plan.keyFaults, ...plan.armedFailpoints];
+  const all = [...plan.faults, ...plan.keyFaults, ...plan.armedFailpoints, ...plan.splits];
   const standing = new StandingChecks({ cluster, scheduler, workload, plan: all, reached, onProbe });
   let isUndone = false;
   const endOutageIfStuck = async (): Promise<void> => {
@@ -382,6 +416,7 @@ async function live(
     inflict(cluster, scheduler, plan.faults, reached, history),
     injector.run(plan.armedFailpoints),
     attached.inflict(plan.keyFaults),
+    splitting?.inflict(untilMs),
   ];
   // A repair that never ends must fail by its own rule, whose message names the table.
   await scheduler.run(Promise.all(faulty), STUCK_MS + REPAIR_MS);
@@ -412,6 +447,7 @@ async function live(
   if (!isWritten) throw new Error(`liveness: not every key was written ${HEAL_MS} ms after everything was healed`);
   if (isOneOut) reached.count('majorities that did without a node');
   await scheduler.run(endOutage(cluster), STUCK_MS);
+  await splitting?.finish();
   workload.stop();
   standing.stop();
   if (queries !== null) await scheduler.run(queries.stop(), STUCK_MS);
@@ -465,11 +501,11 @@ async function live(
   await checkSharesReleased(cluster, scheduler);
 }
 
-export function shortened<Kind extends string>(
-  plan: readonly PlannedFault<Kind>[],
+export function shortened<Planned extends PlannedFault>(
+  plan: readonly Planned[],
   only: ReadonlySet<number> | undefined,
   untilMs: number,
-): PlannedFault<Kind>[] {
+): Planned[] {
   return plan
     .filter(({ number, atMs }) => atMs < untilMs && (only === undefined || only.has(number)))
     .map((fault) => ({ ...fault, durationMs: Math.min(fault.durationMs, untilMs - fault.atMs) }));

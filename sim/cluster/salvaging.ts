@@ -21,6 +21,7 @@ import type { SimDisk } from '../ports/sim-disk.js';
 import { Prng } from '../prng.js';
 import type { ClientHistory } from './client-history.js';
 import { DATA_DIR, type SimCluster } from './sim-cluster.js';
+import { identityOn } from './splits/split-watch.js';
 
 const RULE = 'salvage-reports-every-loss';
 
@@ -78,7 +79,7 @@ export class Salvaging {
   }
 
   async #checkDisks(disks: readonly SimDisk[], hasIntactLogs: boolean): Promise<SalvageReport | null> {
-    const { cluster, keys } = this.#options;
+    const { keys } = this.#options;
     const { operations } = this.#copy!;
     const salvaged = await salvageDisks(disks, { keys });
     if (salvaged === null) return null;
@@ -88,7 +89,9 @@ export class Salvaging {
       .filter(({ key }) => names.has(key.toString()))
       .map(({ key, value, revision }) => ({ key: key.toString(), value: storedText(value!.bytes), revision }));
     const findings = report.findings.filter(({ kind }) => kind !== 'torn-log' || !hasIntactLogs);
-    const problem = checkSalvaged({ items, findings, partitions: cluster.groups }, operations);
+    // If any node has switched, the salvage finishes the split for the others.
+    const partitions = Math.max(...disks.map((disk) => identityOn(disk)?.partitions ?? 0));
+    const problem = checkSalvaged({ items, findings, partitions }, operations);
     if (problem !== null)
       throw new InvariantViolation(RULE, [problem, ...findings.map(({ message }) => message)].join('; '));
     return report;

@@ -9,7 +9,7 @@ import type { SimCluster } from './sim-cluster.js';
 
 /** Whether all nodes are up, and have applied all entries of their leaders. */
 export function areLevel({ hosts, groups }: SimCluster): boolean {
-  if (hosts.some(({ running }) => running === null)) return false;
+  if (hosts.some(({ running }) => running?.node.host.groups.length !== groups)) return false;
   return Array.from({ length: groups }, (_, partition) => {
     const replicas = hosts.map(({ running }) => running!.node.host.groups[partition]!).filter(isPresent);
     const last = replicas.find((replica) => replica.isServing)?.raft.lastIndex;

@@ -273,11 +273,12 @@ export class SimClient implements ClusterClient {
   }
 }
 
-/** Delivers a request when the node's process next runs. If the process has died by then, the promise never settles. */
-export function arriving<T>({ machine }: Running, ask: () => Promise<T>): Promise<T> {
+/** Delivers a request when the node's process next runs. If the node has ended by then, the promise never settles. */
+export function arriving<T>(running: Running, ask: () => Promise<T>): Promise<T> {
+  const { machine } = running;
   return new Promise((resolve, reject) => {
     machine.events.arrive(() => {
-      if (machine.disk.isOff) return;
+      if (running.hasEnded) return;
       // Answers of a dead process are lost.
       ask().then(
         (answer) => {

@@ -9,10 +9,13 @@ import type { Prng } from '../prng.js';
 import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import { initialReplicas } from '../../src/replication/cluster/members/bootstrap.js';
 import type { KeyList } from '../../src/encoding/codec/encryption-keys.js';
+import type { SplitTuning } from '../../src/database/splits/tuning.js';
+import type { GroupHost } from '../../src/replication/groups/group-host.js';
+import type { Log } from '../../src/storage/log/log.js';
 import type { FeedTuning } from '../../src/streams/feeds/tuning.js';
 import type { Sinks } from '../../src/ports/sink.js';
 import type { LocalNode } from '../../src/server/node/local-node.js';
-import { openNode } from '../../src/server/node/node.js';
+import { openNode, type Node } from '../../src/server/node/node.js';
 import type { Member } from '../../src/replication/cluster/members/members.js';
 import type { Membership } from '../../src/replication/cluster/members/membership.js';
 import { makeDirectoryDurablySync } from '../../src/ports/file-io.js';
@@ -29,11 +32,13 @@ import type { ClusterClient } from './cluster-client.js';
 import { ClusterNetwork } from './cluster-network.js';
 import type { Promises } from './faults/promises.js';
 import type { ClientCalls } from './front-door.js';
-import { DEFAULT_LOG_WRITE_MS, Host, type Running } from './host.js';
+import { DATA_DIR, DEFAULT_LOG_WRITE_MS, Host, Running } from './host.js';
 import { RaftWatch, type Election, type OnApplied, type OnEntry } from './raft-watch.js';
 import type { Reached } from './reached.js';
 import { BACKUP_TUNING } from './shared-target.js';
 import { SimClient } from './sim-client.js';
+import { Lineage } from './splits/lineage.js';
+import { SplitWatch } from './splits/split-watch.js';
 import { MIN_KEPT_ENTRIES, type Swarm } from './swarm.js';
 import { roundTripMs, zoneOf, type ZoneLayout } from './zones/zone-layout.js';
 
@@ -52,7 +57,7 @@ const MAP_BYTES = 2048;
 export const MAX_UNCOMMITTED_BYTES = 1024 * 1024;
 /** The user of clients that must not be refused. */
 export const ADMINISTRATOR = 'root';
-export const DATA_DIR = '/data';
+export { DATA_DIR };
 /** The longest values of a run fill an output, or do not fit. */
 const TINY_PIECES = { ownKeys: 1, outputBytes: 2500, summaryBytes: 200, maxPieceBytes: 8000 };
 const PORT = 9091;
@@ -70,6 +75,7 @@ const MIN_NODES = 3;
 const FASTEST_CLOCK = 2;
 /** After this time a supervisor restarts a process that ended by itself. */
 const SUPERVISOR_MS = 300;
+const REOPEN_POLL_MS = 1;
 /** The errors with which a node may reject its damaged log: a vote is lost, or may be lost. */
 const LOST_VOTE = /a vote is lost|expected a valid record|all that its only voter has written/;
 
@@ -179,8 +185,12 @@ export class SimCluster {
   exportsWithWorkers = false;
   readonly #reached: Reached;
   readonly #watch: RaftWatch;
-  /** By partition count. The groups after a split have new histories. */
-  readonly #laterWatches = new Map<number, RaftWatch>();
+  readonly lineage: Lineage;
+  readonly #splitWatch: SplitWatch;
+  /** For the nodes that open from now on. Null: as in production. */
+  splitTuning: (() => Partial<SplitTuning>) | null = null;
+  /** Restarts pass --partitions too, which prevents automatic splits. */
+  fixesPartitions = true;
   #lastReplaced: string | null = null;
   /** Send queues sometimes drop messages, although the links work. */
   hasFullQueues = false;
@@ -201,14 +211,21 @@ export class SimCluster {
     this.#prng = prng;
     this.#swarm = swarm;
     this.#reached = reached;
+    const lineage = (this.lineage = new Lineage(swarm.groups));
+    const firstVoters = this.#clockVoters();
+    // The children of a split move to any nodes.
+    const laterVoters = swarm.replicationFactor === 1 ? firstVoters : Math.max(MIN_NODES, swarm.replicationFactor);
     this.clocks = new ClockCeiling({
       wallMs: () => new Map(this.hosts.map(({ name, machine }) => [name, machine.clock.wallMs()])),
-      groups: this.#clockVoters(),
+      get groups() {
+        return lineage.partitions === swarm.groups || swarm.nodes <= MIN_NODES ? firstVoters : laterVoters;
+      },
       nowMs: () => scheduler.nowMs,
       fastestRate: this.fastestClock,
     });
     this.#watch = new RaftWatch(
       reached,
+      lineage,
       // Revisions of a site follow those of the other site, whatever its own clocks show.
       options.site === undefined ? this.clocks : null,
       (error) => scheduler.fail(error),
@@ -217,6 +234,7 @@ export class SimCluster {
         else this.#lastReplaced = node;
       },
     );
+    this.#splitWatch = new SplitWatch(this, scheduler, (split) => this.#watch.split(split));
     this.#hosts = this.#founders.map((name) => this.#newHost(name));
     // The clocks are recorded now, because a fault may set one back before the first check.
     this.clocks.look();
@@ -306,8 +324,19 @@ export class SimCluster {
     return startKey || (this.#queries?.firstOrdinaryKey ?? '');
   }
 
+  /** The number of partitions. A node that has not switched yet still has fewer. */
   get groups(): number {
-    return this.#swarm.groups;
+    return this.lineage.partitions;
+  }
+
+  /** Whether a split may keep partitions sealed, or a running node has not switched yet. */
+  get isSwitching(): boolean {
+    const nodes = this.hosts.flatMap(({ running }) => running?.node ?? []);
+    const attempts = new Set(nodes.map(({ membership }) => membership.map?.split?.attempt ?? 0));
+    const isAtSwitch = ({ splits: { status } }: Node): boolean =>
+      status.partitions < this.groups || status.split?.stage === 'switching';
+    // A node that has not heard of an attempt does not know that it was aborted.
+    return attempts.size > 1 || nodes.some(isAtSwitch);
   }
 
   /** How many times faster than the simulated time a node's clock may run. */
@@ -349,13 +378,15 @@ export class SimCluster {
     const { clock, disk, random } = machine;
     const { limits, groups, replicationFactor } = this.#swarm;
     makeDirectoryDurablySync(disk.blocking, DATA_DIR);
+    this.#splitWatch.lookAtDisk(host);
+    const partitions = this.fixesPartitions || !(host.hasBegun || host.isJoiner) ? groups : 0;
     const addressOf = (nodeId: string): Member => ({ nodeId, host: nodeId, port: PORT });
     const others = this.names.filter((other) => other !== name).map(addressOf);
     const place = host.isJoiner
       ? { cluster: [], join: others, partitions: 0, replicationFactor: 0 }
-      : { cluster: this.#founders.map(addressOf), join: [], partitions: groups, replicationFactor };
+      : { cluster: this.#founders.map(addressOf), join: [], partitions, replicationFactor };
     const discovers = this.discovery === 'always' || (this.discovery !== 'never' && (host.hasBegun || host.isJoiner));
-    const discovering = { cluster: [], join: [], partitions: groups, replicationFactor };
+    const discovering = { cluster: [], join: [], partitions, replicationFactor };
     // A page must fit in an empty send queue, like any other response.
     const pageBytes = Math.ceil(this.#maxEntryBytes / 4);
     const feeds = this.feeds?.(machine);
@@ -375,7 +406,7 @@ export class SimCluster {
       memtableSizeBytes: limits.memtableSizeBytes,
       compactionThreads: 3,
       blockCacheSizeBytes: (hasBlockReader ? 32 : 1024) * 1024,
-      ...(hasBlockReader && { blockReaderThread: new SimBlockReader(disk.blocking, clock, () => disk.readDelayMs) }),
+      ...(hasBlockReader && { blockReaderThread: blockReaderOf(machine) }),
       ...(hasBlockReader && { pageThreads: simPageThreads(disk.blocking, clock, () => disk.readDelayMs) }),
       logSegmentSizeBytes: this.segmentBytes,
       historyWindowMs: limits.historyWindowMs,
@@ -388,12 +419,7 @@ export class SimCluster {
       clock,
       random,
       executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync, machine.nonces)),
-      logWriter: new SimLogWriter({
-        disk: disk.blocking,
-        clock,
-        latencyMs: () => machine.prng.unit() * host.logWriteMs,
-        random: machine.nonces,
-      }),
+      logWriter: logWriterOf(host),
       access: { maxAgeMs: this.authMaxAgeMs },
       logger: SILENT_LOGGER,
       about: { version: '0', startedAtMs: 0, httpLibrary: '' },
@@ -406,12 +432,12 @@ export class SimCluster {
       onRemoved: () => {
         if (host.machine === machine) this.#removed(host);
       },
-      onReopen: () => this.#reopen(host, machine),
+      onReopen: () => void this.#reopen(host, machine, given).catch((error: unknown) => this.#ended(host, machine, error)),
       tuning: {
         onRecovered: (groups, log) => {
           // Otherwise leaders would read old entries from the log's segments, and would not send snapshots.
-          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) log.readEntries = () => Promise.resolve(null);
-          this.#watchOf(groups.groups.length).started(groups, log, !host.hasBegun);
+          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) readOnlyForSplits(log, groups);
+          this.#watch.started(groups, log, !host.hasBegun);
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
         ...(this.#zones === undefined && { tickMs: 10 }),
@@ -438,6 +464,7 @@ export class SimCluster {
           queries: { stepKeys: this.#queries.queryStepKeys, stepBytes: pageBytes },
         }),
         ...(this.keys && { rotationIntervalMs: this.keys.rotationIntervalMs }),
+        ...(this.splitTuning && { splits: this.splitTuning() }),
         backups: this.backupTuning,
         feeds: feeds?.tuning ?? {},
         routed: { maxCalls: limits.requestsUnderWay },
@@ -445,11 +472,17 @@ export class SimCluster {
       },
     };
     host.options = options;
-    const node = await openNode(host.changeOptions(this.#site?.optionsOf(options) ?? options));
+    const given = host.changeOptions(this.#site?.optionsOf(options) ?? options);
+    await this.#run(host, machine, given);
+  }
+
+  async #run(host: Host, machine: SimMachine, options: NodeOptions): Promise<void> {
+    const node = await openNode(options);
     if (host.machine !== machine) return;
     void node.membership.start();
     host.isStarting = false;
-    host.running = { machine, node };
+    host.running = new Running(machine, node);
+    this.#splitWatch.cover(host.running);
     this.#site?.onRunning(host, host.running);
   }
 
@@ -514,9 +547,9 @@ export class SimCluster {
   }
 
   /** The disk of a node that is down has lost some of what the node has promised. */
-  forgot({ members }: Promises): void {
+  forgot({ members, partitions }: Promises): void {
     this.hasForgotten = true;
-    for (const [group, member] of members) this.#watch.forgot(group, member);
+    for (const [groupId, member] of members) this.#watch.forgot(this.lineage.groupOf(groupId, partitions), member);
   }
 
   /** A number that no node has had. */
@@ -551,7 +584,7 @@ export class SimCluster {
         (machine.events.isPaused ? undefined : running?.node.host.allGroups.filter((group) => group.isServing)) ?? [],
     );
     const groups = new Set(leaders.map(({ groupId }) => groupId));
-    if (groups.size <= this.groups) return false;
+    if (groups.size <= this.groups || this.isSwitching) return false;
     return leaders.every(({ raft: { configuration, progress, commitIndex, id, durableIndex } }) => {
       const others = configuration.voters.filter((voter) => {
         const { nodeId } = configuration.member(voter)!;
@@ -637,23 +670,30 @@ export class SimCluster {
     this.#startSoon(host);
   }
 
-  #watchOf(partitions: number): RaftWatch {
-    if (partitions === this.#swarm.groups) return this.#watch;
-    const fail = (error: unknown): void => this.#scheduler.fail(error);
-    const watch = this.#laterWatches.get(partitions) ?? new RaftWatch(this.#reached, null, fail, () => {});
-    if (!this.#laterWatches.has(partitions)) watch.rewound();
-    this.#laterWatches.set(partitions, watch);
-    return watch;
-  }
-
-  /** The node has switched to more partitions. */
-  #reopen(host: Host, machine: SimMachine): void {
-    this.#scheduler.schedule(0, () => {
-      if (host.machine !== machine) return;
-      this.#reached.count('nodes reopened after a split');
-      this.kill(host, 'exit');
-      void this.start(host);
+  /** The node has switched to more partitions. Its process closes the node and opens another, as `ReopeningNode` does. */
+  async #reopen(host: Host, machine: SimMachine, options: NodeOptions): Promise<void> {
+    if (host.machine !== machine || machine.disk.isOff) return;
+    this.#splitWatch.lookAtDisk(host);
+    // A node may switch while it is still opening.
+    do await new Promise<void>((resolve) => machine.events.schedule(REOPEN_POLL_MS, resolve));
+    while (host.machine === machine && host.running === null);
+    if (host.machine !== machine) return;
+    const running = host.running!;
+    for (const hear of running.onClosing) hear();
+    running.isClosed = true;
+    this.#count(running);
+    host.running = null;
+    host.isStarting = true;
+    await running.node.close();
+    if (host.machine !== machine) return;
+    const { blockReaderThread, tuning } = options;
+    await this.#run(host, machine, {
+      ...options,
+      logWriter: logWriterOf(host),
+      ...(blockReaderThread && { blockReaderThread: blockReaderOf(machine) }),
+      tuning: { ...tuning, ...(this.splitTuning && { splits: this.splitTuning() }) },
     });
+    this.#reached.count('nodes reopened after a split');
   }
 
   #startSoon(host: Host): void {
@@ -719,7 +759,10 @@ export class SimCluster {
   }
 
   leaderOf(partition: number): Host | undefined {
-    return this.hosts.find(({ running }) => running?.node.host.groups[partition]!.isServing === true);
+    return this.hosts.find(({ running }) => {
+      const groups = running?.node.host.groups;
+      return groups?.length === this.groups && groups[partition]!.isServing;
+    });
   }
 
   /** A client that asks the given node first, or any node. */
@@ -754,8 +797,26 @@ export class SimCluster {
 
   /** Every group is led by a node that serves. */
   get isWhole(): boolean {
-    return Array.from({ length: this.#swarm.groups }, (_, partition) => this.leaderOf(partition)).every(Boolean);
+    return Array.from({ length: this.groups }, (_, partition) => this.leaderOf(partition)).every(Boolean);
   }
+}
+
+function logWriterOf(host: Host): SimLogWriter {
+  const { disk, clock, prng, nonces } = host.machine;
+  return new SimLogWriter({ disk: disk.blocking, clock, latencyMs: () => prng.unit() * host.logWriteMs, random: nonces });
+}
+
+function blockReaderOf({ disk, clock }: SimMachine): SimBlockReader {
+  return new SimBlockReader(disk.blocking, clock, () => disk.readDelayMs);
+}
+
+/** Makes the log's segments seem to lack old entries, unless the children of a split are catching up from them. */
+function readOnlyForSplits(log: Log, { groups }: GroupHost): void {
+  const readEntries = log.readEntries.bind(log);
+  log.readEntries = (request) => {
+    const isCopied = groups.some((group) => group.replicaId === request.replicaId && group.keepsLogAbove < request.from);
+    return isCopied ? readEntries(request) : Promise.resolve(null);
+  };
 }
 
 /** A ring has room for two entries and what the log itself needs (log/log-options.ts). */

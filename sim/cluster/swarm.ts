@@ -150,9 +150,12 @@ export function drawSwarm(prng: Prng): Swarm {
   };
 }
 
-/** The small limits suit a few groups. Many groups would fill the links, and many log segments during one flush. */
-export function withPartitions(swarm: Swarm, groups = swarm.groups): Swarm {
-  if (groups <= MAX_FEW_GROUPS) return { ...swarm, groups };
+/**
+ * The small limits suit a few groups. Many groups would fill the links, and many log segments during one flush.
+ * `maxGroups` is the count after all splits.
+ */
+export function withPartitions(swarm: Swarm, groups = swarm.groups, maxGroups = groups): Swarm {
+  if (maxGroups <= MAX_FEW_GROUPS) return { ...swarm, groups };
   const links = { sendQueueBytes: 1 << 20, windowBytes: 1 << 16, requestsUnderWay: 16_384 };
   return { ...swarm, groups, limits: { ...swarm.limits, ...links, logSegmentSizeBytes: 256 * 1024 } };
 }

@@ -87,7 +87,7 @@ export class Workload {
 
   /** Adds a key that the clients' random calls do not use. */
   addKey(key: string): string {
-    this.#added.push(key);
+    if (!this.#added.includes(key)) this.#added.push(key);
     return key;
   }
 

@@ -10,6 +10,9 @@ import {
   type EtcdFields,
 } from '../../../src/storage/lsm/record.js';
 import type { Entry } from '../../../src/replication/raft/entry.js';
+import { INDEXES, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import type { Lineage } from '../../cluster/splits/lineage.js';
+import { userKeyOfIndexRow } from '../split-children.js';
 
 /** One version of a key, in any namespace. */
 export interface Row {
@@ -23,6 +26,8 @@ export interface Row {
   /** Infinity if it never expires. */
   readonly expiresAt: number;
   readonly etcd?: EtcdFields;
+  /** The user's key, for a user's row and for an index row that is no tombstone. */
+  readonly userKey?: Uint8Array;
 }
 
 export interface WrittenEntry {
@@ -42,6 +47,11 @@ interface Link extends WrittenEntry {
 export class WrittenEntries {
   /** By group, index and term. */
   readonly #links = new Map<string, Link>();
+  readonly #lineage: Lineage;
+
+  constructor(lineage: Lineage) {
+    this.#lineage = lineage;
+  }
 
   /** Returns the rows of an entry that is new here. */
   add(group: number, { index, term, revision, kind, data }: Entry, previousTerm: number): readonly Row[] {
@@ -53,15 +63,23 @@ export class WrittenEntries {
   }
 
   copy(): WrittenEntries {
-    const copy = new WrittenEntries();
+    const copy = new WrittenEntries(this.#lineage);
     for (const [name, link] of this.#links) copy.#links.set(name, link);
     return copy;
   }
 
-  /** The log that ends with this entry, oldest first. Logs that share an entry are equal up to it. */
+  /** The log that ends with this entry, oldest first. The log of a child begins with the whole log of its parent. */
   upTo(group: number, lastIndex: number, lastTerm: number): WrittenEntry[] {
+    const origin = this.#lineage.originOf(group);
+    const inherited = origin === undefined ? [] : this.upTo(origin.parent, origin.index, origin.term);
+    return [...inherited, ...this.ownUpTo(group, lastIndex, lastTerm)];
+  }
+
+  /** As `upTo`, without the entries of a parent. Logs that share an entry are equal up to it. */
+  ownUpTo(group: number, lastIndex: number, lastTerm: number): WrittenEntry[] {
+    const sealIndex = this.#lineage.originOf(group)?.index ?? 0;
     const entries: WrittenEntry[] = [];
-    for (let index = lastIndex, term = lastTerm; term > 0; index--) {
+    for (let index = lastIndex, term = lastTerm; index > sealIndex && term > 0; index--) {
       const link = this.#links.get(`${group} ${index} ${term}`);
       assert(link !== undefined, `entry ${index} of term ${term} of group ${group} was in no log`);
       entries.push(link);
@@ -78,6 +96,7 @@ function rowsOf(data: Uint8Array, entryRevision: number): Row[] {
   while (reader.next()) {
     const { namespace, revision, keyStart, recordStart, recordLength } = reader;
     const payloadStart = recordPayloadStart(data, recordStart, recordLength);
+    const userKey = userKeyOf(namespace, bytes.subarray(keyStart, recordStart), bytes.subarray(recordStart, recordStart + recordLength));
     rows.push({
       namespace,
       key: bytes.toString('latin1', keyStart, recordStart),
@@ -86,7 +105,14 @@ function rowsOf(data: Uint8Array, entryRevision: number): Row[] {
       isJson: recordContentType(data, recordStart) === '',
       expiresAt: recordExpiresAt(data, recordStart) || Infinity,
       ...(hasEtcdFields(data, recordStart) && { etcd: recordEtcdFields(data, recordStart) }),
+      ...(userKey && { userKey: Buffer.from(userKey) }),
     });
   }
   return rows;
+}
+
+function userKeyOf(namespace: number, key: Buffer, record: Buffer): Uint8Array | null {
+  if (namespace === USER_DATA) return key;
+  const isIndexRow = namespace === INDEXES && key.readUInt32BE(0) !== 0 && !isTombstone(record, 0);
+  return isIndexRow ? userKeyOfIndexRow(key, record) : null;
 }

@@ -1,5 +1,4 @@
 import { etcdPartition } from '../../../src/base/etcd-keys.js';
-import { partitionOfGroup } from '../../../src/replication/groups/group-ids.js';
 import type { CommittedEntry } from '../../checkers/etcd/timeline.js';
 import { WrittenEntries } from '../../checkers/queries/written-entries.js';
 import type { Scheduler } from '../../ports/scheduler.js';
@@ -11,7 +10,7 @@ export class KeyspaceLog {
   /** The highest revision of any entry, committed or not. */
   ceiling = 0;
   readonly #cluster: SimCluster;
-  readonly #entries = new WrittenEntries();
+  readonly #entries: WrittenEntries;
   /** The time at which each entry was appended, by term and revision. */
   readonly #appendedMs = new Map<string, number>();
   /** The last process of each node. A response can outlive the process whose history floor has caused it. */
@@ -21,16 +20,22 @@ export class KeyspaceLog {
 
   constructor(cluster: SimCluster, scheduler: Scheduler) {
     this.#cluster = cluster;
-    const partition = etcdPartition(cluster.groups);
+    this.#entries = new WrittenEntries(cluster.lineage);
+    const hasKeyspace = (group: number): boolean => {
+      const { partition, partitions } = cluster.lineage.placeOf(group);
+      return partition === etcdPartition(partitions);
+    };
     cluster.watchEntries((group, entry, previousTerm) => {
-      if (partitionOfGroup(group) !== partition) return;
+      if (!hasKeyspace(group)) return;
       this.#entries.add(group, entry, previousTerm);
       this.ceiling = Math.max(this.ceiling, entry.revision);
       const name = `${entry.term} ${entry.revision}`;
       if (!this.#appendedMs.has(name)) this.#appendedMs.set(name, scheduler.nowMs);
     });
     cluster.watchApplied((group, index, term) => {
-      if (partitionOfGroup(group) === partition && index > this.#applied.index) this.#applied = { group, index, term };
+      // A child has a higher number than its parent.
+      const isLater = group === this.#applied.group ? index > this.#applied.index : group > this.#applied.group;
+      if (isLater && hasKeyspace(group)) this.#applied = { group, index, term };
     });
   }
 

@@ -63,7 +63,7 @@ export class WatchClient {
       const { name, running } = world.anyHost();
       if (running !== null) {
         const connection = new WatchConnection(world, running, (response) => this.#receive(response, name));
-        await this.#use(connection, () => connection.isOpen && !running.machine.disk.isOff);
+        await this.#use(connection, () => connection.isOpen && !running.hasEnded);
         connection.end();
         this.#open.clear();
       }

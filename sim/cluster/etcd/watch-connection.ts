@@ -45,7 +45,7 @@ export class WatchConnection implements ResponseStream<WatchResponse> {
 
   send(outgoing: Outgoing<WatchResponse>): void {
     const fields = decodedResponse(outgoing);
-    if (!this.isOpen || this.#running.machine.disk.isOff) return;
+    if (!this.isOpen || this.#running.hasEnded) return;
     this.#onResponse(transmitted('WatchResponse', fields));
     if (this.longestStallMs === 0) return;
     this.#stall ??= this.#world.pause(this.longestStallMs).then(() => this.#atNode(() => void (this.#stall = null)));

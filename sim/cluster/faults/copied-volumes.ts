@@ -77,6 +77,7 @@ export class CopiedHost {
       onFatal: end,
       onHangingDisk: () => end('the disk hangs'),
       onRemoved: () => end('the node was removed'),
+      onReopen: () => end('the node has switched to more partitions'),
       tuning: { tickMs: inherited.tuning?.tickMs ?? 50, ringBytes: 64 * 1024, peers: this.#cluster.network.peerLimits },
       ...changes,
     };

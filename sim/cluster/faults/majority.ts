@@ -4,9 +4,10 @@ import type { Raft } from '../../../src/replication/raft/raft.js';
 import type { SimCluster } from '../sim-cluster.js';
 
 /** Whether the other nodes can elect a leader for each group, and so must stay available without the named nodes. */
-export function isMajorityWithout({ hosts, groups }: SimCluster, names: readonly string[]): boolean {
+export function isMajorityWithout({ hosts, groups, isSwitching }: SimCluster, names: readonly string[]): boolean {
+  if (isSwitching) return false;
   const up = hosts.flatMap(({ name, running }) => {
-    return running === null || names.includes(name) ? [] : [running.node.host.allGroups];
+    return running?.node.host.groups.length !== groups || names.includes(name) ? [] : [running.node.host.allGroups];
   });
   // An initial member votes only after it has connected to all other initial members.
   if (hosts.some(({ running }) => running !== null && running.node.host.missingMembers.length > 0)) return false;

@@ -16,14 +16,21 @@ interface GroupPromise {
  * bounds cover the timestamps that it confirmed.
  */
 export class Promises {
+  readonly partitions: number;
   readonly #node: string;
+  /** The last attempt of a split that the node knows. It may have promised to finish that attempt. */
+  readonly #splitAttempt: number;
+  readonly #isSwitching: boolean;
   readonly #groups: readonly GroupPromise[];
   readonly #instant: number;
 
   /** The host must be running. */
   constructor({ name, running }: Host) {
     assert(running !== null, `${name} runs`);
-    const { host, revisionClock } = running.node;
+    const { host, revisionClock, membership, splits } = running.node;
+    this.partitions = host.groups.length;
+    this.#splitAttempt = membership.map?.split?.attempt ?? 0;
+    this.#isSwitching = splits.status.split?.stage === 'switching';
     this.#node = name;
     this.#instant = revisionClock.promised;
     this.#groups = host.allGroups
@@ -36,9 +43,10 @@ export class Promises {
     return this.#groups.map(({ groupId, member }) => [groupId, member]);
   }
 
-  /** Whether the node still has the same member ids as in `earlier`. */
+  /** Whether the node still has the same member ids as in `earlier`, and has prepared no split since. */
   hasMembersOf(earlier: Promises): boolean {
-    return String(this.members) === String(earlier.members);
+    const isSameSplit = this.#splitAttempt === earlier.#splitAttempt && !earlier.#isSwitching;
+    return isSameSplit && String(this.members) === String(earlier.members);
   }
 
   /** Whether all other nodes are running and have all of this state. */
@@ -46,6 +54,7 @@ export class Promises {
     const others = hosts.filter(({ name }) => name !== this.#node);
     if (others.some(({ running, machine }) => running === null || machine.events.isPaused)) return false;
     const nodes = others.map(({ running }) => running!.node);
+    if (nodes.some(({ host }) => host.groups.length !== this.partitions)) return false;
     if (nodes.some(({ revisionClock }) => revisionClock.durableBound < this.#instant)) return false;
     return this.#groups.every((promise) => {
       const replicas = nodes.map(({ host }) => host.allGroups[promise.groupId]!).filter(({ isPresent }) => isPresent);

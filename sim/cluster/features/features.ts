@@ -3,7 +3,7 @@
 
 import { Prng } from '../../prng.js';
 
-export const FEATURES = ['zones', 'queries', 'feeds', 'encryption', 'backups', 'mirrors', 'etcd'] as const;
+export const FEATURES = ['zones', 'queries', 'feeds', 'encryption', 'backups', 'mirrors', 'etcd', 'splits'] as const;
 
 export type Feature = (typeof FEATURES)[number];
 export type Features = Readonly<Record<Feature, boolean>>;
@@ -19,8 +19,9 @@ const SHARES: Readonly<Record<Feature, number>> = {
   backups: 0.3,
   mirrors: 0.15,
   etcd: 0.25,
+  splits: 0.25,
 };
-/** With those shares only one seed in 120,000 would have all features. So one seed in six has most of them. */
+/** With those shares only one seed in 470,000 would have all features. So one seed in six has most of them. */
 const CROWDED_EVERY = 6;
 const CROWDED_SHARE = 0.75;
 const CROWDED_SEEDS = 2 ** 38;
@@ -33,6 +34,7 @@ const FIRST_SEEDS: Readonly<Record<Feature, number>> = {
   backups: 2 ** 45,
   mirrors: 2 ** 48,
   etcd: 2 ** 36,
+  splits: 2 ** 34,
 };
 
 /** The generator for all choices of one feature in one run. */

@@ -12,7 +12,8 @@ import { EtcdWorkload } from '../etcd/etcd-workload.js';
 import type { PlannedFault } from '../fault-plan.js';
 import { AttachedFeatures } from '../features/attached-features.js';
 import { diceOf, NO_FEATURES, type Features } from '../features/features.js';
-import { FIRST_FEATURE_FAULT, shortened, type RunOptions, type RunResult } from '../run.js';
+import { FIRST_FEATURE_FAULT, shortened, splitPlanOf, type RunOptions, type RunResult } from '../run.js';
+import { Splitting } from '../splits/splitting.js';
 import { ZONE_SLOWNESS } from '../zones/zone-layout.js';
 import type { ZoneLoss } from '../zones/zoned-cluster.js';
 import { drawMirrorFaults, Infliction, type MirrorFault } from './mirror-faults.js';
@@ -44,6 +45,8 @@ const SLOWNESS = 2;
 interface SitePlan extends SiteFaults {
   readonly attached: AttachedFeatures;
   readonly keyFaults: readonly KeyFault[];
+  readonly splitting: Splitting | null;
+  readonly splits: readonly PlannedFault[];
 }
 
 interface Plan {
@@ -80,6 +83,9 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
   // The checkers of the etcd keyspace know only one branch.
   features.etcd &&= !hasRewind && promotions.every(({ fault }) => fault === 'planned-promotion');
   const etcd = features.etcd ? etcdWorkloadOf(world, seed) : null;
+  // The checkers of Raft and of logs cannot follow a cluster back to an earlier partition count.
+  features.splits &&= !hasRewind;
+  const slowness = features.zones ? ZONE_SLOWNESS : SLOWNESS;
   const ofSites = world.sites.map((site, i): SitePlan => {
     const dice = prng.fork();
     // The faults that damage a disk keep track of it, and could not follow a rewind.
@@ -97,13 +103,19 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
       oracle: new SiteOracle(world, site),
       features: isEdge ? { ...features, feeds: false, backups: false } : features,
       seed: dice.uint32(),
-      slowness: features.zones ? ZONE_SLOWNESS : SLOWNESS,
+      slowness,
     });
+    const { cluster } = site;
+    const splits = features.splits && !isEdge ? splitPlanOf(options, cluster.groups, MIRROR_FAULTS_MS, i) : null;
+    // The upgrades of two clusters have an order, which these runs do not model.
+    const plan = splits && { ...splits, needsUpgrade: false };
     const keyFaults = shortened(attached.drawFaults(FIRST_FEATURE_FAULT + 100 * i, MIRROR_FAULTS_MS), only, untilMs);
     return {
       site,
       attached,
       keyFaults,
+      splitting: plan && new Splitting({ cluster, scheduler: world.scheduler, plan, slowness }),
+      splits: plan === null ? [] : [...plan.splits, ...plan.faults],
       disks: shortened(disks, only, untilMs),
       armedFailpoints: shortened(armedFailpoints, only, untilMs),
     };
@@ -135,7 +147,7 @@ export async function runMirrors(options: RunOptions, changes: WorldShape = {}):
       ...faults,
       ...switches,
       ...zoneLosses,
-      ...ofSites.flatMap(({ disks, armedFailpoints, keyFaults }) => [...disks, ...armedFailpoints, ...keyFaults]),
+      ...ofSites.flatMap((each) => [...each.disks, ...each.armedFailpoints, ...each.keyFaults, ...each.splits]),
     ],
     reached,
     ...counts,
@@ -204,14 +216,20 @@ async function live(
   const switching = switchOver(world, switches).catch(fail);
   for (const site of world.sites) watchMarks(world, site);
   const inflicted = faults.map((fault) => new Infliction(world, fault).run());
-  for (const { attached, keyFaults } of ofSites) {
+  for (const { attached, keyFaults, splitting } of ofSites) {
     attached.start();
     inflicted.push(attached.inflict(keyFaults));
+    if (splitting !== null) inflicted.push(splitting.inflict(untilMs));
   }
   await world.run(Promise.all([scheduler.sleep(untilMs), inflictOnSites(world, ofSites), ...inflicted]));
   for (const { cluster } of world.sites) cluster.healAll();
   for (const { attached } of ofSites) attached.heal();
   await world.run(switching);
+  for (const { splitting } of ofSites) await splitting?.finish();
+  for (const { name, cluster } of [world.a, world.b]) {
+    const what = name === 'a' ? 'sources' : 'promoted standbys';
+    if (cluster.groups > cluster.lineage.foundingPartitions) world.reached.count(`${what} that split`);
+  }
   await world.until('all nodes run', () =>
     world.sites.every(({ cluster, nodes }) => nodes.length === cluster.hosts.length),
   );

@@ -6,6 +6,7 @@ import { FailpointInjector, drawArmedFailpoints, type ArmedFailpoint } from '../
 import { ClientHistory } from '../client-history.js';
 import { drawFaultPlan, type PlannedFault } from '../fault-plan.js';
 import { inflict } from '../faults.js';
+import type { Splitting } from '../splits/splitting.js';
 import type { Fault } from '../swarm.js';
 import type { MirrorWorld } from './mirror-world.js';
 import type { Site } from './site.js';
@@ -47,7 +48,7 @@ export function drawSiteFaults(
 }
 
 /** Resolves when all are undone. The caller ends the watching of failpoints. */
-export async function inflictOnSites({ scheduler, reached }: MirrorWorld, all: readonly SiteFaults[]): Promise<void> {
+export async function inflictOnSites({ scheduler, reached }: MirrorWorld, all: readonly (SiteFaults & { readonly splitting: Splitting | null })[]): Promise<void> {
   const sites = all.map((faults) => ({
     ...faults,
     watcher: new FailpointInjector(faults.site.cluster, scheduler, reached),
@@ -58,7 +59,10 @@ export async function inflictOnSites({ scheduler, reached }: MirrorWorld, all: r
         armedFailpoints.length > 0 && site.cluster.hosts.some(({ machine }) => machine.events === scheduler.process),
     )?.watcher;
   watchFailpoints({
-    passed: (name) => watcherHere()?.passed(name),
+    passed: (name) => {
+      watcherHere()?.passed(name);
+      for (const { splitting } of sites) splitting?.faults.passed(name);
+    },
     takes: (name) => watcherHere()?.takes(name) ?? false,
   });
   // None of these faults has a client of its own.

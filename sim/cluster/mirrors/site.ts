@@ -1,9 +1,10 @@
-import { TcpServer } from '../../../src/server/api/binary/tcp-server.js';
+import { TcpServer, type TcpServerOptions } from '../../../src/server/api/binary/tcp-server.js';
+import { RequestGate } from '../../../src/server/api/request-gate.js';
 import { assert } from '../../../src/base/assert.js';
 import type { MirrorStatusJson } from '../../../src/base/mirror-json.js';
 import type { Prng } from '../../prng.js';
 import { jsonProblem } from '../../../src/encoding/codec/json-scan.js';
-import { groupIds, META_GROUP } from '../../../src/replication/groups/group-ids.js';
+import { META_GROUP } from '../../../src/replication/groups/group-ids.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import { TRANSACTIONS, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import type { Node } from '../../../src/server/node/node.js';
@@ -12,6 +13,7 @@ import { InvariantViolation } from '../../checkers/invariant-violation.js';
 import { SHOWS_THE_SOURCE } from '../../checkers/mirrors/mirrors.js';
 import { WrittenEntries, type Row, type WrittenEntry } from '../../checkers/queries/written-entries.js';
 import type { Scheduler } from '../../ports/scheduler.js';
+import type { SimMachine } from '../../sim-machine.js';
 import type { ClusterNetwork } from '../cluster-network.js';
 import type { Host, Running } from '../host.js';
 import type { Reached } from '../reached.js';
@@ -52,9 +54,11 @@ export class Site {
   /** The highest revision of a user's row in any log, also in an entry that was never committed. */
   highestRow = 0;
   readonly #scheduler: Scheduler;
-  #entries = new WrittenEntries();
+  #entries: WrittenEntries;
   /** By group: the last entry that any replica has applied. */
   #applied = new Map<number, { readonly index: number; readonly term: number }>();
+  /** By process: serves the next node on the port that has stayed open during a split. */
+  readonly #resume = new WeakMap<SimMachine, (running: Running) => void>();
   readonly #marks = new WeakMap<Node, number>();
   readonly #beganAtMs: number;
   #mark = 0;
@@ -77,6 +81,7 @@ export class Site {
       queries: QUERIES,
       site: { name, network, skewMs, optionsOf, onRunning },
     });
+    this.#entries = new WrittenEntries(this.cluster.lineage);
     this.#beganAtMs = this.cluster.hosts[0]!.machine.clock.wallMs() - this.#scheduler.nowMs;
     this.cluster.watchEntries((group, entry, previousTerm) => {
       for (const { namespace, revision } of this.#entries.add(group, entry, previousTerm)) {
@@ -177,14 +182,14 @@ export class Site {
   }
 
   #rowsOf(wanted: number): Row[] {
-    const groups = groupIds(this.cluster.groups).filter((group) => group !== META_GROUP);
+    const groups = [...this.#applied.keys()].filter((group) => group !== META_GROUP).sort((a, b) => a - b);
     const entries = groups.flatMap((group) => this.#committed(group));
     return entries.flatMap(({ rows }) => rows.filter(({ namespace }) => namespace === wanted));
   }
 
   #committed(group: number): WrittenEntry[] {
-    const { index, term } = this.#applied.get(group) ?? { index: 0, term: 0 };
-    return this.#entries.upTo(group, index, term);
+    const { index, term } = this.#applied.get(group)!;
+    return this.#entries.ownUpTo(group, index, term);
   }
 
   /** Ends all processes at once. */
@@ -207,8 +212,32 @@ export class Site {
     await Promise.all(this.nodes.map(({ engine }) => engine.compact()));
   }
 
-  #serve({ name }: Host, { node, machine }: Running): void {
-    TcpServer.listen({
+  #serve({ name }: Host, running: Running): void {
+    const { machine } = running;
+    const resume = this.#resume.get(machine);
+    if (resume !== undefined) return resume(running);
+    const gate = new RequestGate(machine.clock);
+    const keepOpen = (server: TcpServer, { onClosing }: Running): void => {
+      onClosing.push(() => {
+        const hold = gate.hold();
+        gate.endStreams();
+        this.#resume.set(machine, (next) => {
+          gate.abortRequests();
+          server.switchTo(this.#serverOptions(name, next, gate));
+          hold.release();
+          keepOpen(server, next);
+        });
+      });
+    };
+    TcpServer.listen(this.#serverOptions(name, running, gate)).then(
+      (server) => keepOpen(server, running),
+      (error: unknown) => this.#scheduler.fail(error),
+    );
+  }
+
+  #serverOptions(name: string, { node, machine }: Running, gate: RequestGate): TcpServerOptions {
+    return {
+      gate,
       service: node.service,
       memory: node.memory,
       source: node.mirror.source,
@@ -219,6 +248,6 @@ export class Site {
       port: CLIENT_PORT,
       checkJson: jsonProblem,
       metrics: new Metrics(),
-    }).catch((error: unknown) => this.#scheduler.fail(error));
+    };
   }
 }

@@ -173,7 +173,7 @@ async function askOnce(
   const asking = machine.events
     .run(() => node.mirror.promote({ force }))
     .catch((error: unknown) => (machine.disk.isOff ? null : errorOrThrow(error).message));
-  while (!machine.disk.isOff) {
+  while (!running.hasEnded) {
     const answer = await Promise.race([asking, scheduler.sleep(POLL_MS)]);
     if (answer) return answer;
   }

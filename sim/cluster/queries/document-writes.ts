@@ -10,7 +10,7 @@ import type {
 } from '../../../src/database/commands/command.js';
 import { hashKey, type Key } from '../../../src/database/commands/key.js';
 import type { AnsweredWrite } from '../../checkers/queries/real-time.js';
-import { deletionOf, putOf, write } from '../../writing.js';
+import { deletionOf, placed, putOf, write } from '../../writing.js';
 import { anyDocument, anyMergePatch } from './documents.js';
 import type { QueryWorld } from './query-world.js';
 
@@ -42,7 +42,7 @@ export class DocumentWrites {
   async send(command: Command): Promise<Answer | null> {
     const { reached } = this.#world;
     const invoked = this.#world.point();
-    const answer = await this.#world.ask(`a ${command.kind}`, (service) => write(service, command));
+    const answer = await this.#world.ask(`a ${command.kind}`, (service) => write(service, placed(command, service.partitionCount)));
     if (answer === null || answer instanceof CairnError) return null;
     const returned = this.#world.point();
     for (const change of changesOf(command, answer)) this.answered.push({ ...change, invoked, returned });

@@ -1,4 +1,5 @@
 import { CairnError } from '../../../src/base/errors.js';
+import { hashKey } from '../../../src/database/commands/key.js';
 import type { SchemaSet } from '../../../src/database/schemas/schema-set.js';
 import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import type { Group } from '../../../src/replication/groups/group.js';
@@ -8,7 +9,7 @@ import { checkFilteredRun, type FilteredRun } from '../../checkers/queries/filte
 import { IndexRowChecker, setsIn } from '../../checkers/queries/index-rows.js';
 import { checkRealTime, checkWritesKept } from '../../checkers/queries/real-time.js';
 import { RowHistory } from '../../checkers/queries/row-history.js';
-import { WrittenEntries, type WrittenEntry } from '../../checkers/queries/written-entries.js';
+import { WrittenEntries, type Row, type WrittenEntry } from '../../checkers/queries/written-entries.js';
 import type { DocumentWrites } from './document-writes.js';
 import type { IndexChanges } from './index-changes.js';
 import type { QueryWorld } from './query-world.js';
@@ -29,10 +30,11 @@ export interface QueryChecksOptions {
 export class QueryChecks {
   readonly filteredRuns: FilteredRun[] = [];
   readonly #options: QueryChecksOptions;
-  readonly #entries = new WrittenEntries();
+  readonly #entries: WrittenEntries;
 
   constructor(options: QueryChecksOptions) {
     this.#options = options;
+    this.#entries = new WrittenEntries(options.world.cluster.lineage);
     options.world.cluster.watchEntries((group, entry, previousTerm) => this.#entries.add(group, entry, previousTerm));
   }
 
@@ -96,12 +98,17 @@ export class QueryChecks {
     }
   }
 
-  /** The applied entries of the most advanced replica. */
+  /** The applied entries of the most advanced replica. They lack the rows of a parent that went to other children. */
   #logOf(groupOf: (node: Node) => Group): WrittenEntry[] {
-    const { hosts } = this.#options.world.cluster;
+    const { hosts, lineage, groups: partitions } = this.#options.world.cluster;
     const groups = hosts.flatMap(({ running }) => (running === null ? [] : [groupOf(running.node)]));
-    const { groupId, appliedIndex, appliedTerm } = groups.reduce((a, b) => (b.appliedIndex > a.appliedIndex ? b : a));
-    return this.#entries.upTo(groupId, appliedIndex, appliedTerm);
+    const { groupId, partition, appliedIndex, appliedTerm } = groups.reduce((a, b) => (b.appliedIndex > a.appliedIndex ? b : a));
+    const group = lineage.groupOf(groupId);
+    const log = this.#entries.upTo(group, appliedIndex, appliedTerm);
+    if (lineage.originOf(group) === undefined) return log;
+    const inheritedCount = log.length - this.#entries.ownUpTo(group, appliedIndex, appliedTerm).length;
+    const isHere = ({ userKey }: Row): boolean => !userKey || hashKey(userKey, partitions).partition === partition;
+    return log.map((entry, i) => (i < inheritedCount ? { ...entry, rows: entry.rows.filter(isHere) } : entry));
   }
 
   /** An index can serve a filter that has an equality on each of its fields. */

@@ -40,16 +40,21 @@ export interface AvailabilityOptions {
  * been healthy and connected for 5 s, whatever happens to the other nodes. If there are users, the meta group needs
  * such a majority too, because it stores their rights. Clients try the nodes of that majority in turn, and one response
  * is enough. The probed keys are in no transaction, because a locked key also depends on the transaction's primary
- * partition.
+ * partition. The time begins anew after the switch of a split, during which all partitions are sealed.
  */
 export class Availability {
   readonly #options: AvailabilityOptions;
-  readonly #partitions: readonly Probed[];
+  #partitions: readonly Probed[];
+  #switchedMs = 0;
 
   constructor(options: AvailabilityOptions) {
     this.#options = options;
-    const { cluster, workload } = options;
-    this.#partitions = Array.from({ length: cluster.groups }, (_, partition) => {
+    this.#partitions = this.#probed();
+  }
+
+  #probed(): Probed[] {
+    const { cluster, workload } = this.#options;
+    return Array.from({ length: cluster.groups }, (_, partition) => {
       const isThere = (key: string): boolean => partitionOfKey(key, cluster.groups) === partition;
       return { key: workload.addKey(firstKey(isThere)), answeredMs: 0, askedMs: 0, asked: 0 };
     });
@@ -58,13 +63,15 @@ export class Availability {
   /** Describes the violation, or returns null. */
   look(): string | null {
     const { cluster, health, reached, nowMs } = this.#options;
+    if (cluster.isSwitching) this.#switchedMs = nowMs();
+    if (this.#partitions.length !== cluster.groups) this.#partitions = this.#probed();
     const rights = cluster.hasUsers ? steadyMajority(health.workingReplicas(META_GROUP), health.linkSinceMs) : null;
     if (cluster.hasUsers && rights === null) return null;
     for (const [partition, probed] of this.#partitions.entries()) {
       const majority = steadyMajority(health.workingReplicas(partition + 1), health.linkSinceMs);
       if (majority === null) continue;
       const sinceMs = Math.max(majority.sinceMs, rights?.sinceMs ?? 0) + RECONNECT_MS;
-      const silentMs = nowMs() - Math.max(probed.answeredMs, sinceMs, cluster.loggedInMs);
+      const silentMs = nowMs() - Math.max(probed.answeredMs, sinceMs, cluster.loggedInMs, this.#switchedMs);
       if (silentMs > 0) reached.count('looks for an answer that was due');
       if (silentMs > SILENT_MS) return this.#describe(partition, probed, majority);
       const everyMs = probed.askedMs > probed.answeredMs ? NEXT_NODE_MS : PROBE_EVERY_MS;

@@ -61,7 +61,7 @@ export class Health {
     const working: WorkingReplica[] = [];
     for (const host of this.#cluster.hosts) {
       const group = host.running?.node.host.allGroups[groupId];
-      if (group === undefined) continue;
+      if (group === undefined || host.running!.node.host.groups.length !== this.#cluster.groups) continue;
       const sinceMs = Math.max(this.#nodes.sinceMs(host.name), this.#replicas.sinceMs(replicaName(host, group)));
       const { id, configuration } = group.raft;
       if (sinceMs < Infinity) working.push({ node: host.name, id, configuration, sinceMs });

@@ -1,3 +1,4 @@
+import { watchFailpoints } from '../../../src/base/failpoints.js';
 import { Prng } from '../../prng.js';
 import { MARK } from '../../checkers/encrypted-disks.js';
 import { Scheduler } from '../../ports/scheduler.js';
@@ -11,9 +12,10 @@ import { ClientOracle } from '../features/client-oracle.js';
 import { diceOf, NO_FEATURES, type Features } from '../features/features.js';
 import { drawQuerySetup, QueryWorkload } from '../queries/query-workload.js';
 import { Reached } from '../reached.js';
-import { FAULTS_MS, FIRST_FEATURE_FAULT, shortened, type RunOptions, type RunResult } from '../run.js';
+import { FAULTS_MS, FIRST_FEATURE_FAULT, shortened, splitPlanOf, type RunOptions, type RunResult } from '../run.js';
 import { areLevel, checkSameState } from '../same-state.js';
 import { ADMINISTRATOR, SimCluster } from '../sim-cluster.js';
+import { Splitting } from '../splits/splitting.js';
 import { withPartitions } from '../swarm.js';
 import { Watching } from '../watching.js';
 import { Workload } from '../workload.js';
@@ -52,6 +54,8 @@ export async function runZones(options: RunOptions, changes: Partial<ZoneScenari
     return run.end(null);
   } catch (error) {
     return run.end(error instanceof Error ? error : new Error(String(error)));
+  } finally {
+    watchFailpoints(null);
   }
 }
 
@@ -71,6 +75,7 @@ class ZoneRun {
   readonly #watching: Watching;
   readonly #queries: QueryWorkload | null;
   readonly #etcd: EtcdWorkload | null;
+  readonly #splitting: Splitting | null;
   /** A zone loss is added when it happens, because its time is not known in advance. */
   readonly #plan: PlannedFault[] = [];
   /** Ends the long pauses of clients, which can last a minute. */
@@ -84,9 +89,12 @@ class ZoneRun {
     const scheduler = (this.#scheduler = new Scheduler(prng));
     const shared = { scheduler, reached: this.#reached, history: this.#history };
     const queryDice = prng.fork();
-    const features = (this.#features = { ...NO_FEATURES, ...options.features, zones: true });
+    const splits = options.features?.splits === true ? splitPlanOf(options, swarm.groups, FAULTS_MS) : null;
+    const features = (this.#features = { ...NO_FEATURES, ...options.features, zones: true, splits: splits !== null });
     const setup = features.queries ? { queries: drawQuerySetup(queryDice) } : null;
     const cluster = (this.#cluster = new SimCluster({ ...shared, prng: prng.fork(), swarm, zones: layout, ...setup }));
+    this.#splitting = splits && new Splitting({ cluster, scheduler, plan: splits, slowness: ZONE_SLOWNESS });
+    if (splits !== null) this.#plan.push(...splits.splits, ...splits.faults);
     this.#queries = setup && new QueryWorkload({ cluster, scheduler, prng: queryDice });
     const oracle = new ClientOracle(cluster, scheduler, this.#history);
     const { seed } = options;
@@ -123,6 +131,7 @@ class ZoneRun {
     this.#queries?.start(QUERY_SLOWNESS);
     this.#etcd?.start();
     await this.#run(Promise.all([this.#inflictFaults(), this.#arrange()]));
+    await this.#splitting?.finish();
     await this.#run(this.#loseZones());
     this.#attached.heal();
     await this.#run(this.#attached.settle());
@@ -137,7 +146,10 @@ class ZoneRun {
     const faults = shortened(drawFaultPlan(this.#prng.fork(), this.#scenario.swarm, FAULTS_MS), only, untilMs);
     const keyFaults = shortened(this.#attached.drawFaults(FIRST_FEATURE_FAULT, FAULTS_MS), only, untilMs);
     this.#plan.push(...faults, ...keyFaults);
+    const splitting = this.#splitting;
+    if (splitting !== null) watchFailpoints({ passed: (name) => splitting.faults.passed(name), takes: () => false });
     await Promise.all([
+      splitting?.inflict(untilMs),
       inflict(this.#cluster, this.#scheduler, faults, this.#reached, this.#history),
       this.#attached.inflict(keyFaults),
     ]);

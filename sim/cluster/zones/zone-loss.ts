@@ -27,18 +27,25 @@ export class ZoneLossCheck {
   readonly #scheduler: Scheduler;
   readonly #workload: Workload;
   /** One key for each partition. No transaction uses these keys. */
-  readonly #keys: readonly string[];
+  #keys: readonly string[];
   readonly #calls: Promise<unknown>[] = [];
 
   constructor(cluster: SimCluster, scheduler: Scheduler, workload: Workload) {
     this.#cluster = cluster;
     this.#scheduler = scheduler;
     this.#workload = workload;
-    this.#keys = Array.from({ length: cluster.groups }, (_, i) => workload.addKey(keyIn(i, cluster.groups)));
+    this.#keys = this.#keysOfPartitions();
+  }
+
+  #keysOfPartitions(): string[] {
+    const { groups } = this.#cluster;
+    return Array.from({ length: groups }, (_, partition) => this.#workload.addKey(keyIn(partition, groups)));
   }
 
   /** Call it just before the loss. */
   async writeKeys(): Promise<void> {
+    // The partitions may have been split.
+    this.#keys = this.#keysOfPartitions();
     await Promise.all(this.#keys.map((key) => this.#workload.write(PROBE_CLIENT, this.#cluster.client(), key)));
   }
 

@@ -381,14 +381,16 @@ export class Engine {
     return { tables, firstReplicaId };
   }
 
+  /** The replicas that no group uses: the children of a split that has not committed. */
+  unusedReplicas({ liveReplicas, groups }: Version = this.#versions.current.version): number[] {
+    const used = new Set(Array.from(groups.values(), ({ replicaId }) => replicaId));
+    return [...liveReplicas].filter((replicaId) => !used.has(replicaId));
+  }
+
   /** Drops the children of a split that will not commit. */
   async dropUnusedReplicas(): Promise<void> {
-    const unusedOf = ({ liveReplicas, groups }: Version): number[] => {
-      const used = new Set(Array.from(groups.values(), ({ replicaId }) => replicaId));
-      return [...liveReplicas].filter((replicaId) => !used.has(replicaId));
-    };
-    if (unusedOf(this.#versions.current.version).length === 0) return;
-    await this.#versions.commit((version) => ({ droppedReplicas: unusedOf(version) }));
+    if (this.unusedReplicas().length === 0) return;
+    await this.#versions.commit((version) => ({ droppedReplicas: this.unusedReplicas(version) }));
     this.#compactor.wake();
   }
 

@@ -6,6 +6,7 @@ import { Meetings } from '../../../sim/cluster/features/meetings.js';
 import { partitionCountOf } from '../../../sim/cluster/partition-counts.js';
 import { Reached } from '../../../sim/cluster/reached.js';
 import { swarmOf } from '../../../sim/cluster/run.js';
+import { canSplit } from '../../../sim/cluster/splits/split-plan.js';
 
 /** Of 100 runs with feeds and ten calls each, which have reached nothing. */
 function totalsWith(answered: number): Totals {
@@ -16,17 +17,23 @@ function totalsWith(answered: number): Totals {
   return totals;
 }
 
-test('seeds choose every set of features, and more than one in fifty has them all', () => {
+test('seeds choose every set of features, and more than one in seventy has them all', () => {
   const meetings = new Meetings();
-  for (let seed = 1; seed <= 20_000; seed++) meetings.add(featuresOf(seed));
-  assert.match(meetings.table(), /^128 of the 128 sets/m);
-  assert.ok(meetings.count(...FEATURES) > 400);
+  for (let seed = 1; seed <= 50_000; seed++) meetings.add(featuresOf(seed));
+  assert.match(meetings.table(), /^256 of the 256 sets/m);
+  assert.ok(meetings.count(...FEATURES) > 50_000 / 70);
 });
 
 test('a third of the seeds have one partition, half have a few, and some have 64', () => {
   const counts = Array.from({ length: 1000 }, (_, seed) => partitionCountOf(seed));
   const [one, many] = [1, 64].map((wanted) => counts.filter((count) => count === wanted).length) as [number, number];
   assert.ok(one > 333 && many > 5 && one + many < 500, `${one} seeds have one partition, and ${many} have 64`);
+});
+
+test('a third of the seeds split, and their partition counts can be split', () => {
+  const seeds = Array.from({ length: 1000 }, (_, seed) => seed).filter((seed) => featuresOf(seed).splits);
+  assert.ok(seeds.length > 290 && seeds.length < 380, `${seeds.length} seeds split`);
+  assert.ok(seeds.every((seed) => canSplit(partitionCountOf(seed, true))));
 });
 
 test('a campaign reports the unreached marks of its features, and does not fail for them', () => {

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
 import { drawFaultPlan } from '../../../sim/cluster/fault-plan.js';
 import { Reached } from '../../../sim/cluster/reached.js';
+import { drawSplitPlan, SPLIT_FAILPOINTS, SPLIT_REQUESTS } from '../../../sim/cluster/splits/split-plan.js';
 import { CALLS, drawSwarm, FAULTS, TRANSACTION_CALLS, withTransactions } from '../../../sim/cluster/swarm.js';
 
 const SWARMS = Array.from({ length: 200 }, (_, seed) => drawSwarm(new Prng(seed)));
@@ -65,6 +66,13 @@ test('planned faults are in order, of the chosen kinds, and end in time', () => 
     });
   }
   assert.ok(planned > SWARMS.length);
+});
+
+test('plans of splits have every kind of request, and faults at every step', () => {
+  const plans = SWARMS.map(({ groups }, seed) => drawSplitPlan(new Prng(seed), groups, 1, 8000));
+  const planned = new Set(plans.flatMap(({ splits, faults }) => [...splits, ...faults]).map(({ fault }) => fault));
+  assert.deepEqual(planned, new Set([...SPLIT_REQUESTS, ...SPLIT_FAILPOINTS]));
+  assert.deepEqual(new Set(plans.map(({ splits }) => splits.length)), new Set([1, 2]));
 });
 
 test('without kinds of faults none is planned', () => {
