@@ -103,8 +103,14 @@ function sumOf(outcomes: readonly Outcome[]): Outcome {
   let revision = 0;
   let deletedCount = 0;
   let failure: CairnError | null = null;
+  // If a retry follows a split, each child answers from its parent's record, with the same revision and count.
+  const counted = new Set<number>();
   for (const outcome of outcomes) {
-    deletedCount += deletedBy(outcome);
+    if (outcome instanceof CairnError) deletedCount += deletedBy(outcome);
+    else if (deletedBy(outcome) > 0 && !counted.has(outcome.revision)) {
+      deletedCount += deletedBy(outcome);
+      counted.add(outcome.revision);
+    }
     if (!(outcome instanceof CairnError)) revision = Math.max(revision, outcome.revision);
     // An unknown outcome matters most: the caller must not think that those keys are still there.
     else if (failure === null || outcome.code === 'deadline_exceeded') failure = outcome;
