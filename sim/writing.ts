@@ -58,7 +58,12 @@ export function placed(command: Command, partitionCount: number): Command {
       return { ...command, operations: command.operations.map(withKey) };
     case 'txn': {
       const { compares, success, failure } = command;
-      return { ...command, compares: compares.map(withKey), success: success.map(withKey), failure: failure.map(withKey) };
+      return {
+        ...command,
+        compares: compares.map(withKey),
+        success: success.map(withKey),
+        failure: failure.map(withKey),
+      };
     }
     case 'deleteUnchanged':
       return { ...command, keys: command.keys.map(place) };

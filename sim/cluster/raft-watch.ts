@@ -97,7 +97,13 @@ export class RaftWatch {
   readonly onApplied: OnApplied[] = [];
   readonly #ceiling: ClockCeiling | null;
 
-  constructor(reached: Reached, lineage: Lineage, ceiling: ClockCeiling | null, fail: (error: unknown) => void, onNews: OnNews) {
+  constructor(
+    reached: Reached,
+    lineage: Lineage,
+    ceiling: ClockCeiling | null,
+    fail: (error: unknown) => void,
+    onNews: OnNews,
+  ) {
     this.#reached = reached;
     this.#lineage = lineage;
     this.#ceiling = ceiling;
@@ -182,7 +188,9 @@ export class RaftWatch {
     log.appendHardState = (group, replicaId, term, vote, commit) => {
       if (!watched.has(group)) return appendHardState(group, replicaId, term, vote, commit);
       const from = checked.get(replicaId) ?? 0;
-      this.#check(() => this.#invariants?.commitWritten(numberOf(group), from, commit, written.get(replicaId) ?? new Map()));
+      this.#check(() =>
+        this.#invariants?.commitWritten(numberOf(group), from, commit, written.get(replicaId) ?? new Map()),
+      );
       checked.set(replicaId, Math.max(from, commit));
       return appendHardState(group, replicaId, term, vote, commit);
     };

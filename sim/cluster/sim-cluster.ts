@@ -432,7 +432,8 @@ export class SimCluster {
       onRemoved: () => {
         if (host.machine === machine) this.#removed(host);
       },
-      onReopen: () => void this.#reopen(host, machine, given).catch((error: unknown) => this.#ended(host, machine, error)),
+      onReopen: () =>
+        void this.#reopen(host, machine, given).catch((error: unknown) => this.#ended(host, machine, error)),
       tuning: {
         onRecovered: (groups, log) => {
           // Otherwise leaders would read old entries from the log's segments, and would not send snapshots.
@@ -803,7 +804,12 @@ export class SimCluster {
 
 function logWriterOf(host: Host): SimLogWriter {
   const { disk, clock, prng, nonces } = host.machine;
-  return new SimLogWriter({ disk: disk.blocking, clock, latencyMs: () => prng.unit() * host.logWriteMs, random: nonces });
+  return new SimLogWriter({
+    disk: disk.blocking,
+    clock,
+    latencyMs: () => prng.unit() * host.logWriteMs,
+    random: nonces,
+  });
 }
 
 function blockReaderOf({ disk, clock }: SimMachine): SimBlockReader {
@@ -814,7 +820,9 @@ function blockReaderOf({ disk, clock }: SimMachine): SimBlockReader {
 function readOnlyForSplits(log: Log, { groups }: GroupHost): void {
   const readEntries = log.readEntries.bind(log);
   log.readEntries = (request) => {
-    const isCopied = groups.some((group) => group.replicaId === request.replicaId && group.keepsLogAbove < request.from);
+    const isCopied = groups.some(
+      (group) => group.replicaId === request.replicaId && group.keepsLogAbove < request.from,
+    );
     return isCopied ? readEntries(request) : Promise.resolve(null);
   };
 }

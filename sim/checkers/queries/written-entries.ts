@@ -96,7 +96,11 @@ function rowsOf(data: Uint8Array, entryRevision: number): Row[] {
   while (reader.next()) {
     const { namespace, revision, keyStart, recordStart, recordLength } = reader;
     const payloadStart = recordPayloadStart(data, recordStart, recordLength);
-    const userKey = userKeyOf(namespace, bytes.subarray(keyStart, recordStart), bytes.subarray(recordStart, recordStart + recordLength));
+    const userKey = userKeyOf(
+      namespace,
+      bytes.subarray(keyStart, recordStart),
+      bytes.subarray(recordStart, recordStart + recordLength),
+    );
     rows.push({
       namespace,
       key: bytes.toString('latin1', keyStart, recordStart),

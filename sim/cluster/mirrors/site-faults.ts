@@ -48,7 +48,10 @@ export function drawSiteFaults(
 }
 
 /** Resolves when all are undone. The caller ends the watching of failpoints. */
-export async function inflictOnSites({ scheduler, reached }: MirrorWorld, all: readonly (SiteFaults & { readonly splitting: Splitting | null })[]): Promise<void> {
+export async function inflictOnSites(
+  { scheduler, reached }: MirrorWorld,
+  all: readonly (SiteFaults & { readonly splitting: Splitting | null })[],
+): Promise<void> {
   const sites = all.map((faults) => ({
     ...faults,
     watcher: new FailpointInjector(faults.site.cluster, scheduler, reached),

@@ -42,7 +42,9 @@ export class DocumentWrites {
   async send(command: Command): Promise<Answer | null> {
     const { reached } = this.#world;
     const invoked = this.#world.point();
-    const answer = await this.#world.ask(`a ${command.kind}`, (service) => write(service, placed(command, service.partitionCount)));
+    const answer = await this.#world.ask(`a ${command.kind}`, (service) =>
+      write(service, placed(command, service.partitionCount)),
+    );
     if (answer === null || answer instanceof CairnError) return null;
     const returned = this.#world.point();
     for (const change of changesOf(command, answer)) this.answered.push({ ...change, invoked, returned });

@@ -102,7 +102,9 @@ export class QueryChecks {
   #logOf(groupOf: (node: Node) => Group): WrittenEntry[] {
     const { hosts, lineage, groups: partitions } = this.#options.world.cluster;
     const groups = hosts.flatMap(({ running }) => (running === null ? [] : [groupOf(running.node)]));
-    const { groupId, partition, appliedIndex, appliedTerm } = groups.reduce((a, b) => (b.appliedIndex > a.appliedIndex ? b : a));
+    const { groupId, partition, appliedIndex, appliedTerm } = groups.reduce((a, b) =>
+      b.appliedIndex > a.appliedIndex ? b : a,
+    );
     const group = lineage.groupOf(groupId);
     const log = this.#entries.upTo(group, appliedIndex, appliedTerm);
     if (lineage.originOf(group) === undefined) return log;

@@ -45,12 +45,14 @@ export function canSplit(partitions: number): boolean {
 export function drawSplitPlan(prng: Prng, from: number, firstNumber: number, durationMs: number): SplitPlan {
   const times = Array.from({ length: from >= MAX_FEW_GROUPS ? 1 : prng.pick([1, 2]) }, () => prng.unit());
   let partitions = from;
-  const splits = times.sort((a, b) => a - b).map((share, i): PlannedSplit => {
-    const factors = [2, 2, 4, 8].filter((factor) => factor === 2 || partitions * factor <= MAX_FEW_GROUPS);
-    partitions *= partitions === 1 && prng.chance(RARE_FACTOR_SHARE) ? RARE_FACTOR : prng.pick(factors);
-    const atMs = share * REQUEST_SHARE * durationMs;
-    return { number: firstNumber + i, atMs, fault: prng.pick(KINDS), durationMs: 0, dice: prng.uint32(), partitions };
-  });
+  const splits = times
+    .sort((a, b) => a - b)
+    .map((share, i): PlannedSplit => {
+      const factors = [2, 2, 4, 8].filter((factor) => factor === 2 || partitions * factor <= MAX_FEW_GROUPS);
+      partitions *= partitions === 1 && prng.chance(RARE_FACTOR_SHARE) ? RARE_FACTOR : prng.pick(factors);
+      const atMs = share * REQUEST_SHARE * durationMs;
+      return { number: firstNumber + i, atMs, fault: prng.pick(KINDS), durationMs: 0, dice: prng.uint32(), partitions };
+    });
   const faults = Array.from({ length: prng.pick(FAULT_COUNTS) }, (_, i) => {
     const number = firstNumber + splits.length + i;
     return { number, atMs: 0, fault: prng.pick(SPLIT_FAILPOINTS), durationMs, dice: prng.uint32() };

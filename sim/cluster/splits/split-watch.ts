@@ -31,6 +31,7 @@ export class SplitWatch {
   readonly #participants = new Map<number, readonly string[]>();
   /** By partition count: the attempt that has committed. */
   readonly #committed = new Map<number, number>();
+  #lastAttempt = 0;
   #looksLeft = 0;
 
   constructor(cluster: WatchedCluster, scheduler: Scheduler, onCommitted: (split: PreparedSplit) => void) {
@@ -41,14 +42,14 @@ export class SplitWatch {
 
   /** Call it before a node opens, and when it has switched. */
   lookAtDisk({ name, machine }: Host): void {
-    const identity = this.#participants.size === 0 ? null : identityOn(machine.disk);
+    const identity = this.#lastAttempt > 0 ? identityOn(machine.disk) : null;
     const split = identity && committedSplit(identity);
     if (split === null) return;
     const attempt = this.#committed.get(split.to);
     if (attempt === undefined) {
       this.#committed.set(split.to, split.attempt);
       this.#cluster.reached.count('splits committed');
-      this.#checkAllPrepared(split);
+      this.#checkAllPrepared(split.attempt);
       this.#onCommitted(split);
     } else if (attempt !== split.attempt) {
       const problem = `${name} switches by attempt ${split.attempt}, but attempt ${attempt} has committed`;
@@ -69,6 +70,16 @@ export class SplitWatch {
       comparedAttempt = request.attempt;
       return response.then((prepared) => this.#compare(running).then(() => prepared));
     };
+    const splitElsewhere = participant.splitElsewhere.bind(participant);
+    participant.splitElsewhere = () => {
+      const split = node.membership.map?.split;
+      try {
+        if (split?.stage === 'committed' && !running.hasEnded) this.#checkAllPrepared(split.attempt);
+      } catch (error) {
+        this.#scheduler.fail(error);
+      }
+      splitElsewhere();
+    };
     if (this.#committed.size === 0) return;
     if (this.#looksLeft === 0) this.#scheduler.schedule(0, () => this.#lookAtLinks());
     this.#looksLeft = LOOKS;
@@ -76,7 +87,8 @@ export class SplitWatch {
 
   #noteParticipants({ node }: Running, attempt: number): void {
     const { map } = node.membership;
-    if (map?.epoch !== attempt) return;
+    if (map?.epoch !== attempt || attempt <= this.#lastAttempt) return;
+    this.#lastAttempt = attempt;
     const directories = map.nodes.map(({ nodeId, incarnation }) => `${nodeId} ${incarnation}`);
     this.#participants.set(attempt, directories);
   }
@@ -91,9 +103,11 @@ export class SplitWatch {
     }
   }
 
-  /** Looks at what a power loss would leave of each disk. */
-  #checkAllPrepared({ attempt }: PreparedSplit): void {
-    const participants = this.#participants.get(attempt)!;
+  /** Looks at what a power loss would leave of each disk, when the first node learns of the commit. */
+  #checkAllPrepared(attempt: number): void {
+    const participants = this.#participants.get(attempt);
+    if (participants === undefined) return;
+    this.#participants.delete(attempt);
     for (const { name, machine } of this.#cluster.hosts) {
       const identity = identityOn(machine.disk.crashImage(new Prng(attempt), { scheduler: undefined }));
       if (!participants.includes(`${name} ${identity?.incarnation}`) || identity!.split?.attempt === attempt) continue;
@@ -106,7 +120,9 @@ export class SplitWatch {
   #lookAtLinks(): void {
     const nodes = this.#cluster.hosts.flatMap(({ running }) => running?.node ?? []);
     for (const { identity, host, peers } of nodes) {
-      const other = nodes.find((each) => each.host.groups.length < host.groups.length && peers.isUp(each.identity.nodeId));
+      const other = nodes.find(
+        (each) => each.host.groups.length < host.groups.length && peers.isUp(each.identity.nodeId),
+      );
       if (other === undefined && identity.partitions === host.groups.length) continue;
       const count = `${identity.nodeId} has ${identity.partitions} partitions and ${host.groups.length} groups for them`;
       const link = other === undefined ? '' : `, and is connected to ${other.identity.nodeId}, which has fewer`;

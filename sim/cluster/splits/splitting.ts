@@ -77,11 +77,17 @@ export class Splitting {
     this.#isFinishing = true;
     if (!(await scheduler.runUntil(() => this.#isDone, FINISH_MS * slowness))) {
       const states = cluster.hosts.map(({ name, running }) => `${name} ${JSON.stringify(running?.node.splits.status)}`);
-      throw new Error(`liveness: a split has not ended ${FINISH_MS * slowness} ms after the faults: ${states.join(', ')}`);
+      throw new Error(
+        `liveness: a split has not ended ${FINISH_MS * slowness} ms after the faults: ${states.join(', ')}`,
+      );
     }
     await this.#operating;
     const leftover = (): string | undefined => cluster.hosts.map(leftoverOf).find((each) => each !== null);
-    for (const endMs = scheduler.nowMs + CLEANUP_MS * slowness; leftover() !== undefined; await scheduler.runFor(POLL_MS)) {
+    for (
+      const endMs = scheduler.nowMs + CLEANUP_MS * slowness;
+      leftover() !== undefined;
+      await scheduler.runFor(POLL_MS)
+    ) {
       if (scheduler.nowMs > endMs) throw new Error(`liveness: after the last split, ${leftover()}`);
     }
   }

@@ -47,7 +47,9 @@ export class NodeBounds {
 
   #lookAtLog(name: string, running: Running): string | null {
     const { log, host } = running.node;
-    const isNeeded = host.allGroups.some(({ raft, keepsLogAbove }) => Math.min(raft.neededAbove, keepsLogAbove) < Infinity);
+    const isNeeded = host.allGroups.some(
+      ({ raft, keepsLogAbove }) => Math.min(raft.neededAbove, keepsLogAbove) < Infinity,
+    );
     const keptBytes = Math.min(log.sizeBytes, isNeeded ? Infinity : (this.#keptBytes.get(name) ?? 0));
     this.#keptBytes.set(name, keptBytes);
     if (this.#nowMs() - this.#health.nodeSinceMs(name) < FLUSHED_MS) return null;

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
+import type { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
+import type { Swarm } from '../../../../sim/cluster/swarm.js';
+import { watchFailpoints } from '../../../../src/base/failpoints.js';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
+import { started } from '../../../database/splits/splitting.js';
+
+export type Story = (t: TestContext) => Promise<void>;
+
+export async function worldOf(t: TestContext, shape: Partial<Swarm>): Promise<StagedCluster> {
+  const world = await started(shape);
+  t.after(() => {
+    watchFailpoints(null);
+    world.cluster.stopAll();
+  });
+  return world;
+}
+
+export async function detects(t: TestContext, bug: Mutation, story: Story, violation: RegExp): Promise<void> {
+  plantMutations([bug]);
+  try {
+    await assert.rejects(story(t), violation);
+  } finally {
+    plantMutations([]);
+  }
+}
