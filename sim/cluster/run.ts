@@ -416,7 +416,7 @@ async function live(
     inflict(cluster, scheduler, plan.faults, reached, history),
     injector.run(plan.armedFailpoints),
     attached.inflict(plan.keyFaults),
-    splitting?.inflict(untilMs),
+    splitting?.inflict(untilMs) ?? Promise.resolve(),
   ];
   // A repair that never ends must fail by its own rule, whose message names the table.
   await scheduler.run(Promise.all(faulty), STUCK_MS + REPAIR_MS);
