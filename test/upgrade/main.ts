@@ -12,6 +12,7 @@ import { checkFixture, fixtureName } from './fixtures.js';
 import { mirrorAcrossBuilds } from './mirrors.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { checkOldSurface, runOldClient, runOldCommand } from './old-programs.js';
+import { foundWithMixedReleases } from './partition-counts.js';
 import { RELEASES, type Release } from './releases.js';
 import { rollUnderLoad } from './rolling-upgrade.js';
 import { writeData, type Written } from './write-data.js';
@@ -39,6 +40,10 @@ describe('releases', { concurrency: 4 }, () => {
   const built = builds.filter((build) => build !== null).reverse();
   for (const old of built) test(`three nodes of ${old.name}`, slowTestOptions(old), (t) => upgradeThree(t, old));
   for (const old of built) test(`one node of ${old.name}`, (t) => upgradeOne(t, old));
+  for (const old of built.filter((build) => build.version !== null && !hasFeature(build, 'splits'))) {
+    const title = `rule founders-agree-on-the-count: ${old.name} and today's build found a cluster`;
+    test(title, slowTestOptions(old), (t) => foundWithMixedReleases(t, old));
+  }
   for (const old of built.filter((build) => hasFeature(build, 'mirrors'))) {
     test(`mirrors between ${old.name} and today's build`, slowTestOptions(old), (t) => mirrorAcrossBuilds(t, old));
     // Earlier releases have no list of their surface.
@@ -73,8 +78,11 @@ async function upgradeOne(t: TestContext, old: Build): Promise<void> {
   await t.test('the old client works with the new node', () => runOldClient(nodes, old));
   await t.test('the old command works with the new node', () => runOldCommand(nodes, old));
   if (written.features === undefined) return;
-  await t.test('the old backup is restored', async (t) => {
-    await checkBackup(await nodesOf(t, ['n1']), join(nodes.folder, 'backup'), written);
+  await t.test('the old backup is restored into the default layout, where the old client works', async (t) => {
+    const restored = await nodesOf(t, ['n1']);
+    restored.partitions = null;
+    await checkBackup(restored, join(nodes.folder, 'backup'), written);
+    await runOldClient(restored, old);
   });
 }
 
@@ -82,6 +90,8 @@ async function upgradeThree(t: TestContext, old: Build): Promise<void> {
   const founders = ['n1', 'n2', 'n3'];
   const names = ['n1', 'n2', 'n4'];
   const nodes = await nodesOf(t, founders);
+  // Most users have the default count, which costs more CPU time. So only the newest release runs with it.
+  if (old.name === RELEASES.at(-1)!.name) nodes.partitions = null;
   const written = await writeData(nodes, old, founders);
   if (old.version === null) return await openAfterKillAndStop(t, nodes, names, old, written);
   const putBackKilled = keepCopy(t, nodes);

@@ -13,7 +13,6 @@ import type { Build } from './builds.js';
 const PORTS = ['http', 'management', 'client', 'peer'] as const;
 const MAX_NODES = 4;
 const FLAGS = [
-  ['--partitions', '4'],
   ['--log-segment-size-mb', '18'],
   ['--memtable-size-mb', '4'],
   ['--workers', '1'],
@@ -62,6 +61,8 @@ export class Nodes {
   token = '';
   /** The wall clock of nodes and commands is ahead by so much. */
   clockShiftMs = 0;
+  /** The value of `--partitions`. With null, each build takes its default. */
+  partitions: number | null = 4;
   /** Each node starts with these too. */
   flags: readonly string[] = [];
   readonly #host: string;
@@ -202,7 +203,9 @@ export class Nodes {
     const own = ['--node-id', name, '--data-dir', this.directory(name)];
     const hosts = ['--host', this.#host, '--management-host', this.#host];
     const ports = PORTS.flatMap((port) => [`--${port}-port`, String(this.#port(name, port))]);
-    return [commandOf(build), 'serve', ...own, ...hosts, ...ports, ...this.#membership(name), ...FLAGS, ...this.flags];
+    const layout = this.partitions === null ? [] : ['--partitions', String(this.partitions)];
+    const settings = [...this.#membership(name), ...layout, ...FLAGS, ...this.flags];
+    return [commandOf(build), 'serve', ...own, ...hosts, ...ports, ...settings];
   }
 
   #membership(name: string): string[] {

@@ -12,12 +12,13 @@ import { checkFeedsAndZonesBeforeUpgrade, RunningFeeds } from './feeds.js';
 import { checkIndexes, checkQueriesBeforeUpgrade, writeIndexes } from './indexes.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { checkQueryOptionsInMixedCluster, checkReleaseRejectsQueryOptions } from './query-options.js';
+import { splitUnderLoad } from './partition-counts.js';
 import { LATER, newestRevision, readState } from './stored-state.js';
 import type { Written } from './write-data.js';
 
 /**
  * Starts the stopped nodes of a release, and takes them to today's build, back, and forward for good.
- * A backup runs all the time, and so do feeds if the release has them.
+ * Then their partitions split. A backup runs all the time, and so do feeds if the release has them.
  */
 export async function rollUnderLoad(
   t: TestContext,
@@ -59,6 +60,7 @@ export async function rollUnderLoad(
   await upgradeCluster(nodes, old, load);
   if (old.version !== TODAY.version) await checkRollbackIsRefused(nodes, old, load);
   await writeIndexes(nodes, nodes.client(TODAY), LATER);
+  if (!hasFeature(old, 'splits')) await splitUnderLoad(nodes, load);
   await checkIndexes(nodes, LATER);
   await load.finish();
   await feeds?.write();
@@ -67,6 +69,7 @@ export async function rollUnderLoad(
 
   await backUpTo(nodes, load.lastRevision);
   const restored = await nodesOf(t, ['n1']);
+  restored.partitions = null;
   await restore(restored, backup);
   const client = restored.client(TODAY);
   assertRestored(await readState(client), written.state);
