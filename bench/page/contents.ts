@@ -42,6 +42,14 @@ export const HEADLINES: readonly (readonly [label: string, figure: string, peer:
   ['Half reads and half updates (YCSB A) on one node with 3 million keys', 'large-ycsb-a-mongodb', 'MongoDB'],
 ];
 
+const NINE_NODE_CALLS: readonly (readonly [label: string, name: string])[] = [
+  ['GET by the TypeScript client', 'client-get'],
+  ['HTTP GET at any node', 'http-get'],
+  ['HTTP range of 100', 'range'],
+  ['PUT by the TypeScript client', 'client-put'],
+  ['HTTP PUT at any node', 'http-put'],
+];
+
 export interface PageTable {
   readonly heading: string;
   /** One column for each store that Cairn is compared with. A table without peers shows remarks instead. */
@@ -148,6 +156,21 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['HTTP PUT at any node', 'scaling-http-put'],
       ['idle, shortly after the start', 'scaling-idle'],
     ],
+  },
+  split: {
+    heading: 'three nodes',
+    peers: [],
+    lines: ['time', 'wait', 'p99', 'memory', 'disk'].map((name) => [null, `split-${name}`]),
+  },
+  growth: {
+    heading: 'CPU time of the busiest node',
+    peers: ['three nodes'],
+    lines: NINE_NODE_CALLS.map(([label, name]) => [label, `nine-nodes-${name}-busiest`]),
+  },
+  'nine-nodes': {
+    heading: 'CPU time of nine nodes',
+    peers: ['64 partitions'],
+    lines: [...NINE_NODE_CALLS, ['an idle second', 'idle']].map(([label, name]) => [label, `nine-nodes-${name}`]),
   },
   features: {
     heading: 'one node, over HTTP',

@@ -11,6 +11,7 @@ import { etcdFirstPage } from './etcd/first-page.js';
 import { etcdGrowth } from './etcd/growth.js';
 import { kubernetes } from './etcd/kubernetes.js';
 import { feeds } from './feeds.js';
+import { growth } from './growth.js';
 import { httpGet } from './http-get.js';
 import { httpPut } from './http-put.js';
 import { importExport } from './import-export.js';
@@ -19,6 +20,7 @@ import { largePartition } from './large/large-partition.js';
 import { largeStore } from './large/large-store.js';
 import { replicaMoves } from './large/replica-moves.js';
 import { shortPrefix } from './large/short-prefix.js';
+import { split } from './large/split.js';
 import { logSync } from './log-sync.js';
 import { longScans } from './long-scans.js';
 import { loopDelay } from './loop-delay.js';
@@ -91,9 +93,11 @@ export const rows: readonly Row[] = [
   predict,
   encryption,
   fewerPartitions,
+  growth,
   scaling,
   writeAmplification,
   replicaMoves,
   largePartition,
+  split,
   capacity,
 ];

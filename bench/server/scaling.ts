@@ -12,7 +12,7 @@ import { ratioFigure, sum } from '../runner/statistics.js';
 
 const NODES = 9;
 /** Nine processes that share a few cores need this long to optimize their code. */
-const WARM_UP_SECONDS = 16;
+export const WARM_UP_SECONDS = 16;
 
 interface Workload {
   readonly name: string;
@@ -22,7 +22,7 @@ interface Workload {
   readonly send: Send;
 }
 
-const WORKLOADS: readonly Workload[] = [
+export const WORKLOADS: readonly Workload[] = [
   {
     name: 'scaling-client-get',
     title: 'GET by the client',

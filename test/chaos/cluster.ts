@@ -43,6 +43,7 @@ const PLANT = fileURLToPath(new URL('./plant.js', import.meta.url));
 export interface Beginning {
   readonly directory: string;
   readonly places: readonly NodePlace[];
+  /** 0 starts the nodes without `--partitions`, so that the cluster splits as it grows. */
   readonly partitions: number;
   /** The node that the others join later. Null if all nodes begin together. */
   readonly first: string | null;
@@ -76,7 +77,7 @@ export class Cluster {
     this.crashed = new Promise((_, reject) => (this.#onCrash = reject));
     this.crashed.catch(() => undefined);
     this.places = new Map(places.map((place) => [place.name, place]));
-    const founding = ['--partitions', String(partitions)];
+    const founding = partitions === 0 ? [] : ['--partitions', String(partitions)];
     const together = [...founding, '--cluster', places.map(({ name, reachedAt }) => `${name}=${reachedAt}`).join(',')];
     this.#members = new Map(first === null ? places.map(({ name }) => [name, together]) : [[first, founding]]);
   }

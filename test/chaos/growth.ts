@@ -1,4 +1,6 @@
 import type { ClusterStatus } from '../../src/base/cluster-json.js';
+import type { SplitStage } from '../../src/base/split-json.js';
+import { balancedPartitionCount } from '../../src/replication/cluster/members/partition-count.js';
 import type { Prng } from '../../sim/prng.js';
 import { firstMap, type NodeDescriptor } from '../../src/replication/cluster/members/cluster-map.js';
 import { desiredPlacementsOf, type DesiredPlacement } from '../../src/replication/cluster/members/desired-placement.js';
@@ -9,26 +11,30 @@ import { leadingMost } from './faults.js';
 import { sleep } from './system.js';
 import { ChaosViolation } from './violation.js';
 
-export const GROWING_NODES = ['n1', 'n2', 'n3', 'n4', 'n5'] as const;
+export const GROWING_NODES = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8', 'n9'] as const;
 type Name = (typeof GROWING_NODES)[number];
 
 interface Step {
-  readonly what: 'joins' | 'leaves';
-  readonly node: Name;
+  readonly what: 'join' | 'leave';
+  readonly nodes: readonly Name[];
   readonly through: Name;
+  /** The stage of the step's split in which a node is killed. */
+  readonly killsIn?: SplitStage;
 }
 
 /** The first node leaves too, as nothing may depend on it. */
 const STEPS: readonly Step[] = [
-  { what: 'joins', node: 'n2', through: 'n1' },
-  { what: 'joins', node: 'n3', through: 'n2' },
-  { what: 'joins', node: 'n4', through: 'n1' },
-  { what: 'joins', node: 'n5', through: 'n4' },
-  { what: 'leaves', node: 'n1', through: 'n5' },
-  { what: 'leaves', node: 'n4', through: 'n2' },
+  { what: 'join', nodes: ['n2'], through: 'n1' },
+  { what: 'join', nodes: ['n3'], through: 'n2' },
+  { what: 'join', nodes: ['n4'], through: 'n1', killsIn: 'switching' },
+  { what: 'join', nodes: ['n5', 'n6', 'n7', 'n8', 'n9'], through: 'n4', killsIn: 'copying' },
+  { what: 'leave', nodes: ['n1', 'n4'], through: 'n5' },
 ];
+/** The fullest of all nodes may hold this many times the mean number of replicas. */
+const MAX_IMBALANCE = 1.35;
+const SPLIT_POLL_MS = 10;
 const REPLICATION_FACTOR = 3;
-const STEP_LIMIT_MS = 120_000;
+const STEP_LIMIT_MS = 240_000;
 const POLL_INTERVAL_MS = 250;
 const FAULT_MS = { first: 300, last: 2500 };
 
@@ -49,7 +55,7 @@ export interface GrowthOptions {
 }
 
 /**
- * Nodes join and leave one after the other, while others are killed and paused and partitions move.
+ * Nodes join and leave, while others are killed and paused, and while partitions split and move.
  */
 export class Growth {
   readonly #options: GrowthOptions;
@@ -60,7 +66,7 @@ export class Growth {
 
   constructor(options: GrowthOptions) {
     this.#options = options;
-    this.#goals = goalsFor(options.cluster);
+    this.#goals = goalsFor(options.cluster, options.cluster.partitions || 1);
   }
 
   async run(): Promise<string> {
@@ -69,22 +75,23 @@ export class Growth {
     return `${this.#moved} replicas moved, ${ratio} times the ring's minimum of ${this.#least}`;
   }
 
-  async #take({ what, node, through }: Step): Promise<void> {
+  async #take({ what, nodes, through, killsIn }: Step): Promise<void> {
     const { cluster, tally, bank, say } = this.#options;
     const startedMs = performance.now();
     const calls = tally.all;
     const refusals = new Map(tally.refusals);
-    if (what === 'joins') await cluster.join(node, through);
-    else await cluster.remove(node, through);
-    const before = placesOf(this.#goals.map(({ nodes }) => nodes));
-    this.#goals = goalsFor(cluster);
-    const wanted = placesOf(this.#goals.map(({ nodes }) => nodes));
+    await Promise.all(nodes.map((node) => (what === 'join' ? cluster.join(node, through) : cluster.remove(node, through))));
+    const former = this.#goals;
+    this.#goals = goalsFor(cluster, former.length);
+    const { length } = this.#goals;
+    const before = placesOf(former.map(({ nodes }) => nodes), length);
+    const wanted = placesOf(this.#goals.map(({ nodes }) => nodes), length);
     const seen = new Set<string>();
-    const disturbed = this.#disturb();
+    const disturbed = length > former.length ? this.#disturbSplit(through, killsIn!) : this.#disturb();
     disturbed.catch(() => undefined);
     await this.#settled(disturbed, seen);
     const faults = await disturbed;
-    if (what === 'leaves') {
+    for (const node of what === 'leave' ? nodes : []) {
       const isGone = await Promise.race([cluster.ended(node).then(() => true), sleep(STEP_LIMIT_MS)]);
       if (isGone !== true) throw new ChaosViolation(`${node} was removed and does not end`);
     }
@@ -95,9 +102,38 @@ export class Growth {
     this.#least += least;
     const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
     say(
-      `${node} ${what}: ${cluster.names.length} nodes after ${seconds} s, with ${faults}; ${moved} replicas moved, at least ${least} had to; ` +
-        `${tally.all - calls} calls, failed: ${this.#refusalsSince(refusals)}`,
+      `${nodes.join(', ')} ${what}: ${cluster.names.length} nodes and ${length} partitions after ${seconds} s, with ${faults}; ` +
+        `${moved} replicas moved, at least ${least} had to; ${tally.all - calls} calls, failed: ${this.#refusalsSince(refusals)}`,
     );
+    if (cluster.partitions === 0 && cluster.names.length === GROWING_NODES.length) this.#checkBalance(wanted);
+  }
+
+  /** `places` are those that all nodes have reported. */
+  #checkBalance(places: ReadonlySet<string>): void {
+    const { cluster, say } = this.#options;
+    const held = cluster.names.map((name) => [...places].filter((place) => place.endsWith(` ${name}`)).length);
+    const imbalance = Math.max(...held) / (places.size / held.length);
+    const text = `the nodes hold ${held.join(', ')} replicas: the fullest has ${imbalance.toFixed(2)} times the mean`;
+    if (imbalance > MAX_IMBALANCE) throw new ChaosViolation(text);
+    say(text);
+  }
+
+  /** Kills a node that has replicas as soon as `observer` reports the stage, and disturbs the moves that follow. */
+  async #disturbSplit(observer: string, stage: SplitStage): Promise<string> {
+    const { cluster, prng } = this.#options;
+    for (const endMs = performance.now() + STEP_LIMIT_MS; performance.now() < endMs; await sleep(SPLIT_POLL_MS)) {
+      const view = await cluster.status(observer);
+      if (view?.partitions.length === this.#goals.length) break;
+      // A stage can be shorter than a poll.
+      const found = view?.splits?.split?.stage;
+      if (found !== stage && found !== 'switching') continue;
+      const killed = prng.pick(view!.partitions.flatMap(({ replicas }) => replicas));
+      await cluster.kill(killed);
+      await sleep(prng.between(FAULT_MS.first, FAULT_MS.last));
+      await cluster.start(killed);
+      return `kill -9 of ${killed} while the split was ${found}, ${await this.#disturb()}`;
+    }
+    throw new ChaosViolation(`${observer} has reported no split into ${this.#goals.length} partitions`);
   }
 
   /** Kills a node, and stops the one that leads most, while partitions move. */
@@ -129,7 +165,7 @@ export class Growth {
       const couldBe = isQuiet;
       const views = await Promise.all(cluster.names.map((name) => cluster.status(name)));
       for (const view of views) {
-        for (const place of placesOf(view?.partitions.map(({ replicas }) => replicas) ?? [])) seen.add(place);
+        for (const place of placesOf(view?.partitions.map(({ replicas }) => replicas) ?? [], this.#goals.length)) seen.add(place);
       }
       const obstacles = views.map((view, i) => (view === null ? 'no answer' : this.#obstacle(view, cluster.names[i]!)));
       if (couldBe && obstacles.every((obstacle) => obstacle === null)) return;
@@ -147,6 +183,7 @@ export class Growth {
     const nodes = members?.nodes.map(({ id, state }) => (state === 'active' ? id : `${id} ${state}`)).sort() ?? [];
     const { names } = this.#options.cluster;
     if (nodes.join() !== [...names].sort().join()) return `${name} sees the members ${nodes.join()}`;
+    if (partitions.length !== this.#goals.length) return `${name} has ${partitions.length} partitions`;
     const wrong = partitions.find(({ partition, leader, replicas }) => {
       return leader === null || [...replicas].sort().join() !== [...this.#goals[partition]!.nodes].sort().join();
     });
@@ -165,12 +202,14 @@ export class Growth {
   }
 }
 
-/** A replica's partition and node. */
-function placesOf(partitions: readonly (readonly string[])[]): Set<string> {
-  return new Set(partitions.flatMap((nodes, partition) => nodes.map((node) => `${partition} ${node}`)));
+/** The partition and node of each replica, after a split into `count` partitions. */
+function placesOf(partitions: readonly (readonly string[])[], count: number): Set<string> {
+  const nodesOf = (child: number): readonly string[] => partitions[Math.floor((child * partitions.length) / count)] ?? [];
+  return new Set(Array.from({ length: count }, (_, child) => nodesOf(child).map((node) => `${child} ${node}`)).flat());
 }
 
-function goalsFor({ names, partitions }: Cluster): readonly DesiredPlacement[] {
+/** `current` is the partition count before the cluster has adapted to its nodes. */
+function goalsFor({ names, partitions: fixed }: Cluster, current: number): readonly DesiredPlacement[] {
   const facts = names.map((nodeId): NodeDescriptor => ({
     nodeId,
     incarnation: nodeId,
@@ -178,5 +217,8 @@ function goalsFor({ names, partitions }: Cluster): readonly DesiredPlacement[] {
     port: 0,
     clientPort: 0,
   }));
-  return desiredPlacementsOf(firstMap(facts), partitions, REPLICATION_FACTOR).partitions;
+  const map = firstMap(facts);
+  const layout = { partitions: current, foundingPartitions: fixed || 1, replicationFactor: REPLICATION_FACTOR };
+  const count = fixed || balancedPartitionCount(map, layout);
+  return desiredPlacementsOf(map, count, REPLICATION_FACTOR, layout.foundingPartitions).partitions;
 }

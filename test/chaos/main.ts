@@ -46,7 +46,8 @@ partitions, the cluster must recover after each fault, and no node may end by it
   --keep          keep the directory with data and logs even if nothing was broken
   --mutation NAME  plant a bug in the nodes (npm run sim -- --list-mutations); the run should fail
   --failovers N   instead: kill a leading node N times, and measure how long its partitions take no writes
-  --grow          instead: grow from one node to five and shrink to three, while nodes are killed and paused
+  --grow          instead: grow from one node to nine and shrink to seven, while nodes are killed and paused.
+                  Without --partitions, the cluster splits twice by itself, with a kill during each split
   --busy          instead: load each data route through 1,000 connections; --busy --help has its options
   --degraded      instead: slow down one node, and flip bits on all nodes; --degraded --help has its options
   --zones         instead: lose whole zones that are 30 to 150 ms apart; --zones --help has its options
@@ -156,7 +157,7 @@ function read(parameters: readonly string[]): Options | null {
     seed: number('seed'),
     faults: faults as FaultName[],
     nodes: number('nodes'),
-    partitions: partitionCountOf(values.partitions, number('seed')),
+    partitions: values.grow && values.partitions === undefined ? 0 : partitionCountOf(values.partitions, number('seed')),
     clients: number('clients'),
     mutation,
     relay: values.relay,
@@ -281,7 +282,7 @@ async function runGrowth({ seed, partitions, clients, mutation, keep }: Options,
   const cluster = await buildGrowing(directory, GROWING_NODES, partitions);
   cluster.mutation = mutation;
   const load = new Load(cluster, prng.fork(), clients);
-  out(`chaos: seed ${seed}, nodes with ${partitions} partitions in ${directory}\n`);
+  out(`chaos: seed ${seed}, nodes with ${partitions || 'the default number of'} partitions in ${directory}\n`);
   try {
     const { crashed } = cluster;
     await cluster.startAll();
@@ -304,7 +305,7 @@ async function runGrowth({ seed, partitions, clients, mutation, keep }: Options,
     if (!keep) rmSync(directory, { recursive: true, force: true });
     return undecided <= checked * UNDECIDED_SHARE ? 0 : 1;
   } catch (error) {
-    out(brokenReport(error, directory, `--grow --seed ${seed} --partitions ${partitions}`));
+    out(brokenReport(error, directory, `--grow --seed ${seed}${partitions === 0 ? '' : ` --partitions ${partitions}`}`));
     await cluster.killAll();
     return 1;
   }
