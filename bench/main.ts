@@ -213,7 +213,8 @@ if (only.length > 0 && chosen.length === 0) {
   process.stderr.write(`no row matches ${only.join(', ')}; --list prints the names\n`);
   process.exit(2);
 }
-if (against !== undefined && !chosen.includes(fewerPartitions) && !chosen.includes(growth)) chosen.push(againstCommit(against));
+if (against !== undefined && !chosen.includes(fewerPartitions) && !chosen.includes(growth))
+  chosen.push(againstCommit(against));
 // Every node inherits the variable, whichever row starts the node.
 if (chosenOptions.partitions !== undefined) process.env['CAIRN_PARTITIONS'] = String(chosenOptions.partitions);
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {

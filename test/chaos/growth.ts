@@ -80,12 +80,20 @@ export class Growth {
     const startedMs = performance.now();
     const calls = tally.all;
     const refusals = new Map(tally.refusals);
-    await Promise.all(nodes.map((node) => (what === 'join' ? cluster.join(node, through) : cluster.remove(node, through))));
+    await Promise.all(
+      nodes.map((node) => (what === 'join' ? cluster.join(node, through) : cluster.remove(node, through))),
+    );
     const former = this.#goals;
     this.#goals = goalsFor(cluster, former.length);
     const { length } = this.#goals;
-    const before = placesOf(former.map(({ nodes }) => nodes), length);
-    const wanted = placesOf(this.#goals.map(({ nodes }) => nodes), length);
+    const before = placesOf(
+      former.map(({ nodes }) => nodes),
+      length,
+    );
+    const wanted = placesOf(
+      this.#goals.map(({ nodes }) => nodes),
+      length,
+    );
     const seen = new Set<string>();
     const disturbed = length > former.length ? this.#disturbSplit(through, killsIn!) : this.#disturb();
     disturbed.catch(() => undefined);
@@ -165,7 +173,8 @@ export class Growth {
       const couldBe = isQuiet;
       const views = await Promise.all(cluster.names.map((name) => cluster.status(name)));
       for (const view of views) {
-        for (const place of placesOf(view?.partitions.map(({ replicas }) => replicas) ?? [], this.#goals.length)) seen.add(place);
+        for (const place of placesOf(view?.partitions.map(({ replicas }) => replicas) ?? [], this.#goals.length))
+          seen.add(place);
       }
       const obstacles = views.map((view, i) => (view === null ? 'no answer' : this.#obstacle(view, cluster.names[i]!)));
       if (couldBe && obstacles.every((obstacle) => obstacle === null)) return;
@@ -204,7 +213,8 @@ export class Growth {
 
 /** The partition and node of each replica, after a split into `count` partitions. */
 function placesOf(partitions: readonly (readonly string[])[], count: number): Set<string> {
-  const nodesOf = (child: number): readonly string[] => partitions[Math.floor((child * partitions.length) / count)] ?? [];
+  const nodesOf = (child: number): readonly string[] =>
+    partitions[Math.floor((child * partitions.length) / count)] ?? [];
   return new Set(Array.from({ length: count }, (_, child) => nodesOf(child).map((node) => `${child} ${node}`)).flat());
 }
 

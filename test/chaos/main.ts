@@ -157,7 +157,8 @@ function read(parameters: readonly string[]): Options | null {
     seed: number('seed'),
     faults: faults as FaultName[],
     nodes: number('nodes'),
-    partitions: values.grow && values.partitions === undefined ? 0 : partitionCountOf(values.partitions, number('seed')),
+    partitions:
+      values.grow && values.partitions === undefined ? 0 : partitionCountOf(values.partitions, number('seed')),
     clients: number('clients'),
     mutation,
     relay: values.relay,
@@ -305,7 +306,9 @@ async function runGrowth({ seed, partitions, clients, mutation, keep }: Options,
     if (!keep) rmSync(directory, { recursive: true, force: true });
     return undecided <= checked * UNDECIDED_SHARE ? 0 : 1;
   } catch (error) {
-    out(brokenReport(error, directory, `--grow --seed ${seed}${partitions === 0 ? '' : ` --partitions ${partitions}`}`));
+    out(
+      brokenReport(error, directory, `--grow --seed ${seed}${partitions === 0 ? '' : ` --partitions ${partitions}`}`),
+    );
     await cluster.killAll();
     return 1;
   }

@@ -80,7 +80,15 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const calm = `${percentile(calmTimes, 0.99).toFixed(0)} ms before the split`;
   report(figure('p99', 'p99 of the requests', 'ms', percentile(times, 0.99), calm));
   report(figure('memory', 'peak memory of a node', 'MB', Math.max(...peaks), ''));
-  report(figure('disk', 'peak disk space of a node', 'GB', peakGigabytes, `${loadedGigabytes.toFixed(1)} GB before the split`));
+  report(
+    figure(
+      'disk',
+      'peak disk space of a node',
+      'GB',
+      peakGigabytes,
+      `${loadedGigabytes.toFixed(1)} GB before the split`,
+    ),
+  );
   const loaded = Array.from({ length: keyCount }, (_, id) => ({ key: keyOf(id), id }));
   for (const node of nodes) {
     await checkValues(node, loaded, LOADED_VALUE_BYTES);

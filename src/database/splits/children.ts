@@ -1,7 +1,9 @@
 import { CairnError } from '../../base/errors.js';
 import type { CopyProgress, NodeSplitProgress } from '../../base/split-json.js';
+import { isOutOfSpace } from '../../ports/disk.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { PreparedSplit } from '../../replication/cluster/members/split-state.js';
+import { EXPIRIES, RETRIES } from '../../storage/lsm/row-key.js';
 import { EngineClosing } from '../../storage/engine/retry.js';
 import { LocalCopy, type LocalCopyOptions } from './local-copy.js';
 import type { SplitTuning } from './tuning.js';
@@ -37,7 +39,7 @@ export class Children {
 
   /** The copy, if its children are up to date. */
   get ready(): LocalCopy | null {
-    return this.#copy?.state === 'ready' ? this.#copy : null;
+    return this.#copy?.state === 'ready' && this.#storageProblem === null ? this.#copy : null;
   }
 
   get progress(): CopyProgress {
@@ -47,6 +49,8 @@ export class Children {
   /** `to` is the partition count of the wanted copy, or null. Call it periodically. */
   reconcile(to: number | null): void {
     if (this.#copy !== null && this.#copy.layout.partitionCount !== to) this.stop();
+    const problem = this.#copy === null ? null : this.#storageProblem;
+    if (problem !== null) this.#fail(problem);
     if (this.#copy !== null || this.#isBusy || this.#options.prepared() !== null) return;
     if (this.#mayHaveUnused) this.#run(this.#dropUnused());
     else if (to !== null && this.#problem === null) this.#run(this.#makeCopy(to));
@@ -60,28 +64,46 @@ export class Children {
 
   async report(to: number): Promise<Omit<NodeSplitProgress, 'id' | 'hasFixedCount'>> {
     const copy = this.#copy?.layout.partitionCount === to ? this.#copy : null;
-    const problem = this.#problem ?? (copy === null ? await this.#spaceProblem() : null);
+    const problem = this.#problem ?? (copy === null ? await this.#spaceProblem(to) : null);
     const state = copy === null || copy.state === 'stopped' ? 'idle' : copy.state;
     const { copiedBytes = 0, totalBytes = 0 } = copy ?? {};
     return { state, copiedBytes, totalBytes, ...(problem !== null && { problem }) };
   }
 
-  get #problem(): string | null {
-    const { host, engine, clock } = this.#options;
-    if (this.#failure !== null && clock.monotonicMs() < this.#failure.untilMs) return this.#failure.message;
+  /** Damage may have hit the children, and a full disk needs their space. */
+  get #storageProblem(): string | null {
+    const { host, engine } = this.#options;
     const isDamaged = engine.damage.replicas.size > 0 || host.allGroups.some(({ raft }) => raft.repairing);
     if (isDamaged) return 'damaged data must be repaired first';
-    const isBehind = host.groups.some((group) => group.isPresent && (group.isInstalling || !group.isCurrent));
-    return isBehind ? 'a replica is catching up or leaving' : null;
+    return host.proposing.isUnable || engine.pressureReason === 'disk_full' ? 'the disk is full' : null;
   }
 
-  async #spaceProblem(): Promise<string | null> {
+  get #problem(): string | null {
+    const { host, clock } = this.#options;
+    if (this.#failure !== null && clock.monotonicMs() < this.#failure.untilMs) return this.#failure.message;
+    const isBehind = host.groups.some((group) => group.isPresent && (group.isInstalling || !group.isCurrent));
+    return this.#storageProblem ?? (isBehind ? 'a replica is catching up or leaving' : null);
+  }
+
+  async #spaceProblem(to: number): Promise<string | null> {
     const { host, engine, memtableSizeBytes } = this.#options;
-    const parents = host.groups.filter(({ isPresent }) => isPresent);
-    const tableBytes = parents.reduce((sum, { replicaId }) => sum + engine.replicaBytes(replicaId), 0);
-    const neededBytes = tableBytes + SPARE_MEMTABLES * memtableSizeBytes;
+    const furtherChildren = Math.max(0, to / host.groups.length - 1);
+    let neededBytes = SPARE_MEMTABLES * memtableSizeBytes;
+    for (const { replicaId } of host.groups.filter(({ isPresent }) => isPresent)) {
+      // Every child gets all idempotency records.
+      const retryBytes = engine.replicaBytes(replicaId, RETRIES) - engine.replicaBytes(replicaId, EXPIRIES);
+      neededBytes += engine.replicaBytes(replicaId) + furtherChildren * retryBytes;
+    }
     if ((await engine.freeDiskBytes()) >= neededBytes) return null;
     return `the disk needs ${Math.ceil(neededBytes / GIB)} GiB of free space for a copy of the data`;
+  }
+
+  #fail(reason: string): void {
+    const { clock, logger, splitTuning } = this.#options;
+    this.stop();
+    const untilMs = clock.monotonicMs() + 2 * splitTuning.problemMs;
+    this.#failure = { message: `the copy has failed: ${reason}`, untilMs };
+    logger.warn({ reason }, 'the copy for a split has failed, and will be retried');
   }
 
   #run(work: Promise<void>): void {
@@ -99,7 +121,7 @@ export class Children {
   }
 
   async #makeCopy(partitionCount: number): Promise<void> {
-    const { foundingPartitions, clock, logger, splitTuning } = this.#options;
+    const { foundingPartitions, clock, logger } = this.#options;
     const startedMs = clock.monotonicMs();
     const copy = new LocalCopy(this.#options, { partitionCount, foundingPartitions });
     this.#copy = copy;
@@ -110,12 +132,8 @@ export class Children {
       await copy.run();
       logger.info({ elapsedMs: Math.round(clock.monotonicMs() - startedMs) }, 'the replicas are copied for the split');
     } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
-      if (this.#copy !== copy) return;
-      this.stop();
-      const message = `the copy has failed: ${error.message}`;
-      this.#failure = { message, untilMs: clock.monotonicMs() + 2 * splitTuning.problemMs };
-      logger.warn({ reason: error.message }, 'the copy for a split has failed, and will be retried');
+      if (!(error instanceof CairnError) && !isOutOfSpace(error)) throw error;
+      if (this.#copy === copy) this.#fail((error as Error).message);
     }
   }
 

@@ -102,7 +102,8 @@ export class Coordinator {
 
   async #switch(map: ClusterMap, split: SplitState): Promise<void> {
     const { clusterMap, settings } = this.#options;
-    await askNodes(this.#options, map, { kind: 'flush' }, FLUSH_MS);
+    const flushed = await askNodes(this.#options, map, { kind: 'flush' }, FLUSH_MS).catch(errorOrThrow);
+    if (flushed instanceof CairnError) return this.#abort(split, flushed.message);
     const sealing = await clusterMap.compareAndSwap(map.epoch, () => ({
       ...map,
       split: { ...split, stage: 'sealing', attempt: map.epoch + 1 },

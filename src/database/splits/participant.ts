@@ -63,11 +63,16 @@ export class Participant {
   constructor(options: ParticipantOptions) {
     this.#options = options;
     this.#prepared = options.identity.split ?? null;
-    this.#children = new Children({ ...options, prepared: () => this.#prepared });
+    this.#children = new Children({ ...options, prepared: () => this.#undecided });
   }
 
   get progress(): CopyProgress {
     return this.#children.progress;
+  }
+
+  /** The record, unless its attempt is aborted. A full disk can keep such a record from being removed. */
+  get #undecided(): PreparedSplit | null {
+    return (this.#prepared?.attempt ?? 0) > this.#options.seals.abortedUpTo ? this.#prepared : null;
   }
 
   /** Call it when the cluster map has changed, and periodically. */
@@ -89,7 +94,7 @@ export class Participant {
    */
   splitElsewhere(): void {
     const { disk, dataDir, host, logger, onReopen } = this.#options;
-    const prepared = this.#prepared;
+    const prepared = this.#undecided;
     if (this.#isOver || prepared === null) return;
     const split = { ...prepared, leadsMeta: host.meta.isServing };
     if (!this.#writeIdentity(() => commitPreparedSplit(disk.blocking, dataDir, split))) return;

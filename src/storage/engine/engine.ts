@@ -23,11 +23,12 @@ import {
   makeRowKey,
   readSpace,
   SPACE_BYTES,
+  spaceOf,
   writeSpace,
 } from '../lsm/row-key.js';
 import { ABSENT, BLOCKED, FOUND, type FindResult } from '../lsm/table/table-reader.js';
 import { emptyGroupState, type GroupState, type VersionEdit } from '../lsm/version/version-edit.js';
-import type { Version } from '../lsm/version/version.js';
+import { unusedReplicas, type Version } from '../lsm/version/version.js';
 import { BlockLoader } from './block-reader/block-loader.js';
 import { BlockReader } from './block-reader/block-reader.js';
 import { BlockCache } from './cache/block-cache.js';
@@ -362,9 +363,13 @@ export class Engine {
 
   // --- Splits.
 
-  /** The approximate size of the replica's rows in tables. */
-  replicaBytes(replicaId: number): number {
-    return replicaBytes(this.#versions.current, replicaId);
+  /** The approximate size of the replica's rows in tables, from this namespace on. */
+  replicaBytes(replicaId: number, namespace = 0): number {
+    return replicaBytes(
+      this.#versions.current,
+      replicaId,
+      makeRowKey(spaceOf(replicaId, namespace), new Uint8Array(0)),
+    );
   }
 
   /**
@@ -382,15 +387,14 @@ export class Engine {
   }
 
   /** The replicas that no group uses: the children of a split that has not committed. */
-  unusedReplicas({ liveReplicas, groups }: Version = this.#versions.current.version): number[] {
-    const used = new Set(Array.from(groups.values(), ({ replicaId }) => replicaId));
-    return [...liveReplicas].filter((replicaId) => !used.has(replicaId));
+  unusedReplicas(): number[] {
+    return unusedReplicas(this.#versions.current.version);
   }
 
   /** Drops the children of a split that will not commit. */
   async dropUnusedReplicas(): Promise<void> {
     if (this.unusedReplicas().length === 0) return;
-    await this.#versions.commit((version) => ({ droppedReplicas: this.unusedReplicas(version) }));
+    await this.#versions.commit((version) => ({ droppedReplicas: unusedReplicas(version) }));
     this.#compactor.wake();
   }
 

@@ -13,6 +13,7 @@ import type { Cursor } from '../../lsm/cursor.js';
 import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';
 import { LATEST, rowOfReplica } from '../../lsm/row-key.js';
 import type { GroupState } from '../../lsm/version/version-edit.js';
+import { unusedReplicas } from '../../lsm/version/version.js';
 import { openTables } from '../range-cursors.js';
 import type { ReplicaImporter } from '../snapshot/replica-importer.js';
 import type { ReplicaTransfers } from '../snapshot/replica-transfers.js';
@@ -47,6 +48,11 @@ export async function patchTable(
 ): Promise<void> {
   const { versions, transfers, compactor } = context;
   const holes = widenToRows(table.reader.meta.index, foundHoles);
+  // No other node has the children of a split under their ids, and the patch would drop their rows.
+  const isInHole = (replicaId: number): boolean => holes.some((hole) => keyRangeOf(table, hole, replicaId) !== null);
+  if (unusedReplicas(versions.current.version).some(isInHole)) {
+    throw new CairnError('unavailable', 'the table has rows of a split, which must end first');
+  }
   const importers: ReplicaImporter[] = [];
   try {
     let floor = versions.current.version.historyFloor;

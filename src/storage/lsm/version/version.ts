@@ -52,6 +52,12 @@ export function applyEdit(version: Version, edit: VersionEdit): Version {
   };
 }
 
+/** The live replicas that no group uses: the children of a split that has not finished. */
+export function unusedReplicas({ liveReplicas, groups }: Version): number[] {
+  const used = new Set(Array.from(groups.values(), ({ replicaId }) => replicaId));
+  return [...liveReplicas].filter((replicaId) => !used.has(replicaId));
+}
+
 /** The edit from EMPTY_VERSION to `version`: the first record of a rewritten manifest. */
 export function snapshotEdit(version: Version): VersionEdit {
   return {

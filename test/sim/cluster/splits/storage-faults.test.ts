@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Host } from '../../../../sim/cluster/host.js';
+import { CairnError } from '../../../../src/base/errors.js';
+import { nodesOf, requestSplit, untilSplit } from '../../../database/splits/splitting.js';
+import { DamagedWorld } from '../table-repair/damaged-world.js';
+
+/** Begins a split, and keeps it from switching. Resolves when all copies are ready, with the call that lets it go on. */
+async function copied(world: DamagedWorld): Promise<() => void> {
+  let isHeld = true;
+  const ready = new Set<unknown>();
+  for (const { participant } of nodesOf(world).map(({ splits }) => splits)) {
+    const handle = participant.handle.bind(participant);
+    participant.handle = async (request) => {
+      if (isHeld && request.kind === 'flush') throw new CairnError('split_refused', 'the test is not ready');
+      const response = await handle(request);
+      if (response.report?.state === 'ready') ready.add(participant);
+      return response;
+    };
+  }
+  await requestSplit(world, 8);
+  await world.until('all copies are ready', () => ready.size === 3);
+  return () => (isHeld = false);
+}
+
+function childrenOf({ running }: Host): number[] {
+  return running!.node.engine.unusedReplicas();
+}
+
+test('Rule children-equal-their-parent: a node whose copy is damaged copies again', async () => {
+  const world = await new DamagedWorld({ groups: 4 }).fill();
+  const host = world.host('n2');
+  const parentTables = new Set(world.tablesOf(host));
+  const goOn = await copied(world);
+  const [damagedChild] = childrenOf(host);
+  for (const path of world.tablesOf(host)) if (!parentTables.has(path)) host.machine.disk.flipBit(path, 100, 0);
+  await world.findDamage(host);
+  goOn();
+  await untilSplit(world, 8);
+  assert.notEqual(world.group(host, 0).replicaId, damagedChild);
+  await world.finish();
+});
+
+test('a node whose disk fills drops its copy, and the split ends when there is room again', async () => {
+  const world = await new DamagedWorld({ groups: 4 }).fill();
+  const host = world.host('n2');
+  const goOn = await copied(world);
+  const { proposing } = host.running!.node.host;
+  Object.defineProperty(proposing, 'isUnable', { value: true, configurable: true });
+  await world.until('the children are dropped', () => childrenOf(host).length === 0);
+  await world.until('the split says why it waits', () =>
+    /the disk is full/.test(host.running!.node.splits.status.split?.problem ?? ''),
+  );
+  Reflect.deleteProperty(proposing, 'isUnable');
+  goOn();
+  await untilSplit(world, 8);
+  await world.finish();
+});
