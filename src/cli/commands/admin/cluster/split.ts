@@ -57,7 +57,7 @@ export function defineSplit(cluster: Command, terminal: Terminal): void {
       `
 A new cluster splits by itself when it gains nodes or data, so you seldom need this command.
 Each node copies its data in the background, which needs as much free disk space as its tables
-take. Then requests wait for about a second. A split needs every node, and waits while one is down.
+take. Then requests wait for a few seconds. A split needs every node, and waits while one is down.
 
 A change needs an administrator. Ctrl-C does not stop a split. The exit code is 4 if the split is
 refused or cancelled, and 6 if the node does not respond for ${MAX_SILENCE_MS / 60_000} minutes.
