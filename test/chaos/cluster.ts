@@ -214,6 +214,12 @@ export class Cluster {
     return lines.reduce((sum, line) => sum + Number(line.slice(line.lastIndexOf(' '))), 0);
   }
 
+  /** The stage of the split in progress. Metrics are served even while other requests wait for the switch. */
+  async splitStage(name: string): Promise<string | undefined> {
+    const text = await this.#manage(name, 'GET', '/metrics', STATUS_LIMIT_MS);
+    return /^cairn_split_stage\{.*stage="(\w+)".*\} 1$/m.exec(text ?? '')?.[1];
+  }
+
   /** The cluster as this node sees it; null when it does not answer. */
   async status(name: string): Promise<ClusterStatus | null> {
     const text = await this.#manage(name, 'GET', '/api/v1/cluster', STATUS_LIMIT_MS);

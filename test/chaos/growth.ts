@@ -32,7 +32,7 @@ const STEPS: readonly Step[] = [
 ];
 /** The fullest of all nodes may hold this many times the mean number of replicas. */
 const MAX_IMBALANCE = 1.35;
-const SPLIT_POLL_MS = 10;
+const SPLIT_POLL_MS = 30;
 const REPLICATION_FACTOR = 3;
 const STEP_LIMIT_MS = 240_000;
 const POLL_INTERVAL_MS = 250;
@@ -129,13 +129,13 @@ export class Growth {
   /** Kills a node that has replicas as soon as `observer` reports the stage, and disturbs the moves that follow. */
   async #disturbSplit(observer: string, stage: SplitStage): Promise<string> {
     const { cluster, prng } = this.#options;
+    const { partitions = [] } = (await cluster.status(observer)) ?? {};
+    const holders = [observer, ...partitions.flatMap(({ replicas }) => replicas)];
     for (const endMs = performance.now() + STEP_LIMIT_MS; performance.now() < endMs; await sleep(SPLIT_POLL_MS)) {
-      const view = await cluster.status(observer);
-      if (view?.partitions.length === this.#goals.length) break;
       // A stage can be shorter than a poll.
-      const found = view?.splits?.split?.stage;
+      const found = await cluster.splitStage(observer);
       if (found !== stage && found !== 'switching') continue;
-      const killed = prng.pick(view!.partitions.flatMap(({ replicas }) => replicas));
+      const killed = prng.pick(holders);
       await cluster.kill(killed);
       await sleep(prng.between(FAULT_MS.first, FAULT_MS.last));
       await cluster.start(killed);
@@ -168,7 +168,8 @@ export class Growth {
   async #settled(disturbed: Promise<unknown>, seen: Set<string>): Promise<void> {
     const { cluster } = this.#options;
     let isQuiet = false;
-    void disturbed.then(() => (isQuiet = true));
+    const becomeQuiet = (): boolean => (isQuiet = true);
+    void disturbed.then(becomeQuiet, becomeQuiet);
     for (const endMs = performance.now() + STEP_LIMIT_MS; ; await sleep(POLL_INTERVAL_MS)) {
       const couldBe = isQuiet;
       const views = await Promise.all(cluster.names.map((name) => cluster.status(name)));
