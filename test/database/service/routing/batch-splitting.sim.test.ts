@@ -140,12 +140,15 @@ for (const [name, retried] of [
     world.cluster.kill(leader, 'power-loss');
     await world.until('there is a new leader', () => world.cluster.leaderOf(0) !== undefined);
     const { service } = world.nodes[0]!;
-    assert.deepEqual([await world.stored(keys[1]!), await world.stored(keys[7]!)], [VALUE, null]);
-    await world.run(put(service, keys[1]!, '"newer"'));
+    const values: unknown[] = [];
+    for (const key of keys) values.push(await world.stored(key));
+    const [written, unwritten] = [keys[values.indexOf(VALUE)], keys[values.indexOf(null)]];
+    assert.ok(written !== undefined && unwritten !== undefined, 'the crash has come between two pieces');
+    await world.run(put(service, written, '"newer"'));
     world.limitEntries(12_000);
     const results = await world.putAll(retried(service, true), keys);
     assert.deepEqual(new Set(results.map(({ code }) => code)), new Set(['ok']));
-    assert.deepEqual([await world.stored(keys[1]!), await world.stored(keys[7]!)], ['"newer"', VALUE]);
+    assert.deepEqual([await world.stored(written), await world.stored(unwritten)], ['"newer"', VALUE]);
     world.cluster.stopAll();
   });
 

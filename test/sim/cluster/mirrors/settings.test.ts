@@ -134,6 +134,8 @@ for (const skewMs of [DAY_MS, -DAY_MS]) {
   test(`tokens expire by the source's time at a mirror that is ${clock}, also offline and after a restart`, async () => {
     const story: Story = async (world) => {
       await startWithUsers(world);
+      // Each node of the mirror learns the source's time by itself.
+      await world.pass(1000);
       assert.doesNotMatch(verdict(world.b, world.a.token), /unauthenticated/);
       await expiresOnTime(world, () => undefined);
       await expiresOnTime(world, () => world.cutLink());
