@@ -2,7 +2,7 @@ import { invalidRequest } from '../../../../base/errors.js';
 import { MAX_PARTITIONS, SPLIT_STAGES, type SplitProgress } from '../../../../base/split-json.js';
 import { array, boolean, described, integer, object, problem, string, time, type Schema } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
-import { IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 
 const PATH = '/api/v1/cluster/split';
 const MAX_BODY_BYTES = 4096;
@@ -54,6 +54,25 @@ const progress = object({
   nodes: { ...array(nodeProgress), description: 'the progress of each node; empty below cluster version 16' },
 });
 
+const splitRequest = {
+  ...object(
+    {
+      partitions: {
+        type: 'integer',
+        minimum: 1,
+        maximum: MAX_PARTITIONS,
+        description: 'the new number of partitions, a power of two; it replaces the count of a split in progress',
+      },
+      automatic: {
+        ...boolean,
+        description: 'whether the cluster splits by itself; false also cancels an automatic split in progress',
+      },
+    },
+    [],
+  ),
+  examples: [{ partitions: 16 }, { automatic: false }],
+};
+
 const UNAVAILABLE = problem(
   'unavailable, not_leader, not_ready: the meta group has no leader, or the nodes are switching; retry',
 );
@@ -71,7 +90,7 @@ export const SPLIT = managementOperation(
     answer: (_, { splits }) => splits.request({ kind: 'progress' }),
   }),
   jsonRoute({
-    ...IDEMPOTENT,
+    right: 'admin',
     method: 'post',
     path: PATH,
     operationId: 'split',
@@ -87,28 +106,13 @@ export const SPLIT = managementOperation(
       503: UNAVAILABLE,
     },
     body: {
-      schema: object(
-        {
-          partitions: {
-            type: 'integer',
-            minimum: 1,
-            maximum: MAX_PARTITIONS,
-            description: 'the new number of partitions, a power of two; it replaces the count of a split in progress',
-            examples: [16],
-          },
-          automatic: {
-            ...boolean,
-            description: 'whether the cluster splits by itself; false also cancels an automatic split in progress',
-          },
-        },
-        [],
-      ),
+      schema: splitRequest,
       maxBytes: MAX_BODY_BYTES,
     },
     answer: requestSplit,
   }),
   jsonRoute({
-    ...IDEMPOTENT,
+    right: 'admin',
     method: 'delete',
     path: PATH,
     operationId: 'cancelSplit',
