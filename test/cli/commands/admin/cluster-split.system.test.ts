@@ -22,13 +22,13 @@ test('cluster split waits for a node that is down, can be cancelled, and ends af
   assert.match((await cairn('cluster split --automatic off')).out, /automatic splits are off/);
 
   await cluster.stopNode('n3', 'SIGTERM');
-  await untilPrinted('cluster split --partitions 2 --no-wait', /the split into 2 partitions is waiting/);
+  await untilPrinted('cluster split --partitions 2 --yes --no-wait', /the split into 2 partitions is waiting/);
   await untilPrinted('cluster status', /the split into 2 partitions is waiting: node n3 does not respond/);
   assert.match((await cairn('cluster split')).out, /\nn3 +not reached/);
   assert.match(await metrics(), /^cairn_split_stage\{.*stage="waiting"\} 1$/m);
   assert.equal((JSON.parse((await cairn('cluster split --cancel --json')).out) as SplitProgress).split, null);
 
-  const splitting = cairn('cluster split --partitions 4 --json');
+  const splitting = cairn('cluster split --partitions 4 --yes --json');
   await untilPrinted('cluster split', /into 4 partitions is waiting: node n3/);
   await cluster.startNode('n3');
   const { code, out, err } = await splitting;

@@ -40,7 +40,7 @@ async function cairn(
 }
 
 test('the command says why a split waits, and outlasts an interrupted request', async (t) => {
-  const { code, out, err } = await cairn(t, '--partitions 8', [
+  const { code, out, err } = await cairn(t, '--partitions 8 --yes', [
     pending({ stage: 'waiting', problem: 'replicas are moving between nodes' }),
     new CairnError('deadline_exceeded', 'interrupted'),
     DONE,
@@ -51,7 +51,7 @@ test('the command says why a split waits, and outlasts an interrupted request', 
 
 test('the command fails if its split is cancelled or replaced by a smaller split', async (t) => {
   for (const response of [UNSPLIT, pending({ partitions: 2 })]) {
-    const { code, err } = await cairn(t, '--partitions 8', [response]);
+    const { code, err } = await cairn(t, '--partitions 8 --yes', [response]);
     assert.deepEqual([code, /was cancelled/.test(err)], [4, true]);
   }
 });
@@ -60,6 +60,11 @@ test('below cluster version 16, the error names the upgrade', async (t) => {
   const { code, err } = await cairn(t, '--partitions 8', [], FEATURE_VERSIONS.splits - 1);
   assert.equal(code, 1);
   assert.match(err, /^error: .*needs cluster version 16.*`cairn cluster upgrade`/);
+});
+
+test('without a terminal, a split needs --yes', async (t) => {
+  const { code, err } = await cairn(t, '--partitions 8', []);
+  assert.deepEqual([code, /pass --yes/.test(err)], [2, true]);
 });
 
 test('wrong options change nothing', async (t) => {

@@ -46,7 +46,7 @@ export function defineSplit(cluster: Command, terminal: Terminal): void {
         .conflicts(['cancel', 'automatic']),
     )
     .option('--no-wait', 'do not wait for the end of the split; it continues in the background')
-    .option('-y, --yes', 'do not ask for confirmation on a terminal')
+    .option('-y, --yes', 'do not ask for confirmation')
     .addOption(new Option('--cancel', 'cancel the split in progress').conflicts('automatic'))
     .addOption(
       new Option('--automatic <state>', 'whether the cluster splits by itself as it grows').choices(['on', 'off']),
@@ -100,7 +100,7 @@ async function execute(terminal: Terminal, options: Options): Promise<SplitProgr
   if (partitions > splits.partitions && partitions !== splits.split?.partitions) {
     say(terminal, 'A split cannot be undone. Until it ends, each node needs free disk space for a copy of its tables.');
     const question = `Split ${partitionCount(splits.partitions)} into ${partitions}?`;
-    if (terminal.stdin.isTTY === true) await confirm(terminal, options, question);
+    await confirm(terminal, options, question);
   }
   const begun = await callManagement(options, calls.beginSplit(partitions));
   return wait ? followSplit(terminal, options, partitions, begun) : begun;
