@@ -25,6 +25,8 @@ export interface CallHost extends MethodHost {
   readonly memory: MemoryBudget;
   readonly logger: Logger;
   readonly nextTurn: () => Promise<void>;
+  /** The users of client certificates. They refer to the node, so an idle connection must not keep its own. */
+  readonly certifiedUsers: WeakMap<GrpcClient, Identity>;
 }
 
 /** What the calls of one connection share. */
@@ -34,8 +36,6 @@ export interface EtcdConnection<Host extends CallHost = CallHost> {
   readonly address: string;
   /** Anonymous clients share a rate limit with their network. */
   readonly network: string;
-  /** The user of the client certificate, once a call has needed that user. */
-  certified: Identity | null;
 }
 
 /** `encoded` has further fields of the response, such as the keys of a list or the events of a watch. */
@@ -126,12 +126,13 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   }
 
   #identify(): Identity {
-    const { admission } = this.host;
-    const connection = this.#connection;
+    const { admission, certifiedUsers } = this.host;
+    const { client } = this.#connection;
     const token = this.#token;
     if (token !== '') return this.identifyToken(token);
-    connection.certified = admission.current(connection.certified) ?? admission.identifyClient(connection.client, '');
-    return connection.certified;
+    const identity = certifiedUsers.get(client) ?? admission.identifyClient(client, '');
+    certifiedUsers.set(client, identity);
+    return identity;
   }
 
   protected identifyToken(token: string): Identity {

@@ -58,6 +58,7 @@ export class EtcdServer implements GatedPort {
       members: new Members(options, options.etcd.keyspace),
       nextTurn: sharedNextTurn(options.clock),
       streams: new Set(),
+      certifiedUsers: new WeakMap(),
       executing: new OpenRequests(),
       waiting: new WaitingCalls(options.etcd, options.clock),
     };
@@ -97,7 +98,10 @@ export class EtcdServer implements GatedPort {
   /** Serves the node in `options` from now on. Call it only while the gate holds requests. */
   switchTo(options: EtcdServerOptions): void {
     this.#host.admission.switchTo(options);
-    Object.assign(this.#host, options, { waiting: new WaitingCalls(options.etcd, options.clock) });
+    Object.assign(this.#host, options, {
+      waiting: new WaitingCalls(options.etcd, options.clock),
+      certifiedUsers: new WeakMap(),
+    });
   }
 
   get isDrained(): boolean {
@@ -131,7 +135,7 @@ export class EtcdServer implements GatedPort {
   #connected(client: GrpcClient): (call: GrpcCall) => GrpcReceiver {
     const address = addressOfPeer(client.peer);
     const network = networkOf(address);
-    const connection = { host: this.#host, client, address, network, certified: null };
+    const connection = { host: this.#host, client, address, network };
     return (call) => {
       const path = call.header(':path');
       const { method, series } = this.#routes.get(path) ?? { method: unknownMethod(path), series: this.#unknownSeries };
