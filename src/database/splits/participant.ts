@@ -70,6 +70,12 @@ export class Participant {
     return this.#children.progress;
   }
 
+  /** True if this node was started with --partitions, and the cluster has reached that count. */
+  get hasFixedCount(): boolean {
+    const { partitions, host } = this.#options;
+    return partitions > 0 && partitions <= host.groups.length;
+  }
+
   /** The record, unless its attempt is aborted. A full disk can keep such a record from being removed. */
   get #undecided(): PreparedSplit | null {
     return (this.#prepared?.attempt ?? 0) > this.#options.seals.abortedUpTo ? this.#prepared : null;
@@ -96,7 +102,7 @@ export class Participant {
     const { disk, dataDir, host, logger, onReopen } = this.#options;
     const prepared = this.#undecided;
     if (this.#isOver || prepared === null) return;
-    const split = { ...prepared, leadsMeta: host.meta.isServing };
+    const split = { ...prepared, leadsMeta: host.meta.isServing, lastTerms: host.groups.map(({ raft }) => raft.term) };
     if (!this.#writeIdentity(() => commitPreparedSplit(disk.blocking, dataDir, split))) return;
     this.close();
     failpoint('split-switching');
@@ -112,9 +118,11 @@ export class Participant {
   }
 
   async handle(request: StepRequest): Promise<StepResponse> {
-    const { nodeId, partitions, engine, clusterMap } = this.#options;
+    const { nodeId, engine, clusterMap } = this.#options;
     if (request.kind === 'report') {
-      return { report: { id: nodeId, hasFixedCount: partitions > 0, ...(await this.#children.report(request.to)) } };
+      return {
+        report: { id: nodeId, hasFixedCount: this.hasFixedCount, ...(await this.#children.report(request.to)) },
+      };
     }
     if (request.kind === 'flush') return engine.flush().then(() => ({}));
     if ((clusterMap.current?.epoch ?? 0) < request.attempt) await clusterMap.latest();

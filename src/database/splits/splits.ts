@@ -36,7 +36,14 @@ export class Splits {
   }
 
   start(): void {
-    const { clock, splitTuning } = this.#options;
+    const { clock, host, logger, partitions, splitTuning } = this.#options;
+    if (partitions > host.groups.length) {
+      logger.warn(
+        { partitions: host.groups.length },
+        `--partitions ${partitions} has no effect, because the cluster has fewer partitions; ` +
+          'omit the option, or run `cairn cluster split`',
+      );
+    }
     this.#timers = [
       every(clock, splitTuning.pollMs, () => this.participant.reconcile()),
       everyOnMetaLeader(this.#options, splitTuning.pollMs, () => this.coordinator.reconcile()),
@@ -71,9 +78,8 @@ export class Splits {
     };
   }
 
-  /** True if this node was started with --partitions. */
   get hasFixedCount(): boolean {
-    return this.#options.partitions > 0;
+    return this.participant.hasFixedCount;
   }
 
   get localProgress(): CopyProgress {

@@ -7,7 +7,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import {
-  foundingPartitionsOf,
+  acceptsPartitionsOption,
   IDENTITY_FILE,
   type NodeIdentity,
 } from '../../replication/cluster/members/node-identity.js';
@@ -83,7 +83,7 @@ function opensAsWritten(written: FileValues, { effective }: Surroundings): boole
   const isAlone = !cluster.includes(',') && effective(written, 'join') === '';
   return (
     fits('node-id', identity.nodeId) &&
-    (fits('partitions', identity.partitions) || fits('partitions', foundingPartitionsOf(identity))) &&
+    acceptsPartitionsOption(identity, Number(effective(written, 'partitions'))) &&
     fits('replication-factor', identity.replicationFactor) &&
     (isAlone || (identity.format > 1 && identity.members.length !== 1))
   );

@@ -6,7 +6,13 @@ import type { Network } from '../../../ports/network.js';
 import type { PeerAddress } from '../../peers/handshake.js';
 import type { ClusterContext } from '../context.js';
 import { versionOf } from './cluster-map.js';
-import { atVersion, createIdentity, writeIdentity, type NodeIdentity } from './node-identity.js';
+import {
+  acceptsPartitionsOption,
+  atVersion,
+  createIdentity,
+  writeIdentity,
+  type NodeIdentity,
+} from './node-identity.js';
 import { callSeed } from '../../peers/seed-call.js';
 import { MEMBERSHIP, type ClusterResponse } from './requests.js';
 
@@ -24,7 +30,7 @@ export interface JoinClusterOptions extends Pick<ClusterContext, 'nodeId' | 'clo
   readonly own: PeerAddress;
   /** '' or absent for none. */
   readonly zone?: string;
-  /** 0 if not configured. Otherwise these must equal the cluster's values. */
+  /** 0 if not configured. Otherwise these must fit the cluster's values. */
   readonly partitions: number;
   readonly replicationFactor: number;
   /** The highest cluster version that this node can run. */
@@ -51,7 +57,8 @@ export async function joinCluster(options: JoinClusterOptions): Promise<void> {
   const { incarnation } = identity;
   const answer = await askUntilAnswered(options, incarnation);
   const { foundingPartitions } = answer;
-  if (options.partitions !== foundingPartitions) refuseOther('partitions', options.partitions, answer.partitions);
+  if (!acceptsPartitionsOption(answer, options.partitions))
+    refuseOther('partitions', options.partitions, answer.partitions);
   refuseOther('replication-factor', options.replicationFactor, answer.replicationFactor);
   const { clusterId, partitions, replicationFactor, map, formerAddresses = [] } = answer;
   const contacts = map.nodes.map((node) => ({

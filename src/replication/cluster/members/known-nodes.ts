@@ -147,7 +147,8 @@ export class KnownNodes {
       `node "${identity.nodeId}" has ${identity.partitions} partitions, and node "${nodeId}" has ${partitions}: ` +
       (this.missingMembers.length > 0
         ? `they connect when both have adopted ${EARLIER_DEFAULT_PARTITIONS}`
-        : 'they connect when both have finished the split');
+        : 'they connect when both have finished the split. A node whose directory was set back to before the split ' +
+          'cannot finish it: remove that node, and let it join with an empty directory');
     if (partitions < identity.partitions) return { code: 'split', text };
     this.onSplit();
     return { code: 'before_split', text };

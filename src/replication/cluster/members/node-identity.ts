@@ -121,7 +121,7 @@ export function readIdentity(disk: SyncDisk, directory: string, options: Identit
   }
   // The directory has joined no cluster yet. That cluster will decide the settings below.
   if (identity.clusterId === '') return identity;
-  if (![0, identity.partitions, foundingPartitionsOf(identity)].includes(options.partitions)) {
+  if (!acceptsPartitionsOption(identity, options.partitions)) {
     throw new CairnError(
       'configuration',
       `--partitions ${options.partitions}: ${directory} has ${identity.partitions} ` +
@@ -133,8 +133,19 @@ export function readIdentity(disk: SyncDisk, directory: string, options: Identit
   return identity;
 }
 
-export function foundingPartitionsOf(identity: Pick<NodeIdentity, 'partitions' | 'foundingPartitions'>): number {
-  return identity.foundingPartitions ?? identity.partitions;
+type PartitionCounts = Pick<NodeIdentity, 'partitions' | 'foundingPartitions'>;
+
+export function foundingPartitionsOf(counts: PartitionCounts): number {
+  return counts.foundingPartitions ?? counts.partitions;
+}
+
+/**
+ * A split does not change the options of its nodes, so `--partitions` may be any count that the cluster has passed. It
+ * may also be 64 in a smaller cluster: releases without splits accept that count in a cluster founded without the option.
+ */
+export function acceptsPartitionsOption(counts: PartitionCounts, configured: number): boolean {
+  if (configured > counts.partitions) return configured === EARLIER_DEFAULT_PARTITIONS;
+  return configured === 0 || configured >= foundingPartitionsOf(counts);
 }
 
 function refuseChange(flag: string, stored: number, configured: number, directory: string): void {

@@ -50,17 +50,18 @@ export async function finishSplit(
 
 /**
  * All replicas of a child start with the same log, which ends at the parent's seal. They need not inherit the parent's
- * later terms and votes, because nodes with different partition counts exchange no messages.
+ * votes, because nodes with different partition counts exchange no messages. They inherit its last term, because clients
+ * of the etcd port reject a term that falls.
  */
-export function childStates({ to, firstReplicaId, parents }: PreparedSplit): GroupState[] {
+export function childStates({ to, firstReplicaId, parents, lastTerms }: PreparedSplit): GroupState[] {
   const childrenPerParent = to / parents.length;
   return Array.from({ length: to }, (_, partition) => {
-    const { memberId, index, term, revision, configIndex, configuration } =
-      parents[Math.floor(partition / childrenPerParent)]!;
+    const parent = Math.floor(partition / childrenPerParent);
+    const { memberId, index, term, revision, configIndex, configuration } = parents[parent]!;
     const empty = emptyGroupState(partition + 1, firstReplicaId + partition);
     // Without a recorded configuration, a start would take the founders' first configuration for this partition.
     if (memberId === NO_MEMBER) return { ...empty, configuration: encodeConfiguration(NO_CONFIGURATION) };
-    const log = { appliedIndex: index, appliedTerm: term, revision, term };
+    const log = { appliedIndex: index, appliedTerm: term, revision, term: Math.max(term, lastTerms?.[parent] ?? 0) };
     return { ...empty, ...log, memberId, configIndex, configuration: Buffer.from(configuration, 'base64') };
   });
 }

@@ -41,6 +41,8 @@ export interface PreparedSplit {
   readonly parents: readonly (Seal & { readonly memberId: MemberId })[];
   /** Set at the commit, if this node leads the meta group. */
   readonly leadsMeta?: boolean;
+  /** Set at the commit: the current Raft term of each parent on this node. */
+  readonly lastTerms?: readonly number[];
 }
 
 export function isSplitState({ from, to, stage, attempt, requestedAtMs }: SplitState): boolean {

@@ -177,3 +177,29 @@ test('a node whose join was interrupted takes the count of its cluster', async (
   assert.equal(storedIdentity(joiner).hasAutomaticCount, undefined);
   world.cluster.stopAll();
 });
+
+test('--partitions 64, the default of earlier releases, neither keeps a node out of a new cluster nor fixes the count', async () => {
+  const world = founders(1, 1);
+  await world.start();
+  const joiner = world.cluster.add('n2');
+  setPartitions(joiner, 64);
+  await world.run(world.cluster.start(joiner));
+  await assertFormed(world, 1, true);
+  assert.equal(joiner.running!.node.splits.hasFixedCount, false);
+  world.cluster.stopAll();
+});
+
+test('a node reopens after a split although its --partitions is neither the first nor the new count', async () => {
+  const world = founders(1, 1);
+  await world.start();
+  await assertFormed(world, 1, true);
+  await split(world, 2);
+  const host = world.cluster.hosts[0]!;
+  world.cluster.kill(host, 'power-loss');
+  setPartitions(host, 2);
+  await world.run(world.cluster.start(host));
+  await split(world, 4);
+  assert.equal(await world.run(world.get(host, 'a')), 'stored');
+  assert.equal(host.running!.node.splits.hasFixedCount, true);
+  world.cluster.stopAll();
+});
