@@ -67,17 +67,19 @@ import {
 import { tableRows } from './pages.js';
 
 const UNITS: Readonly<Record<string, number>> = { KiB: 1 << 10, MiB: 1 << 20, minutes: 60, hours: 3600, days: 86_400 };
-const rows = tableRows('docs/reference/limits.md');
+const etcdRows = tableRows('docs/reference/etcd-differences.md');
+const etcdLimits = etcdRows.slice(etcdRows.findIndex(([name]) => name === 'etcd key'));
+const rows = [...tableRows('docs/reference/limits.md'), ...etcdLimits];
 
 /** The limit in a row of the page. Sizes are bytes, and times are seconds. */
 function documented(what: string): number {
   const row = rows.find(([name]) => name === what);
-  assert.ok(row !== undefined, `limits.md has no row "${what}"`);
+  assert.ok(row !== undefined, `the tables of limits have no row "${what}"`);
   const [number, unit = ''] = row[1]!.split(' ');
   return Number(number!.replaceAll(',', '')) * (UNITS[unit] ?? 1);
 }
 
-test('limits.md has the limits and defaults of the code', () => {
+test('the docs have the limits and defaults of the code', () => {
   const defaults = loadConfig({ flags: {}, environment: {} });
   const limits = {
     key: MAX_USER_KEY_BYTES,
@@ -177,11 +179,7 @@ test('limits.md has the limits and defaults of the code', () => {
     'weight of a node': MAX_WEIGHT,
   };
   assert.deepEqual(Object.fromEntries(Object.keys(limits).map((what) => [what, documented(what)])), limits);
-  const names = rows.map(([name]) => name!);
-  const firstEtcdRow = names.indexOf('etcd key');
-  for (const name of names.slice(firstEtcdRow, names.indexOf('what', firstEtcdRow))) {
-    assert.ok(name in limits, `this test lacks the etcd row "${name}"`);
-  }
+  for (const [name] of etcdLimits) assert.ok(name! in limits, `this test lacks the etcd row "${name!}"`);
 });
 
 test('the options take the most partitions and replicas that limits.md names, and no more', () => {
