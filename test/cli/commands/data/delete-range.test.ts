@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
 import { run } from '../../../../src/cli/program.js';
@@ -28,7 +29,7 @@ async function node(t: TestContext): Promise<Node> {
       const stderr = Object.assign(new PassThrough(), { isTTY: true });
       const terminal = { stdin, stderr, stdout: new PassThrough(), environment: { NO_COLOR: '1' } };
       const code = await run([...commandLine, ...endpoints], terminal);
-      return { code, err: String(stderr.read()) };
+      return { code, err: await text(stderr.end()) };
     },
   };
 }

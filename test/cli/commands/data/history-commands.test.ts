@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { run } from '../../../../src/cli/program.js';
 import { hashKey, type Key } from '../../../../src/database/commands/key.js';
@@ -138,7 +139,7 @@ test('diff is coloured on a terminal, unless NO_COLOR is set', async (t) => {
     const stdout = Object.assign(new PassThrough(), { isTTY: true });
     const terminal = { stdout, stderr: new PassThrough(), stdin: Readable.from([]), environment };
     assert.equal(await run(['diff', 'a', ...node.endpoints], terminal), 0);
-    return String(stdout.read());
+    return text(stdout.end());
   };
   assert.ok((await printed({})).endsWith('\n\x1b[31m- 1\x1b[39m\n\x1b[32m+ 2\x1b[39m\n'));
   assert.match(await printed({ NO_COLOR: '1' }), /\n- 1\n\+ 2\n$/);
