@@ -277,3 +277,12 @@ test('an edge of a source with users and TLS', async (t) => {
     await until('the edge serves the prefix', async () => (await edge.api('GET', `kv/b/1?${STALE}`)).status === 404);
   });
 });
+
+test('linearizable reads at an edge wait while its source splits', { timeout: TIMEOUT_MS }, async (t) => {
+  const { source, edge } = await startSourceAndEdge(t);
+  await put(source, 'a', 1);
+  json(await source.manage('POST', '/api/v1/cluster/split', { partitions: 8 }));
+  const sessions = (): number => edge.server.lines.filter((line) => line.includes('follows its source')).length;
+  while (sessions() < 2) assert.equal(json(await edge.api('GET', 'kv/a'))['value'], 1);
+  assert.equal(json(await source.manage('GET', '/api/v1/cluster/split'))['partitions'], 8);
+});

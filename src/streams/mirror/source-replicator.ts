@@ -74,7 +74,7 @@ export class SourceReplicator {
   }
 
   async #run(link: SourceLink): Promise<void> {
-    const { role, partitions, clock, random, logger } = this.#context;
+    const { role, partitions, clock, random } = this.#context;
     while (!this.#isStopped) {
       try {
         await takePrefixes(role, partitions, link.prefixes);
@@ -83,14 +83,21 @@ export class SourceReplicator {
         this.#session = new Session(this.#context, connection);
         await this.#session.run(() => this.#connected(connection));
       } catch (error) {
-        const message = followingProblem(errorOrThrow(error), role.state.isStandby);
+        const failure = errorOrThrow(error);
         if (this.#isStopped) return;
-        if (this.error !== message) logger.warn({ reason: message }, 'the mirror cannot follow its source');
-        this.error = message;
+        // A split or a planned restart of a source's node is no outage, so reads wait for the next session.
+        if (failure.code !== 'shutting_down') this.#failed(failure);
       }
       this.#session = null;
       await sleep(clock, backOffMs(random, ...PAUSES_MS, ++this.#failures));
     }
+  }
+
+  #failed(failure: CairnError): void {
+    const { role, logger } = this.#context;
+    const message = followingProblem(failure, role.state.isStandby);
+    if (this.error !== message) logger.warn({ reason: message }, 'the mirror cannot follow its source');
+    this.error = message;
   }
 
   #connected({ endpoint }: SourceConnection): void {
