@@ -67,12 +67,17 @@ export class Coordinator {
   }
 
   async #begin(split: SplitState, reports: readonly NodeSplitProgress[]): Promise<void> {
-    const { moves } = this.#options.membership;
+    const { membership, logger } = this.#options;
+    const { moves } = membership;
     const isMoving = moves === null || moves.waiting + moves.moving > 0;
     const problem = this.#problemOf(reports) ?? (isMoving ? 'replicas are moving between nodes' : undefined);
     this.#problemSinceMs = null;
-    if (problem === undefined && !this.#isResting) await this.#change(split, { stage: 'copying', problem });
-    else if (problem !== undefined && problem !== split.problem) await this.#change(split, { problem });
+    if (problem !== undefined) {
+      if (problem !== split.problem) await this.#change(split, { problem });
+    } else if (!this.#isResting && (await this.#change(split, { stage: 'copying', problem }))) {
+      const cause = split.isAutomatic ? 'the cluster has gained nodes or data' : 'it was requested';
+      logger.info({ partitions: split.to }, `a split begins, because ${cause}`);
+    }
   }
 
   async #supervise(map: ClusterMap, split: SplitState, reports: readonly NodeSplitProgress[]): Promise<void> {

@@ -15,7 +15,7 @@ import {
   type PreparedSplit,
   type Seal,
 } from '../../replication/cluster/members/split-state.js';
-import type { Setting } from '../../replication/cluster/settings.js';
+import type { Setting, Settings } from '../../replication/cluster/settings.js';
 import type { Group } from '../../replication/groups/group.js';
 import { decodeConfiguration, encodeConfiguration } from '../../replication/raft/configuration-codec.js';
 import { isDirectoryOf } from '../../replication/raft/configuration.js';
@@ -39,6 +39,7 @@ export interface ParticipantOptions extends ClusterContext, Omit<ChildrenOptions
   readonly dataDir: string;
   readonly disk: Disk;
   readonly clusterMap: Setting<ClusterMap>;
+  readonly settings: Pick<Settings, 'role'>;
   readonly seals: Seals;
   readonly writer: Pick<Writer, 'execute'>;
   readonly transactions: Pick<Transactions, 'mayHaveIntents'>;
@@ -70,10 +71,10 @@ export class Participant {
     return this.#children.progress;
   }
 
-  /** True if this node was started with --partitions, and the cluster has reached that count. */
+  /** True if this node was started with --partitions, and the cluster has reached that count. A mirror never splits. */
   get hasFixedCount(): boolean {
-    const { partitions, host } = this.#options;
-    return partitions > 0 && partitions <= host.groups.length;
+    const { partitions, host, settings } = this.#options;
+    return partitions > 0 && partitions <= host.groups.length && !settings.role.isMirror;
   }
 
   /** The record, unless its attempt is aborted. A full disk can keep such a record from being removed. */

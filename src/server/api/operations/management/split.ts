@@ -1,8 +1,9 @@
 import { invalidRequest } from '../../../../base/errors.js';
 import { MAX_PARTITIONS, SPLIT_STAGES, type SplitProgress } from '../../../../base/split-json.js';
+import type { SplitRequest } from '../../../../database/splits/requests.js';
 import { array, boolean, described, integer, object, problem, string, time, type Schema } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
-import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
+import { callerOf, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
 
 const PATH = '/api/v1/cluster/split';
 const MAX_BODY_BYTES = 4096;
@@ -123,11 +124,12 @@ export const SPLIT = managementOperation(
       501: NEEDS_UPGRADE,
       503: UNAVAILABLE,
     },
-    answer: (_, { splits }) => splits.request({ kind: 'cancel' }),
+    answer: (call, calls) => change(call, calls, { kind: 'cancel' }),
   }),
 );
 
-async function requestSplit({ exchange, members: body }: JsonCall, calls: ManagementCalls): Promise<SplitProgress> {
+async function requestSplit(call: JsonCall, calls: ManagementCalls): Promise<SplitProgress> {
+  const { exchange, members: body } = call;
   if (body.has('partitions') === body.has('automatic')) {
     throw invalidRequest('the request needs either "partitions" or "automatic"');
   }
@@ -136,10 +138,16 @@ async function requestSplit({ exchange, members: body }: JsonCall, calls: Manage
   if (body.has('automatic')) {
     const enabled = body.flag('automatic');
     audited['automatic'] = String(enabled);
-    return calls.splits.request({ kind: 'automatic', enabled });
+    return change(call, calls, { kind: 'automatic', enabled });
   }
   const partitions = body.value('partitions');
   if (typeof partitions !== 'number') throw body.wrong('partitions', 'a number');
   audited['partitions'] = String(partitions);
-  return calls.splits.request({ kind: 'split', partitions });
+  return change(call, calls, { kind: 'split', partitions });
+}
+
+async function change({ exchange }: JsonCall, calls: ManagementCalls, request: SplitRequest): Promise<SplitProgress> {
+  const splitProgress = await calls.splits.request(request);
+  exchange.context.logger.info({ request, ...callerOf(exchange) }, 'a request about splits was stored');
+  return splitProgress;
 }
