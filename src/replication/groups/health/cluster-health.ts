@@ -112,7 +112,7 @@ export class ClusterHealth {
     return this.ownRank === HEALTHY || this.#reports.has(nodeId);
   }
 
-  /** `report` is null if the peer's release sends none. Such a peer counts as fast and healthy. */
+  /** `report` is null if the peer's release sends none. Such a peer counts as healthy. */
   heard(nodeId: string, report: HealthReport | null): void {
     const { clock, logger } = this.#options;
     this.#heardMs.set(nodeId, clock.monotonicMs());
@@ -130,7 +130,8 @@ export class ClusterHealth {
     const rankBefore = this.ownRank;
     const nowMs = clock.monotonicMs();
     for (const [nodeId, heardMs] of this.#heardMs) if (nowMs - heardMs > MAX_SILENCE_MS) this.#heardMs.delete(nodeId);
-    const peers = [...this.#heardMs.keys()].map((nodeId) => this.#peaksOf(nodeId));
+    // A peer that sends no reports may be just as slow as this node.
+    const peers = [...this.#heardMs.keys()].flatMap((nodeId) => this.#reports.get(nodeId)?.peaks ?? []);
     this.#peaks = measurement.peaks;
     this.#verdict.update(measurement, peers, nowMs);
     if (this.ownRank === rankBefore) return;

@@ -91,9 +91,20 @@ test('Rule slow-node-leads-nothing: each relapse doubles the recovery time, up t
   }
 });
 
+test('a node does not compare itself with the peers of a release that reports no latencies', async () => {
+  for (const peers of [
+    [null, null],
+    [null, FAST],
+  ]) {
+    const node = new TickedNode();
+    node.peers = peers;
+    assert.ok(await node.run(5000, 100));
+  }
+});
+
 test('a slow node refuses the groups that an older release offers', async () => {
   const node = new TickedNode();
-  node.peers = [null, FAST];
+  node.peers = [null, FAST, FAST];
   assert.ok(node.health.acceptsGroupFrom('peer0'));
   await node.run(4000, 100);
   assert.ok(!node.health.acceptsGroupFrom('peer0'));
