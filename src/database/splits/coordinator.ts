@@ -15,6 +15,7 @@ export interface CoordinatorOptions extends SwitchAttemptOptions, Pick<ClusterCo
 }
 
 export const MIRROR_PROBLEM = 'a mirror cannot split; a standby can split after its promotion';
+const MOVING_PROBLEM = 'replicas are moving between nodes';
 const REPORT_MS = 2000;
 const FLUSH_MS = 10_000;
 /** After this many aborted attempts, the next attempts no longer wait for long requests. */
@@ -23,6 +24,8 @@ const DRAINING_ATTEMPTS = 3;
 const MAX_ATTEMPTS = 8;
 /** Each attempt delays clients, so the pause after an aborted attempt doubles up to this many times `attemptMs`. */
 const MAX_PAUSE_FACTOR = 16;
+/** A split that has not advanced for this many times `problemMs` yields to the replicas that wait to move. */
+const STALL_FACTOR = 6;
 
 /**
  * Moves a split from stage to stage. It runs on the leader of the meta group, and keeps nothing that the next leader
@@ -34,6 +37,8 @@ export class Coordinator {
   readonly #options: CoordinatorOptions;
   /** When a problem first interrupted the copy. */
   #problemSinceMs: number | null = null;
+  /** How far the copies have come at most during this term of the meta group, and since when. */
+  #furthest: { readonly term: number; readonly progress: number; readonly sinceMs: number } | null = null;
   #failures = 0;
   #restUntilMs = -Infinity;
 
@@ -67,11 +72,10 @@ export class Coordinator {
   }
 
   async #begin(split: SplitState, reports: readonly NodeSplitProgress[]): Promise<void> {
-    const { membership, logger } = this.#options;
-    const { moves } = membership;
-    const isMoving = moves === null || moves.waiting + moves.moving > 0;
-    const problem = this.#problemOf(reports) ?? (isMoving ? 'replicas are moving between nodes' : undefined);
+    const { logger } = this.#options;
+    const problem = this.#problemOf(reports) ?? (this.#hasMoves ? MOVING_PROBLEM : undefined);
     this.#problemSinceMs = null;
+    this.#furthest = null;
     if (problem !== undefined) {
       if (problem !== split.problem) await this.#change(split, { problem });
     } else if (!this.#isResting && (await this.#change(split, { stage: 'copying', problem }))) {
@@ -81,7 +85,12 @@ export class Coordinator {
   }
 
   async #supervise(map: ClusterMap, split: SplitState, reports: readonly NodeSplitProgress[]): Promise<void> {
-    const { clock, splitTuning } = this.#options;
+    const { clock, logger, splitTuning } = this.#options;
+    if (this.#stalledMs(reports) >= STALL_FACTOR * splitTuning.problemMs && this.#hasMoves) {
+      if (await this.#change(split, { stage: 'waiting', problem: MOVING_PROBLEM }))
+        logger.warn({}, 'the split makes no progress, and will begin again when the waiting replicas have moved');
+      return;
+    }
     const problem = this.#problemOf(reports);
     if (problem === undefined) {
       this.#problemSinceMs = null;
@@ -91,6 +100,21 @@ export class Coordinator {
     this.#problemSinceMs ??= clock.monotonicMs();
     if (clock.monotonicMs() - this.#problemSinceMs < splitTuning.problemMs) return;
     await this.#change(split, { stage: 'waiting', problem });
+  }
+
+  /** A copy that hangs, or begins again and again, reports no problem (rule stalled-work-yields). */
+  #stalledMs(reports: readonly NodeSplitProgress[]): number {
+    const { clock, host } = this.#options;
+    const { term } = host.meta.raft;
+    const progress = reports.reduce((sum, { copiedBytes, state }) => sum + copiedBytes + Number(state === 'ready'), 0);
+    if (this.#furthest?.term !== term || progress > this.#furthest.progress)
+      this.#furthest = { term, progress, sinceMs: clock.monotonicMs() };
+    return clock.monotonicMs() - this.#furthest.sinceMs;
+  }
+
+  get #hasMoves(): boolean {
+    const { moves } = this.#options.membership;
+    return moves === null || moves.waiting + moves.moving > 0;
   }
 
   #problemOf(reports: readonly NodeSplitProgress[]): string | undefined {

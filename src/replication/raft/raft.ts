@@ -43,6 +43,7 @@ export interface MemberProgress {
   /** The newest entries, which wait for the next batch to this member: see `Pacing`. */
   readonly deferredEntries: number;
   readonly caughtUp: boolean;
+  readonly isReceivingSnapshot: boolean;
   /** The member said recently that its disk lost entries or rows. It would refuse a transfer of leadership. */
   readonly repairing: boolean;
   /** Its wall clock in its last answer of this term, or 0. */
@@ -464,17 +465,20 @@ export class Raft implements Transitions {
   get progress(): readonly MemberProgress[] {
     const role = this.#role;
     if (role.name !== 'leader') return NOTHING;
-    return role.replicator.members.map(({ id, nodeId, state, match, deferredEntries, clock, silentTicks }) => ({
-      id,
-      nodeId,
-      state,
-      match,
-      deferredEntries,
-      clock,
-      silentTicks,
-      caughtUp: role.isCaughtUp(id),
-      repairing: role.refusesToLead(id),
-    }));
+    return role.replicator.members.map(
+      ({ id, nodeId, state, match, deferredEntries, clock, silentTicks, isCopying }) => ({
+        id,
+        nodeId,
+        state,
+        match,
+        deferredEntries,
+        clock,
+        silentTicks,
+        caughtUp: role.isCaughtUp(id),
+        isReceivingSnapshot: state === 'snapshot' && isCopying,
+        repairing: role.refusesToLead(id),
+      }),
+    );
   }
 
   // --- terms and roles

@@ -70,6 +70,7 @@ export class Membership {
   #isBusy = false;
   /** When the full set of checks last ran. The rebalancer alone can run more often. */
   #tickedMs = -Infinity;
+  #isChecking = false;
   #isClosed = false;
   /** Set once peers have reported that this node was removed, so that it leaves only once. */
   #isLeaving = false;
@@ -253,21 +254,22 @@ export class Membership {
   #next(): Timer {
     return this.#options.clock.setTimer(this.#isBusy ? BUSY_POLL_MS : POLL_INTERVAL_MS, () => {
       if (this.#isClosed) return;
-      void this.#tick().finally(() => {
-        if (!this.#isClosed) this.#timer = this.#next();
-      });
+      void this.#tick();
+      this.#timer = this.#next();
     });
   }
 
+  /** The checks may wait for a quorum or for disk space. Replicas move meanwhile (rule stalled-work-yields). */
   async #tick(): Promise<void> {
     this.#isBusy = this.#rebalancer.reconcile();
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - this.#tickedMs >= POLL_INTERVAL_MS) {
-      this.#tickedMs = nowMs;
-      await this.#attempt(() => this.#announce());
-      await this.#attempt(() => this.#askWhetherGone());
-      await this.#attempt(() => this.#forgetLeft());
-    }
+    if (this.#isChecking || nowMs - this.#tickedMs < POLL_INTERVAL_MS) return;
+    this.#tickedMs = nowMs;
+    this.#isChecking = true;
+    await this.#attempt(() => this.#announce());
+    await this.#attempt(() => this.#askWhetherGone());
+    await this.#attempt(() => this.#forgetLeft());
+    this.#isChecking = false;
   }
 
   /** A failed task is retried later. The other tasks still run, because the failed task may depend on them. */

@@ -1,22 +1,18 @@
 import type { Group } from '../../groups/group.js';
+import type { MemberProgress } from '../../raft/raft.js';
 import type { ClusterContext } from '../context.js';
 import type { ClusterMap } from './cluster-map.js';
 import { desiredPlacementsOf, type DesiredPlacement, type DesiredPlacements } from './desired-placement.js';
 import type { Setting } from '../settings.js';
+import { MoveSlots } from './move-slots.js';
 import { nextChange } from './next-change.js';
 import { holdsMoves } from './split-state.js';
 import { inOtherZones } from './zones.js';
 
-/**
- * Partitions that a node copies to new members at a time. Their snapshots share its disk and its
- * bandwidth with everything else.
- */
-const MAX_MOVING = 2;
-
-/** 2 s. A move to a member that has not responded for longer no longer counts against MAX_MOVING. */
+/** 2 s. A move to a member that has not responded for longer takes no slot. */
 const GONE_TICKS = 40;
 
-export interface RebalancerOptions extends Pick<ClusterContext, 'host' | 'logger'> {
+export interface RebalancerOptions extends Pick<ClusterContext, 'host' | 'clock' | 'logger'> {
   readonly map: Setting<ClusterMap>;
   readonly partitions: number;
   readonly foundingPartitions: number;
@@ -31,12 +27,14 @@ export interface RebalancerOptions extends Pick<ClusterContext, 'host' | 'logger
  */
 export class Rebalancer {
   readonly #options: RebalancerOptions;
+  readonly #slots: MoveSlots;
   #goalsFor: ClusterMap | null = null;
   #goals: DesiredPlacements | null = null;
   #isBusy = false;
 
   constructor(options: RebalancerOptions) {
     this.#options = options;
+    this.#slots = new MoveSlots(options.clock);
   }
 
   /** Takes the next steps. Returns whether there is more to do soon. */
@@ -44,17 +42,17 @@ export class Rebalancer {
     const { host, map, logger } = this.#options;
     const { goals } = this;
     if (goals === null) return false;
-    let steps = this.#step(host.meta, goals.meta, true) === 'none' ? 0 : 1;
+    let steps = this.#step(host.meta, goals.meta) ? 1 : 0;
     if (holdsMoves(map.current!.split, host.groups.length)) return steps > 0;
-    let moving = 0;
-    for (const [partition, group] of host.groups.entries())
-      if (this.#isMoving(group, goals.partitions[partition]!)) moving++;
+    const moves = new Map<Group, readonly MemberProgress[]>();
     for (const [partition, group] of host.groups.entries()) {
-      const step = this.#step(group, goals.partitions[partition]!, moving < MAX_MOVING);
-      if (step !== 'none') steps++;
-      if (step === 'added') moving++;
+      const learners = this.#copyingLearners(group, goals.partitions[partition]!);
+      if (learners.length > 0) moves.set(group, learners);
     }
-    const isBusy = steps + moving > 0;
+    this.#slots.recount(moves);
+    for (const [partition, group] of host.groups.entries())
+      if (this.#step(group, goals.partitions[partition]!)) steps++;
+    const isBusy = steps + moves.size > 0;
     if (isBusy && !this.#isBusy) logger.info({ epoch: map.current!.epoch }, 'moving replicas to other nodes');
     if (!isBusy && this.#isBusy)
       logger.info({ epoch: map.current!.epoch }, 'finished moving replicas for the partitions that this node leads');
@@ -75,35 +73,38 @@ export class Rebalancer {
     return this.#goals;
   }
 
-  #step(group: Group, goal: DesiredPlacement, mayAdd: boolean): 'added' | 'changed' | 'none' {
+  /** Returns whether the group has taken a step. */
+  #step(group: Group, goal: DesiredPlacement): boolean {
     const { host, map, isUp, logger } = this.#options;
     const { raft } = group;
-    if (!group.isServing || raft.configurationIndex > raft.commitIndex) return 'none';
+    if (!group.isServing || raft.configurationIndex > raft.commitIndex) return false;
     const caughtUp = new Set(raft.progress.filter((member) => member.caughtUp).map(({ id }) => id));
     const change = nextChange(raft.configuration, goal, map.current!, (id) => caughtUp.has(id) || id === raft.id);
-    if (change === null) return 'none';
+    if (change === null) return false;
     // This node is to be removed from the group, so it hands over first. If it led until its
     // removal is committed, the others might notice late that it is gone.
-    if (change.remove?.includes(raft.id) === true && host.leadership.transferBeforeRemoval(group)) return 'changed';
-    const added = change.addLearners ?? [];
-    const areUp = added.every(({ nodeId }) => isUp(nodeId) || nodeId === host.nodeId);
+    if (change.remove?.includes(raft.id) === true && host.leadership.transferBeforeRemoval(group)) return true;
+    const added = (change.addLearners ?? []).map(({ nodeId }) => nodeId);
+    const areUp = added.every((nodeId) => isUp(nodeId) || nodeId === host.nodeId);
     // The meta group adds a node even if it is down. Only members can be detected as lost, and no learner is promoted
     // while a node is missing from the group.
-    if (added.length > 0 && group !== host.meta && !(mayAdd && areUp)) return 'none';
+    const needsSlot = added.length > 0 && group !== host.meta;
+    if (needsSlot && !(areUp && this.#slots.hasRoomFor(added))) return false;
     const outcome = host.changeMembers(group, change);
-    if (typeof outcome === 'string') return 'none';
+    if (typeof outcome === 'string') return false;
+    if (needsSlot) this.#slots.take(added);
     logger.debug({ partition: group.partition, ...change }, 'changing which nodes hold the replicas of the partition');
-    return added.length > 0 ? 'added' : 'changed';
+    return true;
   }
 
   /**
-   * Whether a new member is receiving its copy. A lagging voter does not count as a move: its disk may be full, and its
+   * The new members that are receiving their copy. A lagging voter does not count as a move: its disk may be full, and its
    * replicas must then be able to move to other nodes.
    */
-  #isMoving(group: Group, goal: DesiredPlacement): boolean {
+  #copyingLearners(group: Group, goal: DesiredPlacement): readonly MemberProgress[] {
     const { raft } = group;
-    if (!group.isServing) return false;
-    return raft.progress.some(
+    if (!group.isServing) return [];
+    return raft.progress.filter(
       ({ id, nodeId, caughtUp, silentTicks }) =>
         !caughtUp &&
         raft.configuration.member(id)?.incoming === 'learner' &&

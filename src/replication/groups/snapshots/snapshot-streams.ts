@@ -77,14 +77,18 @@ export class SnapshotStreams {
       .finally(() => {
         this.#sending.delete(name);
         this.#options.onSent(group, member, wasBegun);
-        // After a failure, the next stream would probably fail too.
-        if (!hasFailed) this.#sendPostponed();
+        // Unless the replica is to blame, the next stream to the same node would probably fail too.
+        this.#sendPostponed(hasFailed && !group.raft.isDamaged ? to.nodeId : null);
       });
   }
 
-  /** Begins the next snapshot at once. Its core would ask again only after an election timeout. */
-  #sendPostponed(): void {
+  /**
+   * Begins the next snapshot at once. Its core would ask again only after an election timeout, and by then the retry of a
+   * failing snapshot could have taken the slot (rule stalled-work-yields).
+   */
+  #sendPostponed(failedNodeId: string | null): void {
     for (const [name, { group, member, to }] of this.#postponed) {
+      if (to.nodeId === failedNodeId || group.raft.isDamaged) continue;
       this.#postponed.delete(name);
       if (group.raft.awaitsSnapshot(member)) return this.send(group, member, to);
     }

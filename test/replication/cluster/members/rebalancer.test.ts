@@ -39,6 +39,7 @@ test('a node that answers and takes no writes can be replaced', () => {
     partitions: PARTITIONS,
     replicationFactor: 3,
     isUp: () => true,
+    clock: { monotonicMs: () => 0 },
     logger: SILENT_LOGGER,
   } as unknown as RebalancerOptions);
   assert.ok(rebalancer.reconcile());

@@ -112,6 +112,41 @@ test('two snapshots are sent at a time, and the others follow without a pause if
   }
 });
 
+test('Rule stalled-work-yields: a snapshot that fails passes its slot to the oldest snapshot that can succeed', async () => {
+  const begun: number[] = [];
+  const failures: (() => void)[] = [];
+  const streams = new SnapshotStreams({
+    engine: { openReplicaSnapshot: () => ({ close: () => undefined }), historyFloor: 0 } as unknown as Engine,
+    ...UNUSED,
+    openBulk: () => new Promise((_, reject) => void failures.push(() => reject(new CairnError('unavailable', 'no')))),
+    onReceived: () => Promise.resolve(),
+    onSent: () => undefined,
+    onFatal: assert.ifError,
+  });
+  const snapshots = [
+    { nodeId: 'down', isDamaged: false },
+    { nodeId: 'n2', isDamaged: true },
+    { nodeId: 'n2', isDamaged: true },
+    { nodeId: 'down', isDamaged: false },
+    { nodeId: 'n2', isDamaged: false },
+  ];
+  for (const [groupId, { nodeId, isDamaged }] of snapshots.entries()) {
+    const raft = {
+      isDamaged,
+      configurationAt: () => ({ index: 0, configuration: initialConfiguration(['n1', nodeId]) }),
+      snapshotBegun: () => begun.push(groupId),
+      expectsSnapshot: () => true,
+      awaitsSnapshot: () => true,
+    };
+    streams.send({ raft, groupId } as unknown as Group, 2, { nodeId, incarnation: 'a' });
+  }
+  for (const expected of ['0,1,4', '0,1,4,3']) {
+    failures.shift()!();
+    await new Promise(setImmediate);
+    assert.equal(begun.join(), expected);
+  }
+});
+
 test('a sender gives up an interrupted transfer when the receiver stays unreachable', async () => {
   let nowMs = 0;
   const setTimer = (delayMs: number, fire: () => void): void => {
