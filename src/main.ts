@@ -176,7 +176,8 @@ export async function startNode(
       ...(isEdge(config) && { idleMs: EDGE_IDLE_MS }),
     });
     open.push(() => executor.close());
-    const descriptors = new DescriptorReserve(logger);
+    let running: ReopeningNode | null = null;
+    const descriptors = new DescriptorReserve(logger, () => running?.current.engine.damage.liveTables().length ?? 0);
     open.push(() => descriptors.close());
     const metrics = new Metrics();
     metrics.counterOf(
@@ -184,7 +185,6 @@ export async function startNode(
       'Log lines that were dropped, because standard output did not accept them fast enough',
       () => output.lostLines,
     );
-    let running: ReopeningNode | null = null;
     let clients: ClientListeners | null = null;
     let clientPort = 0;
     const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger, clock);
@@ -195,7 +195,12 @@ export async function startNode(
     const nodeOptions: Omit<NodeOptions, 'logWriter' | 'onReopen'> = {
       ...options,
       ...ports,
-      network: new NodeNetwork({ ...tls?.ofPeerPort(new ThrottledWarnings(logger, clock)), descriptors }),
+      network: new NodeNetwork({
+        ...tls?.ofPeerPort(new ThrottledWarnings(logger, clock)),
+        descriptors,
+        users: 'peers',
+      }),
+      connectionProblem: () => descriptors.problem,
       stopSignal,
       executor,
       workers: config.scanWorkers,

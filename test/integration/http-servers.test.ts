@@ -88,6 +88,11 @@ class Flood {
   }
 }
 
+async function isShort({ managementPort }: ServerProcess): Promise<boolean> {
+  const response = await call(new Agent(), managementPort, 'GET', '/readyz').catch(() => null);
+  return response?.status === 503 && /"name":"connections".*raise the limit/.test(response.body);
+}
+
 test('idle connections to any port leave descriptors for the store and for health checks', { skip }, async (t) => {
   const server = await startServer(temporaryDirectory(t), SMALL, FEW_DESCRIPTORS);
   afterwards(t, () => server.stop('SIGKILL'));
@@ -102,9 +107,30 @@ test('idle connections to any port leave descriptors for the store and for healt
     // More than three memtables take, so tables must be written.
     for (let i = 0; i < 10; i++) await client.put('b', 'x'.repeat(500_000));
     await until(`livez answers beside ${name}`, answers(server.managementPort, '/livez'));
+    await until(`the node is not ready beside ${name}`, () => isShort(server));
     assert.ok(readdirSync(`/proc/${server.child.pid}/fd`).length < DESCRIPTORS - 8, name);
     flood.end();
     await until(`new clients are served after ${name}`, answers(server.httpPort, '/api/v1/kv/a'));
+    await until(`the node is ready after ${name}`, answers(server.managementPort, '/readyz'));
   }
   assert.equal(logged(server, 'few file descriptors are left')?.['limit'], DESCRIPTORS);
+});
+
+test('a node without any descriptor closes connections of clients, and becomes ready again', { skip }, async (t) => {
+  const server = await startServer(temporaryDirectory(t), SMALL, FEW_DESCRIPTORS);
+  afterwards(t, () => server.stop('SIGKILL'));
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.clientPort}`] });
+  afterwards(t, () => client.close());
+  await client.put('a', 1);
+  const flood = new Flood(server.httpPort);
+  afterwards(t, () => flood.end());
+  await until('the node is short of descriptors', () => isShort(server));
+  // The lower limit has the effect of a store that has used up the reserve.
+  assert.equal(spawnSync('prlimit', [`--nofile=${DESCRIPTORS - 48}`, `--pid=${server.child.pid}`]).status, 0);
+  for (let i = 0; i < 10; i++) await client.put('b', 'x'.repeat(500_000));
+  await until('connections are closed', () => logged(server, 'connections of clients are closed') !== undefined);
+  flood.end();
+  await until('the node is ready', async () => (await statusOnNewConnection(server.managementPort, '/readyz')) === 200);
+  await until('the port is open', async () => (await statusOnNewConnection(server.httpPort, '/api/v1/kv/a')) === 200);
+  assert.ok(logged(server, 'enough file descriptors are free again'));
 });

@@ -48,6 +48,8 @@ export interface NodeServiceOptions extends TimestampPinsOptions, Pick<Reads, 'p
   readonly roundTrips?: RoundTrips;
   /** Returns why the node cannot authorize requests, or null. */
   readonly accessProblem: () => CairnError | null;
+  /** Returns why the ports refuse new connections, or null. */
+  readonly connectionProblem?: () => string | null;
   readonly status: () => NodeStatus;
 }
 
@@ -311,6 +313,7 @@ export class NodeService implements LocalService {
     const isLed = this.#isReopening || this.#options.clock.monotonicMs() - this.#lastLedMs < ELECTION_MS;
     const { missingMembers } = this.#host;
     const accessProblem = this.#options.accessProblem();
+    const connectionProblem = this.#options.connectionProblem?.() ?? null;
     const leaders =
       missingMembers.length > 0
         ? `a new node starts only after it has connected to each initial member: it waits for ${missingMembers.join(', ')}`
@@ -318,13 +321,14 @@ export class NodeService implements LocalService {
           ? `${leaderless} ${leaderless === 1 ? 'partition has' : 'partitions have'} no leader`
           : `leads ${led} of ${this.#groups.length} ${this.#groups.length === 1 ? 'partition' : 'partitions'}`;
     return {
-      ready: !this.#draining && isLed && accessProblem === null,
+      ready: !this.#draining && isLed && accessProblem === null && connectionProblem === null,
       laggingReplicas: this.#host.allGroups.filter(isLagging).length,
       checks: [
         { name: 'serving', ok: !this.#draining, detail: this.#draining ? 'draining' : 'taking requests' },
         { name: 'leaders', ok: isLed, detail: leaders },
         { name: 'writes', ok: refusal === null, detail: refusal?.message ?? 'accepted' },
         { name: 'rights', ok: accessProblem === null, detail: accessProblem?.message ?? 'known' },
+        { name: 'connections', ok: connectionProblem === null, detail: connectionProblem ?? 'accepted' },
       ],
     };
   }

@@ -7,11 +7,15 @@
  * uWebSockets.js 20.30 neither counts nor refuses connections. So the node holds spare descriptors.
  * When no other is left, the ports stop growing, and then the spare ones are closed for the store
  * to use. That is a shortage. It ends when the node can hold them again.
+ *
+ * During a shortage the node is not ready. If the store and the peers use up the spare descriptors
+ * too, the node closes connections of clients.
  */
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { devNull } from 'node:os';
 import type { Logger } from '../../base/logger.js';
+import { PortConnections } from './port-connections.js';
 
 const MAX_SPARE = 1024;
 /** The store waits this long for a descriptor if uWebSockets.js has taken the last one. */
@@ -20,6 +24,14 @@ const POLL_INTERVAL_MS = 250;
 const POLLS_PER_COUNT = 4;
 /** No port accepts this many connections between two polls. While more descriptors are free, no spare is held. */
 const PLENTY = 16_384;
+/** For this many polls, a shortage ends only with a margin, so that the next connection does not begin another. */
+const MARGIN_POLLS = 20;
+/** During a shortage, a port may grow by this share of the spare descriptors. */
+const GROWTH_SHARES: Readonly<Record<PortUsers, number>> = { clients: 1 / 8, peers: 1 / 4 };
+/** When less than this share of the spare descriptors is free, connections are closed until twice as many are free. */
+const MIN_FREE_SHARE = 1 / 4;
+const SHORTAGE = 'few file descriptors are left: new connections are refused';
+const RAISE_LIMIT = 'raise the limit with ulimit -n or LimitNOFILE, or with prlimit while the node runs';
 const WARN_EVERY_MS = 60_000;
 const LIMITS_FILE = '/proc/self/limits';
 
@@ -29,18 +41,39 @@ const LIMITS_FILE = '/proc/self/limits';
  */
 export type ConnectionGate = (socket: Socket) => boolean;
 
+export type PortUsers = 'clients' | 'peers';
+
+/** A port that can neither refuse nor close single connections. */
+export interface UngatedPort {
+  /** Called before a shortage begins, and at each poll. */
+  pause(isPaused: boolean): void;
+  closeConnections(): void;
+}
+
 export class DescriptorReserve {
   readonly #logger: Logger;
+  readonly #countTables: () => number;
   readonly #spare: number[] = [];
-  readonly #listeners = new Set<(isShort: boolean) => void>();
+  readonly #gated = new Map<PortConnections, PortUsers>();
+  readonly #ungated = new Set<UngatedPort>();
+  /** When each warning was last logged. */
+  readonly #warnedMs = new Map<string, number>();
   #limit = descriptorLimit();
   #isShort = false;
+  /** The log has told of a shortage, and not yet of its end. */
+  #isReported = false;
+  /** Since the shortage began. */
   #polls = 0;
-  #warnedMs = -Infinity;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, countTables: () => number) {
     this.#logger = logger;
+    this.#countTables = countTables;
+  }
+
+  /** Why the node refuses connections, or null. */
+  get problem(): string | null {
+    return this.#isShort ? `${SHORTAGE}; ${this.#remedy}` : null;
   }
 
   /** Call this after the store has opened its files, which take priority over the spare descriptors. */
@@ -55,50 +88,19 @@ export class DescriptorReserve {
     this.#release();
   }
 
-  /**
-   * For a port that can't refuse single connections. `listener` is called before a shortage begins, and at each poll.
-   * Returns a function that removes the listener.
-   */
-  watch(listener: (isShort: boolean) => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+  /** Returns a function that removes the port. */
+  watch(port: UngatedPort): () => void {
+    this.#ungated.add(port);
+    return () => this.#ungated.delete(port);
   }
 
-  /**
-   * For one port. In a shortage the port may grow by an eighth of the spare descriptors, so health
-   * checks and peers get through while another port is flooded. Beyond that a new connection
-   * replaces the oldest one that has sent nothing, or is refused.
-   */
-  gate(): ConnectionGate {
-    const open = new Set<Socket>();
-    const unheard = new Set<Socket>();
-    let most = Infinity;
-    const forget = (socket: Socket): void => {
-      open.delete(socket);
-      unheard.delete(socket);
-    };
-    const makeRoom = (): boolean => {
-      for (const socket of unheard) {
-        unheard.delete(socket);
-        if (socket.bytesRead > 0) continue;
-        forget(socket.destroy());
-        return true;
-      }
-      return false;
-    };
-    this.watch((isShort) => {
-      most = isShort ? Math.min(most, open.size + Math.ceil(this.#spareCount / 8)) : Infinity;
-    });
+  /** For one port. In a shortage the port may still grow a little, so health checks and peers get through. */
+  gate(users: PortUsers = 'clients'): ConnectionGate {
+    const connections = new PortConnections();
+    this.#gated.set(connections, users);
     return (socket) => {
       this.#probe();
-      if (open.size >= most && !makeRoom()) {
-        socket.destroy();
-        return false;
-      }
-      open.add(socket);
-      unheard.add(socket);
-      socket.once('close', () => forget(socket));
-      return true;
+      return connections.admit(socket);
     };
   }
 
@@ -106,10 +108,17 @@ export class DescriptorReserve {
     return Math.min(MAX_SPARE, Math.floor(this.#limit / 8));
   }
 
+  get #remedy(): string {
+    const isStoreLarge = this.#countTables() >= this.#limit / 2;
+    return isStoreLarge
+      ? `table files use most descriptors: ${RAISE_LIMIT}`
+      : `find who opens so many connections, or ${RAISE_LIMIT}`;
+  }
+
   #poll(): void {
-    if (this.#isShort && ++this.#polls % POLLS_PER_COUNT === 0 && this.#hasRoomAgain()) this.#isShort = false;
+    if (this.#isShort && ++this.#polls % POLLS_PER_COUNT === 0) this.#reviewShortage();
     this.#probe();
-    this.#notifyListeners();
+    this.#limitPorts();
   }
 
   /**
@@ -131,28 +140,66 @@ export class DescriptorReserve {
 
   #beginShortage(): void {
     this.#isShort = true;
-    this.#notifyListeners();
+    this.#polls = 0;
+    this.#limitPorts();
     this.#release();
-    if (performance.now() - this.#warnedMs < WARN_EVERY_MS) return;
-    this.#warnedMs = performance.now();
-    const remedy = 'raise the limit with ulimit -n or LimitNOFILE, or find who opens so many connections';
-    this.#logger.warn({ limit: this.#limit, remedy }, 'few file descriptors are left: new connections are refused');
+    this.#warn(SHORTAGE);
   }
 
-  /** The check has a margin, so that the next connection does not begin the next shortage. */
-  #hasRoomAgain(): boolean {
+  #reviewShortage(): void {
+    const free = this.#countFree();
+    // The margin expires, because the store alone may leave less than the margin free.
+    this.#isShort = free <= this.#spareCount * (this.#polls <= MARGIN_POLLS ? 1.25 : 1);
+    if (this.#isShort) this.#warn(SHORTAGE);
+    else if (this.#isReported) {
+      this.#isReported = false;
+      this.#logger.info({ limit: this.#limit }, 'enough file descriptors are free again: new connections are accepted');
+    }
+    if (free < this.#spareCount * MIN_FREE_SHARE) this.#closeConnections();
+  }
+
+  /** Nobody knows the size of an ungated port, so it comes after the crowded ports and before the others. */
+  #closeConnections(): void {
+    this.#warn('almost no file descriptors are left: connections of clients are closed');
+    const countMissing = (): number => Math.ceil(2 * MIN_FREE_SHARE * this.#spareCount) - this.#countFree();
+    const ports = [...this.#gated.keys()].filter((port) => this.#gated.get(port) === 'clients');
+    const shrinkTo = (minSize: number): void => {
+      for (const port of ports.toSorted((a, b) => b.size - a.size))
+        port.closeNewest(Math.min(countMissing(), port.size - minSize));
+    };
+    shrinkTo(this.#spareCount);
+    if (countMissing() > 0) for (const port of this.#ungated) port.closeConnections();
+    shrinkTo(this.#growthOf('clients'));
+  }
+
+  #countFree(): number {
     try {
-      // The operator may have raised it with prlimit.
+      // The operator may have changed the limit with prlimit.
       this.#limit = descriptorLimit();
-      return this.#limit === Infinity || this.#limit - openDescriptors() >= this.#spareCount * 1.25;
+      return this.#limit === Infinity ? Infinity : this.#limit - openDescriptors();
     } catch {
       // Reading these numbers takes a descriptor too.
-      return false;
+      return 0;
     }
   }
 
-  #notifyListeners(): void {
-    for (const listener of this.#listeners) listener(this.#isShort);
+  #growthOf(users: PortUsers): number {
+    return Math.ceil(this.#spareCount * GROWTH_SHARES[users]);
+  }
+
+  #limitPorts(): void {
+    for (const port of this.#ungated) port.pause(this.#isShort);
+    for (const [port, users] of this.#gated) {
+      if (this.#isShort) port.limitGrowth(this.#growthOf(users));
+      else port.liftLimit();
+    }
+  }
+
+  #warn(message: string): void {
+    if (performance.now() - (this.#warnedMs.get(message) ?? -Infinity) < WARN_EVERY_MS) return;
+    this.#warnedMs.set(message, performance.now());
+    this.#isReported = true;
+    this.#logger.warn({ limit: this.#limit, tableFiles: this.#countTables(), remedy: this.#remedy }, message);
   }
 
   #release(): void {

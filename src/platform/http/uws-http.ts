@@ -53,7 +53,10 @@ class UwsListener implements HttpListener {
     this.port = uws.us_socket_local_port(this.#socket);
     // A port can be opened again while it has connections only if it was opened by its number.
     if (port === 0) this.#reopen();
-    this.#stopWatching = options.descriptors?.watch((isShort) => this.#pause(isShort));
+    this.#stopWatching = options.descriptors?.watch({
+      pause: (isPaused) => this.#pause(isPaused),
+      closeConnections: () => this.#closeConnections(),
+    });
   }
 
   /**
@@ -78,6 +81,11 @@ class UwsListener implements HttpListener {
 
   close(): void {
     this.stopListening();
+    this.#closeConnections();
+  }
+
+  /** The port must be closed first. An app can listen again afterwards. */
+  #closeConnections(): void {
     for (const app of this.#apps) app.close();
   }
 

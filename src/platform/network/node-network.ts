@@ -4,7 +4,7 @@
 
 import net from 'node:net';
 import { certified } from './certificates.js';
-import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
+import type { DescriptorReserve, PortUsers } from '../disk/descriptor-reserve.js';
 import { ChunkReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
 import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.js';
@@ -22,6 +22,8 @@ export interface NodeNetworkOptions {
   readonly batchesByTurn?: boolean;
   /** Default: every connection is accepted. */
   readonly descriptors?: DescriptorReserve;
+  /** Who connects. Default: clients, whose connections are closed if descriptors run out. */
+  readonly users?: PortUsers;
   /** Default: connections are not encrypted. */
   readonly tls?: NetworkTls;
 }
@@ -69,7 +71,7 @@ export class NodeNetwork implements Network {
     if (tls === undefined) await probeHandles();
     const accept = (socket: net.Socket, reader?: ChunkReader): void =>
       onConnection(new NodeConnection(socket, this.#writes, reader));
-    const admits = this.#options.descriptors?.gate();
+    const admits = this.#options.descriptors?.gate(this.#options.users);
     const secure = tls === undefined ? null : secureServer(tls, accept);
     const begin = (accepted: net.Socket): void => {
       const reader = new ChunkReader();

@@ -2,9 +2,12 @@ import { Worker } from 'node:worker_threads';
 import { assert } from '../../base/assert.js';
 import { WORD_REQUESTS, WORD_STOP } from '../../storage/engine/block-reader/shared-slots.js';
 import type { BlockReaderJob, BlockReaderThread } from '../../ports/block-reader-thread.js';
+import { descriptorLimit } from '../disk/descriptor-reserve.js';
 import { SMALL_HEAP } from './worker-heap.js';
 
 const ENTRY = new URL('../../../bundle/workers/block-reader.js', import.meta.url);
+/** Under a low limit, the thread's open files would otherwise cause a shortage of descriptors that never ends. */
+const DESCRIPTOR_SHARE = 1 / 64;
 
 /** The block reader as a worker thread; see workers/block-reader.ts. */
 export class NodeBlockReaderThread implements BlockReaderThread {
@@ -17,7 +20,8 @@ export class NodeBlockReaderThread implements BlockReaderThread {
   start(job: BlockReaderJob): void {
     assert(this.#worker === null, 'a block reader is started once');
     this.#words = new Int32Array(job.slots);
-    const worker = new Worker(ENTRY, { workerData: job, name: 'cairn-block-reader', resourceLimits: SMALL_HEAP });
+    const workerData = { ...job, maxOpenFiles: Math.ceil(DESCRIPTOR_SHARE * descriptorLimit()) };
+    const worker = new Worker(ENTRY, { workerData, name: 'cairn-block-reader', resourceLimits: SMALL_HEAP });
     this.#worker = worker;
     worker.on('message', () => this.onProgress());
     // The `exit` event follows. The main thread then reads blocks through `Disk`.

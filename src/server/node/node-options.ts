@@ -66,6 +66,8 @@ export interface NodeOptions
   readonly onReopen: () => void;
   /** True while requests are held. Nodes then close their connections to each other on purpose. */
   readonly isHolding?: () => boolean;
+  /** Returns why the ports refuse new connections, or null. */
+  readonly connectionProblem?: () => string | null;
   /** Sizes that users have no option for; the simulator makes them tiny. */
   readonly tuning?: LocalNodeOptions['tuning'] & {
     readonly peers?: Partial<PeerLimits>;

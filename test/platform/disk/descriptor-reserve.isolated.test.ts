@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import { test } from 'node:test';
+import { Socket } from 'node:net';
+import { test, type TestContext } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { DescriptorReserve } from '../../../src/platform/disk/descriptor-reserve.js';
+import { DescriptorReserve, type PortUsers } from '../../../src/platform/disk/descriptor-reserve.js';
 
 function failWith(code: string): never {
   throw Object.assign(new Error(code), { code });
 }
 
-test('without /proc a reserve starts, and a shortage ends', { skip: process.platform !== 'linux' }, (t) => {
+const skip = process.platform !== 'linux';
+
+test('without /proc a reserve starts, and a shortage ends', { skip }, (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] });
   t.mock.method(fs, 'existsSync', () => false);
   for (const name of ['readFileSync', 'statSync'] as const) t.mock.method(fs, name, () => failWith('ENOENT'));
@@ -17,9 +20,9 @@ test('without /proc a reserve starts, and a shortage ends', { skip: process.plat
   open.mock.mockImplementationOnce(() => failWith('EMFILE'));
   syncBuiltinESMExports();
   try {
-    const reserve = new DescriptorReserve(SILENT_LOGGER);
+    const reserve = new DescriptorReserve(SILENT_LOGGER, () => 0);
     const told: boolean[] = [];
-    reserve.watch((isShort) => told.push(isShort));
+    reserve.watch({ pause: (isPaused) => void told.push(isPaused), closeConnections: () => undefined });
     reserve.start();
     t.mock.timers.tick(1000);
     reserve.close();
@@ -28,4 +31,98 @@ test('without /proc a reserve starts, and a shortage ends', { skip: process.plat
     t.mock.restoreAll();
     syncBuiltinESMExports();
   }
+});
+
+/** The reserve is 32 descriptors. */
+const LIMIT = 256;
+
+/** A process whose descriptors only the test, its sockets and the reserve take. */
+class LimitedProcess {
+  tables = 0;
+  ungatedConnections = 0;
+  readonly warnings: string[] = [];
+  readonly reserve: DescriptorReserve;
+  readonly #sockets: Socket[] = [];
+  #spare = 0;
+
+  constructor(t: TestContext) {
+    t.mock.timers.enable({ apis: ['setInterval'] });
+    t.mock.method(fs, 'readFileSync', () => `Max open files ${LIMIT}`);
+    t.mock.method(fs, 'statSync', () => ({ size: LIMIT - this.free }));
+    t.mock.method(fs, 'openSync', () => (this.free > 0 ? this.#spare++ : failWith('EMFILE')));
+    t.mock.method(fs, 'closeSync', () => this.#spare--);
+    syncBuiltinESMExports();
+    t.after(() => {
+      this.reserve.close();
+      t.mock.restoreAll();
+      syncBuiltinESMExports();
+    });
+    const warn = (_fields: object, message: string): void => void this.warnings.push(message);
+    this.reserve = new DescriptorReserve({ ...SILENT_LOGGER, warn }, () => this.tables);
+    this.reserve.watch({ pause: () => undefined, closeConnections: () => (this.ungatedConnections = 0) });
+    this.reserve.start();
+  }
+
+  get free(): number {
+    return LIMIT - this.tables - this.ungatedConnections - this.#spare - countOpen(this.#sockets);
+  }
+
+  /** Opens connections to a new port, oldest first. */
+  connect(users: PortUsers, count: number): Socket[] {
+    const admits = this.reserve.gate(users);
+    return Array.from({ length: count }, () => {
+      const socket = new Socket();
+      this.#sockets.push(socket);
+      admits(socket);
+      return socket;
+    });
+  }
+}
+
+function countOpen(sockets: readonly Socket[]): number {
+  return sockets.filter(({ destroyed }) => !destroyed).length;
+}
+
+test(
+  'a growing store takes descriptors from the newest clients of a crowded port, and none from peers',
+  { skip },
+  (t) => {
+    const node = new LimitedProcess(t);
+    node.ungatedConnections = 10;
+    const [peers, few, crowd] = [node.connect('peers', 40), node.connect('clients', 10), node.connect('clients', 164)];
+    t.mock.timers.tick(1000);
+    assert.match(node.reserve.problem!, /find who opens so many connections/);
+    assert.equal(countOpen(crowd), 164);
+    for (let second = 0; second < 5; second++) {
+      node.tables += node.free;
+      t.mock.timers.tick(1000);
+      assert.equal(node.free, 16);
+    }
+    assert.deepEqual([countOpen(peers), countOpen(few), node.ungatedConnections], [40, 10, 10]);
+    assert.deepEqual([countOpen(crowd), countOpen(crowd.slice(0, 84))], [84, 84]);
+    assert.equal(node.warnings.length, 2);
+  },
+);
+
+test('an ungated port loses its connections before a port with few clients does', { skip }, (t) => {
+  const node = new LimitedProcess(t);
+  const few = node.connect('clients', 10);
+  node.ungatedConnections = node.free;
+  t.mock.timers.tick(1000);
+  node.tables += node.free;
+  t.mock.timers.tick(1000);
+  assert.deepEqual([countOpen(few), node.ungatedConnections], [10, 0]);
+  t.mock.timers.tick(1000);
+  assert.equal(node.reserve.problem, null);
+});
+
+test('a shortage ends with its connections, although the store leaves less than the margin free', { skip }, (t) => {
+  const node = new LimitedProcess(t);
+  node.tables = node.free - 4;
+  node.ungatedConnections = 4;
+  t.mock.timers.tick(10_000);
+  assert.match(node.reserve.problem!, /table files use most descriptors: raise the limit/);
+  node.ungatedConnections = 0;
+  t.mock.timers.tick(1000);
+  assert.equal(node.reserve.problem, null);
 });

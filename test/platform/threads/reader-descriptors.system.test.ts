@@ -70,21 +70,21 @@ function countFreeDescriptors(): number {
   return taken.length;
 }
 
-test('a page reader keeps at most a 64th of the descriptors', { skip }, async (t) => {
-  const scan = await openTables(t, PAGE_READER);
-  await scan(0);
-  const freeWithOneFile = countFreeDescriptors();
-  for (let table = 1; table < TABLES; table++) await scan(table);
-  assert.equal(1 + freeWithOneFile - countFreeDescriptors(), 4);
-});
-
 for (const kind of ['page', 'block']) {
+  const reader = (): Partial<EngineOptions> =>
+    kind === 'page' ? PAGE_READER : { blockReaderThread: new NodeBlockReaderThread() };
+
+  test(`a ${kind} reader keeps at most a 64th of the descriptors`, { skip }, async (t) => {
+    const scan = await openTables(t, reader());
+    await scan(0);
+    const freeWithOneFile = countFreeDescriptors();
+    for (let table = 1; table < TABLES; table++) await scan(table);
+    assert.equal(1 + freeWithOneFile - countFreeDescriptors(), 4);
+  });
+
   // A thread that waited for a descriptor would do so for a minute.
   test(`a ${kind} reader that finds no descriptor closes its files`, { skip, timeout: 45_000 }, async (t) => {
-    const scan = await openTables(
-      t,
-      kind === 'page' ? PAGE_READER : { blockReaderThread: new NodeBlockReaderThread() },
-    );
+    const scan = await openTables(t, reader());
     await scan(0);
     const taken = takeAllDescriptors();
     try {

@@ -54,6 +54,8 @@ export interface ReadLoopJob extends BlockReaderJob {
   readonly keys: DirectoryKeys;
   /** The buffers of the block cache's arena. */
   readonly arena: readonly SharedArrayBuffer[];
+  /** Lowers MAX_OPEN_FILES. */
+  readonly maxOpenFiles?: number;
 }
 
 interface TableHandle extends TableIdentity {
@@ -65,6 +67,7 @@ export class ReadLoop {
   readonly #slots: SharedSlots;
   readonly #arena: readonly SharedArrayBuffer[];
   readonly #directory: string;
+  readonly #maxOpenFiles: number;
   readonly #disk: SyncDisk;
   readonly #keyring: Keyring;
   readonly #nowMs: () => number;
@@ -84,6 +87,7 @@ export class ReadLoop {
   constructor(job: ReadLoopJob, disk: SyncDisk, nowMs: () => number, notify: () => void) {
     this.#slots = new SharedSlots(job.slots);
     this.#directory = job.tablesDirectory;
+    this.#maxOpenFiles = Math.min(MAX_OPEN_FILES, job.maxOpenFiles ?? Infinity);
     this.#arena = job.arena;
     this.#disk = disk;
     this.#keyring = new Keyring(job.keys);
@@ -183,7 +187,7 @@ export class ReadLoop {
   #open(fileNumber: number, keyId: KeyId): TableHandle {
     const known = this.#files.get(fileNumber);
     if (known !== undefined) return known;
-    if (this.#files.size >= MAX_OPEN_FILES) {
+    if (this.#files.size >= this.#maxOpenFiles) {
       const [oldest] = this.#files.keys();
       if (oldest !== undefined) this.#forget(oldest);
     }
