@@ -255,6 +255,8 @@ export async function startNode(
           logWriter: new LogThreadWriter(),
           ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
         }),
+      // The next opening needs the metadata files, and only this node can still rewrite them.
+      beforeClose: ({ integrity }) => integrity.metadata.tryRun(),
       onReopened: collectClosedNode,
       onFatal(error) {
         // A node that waits for its cluster gives up when the process stops.

@@ -73,6 +73,7 @@ tests:
       - { series: 'cairn_damaged_replicas{instance="busy",state="repairing"}', values: '90-1x80' }
       - { series: 'cairn_repaired_replicas_total{instance="busy"}', values: '0+1x80' }
       - { series: 'cairn_damaged_tables_found_total{instance="repaired"}', values: '0x10 1x70' }
+      - { series: 'cairn_damaged_metadata_found_total{instance="repaired"}', values: '0x10 1x70' }
       - { series: 'cairn_damaged_tables_found_total{instance="started"}', values: '1x80' }
       - { series: 'process_start_time_seconds{instance="started"}', values: '0x80' }
       - { series: 'cairn_tables_verified_timestamp_seconds{instance="started"}', values: '0x80' }
@@ -87,6 +88,7 @@ tests:
           - { labels: '{alertname="CairnDamageNotRepaired",instance="stuck"}', value: 1 }
           - { labels: '{alertname="CairnTableDamaged",instance="repaired"}', value: 1 }
           - { labels: '{alertname="CairnTableDamaged",instance="started"}', value: 1 }
+          - { labels: '{alertname="CairnMetadataDamaged",instance="repaired"}', value: 1 }
           - { labels: '{alertname="CairnScrubOverdue",instance="overdue"}', value: 1 }
           - { labels: '{alertname="CairnNodeSlow",instance="slow"}', value: 1 }
           - { labels: '{alertname="CairnCertificateExpires",instance="expiring"}', value: 1 }

@@ -49,6 +49,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has found a damaged table. Check its disk, even if the repair has finished.'
 
+      - alert: CairnMetadataDamaged
+        expr: increase(cairn_damaged_metadata_found_total[6h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has found a damaged manifest or another metadata file. Check its log and its disk.'
+
       - alert: CairnScrubOverdue
         expr: |
           time() - cairn_tables_verified_timestamp_seconds > 21 * 86400

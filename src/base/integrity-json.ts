@@ -18,6 +18,13 @@ export interface DamagedTableJson {
   readonly message: string;
 }
 
+/** The manifest, or another small file that a start needs. */
+export interface DamagedFileJson {
+  /** Names the file. */
+  readonly message: string;
+  readonly isRewritten: boolean;
+}
+
 export interface DamagedReplicaJson {
   /** Null for the meta group. */
   readonly partition: number | null;
@@ -36,6 +43,8 @@ export interface VerificationJson {
   readonly checkedBytes: number;
   /** Includes tables that have been repaired since. */
   readonly damagedTables: readonly DamagedTableJson[];
-  /** The first error other than damage that kept a table from being checked. */
+  /** Absent before release 0.5.0. */
+  readonly damagedFiles?: readonly DamagedFileJson[];
+  /** The first error other than damage that kept a file from being checked. */
   readonly error: string | null;
 }

@@ -52,6 +52,11 @@ export function readSectorsSync(file: SyncFile, target: Uint8Array): SectorsRead
   return { length: target.length, failure };
 }
 
+/** A missing key or permission is not damage: the operator can correct it and lose nothing. */
+export function isDamage(error: unknown): error is Error {
+  return error instanceof CorruptionError || (error instanceof DiskError && ['EIO', 'ENOENT'].includes(error.code));
+}
+
 function isUnreadable(error: unknown): error is DiskError {
   return error instanceof DiskError && error.code === 'EIO';
 }

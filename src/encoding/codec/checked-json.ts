@@ -1,7 +1,10 @@
 import { CorruptionError } from '../../base/errors.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { readFileSync, replaceFileSync } from '../../ports/file-io.js';
-import { crc32c } from './crc32c.js';
+import { correctOneByte, crc32c } from './crc32c.js';
+
+/** The checksum, between two line feeds. */
+const TRAILER_BYTES = 10;
 
 /** The content of small files: one line of JSON, then the CRC32C of that line in hex. */
 export function encodeCheckedJson(value: unknown): Uint8Array {
@@ -17,6 +20,20 @@ export function readCheckedJson(disk: SyncDisk, path: string): unknown {
     throw new CorruptionError(path, `checksum ${checksumOf(line)}`, JSON.stringify(checksum));
   }
   return JSON.parse(line);
+}
+
+/** Returns the content of a file in which one byte has changed, or null if the damage is wider. */
+export function correctCheckedJson(bytes: Uint8Array): unknown {
+  const line = Buffer.from(bytes.subarray(0, -TRAILER_BYTES));
+  const trailer = Buffer.from(bytes.subarray(-TRAILER_BYTES));
+  const expected = Buffer.from(`\n${checksumOf(line.toString())}\n`);
+  const isLineIntact = expected.filter((byte, i) => byte !== trailer[i]).length <= 1;
+  const corrected = isLineIntact ? line : correctOneByte(line, Number.parseInt(trailer.toString(), 16));
+  try {
+    return corrected && JSON.parse(Buffer.from(corrected).toString());
+  } catch {
+    return null;
+  }
 }
 
 /** Replaces the file atomically: after a crash, it contains either the old or the new value. */

@@ -41,3 +41,18 @@ function shortCrc32c(bytes: Uint8Array, initial: number): number {
   for (; at < bytes.length; at++) value = LAST[(value ^ bytes[at]!) & 0xff]! ^ (value >>> 8);
   return ~value >>> 0;
 }
+
+/**
+ * Returns a copy of `bytes` with one byte changed, so that its CRC32C is `checksum`, or null if no such change exists.
+ * Wider damage passes as one byte with a probability of `bytes.length` in 16 million.
+ */
+export function correctOneByte(bytes: Uint8Array, checksum: number): Uint8Array | null {
+  // The CRC is linear, so the difference is the CRC of the changed bits. Undoing its steps leads back to these bits.
+  let difference = crc32c(bytes) ^ checksum;
+  for (let at = bytes.length - 1; at >= 0; at--) {
+    for (let bit = 0; bit < 8; bit++)
+      difference = difference < 0 ? ((difference ^ POLYNOMIAL) << 1) | 1 : difference << 1;
+    if (difference >>> 8 === 0) return Uint8Array.from(bytes, (byte, i) => (i === at ? byte ^ difference : byte));
+  }
+  return null;
+}

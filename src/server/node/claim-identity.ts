@@ -20,6 +20,7 @@ import {
 } from '../../replication/cluster/members/node-identity.js';
 import type { MirrorFrom } from '../../streams/mirror/link.js';
 import type { SyncDisk } from '../../ports/disk.js';
+import { withRemedy } from './damage-remedy.js';
 import { refuseMissingKeys } from './keys-in-use.js';
 
 /** The options that say which node this is, and in which cluster. */
@@ -56,9 +57,13 @@ export const STORAGE_DIRECTORIES = ['log', 'tables'];
  * another format, or if a key of the directory is missing. Changes nothing.
  */
 export function readCheckedIdentity(disk: SyncDisk, options: BootstrapOptions): NodeIdentity | null {
-  const identity = readIdentity(disk, options.dataDir, identityOptions(options));
-  if (identity !== null) refuseMissingKeys(options.dataDir, identity, options.encryptionKeys);
-  return identity;
+  try {
+    const identity = readIdentity(disk, options.dataDir, identityOptions(options));
+    if (identity !== null) refuseMissingKeys(options.dataDir, identity, options.encryptionKeys);
+    return identity;
+  } catch (error) {
+    throw withRemedy(error, options.dataDir);
+  }
 }
 
 /**
@@ -148,6 +153,7 @@ function removeLeftovers(disk: SyncDisk, dataDir: string, known: NodeIdentity | 
       `${dataDir}/${IDENTITY_FILE}`,
       `an identity file, because the directory contains ${leftovers[0]}`,
       'no file',
+      'Put the file back, replace this node, or restore a backup',
     );
   }
   for (const path of leftovers) disk.remove(path);

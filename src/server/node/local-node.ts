@@ -45,6 +45,7 @@ import { LogMonitor } from '../../replication/groups/host/log-monitor.js';
 import { LogRelease } from '../../replication/groups/log-release.js';
 import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
 import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
+import { withRemedy } from './damage-remedy.js';
 import { KeyRotation, ROTATION_INTERVAL_MS } from './key-rotation.js';
 import type { NodeJobs } from './node-jobs.js';
 import { writeIdentity, type NodeIdentity } from '../../replication/cluster/members/node-identity.js';
@@ -66,7 +67,6 @@ const KEPT_ENTRIES_BYTES = 32 << 20;
 const MAX_UNCOMMITTED_BYTES = 64 << 20;
 /** The limit for the entries that one group has in flight to a follower. It leaves room in the queue to that node. */
 const MAX_SENT_BYTES = 32 << 20;
-const REPLACE_NODE = 'If other nodes have the data, replace this node. Otherwise ';
 /** How often the node checks whether damaged groups are whole again. */
 const REPAIR_CHECK_MS = 1000;
 const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
@@ -161,8 +161,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
   const { clock, disk, dataDir, tuning } = options;
   const parts: Parts = { log: null, host: null, revisionClock: null, logRelease: null, watching: null, groups: [] };
   const engine = await openEngine(options, parts).catch((error: unknown) => {
-    // A salvage needs the manifest too.
-    throw withRemedy(error, `${REPLACE_NODE}restore a backup into a new data directory`);
+    throw withRemedy(error, dataDir);
   });
   let isRepairable = true;
   try {
@@ -240,13 +239,8 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     await parts.log?.close().catch(() => undefined);
     parts.watching?.cancel();
     await engine.close().catch(() => undefined);
-    const recovery = `restore a backup, or save the readable data with \`cairn salvage --data-dir ${dataDir} TARGET\``;
-    throw withRemedy(error, `${isRepairable ? REPLACE_NODE : 'No other node has this data, so '}${recovery}`);
+    throw withRemedy(error, dataDir, isRepairable);
   }
-}
-
-function withRemedy(error: unknown, remedy: string): unknown {
-  return error instanceof CorruptionError ? error.withRemedy(`The data directory is damaged. ${remedy}`) : error;
 }
 
 /**

@@ -53,6 +53,7 @@ import { ResumedWatches } from '../../database/watch/resumed-watches.js';
 import { Watches } from '../../database/watch/watches.js';
 import { IdempotencyReservations } from '../../database/writes/idempotency/reservations.js';
 import { claimIdentity } from './claim-identity.js';
+import { withRemedy } from './damage-remedy.js';
 import { withDiscovered } from './discover-options.js';
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import { Integrity } from './integrity/integrity.js';
@@ -123,7 +124,12 @@ export async function openNode(given: NodeOptions): Promise<Node> {
   const claimed = await claimIdentity({ ...options, own: { host: advertiseHost || host, port: peerPort }, disk });
   const upgraded = isOfFormat1(claimed) ? await upgradeFormat1(options, claimed) : claimed;
   const identity = enterFirstKey(disk, dataDir, upgraded, encryptionKeys);
-  const links = openPeerLinks(options, identity);
+  let links: PeerLinks;
+  try {
+    links = openPeerLinks(options, identity);
+  } catch (error) {
+    throw withRemedy(error, dataDir);
+  }
   const { peers, known, directory } = links;
   const local = await openLocalNode({
     ...options,

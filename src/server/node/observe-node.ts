@@ -104,7 +104,7 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   observeSplits(metrics, node.identity.clusterId, node.splits, clock);
   observeZones(metrics, node.identity.clusterId, () => node.membership.zones);
   observeEncryption(metrics, () => node.encryption.status());
-  observeIntegrity(metrics, () => node.integrity.status(), node.engine.damage);
+  observeIntegrity(metrics, () => node.integrity.status(), node.engine.damage, node.integrity.metadata);
   observeSlowness(metrics, () => node.host.health.slownessOf(node.identity.nodeId));
   observeVersion(metrics, node.version);
   observeAudit(metrics, audit);

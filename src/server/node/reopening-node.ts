@@ -16,6 +16,7 @@ const GRACE_MS = 500;
 /** How long requests wait for the new node to be ready. Then they wait for their own leaders, as after a restart. */
 const READY_MS = 5000;
 const READY_POLL_MS = 2;
+const BEFORE_CLOSE_MS = 2000;
 
 export type ReopeningHooks = Required<Pick<NodeOptions, 'holdRequests' | 'onReopen'>>;
 
@@ -25,6 +26,8 @@ export interface ReopeningOptions {
   readonly gate: RequestGate;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Runs before a node closes, for at most BEFORE_CLOSE_MS. */
+  readonly beforeClose?: (node: Node) => Promise<void>;
   /** No part of the process refers to the closed node any more. */
   readonly onReopened: () => void;
   /** The node could not be closed or opened. */
@@ -96,6 +99,8 @@ export class ReopeningNode {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     this.#generation++;
+    const { beforeClose, clock } = this.#options;
+    if (beforeClose !== undefined) await succeedsWithin(clock, beforeClose(this.#node), BEFORE_CLOSE_MS);
     await this.#node.close();
   }
 

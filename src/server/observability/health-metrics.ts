@@ -8,6 +8,7 @@ export function observeIntegrity(
   metrics: Metrics,
   status: () => IntegrityJson,
   damage: { readonly foundCount: number },
+  metadata: { readonly foundCount: number },
 ): void {
   const replicasIn = (state: string): number => status().damagedReplicas.filter((each) => each.state === state).length;
   metrics.gaugeOf(
@@ -16,6 +17,11 @@ export function observeIntegrity(
     () => status().damagedTables.length,
   );
   metrics.counterOf('cairn_damaged_tables_found_total', 'Damaged tables found', () => damage.foundCount);
+  metrics.counterOf(
+    'cairn_damaged_metadata_found_total',
+    'Times that the manifest or another metadata file was found damaged. The node rewrites such a file from memory',
+    () => metadata.foundCount,
+  );
   metrics.gauge(
     'cairn_damaged_replicas',
     'Damaged replicas by state: repairing, waiting (for a replica with the lost keys, or for disk space) or needs_upgrade',

@@ -1,10 +1,9 @@
 import { compareBytes, equalRanges } from '../../base/bytes.js';
-import { CorruptionError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import { disjoint, keyBehind, type KeyRange } from '../../base/key-ranges.js';
 import type { Keyring } from '../../encoding/codec/keyring.js';
 import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.js';
-import { readExactlySync, readSectorsSync } from '../../ports/file-io.js';
+import { isDamage, readExactlySync, readSectorsSync } from '../../ports/file-io.js';
 import { LATEST, makeRowKey, readSpace, SPACE_BYTES } from '../../storage/lsm/row-key.js';
 import type { Block } from '../../storage/lsm/table/block.js';
 import { BlockCursor } from '../../storage/lsm/table/block-cursor.js';
@@ -178,11 +177,6 @@ export class CheckedTable {
       return false;
     }
   }
-}
-
-/** A missing key or permission is not damage: the operator can correct it and lose nothing. */
-export function isDamage(error: unknown): error is Error {
-  return error instanceof CorruptionError || (error instanceof DiskError && ['EIO', 'ENOENT'].includes(error.code));
 }
 
 /** A separator may be shorter than a space. */

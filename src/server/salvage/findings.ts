@@ -14,6 +14,8 @@ const SEVERITIES = {
   'open-transaction': 'doubt',
   minority: 'doubt',
   'torn-log': 'doubt',
+  'no-manifest': 'doubt',
+  'torn-table': 'doubt',
   mirror: 'doubt',
   'damaged-file': 'note',
   'unconfirmed-writes': 'note',

@@ -50,7 +50,9 @@ export class GroupRows {
     }
   }
 
-  #choose(versions: readonly FoundRow[]): FoundRow | undefined {
+  #choose(found: readonly FoundRow[]): FoundRow | undefined {
+    // Without a manifest, any table may have the newest version, even one that is newer than a damaged log.
+    const versions = this.#log.newest.hasManifest ? found : found.toSorted((a, b) => b.revision - a.revision);
     const first = versions[0]!;
     if (first.table === undefined) return first;
     for (const tables of this.#usable) {
@@ -100,7 +102,7 @@ class ReplicaTables {
   /** Whether a hole may have a version of the key that is newer than the version in `found`. */
   mayHide(key: Uint8Array, found: CheckedTable | undefined): boolean {
     if (!covers(this.holes, key)) return false;
-    const depth = found === undefined ? Infinity : this.#depths.get(found)!;
+    const depth = found === undefined || !this.replica.hasManifest ? Infinity : this.#depths.get(found)!;
     // The filters of format 1 are not relied on, because its row keys differ.
     const mayHaveLost = (table: CheckedTable): boolean =>
       isOfFormat1(this.replica.identity) || table.mayHaveLost(this.#space, key);

@@ -37,6 +37,8 @@ export interface ReplicaOptions {
   readonly configuration: Configuration;
   /** The directory's sorted runs, newest first: each table of level 0, then each deeper level. */
   readonly runs: readonly (readonly CheckedTable[])[];
+  /** If this is false, the state is inferred, and the runs are in no order of age. */
+  readonly hasManifest: boolean;
 }
 
 /** What one data directory has of a Raft group: tables up to the applied index, and the readable entries of its log. */
@@ -45,6 +47,7 @@ export class Replica {
   readonly identity: NodeIdentity;
   readonly state: GroupState;
   readonly configuration: Configuration;
+  readonly hasManifest: boolean;
   readonly entries: Map<number, FoundEntry> = new Map();
   /** The last entry that is known to be committed. */
   committed: Pick<Entry, 'term' | 'index' | 'revision'>;
@@ -66,7 +69,7 @@ export class Replica {
   /** The first entry that was read after the last damage. */
   #firstAfterDamage = 0;
 
-  constructor({ path, identity, state, configuration, runs }: ReplicaOptions) {
+  constructor({ path, identity, state, configuration, runs, hasManifest }: ReplicaOptions) {
     this.path = path;
     this.identity = identity;
     this.state = state;
@@ -74,6 +77,7 @@ export class Replica {
     this.committed = { term: state.appliedTerm, index: state.appliedIndex, revision: state.revision };
     this.committedByTerm.set(state.appliedTerm, state.appliedIndex);
     this.#runs = runs;
+    this.hasManifest = hasManifest;
     this.#isSoleVoter = this.#votesAlone(configuration);
   }
 

@@ -65,12 +65,13 @@ export class Salvage {
     const { clusterId } = directories[0]!.identity;
     const foreign = directories.find(({ identity }) => identity.clusterId !== clusterId);
     if (foreign !== undefined) throw differentClusters(directories[0]!, foreign);
+    this.#findings.push(...directories.flatMap(({ findings }) => findings));
     const byGroup = groupBy(readReplicas(directories, this.#findings), ({ state }) => state.groupId);
     refuseRecreatedCluster(byGroup.get(META_GROUP) ?? []);
     refuseEarlierCounts(directories, partitions);
     for (const groupId of groupIds(partitions)) {
       const replicas = byGroup.get(groupId);
-      if (replicas !== undefined) this.#logs.set(groupId, new GroupLog(replicas));
+      if (replicas !== undefined) this.#logs.set(groupId, chooseLog(replicas));
     }
     this.#revision = Math.max(1, ...Array.from(this.#logs.values(), ({ last }) => last.revision));
     const transactions = new Transactions(this.#logs, partitions);
@@ -153,6 +154,26 @@ function readReplicas(directories: readonly StoppedDirectory[], findings: Findin
   return replicas.filter(({ state, lastIndex }) => state.appliedIndex > 0 || lastIndex > 0);
 }
 
+/**
+ * An inferred replica has no term, so it cannot be combined with other replicas. Its node may also have dropped it,
+ * and have removed any part of its rows. So it counts only if no directory with a manifest has the group.
+ */
+function chooseLog(replicas: readonly Replica[]): GroupLog {
+  const known = replicas.filter(({ hasManifest }) => hasManifest);
+  if (known.length > 0) return new GroupLog(known);
+  const logs = replicas.map((replica) => new GroupLog([replica]));
+  return logs.reduce((best, log) => (lastRevisionOf(log) > lastRevisionOf(best) ? log : best));
+}
+
+/** Without entries, an inferred state has only the newest revision of all partitions. */
+function lastRevisionOf(log: GroupLog): Revision {
+  if (log.entries.length > 0) return log.last.revision;
+  let last = 0;
+  const rows = new GroupRows(log, log.groupId === META_GROUP ? CLUSTER_DATA : USER_DATA).rows();
+  for (const { revision } of rows) last = Math.max(last, revision);
+  return last;
+}
+
 function hasHoles(replica: Replica): boolean {
   return [USER_DATA, CLUSTER_DATA, TRANSACTIONS].some((namespace) =>
     replica.runsOf(namespace).some((run) => run.some((table) => table.holesIn(replica.spaceOf(namespace)).length > 0)),
@@ -203,6 +224,12 @@ function findingsOfLogs(logs: ReadonlyMap<number, GroupLog>, partitionCount: num
     'minority',
     'the other nodes may have acknowledged later writes, or parts of transactions',
     (log) => log?.meetsEveryQuorum === false && !log.mayLackEnd,
+  );
+  report(
+    'no-manifest',
+    'only a directory without a manifest has a replica; any key may be missing or outdated ' +
+      'if that node had given up the replica, or had just replaced it by a snapshot',
+    (log) => log?.newest.hasManifest === false && log.newest.configuration.voters.length !== 1,
   );
   report(
     'unconfirmed-writes',

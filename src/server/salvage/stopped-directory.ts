@@ -1,11 +1,12 @@
-import { CairnError } from '../../base/errors.js';
+import { CairnError, CorruptionError } from '../../base/errors.js';
 import { keyName, PLAIN } from '../../base/key-id.js';
 import { SILENT_LOGGER } from '../../base/logger.js';
 import { HIGHEST_VERSION, versionOfFormat } from '../../base/versions.js';
-import { readCheckedJson } from '../../encoding/codec/checked-json.js';
+import { correctCheckedJson, readCheckedJson } from '../../encoding/codec/checked-json.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
 import { Keyring } from '../../encoding/codec/keyring.js';
 import type { Disk } from '../../ports/disk.js';
+import { isDamage, readFileSync } from '../../ports/file-io.js';
 import type { Random } from '../../ports/random.js';
 import { initialReplicas } from '../../replication/cluster/members/bootstrap.js';
 import { RunsFile, type RunsState } from '../../replication/cluster/members/copies/runs-file.js';
@@ -15,33 +16,34 @@ import { META_GROUP } from '../../replication/groups/group-ids.js';
 import { readRepairBounds } from '../../replication/groups/recovery/repairs.js';
 import { initialConfiguration } from '../../replication/raft/configuration.js';
 import { decodeConfiguration } from '../../replication/raft/configuration-codec.js';
-import { readVersion } from '../../storage/engine/manifest/manifest.js';
+import { parseManifestName } from '../../storage/engine/manifest/format.js';
+import { readCurrent, readVersion } from '../../storage/engine/manifest/manifest.js';
 import { ManifestKeys } from '../../storage/engine/manifest/manifest-keys.js';
 import { TABLES_DIRECTORY } from '../../storage/engine/open-tree.js';
 import { tableName } from '../../storage/engine/tree/table-name.js';
-import { LogScan, type LogScanSink } from '../../storage/log/scan-log.js';
+import type { LogScanSink } from '../../storage/log/scan-log.js';
 import type { TableFile } from '../../storage/lsm/version/table-file.js';
 import type { Version } from '../../storage/lsm/version/version.js';
-import { logDirectory, logFiles } from '../node/format-1/prepare.js';
-import { isOfFormat1 } from '../node/format-1/upgrade.js';
 import { keysInUse } from '../node/keys-in-use.js';
-import { CheckedTable, isDamage } from './checked-table.js';
+import { CheckedTable } from './checked-table.js';
 import { finding, type Finding } from './findings.js';
+import { inferVersion } from './infer-version.js';
 import { Replica } from './replica.js';
+import { scanLog, type DirectoryFiles } from './scan-directory-log.js';
 
 /** The data directory of a node that is not running. Its files are opened only for reading. */
-export interface StoppedDirectory {
-  readonly disk: Disk;
-  readonly path: string;
-  readonly identity: NodeIdentity;
-  readonly keyring: Keyring;
+export interface StoppedDirectory extends DirectoryFiles {
   readonly isEncrypted: boolean;
   readonly version: Version;
+  /** False if `version` is inferred from the tables and the log. */
+  readonly hasManifest: boolean;
+  /** The damage of the identity and the manifest. */
+  readonly findings: readonly Finding[];
   /** The content of runs.json. Empty if that file is missing or damaged. */
   readonly history: RunsState;
 }
 
-/** Reads the identity and the manifest. Rejects with `corruption` if either is damaged, or with `configuration`. */
+/** Reads the identity and the manifest. Rejects with `corruption` if the identity is lost, or with `configuration`. */
 export async function openDirectory(
   disk: Disk,
   path: string,
@@ -49,24 +51,69 @@ export async function openDirectory(
   random: Random,
 ): Promise<StoppedDirectory> {
   try {
-    const identity = usableIdentity(disk, path);
+    const findings: Finding[] = [];
+    const identity = usableIdentity(disk, path, findings);
     const needed = keysInUse(path, identity).filter((id) => id !== PLAIN);
     const missing = needed.filter((id) => keys.keys.every((key) => key.id !== id)).map(keyName);
     if (missing.length > 0)
       throw refusal(path, `is encrypted; pass key ${missing.join(' and key ')} with --key-file or --key-command`);
     const keyring = new Keyring({ ...keys, incarnation: identity.incarnation });
-    const version = await readVersion(disk, path, new ManifestKeys(keyring.keys, random));
+    const stored = await readManifest(disk, path, new ManifestKeys(keyring.keys, random), findings);
     const history = new RunsFile(disk, path, SILENT_LOGGER, []).state;
-    return { disk, path, identity, keyring, isEncrypted: needed.length > 0, version, history };
+    const files = { disk, path, identity, keyring };
+    const isAlone = identity.members.length === 1 && history.incumbents.length === 0;
+    const version = stored ?? inferVersion(files, isAlone, findings);
+    return { ...files, isEncrypted: needed.length > 0, version, hasManifest: stored !== null, findings, history };
   } catch (cause) {
     if (!isDamage(cause)) throw cause;
-    const problem = `${path} cannot be salvaged without its identity and manifest (${cause.message})`;
+    const problem = `${path} cannot be salvaged (${cause.message})`;
     throw new CairnError('corruption', `${problem}; use the directories of other nodes, or a backup`, { cause });
   }
 }
 
-function usableIdentity(disk: Disk, path: string): NodeIdentity {
-  const identity = readCheckedJson(disk.blocking, `${path}/${IDENTITY_FILE}`) as NodeIdentity | null;
+/** Returns null if the manifest is damaged or missing. */
+async function readManifest(
+  disk: Disk,
+  path: string,
+  keys: ManifestKeys,
+  findings: Finding[],
+): Promise<Version | null> {
+  const numbers = disk.blocking.list(path).flatMap((name) => parseManifestName(name) ?? []);
+  try {
+    const number = await readCurrent(disk, path).catch((error: unknown) => {
+      // A second manifest exists only during a rewrite.
+      if (!isDamage(error) || numbers.length !== 1) throw error;
+      findings.push(damagedFile(path, error.message));
+      return numbers[0]!;
+    });
+    const version = await readVersion(disk, path, number, keys);
+    // A start that finds neither a manifest nor a table creates an empty manifest, and then fails.
+    if (version.nextReplicaId === 1) throw new CorruptionError(path, 'a manifest with replicas', 'an empty manifest');
+    return version;
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    const text =
+      `${path} has no readable manifest (${error.message}), so all its table files count. ` +
+      'Deleted keys can reappear if the node stopped before it had removed the old tables of a compaction. ' +
+      'If a table file is missing, its keys are missing, or are saved in their earlier state';
+    findings.push(finding('no-manifest', [], text, { dataDir: path }));
+    return null;
+  }
+}
+
+function readIdentityFile({ blocking }: Disk, file: string, findings: Finding[]): unknown {
+  try {
+    return readCheckedJson(blocking, file);
+  } catch (error) {
+    const corrected = error instanceof CorruptionError ? correctCheckedJson(readFileSync(blocking, file)) : null;
+    if (corrected === null) throw error;
+    findings.push(damagedFile(file, 'one byte is wrong, and its checksum shows the right value'));
+    return corrected;
+  }
+}
+
+function usableIdentity(disk: Disk, path: string, findings: Finding[]): NodeIdentity {
+  const identity = readIdentityFile(disk, `${path}/${IDENTITY_FILE}`, findings) as NodeIdentity | null;
   if (identity === null) throw refusal(path, `is not a data directory: it has no ${IDENTITY_FILE}`);
   const { format, logId } = identity;
   if (logId === '') throw refusal(path, 'has no data, because its node never finished starting; omit it');
@@ -92,7 +139,7 @@ function refusal(path: string, problem: string): CairnError {
 
 /** Verifies all tables, and returns the directory's replicas without their entries. Returns the position at which the log ends. */
 export function readTables(
-  { disk, path, identity, keyring, version }: StoppedDirectory,
+  { disk, path, identity, keyring, version, hasManifest }: StoppedDirectory,
   findings: Finding[],
 ): Replica[] {
   const check = (file: TableFile): CheckedTable => {
@@ -117,16 +164,13 @@ export function readTables(
       state.configuration.length > 0
         ? decodeConfiguration(state.configuration)
         : initialConfiguration(founders[state.groupId]!);
-    return new Replica({ path, identity, state, configuration, runs });
+    return new Replica({ path, identity, state, configuration, runs, hasManifest });
   });
 }
 
 /** Gives the directory's replicas their entries. */
-export function readLog(
-  { disk, path, identity, keyring }: StoppedDirectory,
-  replicas: readonly Replica[],
-  findings: Finding[],
-): number {
+export function readLog(directory: StoppedDirectory, replicas: readonly Replica[], findings: Finding[]): number {
+  const { disk, path, identity } = directory;
   const byId = new Map(replicas.map((replica) => [replica.state.replicaId, replica]));
   const sink: LogScanSink = {
     entry: (replicaId, entry) => byId.get(replicaId)?.addEntry(entry),
@@ -140,10 +184,7 @@ export function readLog(
       findings.push(finding('torn-log', [], text, { file }));
     },
   };
-  const log = { disk: disk.blocking, directory: logDirectory(path), logId: Buffer.from(identity.logId, 'hex') };
-  const logEnd = new LogScan({ ...log, keyring, hasSummaries: !isOfFormat1(identity) }, sink).run(
-    logFiles(disk.blocking, path, 'segment'),
-  );
+  const logEnd = scanLog(directory, sink);
 
   // Missing first segments show only as gaps, and may have had all entries of the other replicas.
   const lacksStart = replicas.some(

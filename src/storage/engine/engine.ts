@@ -766,6 +766,14 @@ export class Engine {
     await this.#versions.idle();
   }
 
+  findManifestDamage(): Promise<Error | null> {
+    return this.#versions.findManifestDamage();
+  }
+
+  rewriteManifest(): Promise<void> {
+    return this.#versions.rewriteManifest();
+  }
+
   /** See `TableStore.probe`. */
   probeTables(): Promise<void> {
     return this.#store.probe();

@@ -14,8 +14,8 @@ import { endPosition } from './start.js';
 
 export interface LogScanSink {
   /** `entry.data` is a view of the whole segment. */
-  entry(replicaId: number, entry: LoggedEntry): void;
-  commit(replicaId: number, index: number): void;
+  entry(replicaId: number, entry: LoggedEntry, groupId: number): void;
+  commit(replicaId: number, index: number, groupId: number): void;
   /** Entries of these replicas were lost at this point of the log. Null stands for any replica. */
   lost(replicaIds: readonly number[] | null): void;
   damaged(path: string, problem: string): void;
@@ -139,15 +139,16 @@ export class LogScan {
     const start = at + format.ITEM_HEADER_BYTES;
     const end = start + format.itemPayloadBytes(items, at);
     const replicaId = format.itemReplicaId(items, at);
+    const groupId = format.itemGroup(items, at);
     const revision = format.itemRevision(items, at);
-    if (format.itemType(items, at) === format.ITEM_HARD_STATE) this.#sink.commit(replicaId, revision);
+    if (format.itemType(items, at) === format.ITEM_HARD_STATE) this.#sink.commit(replicaId, revision, groupId);
     if (format.itemType(items, at) !== format.ITEM_ENTRY) return end;
     const [term, index, kind] = [
       format.itemTerm(items, at),
       format.itemIndex(items, at),
       format.itemEntryKind(items, at),
     ];
-    this.#sink.entry(replicaId, { term, index, revision, kind, data: items.subarray(start, end) });
+    this.#sink.entry(replicaId, { term, index, revision, kind, data: items.subarray(start, end) }, groupId);
     return end;
   }
 

@@ -14,6 +14,7 @@ function replicaOf(nodeId: string, terms: readonly number[], appliedIndex = 0): 
   const state = { ...emptyGroupState(1, 1), appliedIndex, appliedTerm: Math.min(1, appliedIndex) };
   const replica = new Replica({
     path: nodeId,
+    hasManifest: true,
     identity,
     state,
     configuration: initialConfiguration(['a', 'b', 'c']),

@@ -7,6 +7,7 @@ import type { SimDisk } from '../../../sim/ports/sim-disk.js';
 import { Prng } from '../../../sim/prng.js';
 import { remove } from '../../../sim/writing.js';
 import { FAILPOINTS, watchFailpoints, type Failpoint } from '../../../src/base/failpoints.js';
+import { hashKey } from '../../../src/database/commands/key.js';
 import { nodesOf, requestSplit, split, started, untilSplit } from '../../database/splits/splitting.js';
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `key:${i}`);
@@ -45,6 +46,18 @@ async function assertSalvaged(disks: readonly SimDisk[], expected: object, step:
   assert.deepEqual(Object.fromEntries(values), expected, step);
   const findings = report.findings.filter(({ severity, kind }) => severity !== 'note' && kind !== 'torn-log');
   assert.deepEqual(findings, [], step);
+}
+
+/** Each key is right, or its partition is reported as lost. Returns whether all keys are saved. */
+async function checkWithoutManifest(disks: readonly SimDisk[], expected: object, step: string): Promise<boolean> {
+  for (const disk of disks) for (const path of disk.paths()) if (path.includes('MANIFEST')) disk.blocking.remove(path);
+  const { report, items } = (await salvageDisks(disks))!;
+  const values = items.map(({ key, value }) => [key.toString(), JSON.parse(Buffer.from(value!.bytes).toString())]);
+  const lost = report.findings.flatMap(({ kind, partitions }) => (kind === 'no-replica' ? partitions : []));
+  const count = lost.length + report.partitions.length;
+  const saved = Object.entries(expected).filter(([key]) => !lost.includes(hashKey(Buffer.from(key), count).partition));
+  assert.deepEqual(Object.fromEntries(values), Object.fromEntries(saved), step);
+  return lost.length === 0;
 }
 
 /** Makes the first attempt to switch fail, because a node does not prepare. */
@@ -93,6 +106,11 @@ for (const [nodes, from, to] of [
       const prepared = steps.findLast(({ name }) => name === 'split-all-prepared')!.disks[0]!;
       await assertSalvaged([prepared, ...switched], expected, 'mixed');
     }
+
+    // The log of a node that has only just switched does not name the children yet.
+    for (const { name, disks, state } of steps)
+      assert.ok((await checkWithoutManifest(disks, state, name)) || nodes === 5, name);
+    assert.ok(await checkWithoutManifest(copies(), expected, 'after the switch'));
   });
 }
 

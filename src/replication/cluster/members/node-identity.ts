@@ -1,7 +1,7 @@
 import { CairnError, CorruptionError } from '../../../base/errors.js';
 import { revisionAtMs, type Revision } from '../../../base/times.js';
 import { formatOfVersion, HIGHEST_VERSION, LOWEST_VERSION, versionOfFormat } from '../../../base/versions.js';
-import { readCheckedJson, replaceCheckedJson } from '../../../encoding/codec/checked-json.js';
+import { readKeptJson, readKeptOrRecall, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
 import type { Clock } from '../../../ports/clock.js';
 import { randomHex, type Random } from '../../../ports/random.js';
 import type { SyncDisk } from '../../../ports/disk.js';
@@ -97,7 +97,7 @@ export const DEFAULT_REPLICATION_FACTOR = 3;
  * Null if the directory holds no identity yet. Throws if its format, node or fixed settings differ.
  */
 export function readIdentity(disk: SyncDisk, directory: string, options: IdentityOptions): NodeIdentity | null {
-  const identity = readCheckedJson(disk, `${directory}/${IDENTITY_FILE}`) as NodeIdentity | null;
+  const identity = readKeptJson(disk, `${directory}/${IDENTITY_FILE}`) as NodeIdentity | null;
   if (identity === null) return null;
   const { highestVersion = HIGHEST_VERSION } = options;
   if (identity.format > DATA_FORMAT && (versionOfFormat(identity.format) ?? Infinity) > highestVersion) {
@@ -185,7 +185,7 @@ export function atVersion({ clusterVersion: _, ...identity }: NodeIdentity, vers
 
 /** Writes the identity durably and in one step. */
 export function writeIdentity(disk: SyncDisk, directory: string, identity: NodeIdentity): void {
-  replaceCheckedJson(disk, `${directory}/${IDENTITY_FILE}`, identity);
+  replaceKeptJson(disk, `${directory}/${IDENTITY_FILE}`, identity);
 }
 
 /** Replaces the stored identity by the result of `change`, and returns that. */
@@ -195,7 +195,7 @@ export function changeIdentity(
   change: (stored: NodeIdentity) => NodeIdentity,
 ): NodeIdentity {
   const path = `${directory}/${IDENTITY_FILE}`;
-  const stored = readCheckedJson(disk, path) as NodeIdentity | null;
+  const stored = readKeptOrRecall(disk, path) as NodeIdentity | null;
   if (stored === null) throw new CorruptionError(path, 'the identity of a running node', 'no file');
   const changed = change(stored);
   writeIdentity(disk, directory, changed);

@@ -1,5 +1,5 @@
 import { CorruptionError } from '../../../base/errors.js';
-import { readCheckedJson, replaceCheckedJson } from '../../../encoding/codec/checked-json.js';
+import { readKeptJson, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 
 const FILE = 'peers.json';
@@ -88,12 +88,12 @@ export class PeerBindings {
 
   #write(incarnations: ReadonlyMap<string, string>, isKnown: boolean): void {
     const stored: Stored = { incarnations: Object.fromEntries(incarnations), isKnown };
-    replaceCheckedJson(this.#disk, `${this.#directory}/${FILE}`, stored);
+    replaceKeptJson(this.#disk, `${this.#directory}/${FILE}`, stored);
   }
 }
 
 function read(disk: SyncDisk, path: string): Stored {
-  const stored = readCheckedJson(disk, path) as Partial<Stored> | null;
+  const stored = readKeptJson(disk, path) as Partial<Stored> | null;
   if (stored === null) return { incarnations: {}, isKnown: false };
   if (typeof stored.incarnations !== 'object' || typeof stored.isKnown !== 'boolean') {
     throw new CorruptionError(path, 'incarnations and isKnown', JSON.stringify(stored));

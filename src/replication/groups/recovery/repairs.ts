@@ -1,4 +1,5 @@
-import { encodeCheckedJson, readCheckedJson, replaceCheckedJson } from '../../../encoding/codec/checked-json.js';
+import { encodeCheckedJson } from '../../../encoding/codec/checked-json.js';
+import { keepJson, readKeptJson, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
 import { writeNewFile } from '../../../ports/file-io.js';
 import type { Disk, SyncDisk } from '../../../ports/disk.js';
 import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.js';
@@ -33,7 +34,7 @@ export class Repairs {
       if (start.repairIndex > 0) bounds.set(group, highestBound(start, before.get(group) ?? NOTHING_LOST));
     }
     const hasChanged = [...bounds].some(([group, bound]) => !isSame(bound, before.get(group)));
-    if (hasChanged) replaceCheckedJson(disk.blocking, path, stored(bounds));
+    if (hasChanged) replaceKeptJson(disk.blocking, path, stored(bounds));
     return new Repairs(disk, directory, bounds);
   }
 
@@ -72,6 +73,7 @@ export class Repairs {
     await writeNewFile(this.#disk, temporary, encodeCheckedJson(stored(left)));
     await this.#disk.rename(temporary, path);
     await this.#disk.syncDirectory(this.#directory);
+    keepJson(this.#disk.blocking, path, stored(left));
     this.#bounds = left;
   }
 }
@@ -98,7 +100,7 @@ interface Stored {
 const NO_REPAIRS: Stored = { groups: [] };
 
 function read(disk: SyncDisk, path: string): Map<number, RepairBound> {
-  const { groups } = (readCheckedJson(disk, path) ?? NO_REPAIRS) as Stored;
+  const { groups } = (readKeptJson(disk, path) ?? NO_REPAIRS) as Stored;
   return new Map(groups.map(([group, repairIndex, repairTerm]) => [group, { repairIndex, repairTerm }]));
 }
 
@@ -110,7 +112,7 @@ function stored(bounds: ReadonlyMap<number, RepairBound>): Stored {
 export function keepRepairBoundOf(disk: SyncDisk, directory: string, group: number): void {
   const bounds = readRepairBounds(disk, directory);
   const kept = new Map([...bounds].filter(([each]) => each === group));
-  if (kept.size < bounds.size) replaceCheckedJson(disk, `${directory}/${FILE}`, stored(kept));
+  if (kept.size < bounds.size) replaceKeptJson(disk, `${directory}/${FILE}`, stored(kept));
 }
 
 /** Returns the bounds of a data directory by group, and changes no file. */

@@ -63,7 +63,10 @@ export async function upgradeFormat1(options: UpgradeOptions, old: OldIdentity):
 
 function refuse(dataDir: string, { members }: NodeIdentity, error: unknown): never {
   if (!(error instanceof CorruptionError)) throw error;
-  const replace = members.length === 1 ? 'Otherwise restore a copy of the directory' : 'Otherwise replace this node';
+  const replace =
+    members.length === 1
+      ? 'Otherwise restore a copy of the directory, or use `cairn salvage`'
+      : 'Otherwise replace this node';
   throw new CairnError(
     'corruption',
     `${dataDir} is damaged and can't be upgraded from data format 1: ${error.message}. Nothing was changed, ` +

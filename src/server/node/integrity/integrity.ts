@@ -14,6 +14,7 @@ import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { TableRepair, type TableRepairOptions } from '../../../replication/cluster/table-repair.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { jsonCodec, type Rpc } from '../../../replication/peers/rpc.js';
+import { MetadataCheck, type MetadataCheckOptions } from './metadata-check.js';
 import { bytesOf, Scrub, type ScrubOptions } from './scrub.js';
 
 const RPC_TIMEOUT_MS = 3000;
@@ -24,10 +25,14 @@ const VERIFY: Rpc<{ readonly start: boolean }, IntegrityJson> = {
   response: jsonCodec('the integrity of a node'),
 };
 
-export type IntegrityOptions = ScrubOptions & TableRepairOptions & Pick<ClusterContext, 'others'>;
+export type IntegrityOptions = Omit<ScrubOptions, 'metadata'> &
+  MetadataCheckOptions &
+  TableRepairOptions &
+  Pick<ClusterContext, 'others'>;
 
 export class Integrity {
   readonly scrub: Scrub;
+  readonly metadata: MetadataCheck;
   readonly #options: IntegrityOptions;
   readonly #repair: TableRepair;
   #verification: VerificationJson | null = null;
@@ -35,7 +40,8 @@ export class Integrity {
 
   constructor(options: IntegrityOptions) {
     this.#options = options;
-    this.scrub = new Scrub(options);
+    this.metadata = new MetadataCheck(options);
+    this.scrub = new Scrub({ ...options, metadata: this.metadata });
     this.#repair = new TableRepair(options);
     options.serve(VERIFY, (request) => this.ofNode(options.nodeId, request));
   }
@@ -86,6 +92,7 @@ export class Integrity {
       checkedTables: 0,
       checkedBytes: 0,
       damagedTables: [],
+      damagedFiles: [],
       error: null,
     };
     this.#verification = progress;
@@ -96,6 +103,11 @@ export class Integrity {
       progress.damagedTables = [...found.values()];
     };
     const unsubscribe = damage.onChange(collect);
+    try {
+      progress.damagedFiles = await this.metadata.run();
+    } catch (error) {
+      progress.error = errorMessage(error);
+    }
     for (const { fileNumber, sizeBytes } of tables) {
       if (this.#isClosed) return unsubscribe();
       try {

@@ -13,11 +13,14 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Disk } from '../../../ports/disk.js';
 import { writeNewFile } from '../../../ports/file-io.js';
 import type { TableDamage } from '../../../storage/engine/damage/table-damage.js';
+import type { MetadataCheck } from './metadata-check.js';
 
 const SCRUB_FILE = 'scrub.json';
 const WEEK_MS = 7 * 24 * 3_600_000;
 /** The scrub looks for a due table this many times in a pass: every 10 minutes. */
 const CHECKS_PER_PASS = 1008;
+/** The metadata is small, and its damage can be repaired only until the process ends. */
+const METADATA_INTERVAL_MS = 10 * 60_000;
 /** A scrub that has fallen behind catches up at 8 MB/s. */
 const MAX_BYTES_PER_MS = 8000;
 
@@ -45,6 +48,7 @@ const FIRST_STATE: ScrubState = {
 
 export interface ScrubOptions {
   readonly damage: Pick<TableDamage, 'tables' | 'liveTables' | 'verify' | 'onChange'>;
+  readonly metadata: Pick<MetadataCheck, 'tryRun'>;
   readonly disk: Disk;
   readonly dataDir: string;
   readonly clock: Clock;
@@ -58,6 +62,7 @@ export class Scrub {
   readonly #passMs: number;
   #state: ScrubState;
   #saved: Promise<void> = Promise.resolve();
+  #metadataCheckedAtMs: number;
   #timer: Timer | null = null;
   #isClosed = false;
 
@@ -66,6 +71,7 @@ export class Scrub {
     this.#path = `${options.dataDir}/${SCRUB_FILE}`;
     this.#passMs = options.passMs ?? WEEK_MS;
     this.#state = readState(options.disk, this.#path);
+    this.#metadataCheckedAtMs = options.clock.monotonicMs();
   }
 
   get verifiedAtMs(): number {
@@ -95,6 +101,7 @@ export class Scrub {
   }
 
   async #step(): Promise<void> {
+    this.#checkMetadataIfDue();
     const nowMs = this.#options.clock.wallMs();
     // A wall clock that was set back must not suspend the scrub.
     if (nowMs < this.#state.startedAtMs) this.#update({ startedAtMs: nowMs });
@@ -115,6 +122,14 @@ export class Scrub {
     this.#update({ belowFileNumber: next.fileNumber, skippedTables: skippedTables + (isVerified ? 0 : 1) });
     await this.#saved;
     this.#schedule(next.sizeBytes / MAX_BYTES_PER_MS);
+  }
+
+  #checkMetadataIfDue(): void {
+    const { clock, metadata } = this.#options;
+    // A timer may fire a little early, which must not double the interval.
+    if (clock.monotonicMs() - this.#metadataCheckedAtMs < 0.99 * METADATA_INTERVAL_MS) return;
+    this.#metadataCheckedAtMs = clock.monotonicMs();
+    void metadata.tryRun();
   }
 
   #beginPass(startedAtMs: number): void {

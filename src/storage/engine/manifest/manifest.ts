@@ -6,8 +6,8 @@ import { keyIdOfEnvelope } from '../../../encoding/codec/cipher.js';
 import { decodeEdit, encodeEdit } from '../../lsm/version/edit-codec.js';
 import { applyEdit, EMPTY_VERSION, snapshotEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
-import { isOutOfSpace, type Disk, type DiskFile } from '../../../ports/disk.js';
-import { readExactly, writeFully, writeNewFile } from '../../../ports/file-io.js';
+import { DiskError, isOutOfSpace, type Disk, type DiskFile } from '../../../ports/disk.js';
+import { isDamage, readExactly, writeFully, writeNewFile } from '../../../ports/file-io.js';
 import { isTransient } from '../retry.js';
 import {
   CURRENT_NAME,
@@ -84,8 +84,7 @@ export class Manifest {
       await pointCurrentTo(disk, directory, 1);
       return { manifest: new Manifest(disk, directory, keys, created), version };
     }
-    const path = `${directory}/${CURRENT_NAME}`;
-    const number = decodeCurrent(await readWhole(disk, path), path);
+    const number = await readCurrent(disk, directory);
     // The rename of CURRENT may not be durable, if its process was killed.
     await disk.syncDirectory(directory);
     await removeOthers(disk, directory, names, number);
@@ -141,6 +140,33 @@ export class Manifest {
     if (this.sizeBytes > this.#rewriteAt || this.#oldKeyBytes > 0) await this.#tryRewrite(after);
   }
 
+  /**
+   * Reads CURRENT and the manifest by their names, as a start would. Returns null if they are intact. During an append,
+   * it may report damage where there is none.
+   */
+  async findDamage(): Promise<Error | null> {
+    const { number, slot } = this.#open;
+    const path = `${this.#directory}/${manifestName(number)}`;
+    try {
+      const named = await readCurrent(this.#disk, this.#directory);
+      if (named !== number) {
+        return new CorruptionError(`${this.#directory}/${CURRENT_NAME}`, manifestName(number), manifestName(named));
+      }
+      verifyFile(await readWhole(this.#disk, path), number, slot, path);
+      return null;
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+      return error;
+    }
+  }
+
+  /** Replaces the manifest and CURRENT by new files with this version. Must not run during an append. */
+  async repair(version: Version): Promise<void> {
+    const number = this.#open.number;
+    await this.#tryRewrite(version);
+    if (this.#open.number === number) throw new CairnError('unavailable', 'no disk space or file descriptor is free');
+  }
+
   async close(): Promise<void> {
     await this.#open.file.close();
   }
@@ -173,7 +199,9 @@ export class Manifest {
     this.#open = next;
     this.#rewriteAt = Math.max(REWRITE_BYTES, 4 * next.slot.durableEnd);
     await old.file.close();
-    await this.#disk.remove(`${this.#directory}/${manifestName(old.number)}`);
+    await this.#disk.remove(`${this.#directory}/${manifestName(old.number)}`).catch((error: unknown) => {
+      if (!(error instanceof DiskError) || error.code !== 'ENOENT') throw error;
+    });
     this.#oldKeyBytes = 0;
   }
 
@@ -233,6 +261,21 @@ async function replay(disk: Disk, directory: string, number: number, keys: Manif
     throw new CorruptionError(`${path} offset ${at}`, 'a valid record before the durable end', 'a damaged record');
   }
   return { version, slot: newest, end: at, unconfirmed: bytes.subarray(newest.durableEnd, at), encryption };
+}
+
+/** Throws CorruptionError unless the file has both slots, and all records up to the `newest` slot. */
+function verifyFile(bytes: Uint8Array, number: number, newest: CommitSlot, path: string): void {
+  for (let sequence = Math.max(0, newest.sequence - 1); sequence <= newest.sequence; sequence++) {
+    const offset = (sequence % 2) * SLOT_STRIDE_BYTES;
+    if (decodeSlot(bytes, offset, number, path)?.sequence !== sequence) {
+      throw new CorruptionError(`${path} offset ${offset}`, `commit slot ${sequence}`, 'a damaged or older slot');
+    }
+  }
+  for (let at = RECORDS_START; at < newest.durableEnd;) {
+    const body = decodeRecord(bytes, at, number);
+    if (body === null) throw new CorruptionError(`${path} offset ${at}`, 'a valid record', 'a damaged record');
+    at += recordBytes(body.length);
+  }
 }
 
 function applyRead(version: Version, edit: VersionEdit, where: string): Version {
@@ -328,9 +371,13 @@ async function readWhole(disk: Disk, path: string): Promise<Uint8Array> {
   }
 }
 
-/** Returns the version that `Manifest.open` would find, and changes no file. */
-export async function readVersion(disk: Disk, directory: string, keys: ManifestKeys): Promise<Version> {
+/** Returns the number of the active manifest. */
+export async function readCurrent(disk: Disk, directory: string): Promise<number> {
   const path = `${directory}/${CURRENT_NAME}`;
-  const number = decodeCurrent(await readWhole(disk, path), path);
+  return decodeCurrent(await readWhole(disk, path), path);
+}
+
+/** Returns the version that `Manifest.open` would find in this manifest, and changes no file. */
+export async function readVersion(disk: Disk, directory: string, number: number, keys: ManifestKeys): Promise<Version> {
   return (await replay(disk, directory, number, keys)).version;
 }

@@ -4,7 +4,7 @@ import { Semaphore } from '../../../base/semaphore.js';
 import { applyEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
 import type { Manifest } from '../manifest/manifest.js';
-import type { Retry } from '../retry.js';
+import { EngineClosing, isTransient, type Retry } from '../retry.js';
 import type { OpenTable, TableStore } from './table-store.js';
 
 /**
@@ -42,7 +42,7 @@ export class VersionSet {
   /** How many views hold a table. */
   readonly #holders = new Map<number, number>();
   #nextFileNumber: number;
-  #commits: Promise<void> = Promise.resolve();
+  #commits: Promise<unknown> = Promise.resolve();
   /** Removing a large file takes long. Concurrent removals would occupy libuv's pool, which reads need too. */
   readonly #removalPermit = new Semaphore(1);
   readonly #removals = new Set<Promise<void>>();
@@ -100,7 +100,7 @@ export class VersionSet {
     tables: readonly OpenTable[] = [],
     installed: () => void = () => {},
   ): Promise<void> {
-    const commit = this.#commits.then(async () => {
+    return this.#enqueue(async () => {
       const version = this.#current.version;
       const edit = this.#withReservation(version, makeEdit(version));
       const next = applyEdit(version, edit);
@@ -110,8 +110,30 @@ export class VersionSet {
       installed();
       this.onInstalled();
     });
-    this.#commits = commit.catch(() => {});
-    return commit;
+  }
+
+  /** Returns null if the manifest is intact. Only a second reading, after a suspicion, makes commits wait. */
+  async findManifestDamage(): Promise<Error | null> {
+    if ((await this.#manifest.findDamage()) === null) return null;
+    return this.#enqueue(() => this.#manifest.findDamage());
+  }
+
+  /** Writes the current version to a new manifest. Rejects if the disk is full. */
+  rewriteManifest(): Promise<void> {
+    return this.#enqueue(async () => {
+      if (this.#retry.closing) throw new EngineClosing();
+      await this.#manifest.repair(this.#current.version).catch((error: unknown) => {
+        // After such a failure it may be unknown which manifest CURRENT names.
+        if (!isTransient(error)) this.#onError(error);
+        throw error;
+      });
+    });
+  }
+
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#commits.then(work);
+    this.#commits = result.catch(() => {});
+    return result;
   }
 
   /** Gives a table of the current version another reader. Pinned views keep the former reader. */

@@ -83,6 +83,35 @@ test('a single node reports damage that it cannot repair, also after a restart',
   assert.match((await cluster.manage('n1', '/metrics')).body, /^cairn_damaged_replicas\{state="waiting"\} 1$/m);
 });
 
+test('a single node rewrites a damaged manifest for node verify, and damaged files when it stops', async (t) => {
+  const cluster = await startWithTables(t, ['n1']);
+  const dataDir = cluster.directory('n1');
+  const damage = (prefix: string, offset: number): string => {
+    const path = join(
+      dataDir,
+      readdirSync(dataDir).find((name) => name.startsWith(prefix))!,
+    );
+    const bytes = readFileSync(path);
+    bytes[offset]! ^= 1;
+    writeFileSync(path, bytes, { flag: 'r+' });
+    return path;
+  };
+  const path = damage('MANIFEST', 8210);
+  const found = await cairn(cluster, 'node verify');
+  assert.equal(found.code, 7, found.err);
+  assert.match(found.out, /n1 +damaged .* 1\n/);
+  assert.ok(found.err.includes(path) && found.err.includes('n1 has repaired the damage'), found.err);
+  assert.equal((await cairn(cluster, 'node verify')).code, 0);
+  assert.match((await cluster.manage('n1', '/metrics')).body, /^cairn_damaged_metadata_found_total 1$/m);
+
+  damage('MANIFEST', 8210);
+  damage('identity.json', 20);
+  await cluster.stopNode('n1', 'SIGTERM');
+  await cluster.startNode('n1');
+  await cluster.whole();
+  assert.equal((await cluster.call('n1', 'GET', '/api/v1/kv/key7')).status, 200);
+});
+
 test('only an administrator may start a verification, and the audit log names the node', async (t) => {
   const auditLog = join(temporaryDirectory(t), 'audit.log');
   const node = await GuardedNode.start(t, ['--audit-log', auditLog]);

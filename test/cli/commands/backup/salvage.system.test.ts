@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { gunzipSync } from 'node:zlib';
 import { revisionToMs } from '../../../../src/base/times.js';
 import { DataDirectoryLock } from '../../../../src/platform/disk/data-directory-lock.js';
 import type { SalvageReport } from '../../../../src/server/salvage/salvage.js';
@@ -62,6 +63,27 @@ for (const name of new Set(RELEASES.map(fixtureName))) {
       return assertRestored(await readState(nodes.client(TODAY)), state);
     }
     await checkBackup(nodes, saved, { ...written, features: { ...features, backupRevision: Infinity } });
+  });
+}
+
+for (const name of new Set(RELEASES.map(fixtureName))) {
+  test(`the directory of the fixture ${name} yields the same keys without its manifest`, async (t) => {
+    const folder = unpack(name, temporaryDirectory(t));
+    const dataDir = join(folder, 'n1');
+    const keys = keyFlags('--key-file', folder);
+    const salvage = async (target: string): Promise<{ kinds: string[]; parts: string[] }> => {
+      const saved = join(folder, target);
+      const options = [...keys, '--key', 'plain', '-o', 'json'];
+      const { code, out, err } = await runCli(['salvage', '--data-dir', dataDir, saved, ...options]);
+      assert.equal(code, 0, out + err);
+      const files = (fs.readdirSync(saved, { recursive: true }) as string[]).filter((file) => file.endsWith('.gz'));
+      const parts = files.toSorted().map((file) => gunzipSync(fs.readFileSync(join(saved, file))).toString());
+      return { kinds: (JSON.parse(out) as SalvageReport).findings.map(({ kind }) => kind), parts };
+    };
+    const whole = await salvage('whole');
+    assert.ok(whole.parts.length > 0);
+    for (const file of fs.readdirSync(dataDir)) if (file.startsWith('MANIFEST')) fs.rmSync(join(dataDir, file));
+    assert.deepEqual(await salvage('inferred'), { kinds: ['no-manifest', ...whole.kinds], parts: whole.parts });
   });
 }
 

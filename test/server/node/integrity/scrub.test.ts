@@ -16,6 +16,7 @@ class World {
   machine = SimMachine.first(new Prng(1));
   live = ALL;
   forbidden = 0;
+  metadataChecks = 0;
   readonly verified: number[] = [];
   scrub = this.#start();
 
@@ -41,7 +42,8 @@ class World {
         return 'intact';
       },
     };
-    const scrub = new Scrub({ damage, disk, clock, dataDir: '/data', logger: SILENT_LOGGER });
+    const metadata = { tryRun: async (): Promise<void> => void this.metadataChecks++ };
+    const scrub = new Scrub({ damage, metadata, disk, clock, dataDir: '/data', logger: SILENT_LOGGER });
     void scrub.start();
     return scrub;
   }
@@ -56,6 +58,12 @@ test('Rule scrub-reaches-every-table: a node that restarts daily verifies a seve
     world.restart();
   }
   assert.deepEqual(world.verified, [...ALL, ...ALL]);
+});
+
+test('Rule metadata-is-rewritten: the scrub checks the metadata every ten minutes', async () => {
+  const world = new World();
+  await world.run(1.001);
+  assert.equal(world.metadataChecks, 144);
 });
 
 test('a pass skips removed tables, and leaves new tables to the next pass', async () => {

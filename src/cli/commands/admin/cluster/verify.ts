@@ -38,6 +38,7 @@ export function defineVerify(command: Command, terminal: Terminal): void {
       `
 A node reads all its tables and verifies their checksums, while it continues to serve. It repairs
 any damage from other replicas. Each node also does this in the background, once a week.
+The node also verifies its manifest and other metadata files, and rewrites them if they are damaged.
 
 The command needs an administrator. Ctrl-C does not stop the verification on the current node.
 The exit code is 7 if damage was found, even if it has been repaired. Otherwise it is 6 if a node
@@ -86,15 +87,16 @@ async function verifyNode(terminal: Terminal, node: string, options: ManagementO
     if (error instanceof AuthError) throw error;
     return { node, result: 'unverified', error: messageOf(error), exitCode: exitCodeOf(error) };
   }
-  const { damagedTables, error } = integrity.verification!;
+  const { damagedTables, damagedFiles = [], error } = integrity.verification!;
   const details = { ...integrity, ...(error !== null && { error }) };
   const [problem] = problemsOf({ id: node, integrity });
-  if (damagedTables.length > 0 || problem !== undefined) {
-    for (const { message } of damagedTables) say(terminal, `${node}: ${message}`);
-    say(
-      terminal,
-      problem ? `${problem.summary}. ${problem.advice}` : `${node} has repaired the damage. Check the disk.`,
-    );
+  const damaged = [...damagedFiles, ...damagedTables];
+  if (damaged.length > 0 || problem !== undefined) {
+    for (const { message } of damaged) say(terminal, `${node}: ${message}`);
+    const isRewritten = damagedFiles.every((file) => file.isRewritten);
+    if (!isRewritten) say(terminal, `${node} cannot rewrite a damaged file, and may not start again. See its log.`);
+    if (problem !== undefined) say(terminal, `${problem.summary}. ${problem.advice}`);
+    else if (isRewritten) say(terminal, `${node} has repaired the damage. Check the disk.`);
     return { node, result: 'damaged', ...details, exitCode: EXIT_CODES.damaged };
   }
   if (error !== null) return { node, result: 'unverified', ...details, exitCode: EXIT_CODES.error };
@@ -146,6 +148,12 @@ async function poll(node: string, options: ManagementOptions): Promise<Integrity
 
 function rowOf({ node, result, verification }: Outcome): string[] {
   if (!verification) return [node, result, '-', '-', '-'];
-  const { checkedTables, checkedBytes, damagedTables } = verification;
-  return [node, result, String(checkedTables), mebibytes(checkedBytes), String(damagedTables.length)];
+  const { checkedTables, checkedBytes, damagedTables, damagedFiles = [] } = verification;
+  return [
+    node,
+    result,
+    String(checkedTables),
+    mebibytes(checkedBytes),
+    String(damagedTables.length + damagedFiles.length),
+  ];
 }

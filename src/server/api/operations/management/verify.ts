@@ -20,7 +20,7 @@ const damagedReplica = object({
     description: 'true if no other node has a replica from which this one could be repaired',
   },
 });
-const verification = object({
+const verificationMembers = {
   state: { enum: ['running', 'finished'] },
   startedAt: time,
   totalTables: integer,
@@ -31,8 +31,13 @@ const verification = object({
     ...damagedTables,
     description: 'the damaged tables that the verification found, including those that have been repaired since',
   },
-  error: { type: ['string', 'null'], description: 'why the verification could not check a table file' },
-});
+  error: { type: ['string', 'null'], description: 'why the verification could not check a file' },
+};
+const damagedFiles = {
+  ...array(object({ message: string, isRewritten: { type: 'boolean' } })),
+  description: 'the damage that the verification found in the manifest and other metadata files; absent before 0.5.0',
+};
+const verification = object({ ...verificationMembers, damagedFiles }, Object.keys(verificationMembers));
 
 /** The schema of `IntegrityJson`. */
 export const integritySchema: Schema = object({
@@ -66,7 +71,7 @@ export const VERIFY = managementOperation(
     operationId: 'verifyNode',
     summary: 'Start verifying all tables of a node',
     description:
-      'Makes the node check all its table files for damage in the background, ' +
+      'Makes the node check all its table files and metadata files for damage in the background, ' +
       'unless such a check is already running. Poll the same path with GET for the progress.',
     responses: { 202: described('the verification has started', integritySchema), ...PROBLEMS },
     answer: async ({ argument }, { integrity }) => new Accepted(await integrity.ofNode(argument, { start: true })),

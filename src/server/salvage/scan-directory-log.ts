@@ -1,0 +1,21 @@
+import type { Keyring } from '../../encoding/codec/keyring.js';
+import type { Disk } from '../../ports/disk.js';
+import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
+import { LogScan, type LogScanSink } from '../../storage/log/scan-log.js';
+import { logDirectory, logFiles } from '../node/format-1/prepare.js';
+import { isOfFormat1 } from '../node/format-1/upgrade.js';
+
+/** What it takes to read the tables and the log of a data directory. */
+export interface DirectoryFiles {
+  readonly disk: Disk;
+  readonly path: string;
+  readonly identity: NodeIdentity;
+  readonly keyring: Keyring;
+}
+
+/** Returns the position at which the log ends. */
+export function scanLog({ disk, path, identity, keyring }: DirectoryFiles, sink: LogScanSink): number {
+  const log = { disk: disk.blocking, directory: logDirectory(path), logId: Buffer.from(identity.logId, 'hex') };
+  const scan = new LogScan({ ...log, keyring, hasSummaries: !isOfFormat1(identity) }, sink);
+  return scan.run(logFiles(disk.blocking, path, 'segment'));
+}
