@@ -56,3 +56,22 @@ test('a node whose disk fills drops its copy, and the split ends when there is r
   await untilSplit(world, 8);
   await world.finish();
 });
+
+test('a copy that finds no space inside a slice leaves no file, and the split ends when there is room again', async () => {
+  for (const operation of ['write', 'sync'] as const) {
+    const world = await new DamagedWorld({ groups: 4 }).fill();
+    const host = world.host('n2');
+    const { disk } = host.machine;
+    disk.inject({ operation, code: 'ENOSPC', path: /\.sst$/, nth: 3, times: Infinity });
+    await requestSplit(world, 8);
+    await world.until('the split says why it waits', () =>
+      /the copy has failed: .*ENOSPC/.test(host.running!.node.splits.status.split?.problem ?? ''),
+    );
+    const { levels } = host.running!.node.engine.stats();
+    const liveCount = levels.reduce((sum, { files }) => sum + files, 0);
+    assert.deepEqual([world.tablesOf(host).length, childrenOf(host)], [liveCount, []]);
+    disk.heal();
+    await untilSplit(world, 8);
+    await world.finish();
+  }
+});
