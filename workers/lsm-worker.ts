@@ -100,6 +100,10 @@ export function verifyTable({ input }: Task<'verifyTable'>): Promise<JobAnswer> 
   return answerOfSteps(engineJobSteps.verifyTable(disk, random, input));
 }
 
+export function sampleGarbage({ input }: Task<'sampleGarbage'>): JobAnswer {
+  return collected(answerOf(() => jobs.sampleGarbage(input)));
+}
+
 const backupJobs = createBackupJobs(disk, gzipNow);
 
 /** No full collection: code that was just compiled would go with it, and each part would take twice as long. */

@@ -12,11 +12,12 @@ import { EtcdWorkload } from './etcd/etcd-workload.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { REPAIR_MS } from './faults/damage-tables.js';
+import { FilledDisks, REMOVALS } from './faults/filled-disks.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
 import { drawSlowReaders, perhapsWithShortLogs } from './faults/slow-reader.js';
 import { AttachedFeatures } from './features/attached-features.js';
 import { ClientOracle } from './features/client-oracle.js';
-import { chooses, diceOf, NO_FEATURES, type Features } from './features/features.js';
+import { chooses, diceOf, namesOf, NO_FEATURES, type Features } from './features/features.js';
 import { HotKeys } from './hot-keys.js';
 import { KeyReuse } from './key-reuse.js';
 import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
@@ -100,6 +101,7 @@ const AUTH_AGE_POLL_MS = 1000;
 const KEY_REUSE_SEEDS = 2 ** 46;
 const HOT_KEY_SEEDS = 2 ** 47;
 const LARGE_READ_SEEDS = 2 ** 37;
+const FILLED_DISK_SEEDS = 2 ** 33;
 const SALVAGE_SEEDS = 2 ** 39;
 /** The seed offset for further slow readers. */
 const SLOW_READER_SEEDS = 2 ** 52;
@@ -125,6 +127,8 @@ export interface RunOptions {
   readonly partitions?: number | undefined;
   /** Whether the run gets the faults of `drawSlowReaders`. False by default, and true in a campaign. */
   readonly hasSlowReaders?: boolean;
+  /** Whether the run may end with `FilledDisks`. False by default, and true in a campaign. */
+  readonly fillsDisks?: boolean;
   /** Whether the source of a run with mirrors is rewound. By default not; in a campaign, `mayRewind` decides. */
   readonly hasRewind?: boolean;
 }
@@ -161,6 +165,7 @@ export async function runCluster({
   features: given,
   partitions,
   hasSlowReaders = false,
+  fillsDisks = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
   const founded = withPartitions(swarmOf(seed, prng), partitions);
@@ -244,6 +249,13 @@ export async function runCluster({
     const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd, splitting };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
     await salvaging.check();
+    if (fillsDisks && canFillDisks(seed, swarm, features)) {
+      const fillDice = new Prng(FILLED_DISK_SEEDS + seed);
+      const disks = new FilledDisks(cluster, scheduler, fillDice, fillDice.pick([...REMOVALS]));
+      await scheduler.run(disks.fill(), STUCK_MS);
+      await scheduler.run(disks.checkEmptying(), 3 * STUCK_MS);
+      reached.count('full disks that were emptied');
+    }
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));
   } finally {
@@ -281,6 +293,15 @@ export function splitPlanOf(
   const prng = new Prng(diceOf('splits', seed).fork().uint32() + site);
   const plan = drawSplitPlan(prng, partitions, FIRST_SPLIT + 100 * site, durationMs);
   return { ...plan, splits: shortened(plan.splits, only, untilMs), faults: shortened(plan.faults, only, untilMs) };
+}
+
+/** Every node must store every key, and nothing but a short history window may retain deleted values. */
+export function canFillDisks(seed: number, swarm: Swarm, features: Features): boolean {
+  const { nodes, replicationFactor, groups, limits, faults } = swarm;
+  const isSmall =
+    nodes <= Math.min(3, replicationFactor) && groups <= MAX_FEW_GROUPS && limits.memtableSizeBytes === 64 * 1024;
+  const isPlain = namesOf(features).every((name) => name === 'encryption') && !changesAccess(seed);
+  return isSmall && isPlain && limits.historyWindowMs < 1000 && !faults.has('node-change');
 }
 
 function callsOf(groups: number, queries: QueryWorkload | null): number {

@@ -22,4 +22,6 @@ export interface HealthReport {
   readonly slowness: Slowness | null;
   /** The node is shutting down, and accepts no transfer of leadership. */
   readonly isStopping?: true;
+  /** At most the reserve of the disk is left. Unlike `slowness`, this ends as soon as there is space. */
+  readonly isDiskFull?: true;
 }

@@ -5,7 +5,7 @@ import type { DamagedReplicaJson, IntegrityJson } from '../../base/integrity-jso
 import type { Slowness } from '../../base/slowness.js';
 
 export interface NodeProblem {
-  readonly kind: 'damaged' | 'repairing' | 'slow';
+  readonly kind: 'damaged' | 'repairing' | 'slow' | 'full';
   readonly summary: string;
   readonly advice: string;
 }
@@ -57,6 +57,10 @@ function groupNames(replicas: readonly DamagedReplicaJson[]): string {
 function slowProblem(id: string, { cause, isRecovering }: Slowness): NodeProblem {
   // A newer node may report a cause that this program does not know.
   const summary = `${id} ${isRecovering ? 'is recovering from' : 'has'} ${SLOW_CAUSES[cause] ?? cause}`;
+  if (cause === 'disk_full' && !isRecovering) {
+    const advice = 'Free disk space, or delete keys. Writes that add data need a majority of nodes with free space.';
+    return { kind: 'full', summary, advice };
+  }
   return {
     kind: 'slow',
     summary,

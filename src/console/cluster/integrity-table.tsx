@@ -27,7 +27,9 @@ export function IntegrityTable({ nodes }: { readonly nodes: readonly NodeState[]
   const [chosen, setChosen] = useState<string | null>(null);
   const blocked = useBlocked('admin');
   const now = useNow();
-  const damage = nodes.flatMap(({ problems }) => problems.filter(({ kind }) => kind !== 'slow'));
+  const damage = nodes.flatMap(({ problems }) =>
+    problems.filter(({ kind }) => kind === 'damaged' || kind === 'repairing'),
+  );
   return (
     <Card name="integrity" title="Data integrity">
       {damage.map(({ summary, advice }) => (

@@ -27,6 +27,7 @@ function specOf({ kind }: BatchOperation): CommandSpec<BatchOperation, Operation
 
 export const BATCH: CommandSpec<Batch> = {
   isLong: false,
+  addsData: ({ operations }) => operations.some(({ kind }) => kind !== 'delete'),
   keys: ({ operations }) => operations.map(({ key }) => key),
   submit: writeParts,
   rights: ({ operations }, user) => firstProblem(operations, (each) => specOf(each).rights(each, user)),

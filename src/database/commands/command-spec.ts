@@ -36,6 +36,8 @@ export interface CommandSpec<C extends Command, Fields = RequestFields> extends 
   readonly feature?: Feature;
   /** The command may compute new values from stored ones, which takes long for large values. */
   readonly isLong: boolean;
+  /** False if the command can only read and delete. A full disk rejects all other commands. */
+  addsData(command: C): boolean;
   /** All keys that the command names, in their order. */
   keys(command: C): readonly Key[];
   /** The partition whose leader executes the command, or -1 if the command must be split first. */

@@ -11,6 +11,7 @@ import { firstProblem, keyProblem, MAX_BATCH_KEYS, tooManyKeys } from './write-l
 export const DELETE_UNCHANGED: CommandSpec<DeleteUnchanged> = {
   feature: 'delete-unchanged',
   isLong: false,
+  addsData: () => false,
   keys: ({ keys }) => keys,
   submit: writeParts,
   rights: ({ keys }, user) => firstProblem(keys, ({ bytes }) => user.keyRefusal('write', bytes)),

@@ -11,6 +11,7 @@ import { keyProblem } from './write-limits.js';
 export const DELETE: CommandSpec<Delete, Pick<RequestFields, 'delete'>> = {
   ...ONE_KEY,
   isLong: false,
+  addsData: () => false,
   rights: (deletion, user) => (hasFilter(deletion) ? needsReadAndWrite(deletion, user) : needsWrite(deletion, user)),
   bytes: ({ key, condition }) => key.bytes.length + (condition?.orFilter?.length ?? 0),
   own: (deletion) => ({ ...deletion, key: copyKey(deletion.key) }),

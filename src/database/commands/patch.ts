@@ -14,6 +14,7 @@ export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
   ...ONE_KEY,
   ...REVISION_ANSWER,
   isLong: true,
+  addsData: () => true,
   rights: needsReadAndWrite,
   bytes: ({ key, patch, condition }) => key.bytes.length + patch.length + (condition?.orFilter?.length ?? 0),
   own: (patch) => ({ ...patch, key: copyKey(patch.key), patch: copyValue(patch.patch) }),

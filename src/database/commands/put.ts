@@ -12,6 +12,7 @@ export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
   ...ONE_KEY,
   ...REVISION_ANSWER,
   isLong: false,
+  addsData: () => true,
   rights: needsWrite,
   bytes: ({ key, value }) => key.bytes.length + value.length,
   own: (put) => ({ ...put, key: copyKey(put.key), value: copyValue(put.value) }),

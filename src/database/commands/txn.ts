@@ -14,6 +14,7 @@ const MAX_TXN_BYTES = 4 << 20;
 
 export const TXN: CommandSpec<Txn> = {
   isLong: true,
+  addsData: ({ success, failure }) => [...success, ...failure].some(({ kind }) => kind !== 'delete' && kind !== 'get'),
   keys: keysOf,
   evaluate: evaluateTxn,
 

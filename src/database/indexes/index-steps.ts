@@ -61,6 +61,7 @@ export abstract class IndexStep extends Step {
  * writes rows at the revision of the commit, which may lie below that of this step.
  */
 export class BuildStep extends IndexStep {
+  override readonly addsData = true;
   override readonly keys: readonly Key[];
   override readonly maxWaitMs: number;
   readonly #index: Index;

@@ -75,7 +75,9 @@ export class Children {
     const { host, engine } = this.#options;
     const isDamaged = engine.damage.replicas.size > 0 || host.allGroups.some(({ raft }) => raft.repairing);
     if (isDamaged) return 'damaged data must be repaired first';
-    return host.proposing.isUnable || engine.pressureReason === 'disk_full' ? 'the disk is full' : null;
+    return host.proposing.isUnable || engine.isInReserve || engine.pressureReason === 'disk_full'
+      ? 'the disk is full'
+      : null;
   }
 
   get #problem(): string | null {

@@ -50,6 +50,8 @@ export abstract class Step {
   readonly age: Age | null = null;
   /** It changes users' keys although it has no `txn`, so a mirror rejects it. */
   readonly changesUserKeys: boolean = false;
+  /** It adds data although it has no `txn`, so a full disk rejects it. */
+  readonly addsData: boolean = false;
   /** Its entry locks its keys. */
   readonly locksKeys: boolean = false;
   /** How long it may wait for locked keys. */
@@ -81,6 +83,12 @@ export type Work = Command | Step;
 /** False for steps that only finish earlier work, such as the resolve of an intent, and for those of the system. */
 export function changesUserKeysAnew(work: Work): boolean {
   return work.kind !== 'step' || work.txn !== null || work.changesUserKeys;
+}
+
+/** False for deletes, and for the steps that finish earlier work. They may use the reserve of a full disk. */
+export function addsData(work: Work): boolean {
+  if (work.kind !== 'step') return specOf(work).addsData(work);
+  return work.addsData || (work.txn !== null && TXN.addsData(work.txn));
 }
 
 /** What commands and steps have in common. */

@@ -25,6 +25,7 @@ import type { Engine } from '../../storage/engine/engine.js';
 import { refusalIfDamaged } from '../../replication/groups/damage-refusal.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { EntryDone, Group } from '../../replication/groups/group.js';
+import { onlyDeletes } from '../../replication/groups/host/proposing.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { WAIT_SHARE } from '../../ports/admission-queue.js';
@@ -40,7 +41,7 @@ import { Fetched, neededRecord } from './fetched.js';
 import { Idempotency } from './idempotency/idempotency.js';
 import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { PatchAdmission } from './patch-admission.js';
-import { changesUserKeysAnew, workSpecOf, type Work } from './step.js';
+import { addsData, changesUserKeysAnew, workSpecOf, type Work } from './step.js';
 import type { ValueValidator } from './value-validator.js';
 
 /**
@@ -244,6 +245,7 @@ export class Writer {
   /** Returns the revision of the entry, if the work may be evaluated now. */
   #revisionFor(group: Group, work: Work, fetched: Fetched | null): Revision | NotTaken {
     if (this.readOnly !== null && changesUserKeysAnew(work)) return this.readOnly;
+    if (!this.#host.proposing.hasRoom(group) && addsData(work)) return onlyDeletes();
     const locks = this.#locks;
     const unread = locks.refusal(group);
     if (unread !== null) return unread;

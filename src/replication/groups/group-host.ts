@@ -106,11 +106,11 @@ export class GroupHost {
     };
     const loop = new TurnLoop({ ...options, groups, onFatal });
     this.#loop = loop;
-    this.proposing = new Proposing({ engine, log, clock, loop, memory: this.#memory });
+    this.health = new ClusterHealth(options);
+    this.proposing = new Proposing({ engine, log, clock, loop, memory: this.#memory, health: this.health });
     this.changes = new ReplicaChanges({ engine, loop, newCore: options.newCore, onFatal });
     this.#fences = new FencedCommits(clock, loop.turns);
     this.writeOrigins = new WriteOrigins(options.groups.length, options.nodeId);
-    this.health = new ClusterHealth(options);
     this.leadership = new Leadership(groups, clock, loop.turns, this.writeOrigins, this.health);
     this.#deadlines = enforceDeadlines(groups, clock, loop, options.requestTimeoutMs);
     this.#missingMembers = options.missingMembers ?? (() => NOBODY);
@@ -125,7 +125,11 @@ export class GroupHost {
       leadership: this.leadership,
       tableRepairs: this.tableRepairs,
       health: this.health,
-      sampler: new LatencySampler({ ...options, networkJitterMs: () => options.links.jitterMs }),
+      sampler: new LatencySampler({
+        ...options,
+        isDiskFull: () => this.proposing.isDiskFull,
+        networkJitterMs: () => options.links.jitterMs,
+      }),
       hasPeers: () => !this.isAlone,
       tickMs: options.tickMs,
       takesPart: () => this.missingMembers.length === 0,

@@ -3,7 +3,7 @@ import type { PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
 
 type HealthFields = NonNullable<PeerFrameFields['health']>;
 
-export function encodeHealth({ peaks, slowness, isStopping }: HealthReport): HealthFields {
+export function encodeHealth({ peaks, slowness, isStopping, isDiskFull }: HealthReport): HealthFields {
   return {
     cpuMs: Math.round(peaks.cpu),
     logMs: Math.round(peaks.log),
@@ -11,6 +11,7 @@ export function encodeHealth({ peaks, slowness, isStopping }: HealthReport): Hea
     networkMs: Math.round(peaks.network),
     ...slowness,
     ...(isStopping && { isStopping }),
+    ...(isDiskFull && { isDiskFull }),
   };
 }
 
@@ -22,5 +23,6 @@ export function decodeHealth(fields: HealthFields): HealthReport {
     peaks: { cpu: cpuMs ?? 0, log: logMs ?? 0, tables: tablesMs ?? 0, network: networkMs ?? 0 },
     slowness: cause === undefined ? null : { cause, isRecovering: fields.isRecovering === true },
     ...(fields.isStopping === true && { isStopping: true }),
+    ...(fields.isDiskFull === true && { isDiskFull: true }),
   };
 }

@@ -56,6 +56,8 @@ import { Repairs } from '../../replication/groups/recovery/repairs.js';
 const LOG_DIRECTORY = 'log';
 /** When the log is about this many times as large as a memtable, the engine flushes. */
 const LOG_TO_MEMTABLE = 4;
+/** The disk's reserve has a log segment and this many memtables: for the last writes, for deletes, and for a purge. */
+const RESERVED_MEMTABLES = 3;
 /**
  * Raft's tick. A follower waits 1 to 2 s for its leader, and a leader sends heartbeats every 100
  * ms.
@@ -190,6 +192,8 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const intervalMs = tuning?.garbageIntervalMs ?? GARBAGE_INTERVAL_MS;
     const rounds = new GarbageRounds({ engine, host, intervalMs });
     const garbage = every(clock, intervalMs, () => {
+      if (engine.isManifestBlocked) log.giveReserveBack();
+      if (host.proposing.isDiskFull) purge(engine, host, revisionClock).catch(options.onFatal);
       rounds.run().catch(options.onFatal);
       parts.logRelease?.releaseExcess().catch(options.onFatal);
     });
@@ -284,9 +288,20 @@ function openEngine(options: LocalNodeOptions, parts: Parts): Promise<Engine> {
       shrinkLog(parts, onFatal);
       return parts.log?.giveSpaceBack() ?? Promise.resolve(false);
     },
+    reserve: {
+      bytes: RESERVED_MEMTABLES * options.memtableSizeBytes + options.logSegmentSizeBytes,
+      logBytes: () => parts.log?.releasableBytes ?? 0,
+    },
     onError: onFatal,
     log: options.logger,
   });
+}
+
+/** `host.now()` stands still while the log is full, so the time comes from the clock itself. */
+function purge(engine: Engine, host: GroupHost, revisionClock: RevisionClock): Promise<void> {
+  const now = revisionClock.now();
+  // If the log takes no record, the history floor goes as far as the durable bound allows.
+  return engine.purge(now, () => host.rely(now)?.catch(() => undefined) ?? Promise.resolve());
 }
 
 function shrinkLog({ logRelease }: Parts, onFatal: (error: Error) => void): void {

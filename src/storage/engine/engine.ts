@@ -72,8 +72,10 @@ import { EmptyStretches } from './stretches/empty-stretches.js';
 import { ScanShortcuts } from './stretches/scan-shortcuts.js';
 import { DEFAULT_STRETCH_LIMITS, type SurveyContext } from './stretches/survey.js';
 import { Compactor, type CompactionWork } from './tree/compactor.js';
+import { DiskReserve } from './tree/disk-reserve.js';
 import { History, type RevisionPin } from './tree/history.js';
 import { KeyRewrite } from './tree/key-rewrite.js';
+import { Purge } from './tree/purge.js';
 import { TableStore, type OpenTable } from './tree/table-store.js';
 import { VersionSet } from './tree/version-set.js';
 
@@ -133,6 +135,8 @@ export class Engine {
   readonly #history: History;
   readonly #flushes: FlushPipeline;
   readonly #compactor: Compactor;
+  readonly #reserve: DiskReserve;
+  readonly #purge: Purge;
   readonly #transfers: ReplicaTransfers;
   readonly #retry: Retry;
   readonly #splitting: ChildTablesContext;
@@ -263,7 +267,18 @@ export class Engine {
       flushesWaiting,
       threads: options.compactionThreads ?? 1,
       automatic: options.automaticCompaction ?? true,
+      onFreeBytes: (freeBytes) => this.#reserve.measured(freeBytes),
     });
+    this.#reserve = new DiskReserve({
+      versions,
+      retry,
+      reserveBytes: options.reserve?.bytes ?? -Infinity,
+      freeBytes: () => this.freeDiskBytes(),
+      logBytes: () => options.reserve?.logBytes() ?? 0,
+      frozenBytes: () => this.#memtables.frozen.reduce((sum, { memtable }) => sum + memtable.usedBytes, 0),
+      isMerging: () => this.#compactor.merging !== null,
+    });
+    this.#purge = new Purge({ ...compacting, compactor: this.#compactor, reserve: this.#reserve });
     this.#splitting = { ...compacting, compactor: this.#compactor };
     const writingId = options.keys?.writingId ?? PLAIN;
     this.keyRewrite = new KeyRewrite({ ...compacting, writingId, manifest, compactor: this.#compactor });
@@ -283,6 +298,7 @@ export class Engine {
       table,
       onInstalled: (captured) => {
         options.onFlushed?.(captured.groups);
+        this.#reserve.update();
         this.#compactor.wake();
       },
       onError,
@@ -517,6 +533,16 @@ export class Engine {
     return this.#retry.needsSpace;
   }
 
+  /** True while only the reserve of the disk is left (tree/disk-reserve.ts). Writes that add data must be rejected. */
+  get isInReserve(): boolean {
+    return this.#reserve.isReached;
+  }
+
+  /** True while the manifest has no space for an edit. Not even a table of garbage can be dropped then. */
+  get isManifestBlocked(): boolean {
+    return this.#versions.waitsForSpace;
+  }
+
   /** The cause of `pressure`; null when there is none. */
   get pressureReason(): PressureReason | null {
     if (this.#retry.diskFull) return 'disk_full';
@@ -710,12 +736,29 @@ export class Engine {
     return this.#flushes.add(null, this.#options.captureAppliedState());
   }
 
-  /** Flushes, then merges all tables into one level. */
+  /** Flushes, then merges all tables into one level. Rejects with `disk_full` instead of waiting for space. */
   async compact(): Promise<void> {
-    await this.flush();
-    await this.#compactor.compactAll();
+    await this.#retry.unlessFull(async () => {
+      await this.flush();
+      if (this.isInReserve) await this.#purge.run(this.#history.attainable, () => Promise.resolve());
+      await this.#compactor.compactAll();
+    });
     const failure = this.#failure ?? this.#compactor.failure;
     if (failure !== null) throw failure;
+  }
+
+  /**
+   * Frees space on a full disk (tree/purge.ts), as if the revision clock showed `now`. `relyOnNow` must make that time
+   * durable. Failures go to `onError`.
+   */
+  async purge(now: Revision, relyOnNow: () => Promise<void>): Promise<void> {
+    const floor = this.historyFloorAt(now);
+    const { versionCount, minRevision, usedBytes } = this.#memtables.active.memtable;
+    // The purge sees only the tombstones that are in tables.
+    if (versionCount > 0 && minRevision <= floor && usedBytes < this.#reserve.roomBytes) {
+      await this.#retry.unlessFull(() => this.flush()).catch(() => {});
+    }
+    await this.#purge.run(floor, relyOnNow);
   }
 
   /** The revisions in the active memtable, as `Memtable` defines them; null when it is empty. */

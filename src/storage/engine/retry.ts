@@ -50,10 +50,11 @@ export class Retry {
   readonly #giveSpaceBack: () => Promise<boolean>;
   /** The number of tasks that hit a full disk and have not succeeded since. */
   #short = 0;
-  /** How many of them wait because there was no reserved space to free. */
-  #full = 0;
+  /** The names of those tasks that wait because there was no reserved space to free. */
+  readonly #waiting: string[] = [];
   #closing = false;
   readonly #wakers = new Set<() => void>();
+  readonly #onFull = new Set<() => void>();
 
   constructor(options: RetryOptions) {
     const { clock, disk, directory, log = SILENT_LOGGER, giveSpaceBack = () => Promise.resolve(false) } = options;
@@ -70,7 +71,11 @@ export class Retry {
 
   /** Some work waits for disk space, and there is no reserved space left to free. */
   get diskFull(): boolean {
-    return this.#full > 0;
+    return this.#waiting.length > 0;
+  }
+
+  waitsForSpace(what: string): boolean {
+    return this.#waiting.includes(what);
   }
 
   get closing(): boolean {
@@ -97,8 +102,9 @@ export class Retry {
             isShort = true;
             if (await this.#giveSpaceBack()) continue;
             if (whenFull === 'fail') throw error;
-            if (!isWaiting) this.#full++;
+            if (!isWaiting) this.#waiting.push(what);
             isWaiting = true;
+            for (const notify of this.#onFull) notify();
           }
           this.#log.warn(
             { work: what, delayMs, error: String(error) },
@@ -110,8 +116,21 @@ export class Retry {
       }
     } finally {
       if (isShort) this.#short--;
-      if (isWaiting) this.#full--;
+      if (isWaiting) this.#waiting.splice(this.#waiting.indexOf(what), 1);
     }
+  }
+
+  /** Settles like `work`, but rejects with `disk_full` as soon as any task waits for space. Begun work continues. */
+  unlessFull(work: () => Promise<void>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const notify = (): void =>
+        reject(new CairnError('disk_full', 'not enough disk space to write a table; free some space and retry'));
+      if (this.diskFull) return notify();
+      this.#onFull.add(notify);
+      void work()
+        .then(resolve, reject)
+        .finally(() => this.#onFull.delete(notify));
+    });
   }
 
   /** Waiting work is rejected; running work is not interrupted. */

@@ -240,6 +240,12 @@ export class Log {
     return this.#segments.sizeBytes;
   }
 
+  /** The size of the spares, and of the segments that a flush can release. */
+  get releasableBytes(): number {
+    const { sizeBytes, current, spares } = this.#segments;
+    return sizeBytes - current.fileBytes + spares.readyBytes;
+  }
+
   /** See `LogOptions.sizeBoundBytes`. The node flushes when the segments are larger. */
   get sizeBoundBytes(): number {
     return this.#sizes.sizeBoundBytes;
@@ -420,6 +426,11 @@ export class Log {
    */
   giveSpaceBack(): Promise<boolean> {
     return this.#segments.spares.giveBack();
+  }
+
+  /** The last resort on a full disk. Until the reserve is made again, a start must truncate segments for its space. */
+  giveReserveBack(): void {
+    this.#segments.spares.giveReserveBack();
   }
 
   /** The replicas that pin the oldest segment. Empty if only the newest segment is left. */

@@ -3,7 +3,7 @@ import { bugPlanted } from '../../base/mutations.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { type Disk, DiskError, type SyncDisk } from '../../ports/disk.js';
 import { writeFully, writeFullySync } from '../../ports/file-io.js';
-import { reservePath, segmentPath, sparePath, unfinishedPath } from './file-names.js';
+import { parseLogFileName, reservePath, segmentPath, sparePath, unfinishedPath } from './file-names.js';
 import type { Segment } from './segment.js';
 
 /** Zeros are written in slices, so that the log's own writes find the disk free in between. */
@@ -56,6 +56,7 @@ export class Spares {
   /** The spares that have the size of a segment come first. */
   readonly #ready: Spare[];
   #hasReserve: boolean;
+  #isReserveWanted = false;
   #nextNumber: number;
   #released: Segment[] = [];
   #running: Promise<void> | null = null;
@@ -76,6 +77,10 @@ export class Spares {
 
   get readyCount(): number {
     return this.#ready.length;
+  }
+
+  get readyBytes(): number {
+    return this.#ready.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 
   /** Size of the spare that `take` would return; 0 when there is none. */
@@ -109,6 +114,12 @@ export class Spares {
       this.#givingBack = null;
     });
     return this.#givingBack;
+  }
+
+  /** Removes the reserve. It is made again as soon as there is space. */
+  giveReserveBack(): void {
+    this.#isReserveWanted = this.#hasReserve;
+    this.#runNow();
   }
 
   /** Makes missing spares, if they are due. */
@@ -154,6 +165,7 @@ export class Spares {
         if (this.#released.length > 0) await this.#takeBack(this.#released[0]!);
         else if (this.#ready.length > 0 && isSpaceNeeded()) await this.#removeSpare();
         else if (this.#wholeCount > 0 && this.#wholeCount < this.#ready.length) await this.#removeSpare();
+        else if (this.#isReserveWanted) await this.#removeReserve();
         else if (!this.#hasReserve) await this.#makeReserve();
         else if (this.#wholeCount < spareCount && isSpareDue()) await this.#makeSpare();
         else break;
@@ -212,6 +224,15 @@ export class Spares {
     await disk.remove(sparePath(directory, this.#ready.pop()!.number));
     await this.#syncDirectory();
     onChange();
+  }
+
+  async #removeReserve(): Promise<void> {
+    const { disk, directory } = this.#options;
+    for (const name of await disk.list(directory)) {
+      if (parseLogFileName(name)?.kind === 'reserve') await disk.remove(`${directory}/${name}`);
+    }
+    this.#hasReserve = this.#isReserveWanted = false;
+    await this.#syncDirectory();
   }
 
   async #makeReserve(): Promise<void> {

@@ -182,6 +182,7 @@ function putWithoutExpiryRow(rows: RowWriter, state: State, { key, revision, val
 
 /** Writes as many changes as fit into one log entry. A step without changes only begins the generation. */
 export class ApplyStep extends Step {
+  override readonly addsData = true;
   /** After the evaluation: the offset of the first change that is left for the next step. */
   next: number;
   /** After the evaluation: the highest source revision in the partition. */

@@ -95,3 +95,58 @@ test('a node says that it refuses writes, also while small ones still find space
   await node.machine.scheduler.runFor(2000);
   assert.equal(isTaking(), true);
 });
+
+test('Rule full-disks-can-be-emptied: expired tables are dropped without writing, and a compaction answers meanwhile', async () => {
+  const machine = SimMachine.first(new Prng(1));
+  const node = await start(machine, { historyWindowMs: 1000, memtableSizeBytes: 64 * KIB });
+  const { engine } = node.node;
+  const tableCount = (): number => engine.stats().levels.reduce((sum, { files }) => sum + files, 0);
+  for (let i = 0; i < 80; i++) await node.run(node.put(`key:${i}`, valueOf(`key:${i}`), { ttlSeconds: 15 }));
+  await node.run(engine.settled());
+  const before = tableCount();
+  machine.disk.inject({ operation: 'write', code: 'ENOSPC', path: /\.sst$/, times: Infinity });
+  await assert.rejects(node.run(engine.compact(), 1000), { code: 'disk_full' });
+  await assert.rejects(node.run(engine.compact(), 1000), { code: 'disk_full' });
+  await machine.scheduler.runFor(10_000);
+  assert.equal(tableCount(), before);
+  await machine.scheduler.runFor(10_000);
+  assert.ok(before > 3 && tableCount() <= 1, `${tableCount()} of ${before} tables are left`);
+});
+
+test('Rule full-disks-can-be-emptied: expired tables are dropped although another program has taken the last byte', async () => {
+  const machine = SimMachine.first(new Prng(1));
+  const node = await start(machine, { historyWindowMs: 1000, memtableSizeBytes: 64 * KIB });
+  const put = async (i: number): Promise<string> =>
+    (await node.run(node.put(`key:${i}`, valueOf(`key:${i}`), { ttlSeconds: 15 }))).code;
+  for (let i = 0; i < 100; i++) assert.equal(await put(i), 'ok');
+  for (let i = 100; i < 200; i++) {
+    leaveFree(machine, 0);
+    await put(i);
+    await machine.scheduler.runFor(50);
+  }
+  leaveFree(machine, 0);
+  assert.equal(await put(0), 'disk_full');
+  await machine.scheduler.runFor(45_000);
+  assert.equal(await put(0), 'ok');
+  assert.ok(logFiles(machine).includes('reserve'));
+});
+
+test('Rule full-disks-can-be-emptied: deleted values stay for the history window, and a restart frees no reserve', async () => {
+  const options = { historyWindowMs: 60_000, memtableSizeBytes: 64 * KIB };
+  let machine = SimMachine.first(new Prng(1));
+  let node = await start(machine, options);
+  leaveFree(machine, 800 * KIB);
+  const put = async (i: number): Promise<string> => (await node.run(node.put(`key:${i}`, valueOf(`key:${i}`)))).code;
+  let count = 0;
+  while ((await put(count)) === 'ok') {
+    count++;
+    await machine.scheduler.runFor(20);
+  }
+  machine = machine.restart(new Prng(2));
+  node = await start(machine, options);
+  for (let i = 0; i < count; i++) assert.equal((await node.run(node.delete(`key:${i}`))).code, 'ok');
+  await machine.scheduler.runFor(50_000);
+  assert.equal(await put(0), 'disk_full');
+  await machine.scheduler.runFor(30_000);
+  assert.equal(await put(0), 'ok');
+});

@@ -38,6 +38,8 @@ export const MAX_ETCD_REQUEST_BYTES = 1.5 * 2 ** 20;
 export const ETCD: CommandSpec<EtcdCommand> = {
   feature: 'etcd',
   isLong: false,
+  addsData: ({ write }) =>
+    !write.revoke && !write.compact && (!write.txn || accessesOf(write.txn).some(({ kind }) => kind === 'put')),
   partition: ({ partition }) => partition,
   submit: (command, route, done) => route.write(command.partition, command, done),
   keys: ({ write }) => accessesIn(write).flatMap((span) => (isOneKey(span) ? [systemKey(userKeyOf(span.key))] : [])),

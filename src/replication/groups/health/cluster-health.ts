@@ -52,13 +52,33 @@ export class ClusterHealth {
   readonly #heardMs = new Map<string, number>();
   #peaks = NO_LATENCIES;
   #isStopping = false;
+  #isDiskFull = false;
+  readonly #fullPeers = new Set<string>();
 
   constructor(options: ClusterHealthOptions) {
     this.#options = options;
   }
 
   get report(): HealthReport {
-    return { peaks: this.#peaks, slowness: this.#verdict.slowness, ...(this.#isStopping && { isStopping: true }) };
+    return {
+      peaks: this.#peaks,
+      slowness: this.#verdict.slowness,
+      ...(this.#isStopping && { isStopping: true }),
+      ...(this.#isDiskFull && { isDiskFull: true }),
+    };
+  }
+
+  get hasFullPeers(): boolean {
+    return this.#fullPeers.size > 0;
+  }
+
+  isFull(nodeId: string): boolean {
+    return this.#fullPeers.has(nodeId);
+  }
+
+  /** Whether the peer has sent a ping in the last seconds. */
+  hears(nodeId: string): boolean {
+    return this.#heardMs.has(nodeId);
   }
 
   /** Tells the peers that this node is shutting down, ahead of all later messages. */
@@ -119,6 +139,8 @@ export class ClusterHealth {
     const wasHealthy = this.isHealthy(nodeId);
     if (report === null) this.#reports.delete(nodeId);
     else this.#reports.set(nodeId, report);
+    if (report?.isDiskFull) this.#fullPeers.add(nodeId);
+    else this.#fullPeers.delete(nodeId);
     if (wasHealthy === this.isHealthy(nodeId)) return;
     // The peer's own log may be on the disk that hangs.
     if (wasHealthy) logger.warn({ peer: nodeId, cause: report?.slowness?.cause }, 'peer is slow');
@@ -134,6 +156,10 @@ export class ClusterHealth {
     const peers = [...this.#heardMs.keys()].flatMap((nodeId) => this.#reports.get(nodeId)?.peaks ?? []);
     this.#peaks = measurement.peaks;
     this.#verdict.update(measurement, peers, nowMs);
+    if (measurement.isDiskFull !== this.#isDiskFull) {
+      this.#isDiskFull = measurement.isDiskFull;
+      links.announceHealth();
+    }
     if (this.ownRank === rankBefore) return;
     // Otherwise a peer could hand a group straight back.
     links.announceHealth();

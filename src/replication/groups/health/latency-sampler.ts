@@ -16,8 +16,9 @@ const STALL_INTERVALS = 36;
 export interface LatencySamplerOptions {
   readonly clock: Clock;
   readonly tickMs: number;
-  readonly log: Pick<Log, 'isWriting' | 'durableSequence' | 'statistics' | 'whenDurable' | 'isDiskFull'>;
-  readonly engine: Pick<Engine, 'probeTables' | 'pressure' | 'pressureReason'>;
+  readonly log: Pick<Log, 'isWriting' | 'durableSequence' | 'statistics' | 'whenDurable'>;
+  readonly engine: Pick<Engine, 'probeTables'>;
+  readonly isDiskFull: () => boolean;
   readonly networkJitterMs: () => number;
 }
 
@@ -82,7 +83,7 @@ export class LatencySampler {
   }
 
   #endInterval(nowMs: number): Measurement {
-    const { clock, log, engine, networkJitterMs } = this.#options;
+    const { clock, isDiskFull, networkJitterMs } = this.#options;
     const cpuMs = clock.cpuMs?.() ?? 0;
     const isBusy = cpuMs - this.#cpuMs >= MAX_STARVED_CPU_SHARE * (nowMs - this.#intervalStartMs);
     this.#cpuMs = cpuMs;
@@ -102,7 +103,7 @@ export class LatencySampler {
     return {
       sustained,
       peaks: { cpu: this.#loop.peakMs, log: this.#log.peakMs, tables: this.#tables.peakMs, network },
-      isDiskFull: log.isDiskFull || (engine.pressure === 'stop' && engine.pressureReason === 'disk_full'),
+      isDiskFull: isDiskFull(),
     };
   }
 }

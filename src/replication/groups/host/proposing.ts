@@ -1,8 +1,10 @@
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
+import type { Member } from '../../raft/configuration.js';
 import type { ProposalRefusal } from '../../raft/ready.js';
 import type { EntryDone, Group } from '../group.js';
+import type { ClusterHealth } from '../health/cluster-health.js';
 import { RowWriter } from '../rows.js';
 import type { EntryMemory } from './entry-memory.js';
 import type { TurnLoop, TurnLoopOptions } from './turn-loop.js';
@@ -10,6 +12,7 @@ import type { TurnLoop, TurnLoopOptions } from './turn-loop.js';
 export interface ProposingOptions extends Pick<TurnLoopOptions, 'engine' | 'log' | 'clock'> {
   readonly loop: TurnLoop;
   readonly memory: EntryMemory;
+  readonly health: ClusterHealth;
 }
 
 const RECENT_MS = 1_000;
@@ -131,6 +134,29 @@ export class Proposing {
     return engine.pressure === 'stop' && (engine.pressureReason === 'disk_full' || engine.hasStoppedCompacting);
   }
 
+  /** Whether the disk is full, or only its reserve is left. */
+  get isDiskFull(): boolean {
+    const { log, engine } = this.#options;
+    return (
+      engine.isInReserve || log.isDiskFull || (engine.pressure === 'stop' && engine.pressureReason === 'disk_full')
+    );
+  }
+
+  /**
+   * Whether the group can still commit without the reserve of any disk. If not, it must take only writes that add no
+   * data, so that a majority keeps the space to commit deletes (rule full-disks-can-be-emptied).
+   */
+  hasRoom({ raft }: Group): boolean {
+    const { engine, health } = this.#options;
+    if (!engine.isInReserve && !health.hasFullPeers) return true;
+    const { voters, members } = raft.configuration;
+    const voting = members.filter(({ id }) => voters.includes(id));
+    const isFull = ({ id, nodeId }: Member): boolean => (id === raft.id ? engine.isInReserve : health.isFull(nodeId));
+    if (!voting.some(isFull)) return true;
+    const roomy = voting.filter((member) => !isFull(member) && (member.id === raft.id || health.hears(member.nodeId)));
+    return 2 * roomy.length > voting.length;
+  }
+
   /** Why writes are rejected now, or null. Checked before every append, so that accepted writes always have space. */
   refusal(): CairnError | null {
     const { log, loop, engine } = this.#options;
@@ -151,7 +177,8 @@ export class Proposing {
    */
   trouble(): CairnError | null {
     const isRecent = this.#options.clock.monotonicMs() - this.#fullMs < RECENT_MS;
-    return this.refusal() ?? (isRecent ? diskFull('the log') : null);
+    const refusal = this.refusal() ?? (isRecent ? diskFull('the log') : null);
+    return refusal ?? (this.#options.engine.isInReserve ? onlyDeletes() : null);
   }
 
   logRefusal(): CairnError {
@@ -167,6 +194,14 @@ function refusalOf(refusal: ProposalRefusal): CairnError {
   return refusal === 'overloaded'
     ? new CairnError('overloaded', 'too many writes are waiting for a quorum; retry')
     : new CairnError('not_ready', 'the leadership of the partition is being handed over; retry');
+}
+
+export function onlyDeletes(): CairnError {
+  return new CairnError(
+    'disk_full',
+    'no space left for new data; reads and deletes continue. Free disk space, or delete keys: ' +
+      'their space returns when --history-window has passed',
+  );
 }
 
 function diskFull(what: string): CairnError {

@@ -7,6 +7,7 @@ import { MergingCursor } from '../../lsm/cursors/merging-cursor.js';
 import { TableCursor } from '../../lsm/cursors/table-cursor.js';
 import { mergeInto, type MergeTarget } from '../../lsm/compaction/merge.js';
 import { OlderTables, type RowRange } from '../../lsm/compaction/older-rows.js';
+import { OutsideVersions } from '../../lsm/compaction/outside-versions.js';
 import { LATEST } from '../../lsm/row-key.js';
 import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
 import type { TableReader } from '../../lsm/table/table-reader.js';
@@ -23,11 +24,14 @@ import { TableWriter } from './table-writer.js';
  */
 export type InputTable = SharedTable | { readonly fileNumber: number; readonly path: string };
 
-export interface CompactionSliceInput {
+export interface MergedTables {
   /** Tables that overlap each other, newest first: level 0. */
   readonly overlapping: readonly InputTable[];
   /** Levels, newest first; the tables of each in row order. */
   readonly sorted: readonly (readonly InputTable[])[];
+}
+
+export interface CompactionSliceInput extends MergedTables {
   /** The last row of the slice before; null for the first slice. */
   readonly resumeAfter: Uint8Array | null;
   /** Later rows belong to another subcompaction. Null if there is no such bound. */
@@ -42,6 +46,8 @@ export interface CompactionSliceInput {
   readonly liveReplicas: readonly number[];
   /** Tables below the output, by level. */
   readonly olderRows: readonly (readonly RowRange[])[];
+  /** For a purge: all other tables that may have rows of the inputs. */
+  readonly outside?: MergedTables;
   /** An Int32 each: the slice ends early when one is above 0. */
   readonly stopFlags: readonly SharedArrayBuffer[];
 }
@@ -96,14 +102,24 @@ export function* mergeSliceSteps(
     if (input.resumeAfter === null) cursor.seekToFirst();
     else cursor.seek(rowBehind(input.resumeAfter), LATEST);
     const { floor, targetBytes, lastRow } = input;
-    const options = { floor, liveReplicas, olderRows, targetBytes, lastRow, stepBytes: STEP_BYTES, shouldStop: isTold };
+    const outside = input.outside && new OutsideVersions(openInputs(source, input.outside), floor);
+    const options = {
+      floor,
+      liveReplicas,
+      olderRows,
+      outside,
+      targetBytes,
+      lastRow,
+      stepBytes: STEP_BYTES,
+      shouldStop: isTold,
+    };
     return (yield* mergeInto(cursor, openTarget, options)).resumeAfter;
   } finally {
     source.close();
   }
 }
 
-function openInputs(source: SyncBlockSource, input: MergeInput): Cursor {
+export function openInputs(source: SyncBlockSource, input: MergedTables): Cursor {
   const open = (table: InputTable): TableReader =>
     'index' in table ? source.attach(table) : source.open(table.path, table.fileNumber);
   return new MergingCursor([

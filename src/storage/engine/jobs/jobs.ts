@@ -8,6 +8,7 @@ import {
 } from './build-snapshot-table.js';
 import { compactionSliceSteps, type CompactionSliceInput, type CompactionSliceOutput } from './compaction-slice.js';
 import { flushSteps, type FlushInput, type FlushOutput } from './flush.js';
+import { sampleGarbage, type SampleGarbageInput } from './sample-garbage.js';
 import { runSteps } from './steps.js';
 import { verifyTableSteps, type VerifyTableInput, type VerifyTableOutput } from './verify-table.js';
 
@@ -20,6 +21,7 @@ export type EngineJobs = {
   compactionSlice: { input: CompactionSliceInput; output: CompactionSliceOutput };
   buildSnapshotTable: { input: BuildSnapshotTableInput; output: BuildSnapshotTableOutput };
   verifyTable: { input: VerifyTableInput; output: VerifyTableOutput };
+  sampleGarbage: { input: SampleGarbageInput; output: number };
   prepareArena: { input: PrepareArenaInput; output: null };
 };
 
@@ -45,6 +47,7 @@ export function createEngineJobs(disk: SyncDisk, random: Random): EngineJobFunct
     compactionSlice: (input) => runSteps(compactionSliceSteps(disk, random, input)),
     buildSnapshotTable: (input) => runSteps(snapshotTableSteps(disk, random, input)),
     verifyTable: (input) => runSteps(verifyTableSteps(disk, random, input)),
+    sampleGarbage: (input) => sampleGarbage(disk, input),
     prepareArena: (input) => prepareArena(input),
   };
 }

@@ -25,6 +25,7 @@ import { EngineClosing, isMoreSpace, type Retry } from '../retry.js';
 import { shareTable } from '../shared-scan.js';
 import { makeTablesDurable } from './durable-tables.js';
 import type { History } from './history.js';
+import { shareOutside, tablesOutside } from './outside-tables.js';
 import type { OpenTable, TableStore } from './table-store.js';
 import type { TreeView, VersionSet } from './version-set.js';
 
@@ -82,6 +83,8 @@ export interface CompactorContext extends TreeContext {
   readonly threads: number;
   /** False: only `compactAll` compacts. */
   readonly automatic: boolean;
+  /** Is told the free disk space whenever the compactor has looked it up. */
+  readonly onFreeBytes: (freeBytes: number) => void;
   readonly damage: TableDamage;
   readonly logger: Logger;
 }
@@ -196,15 +199,15 @@ export class Compactor {
   }
 
   /**
-   * Runs the compaction that `plan` returns, between two others. False if it returns none. A failure
+   * Runs the compactions that `plan` returns, between two others. False if it returns none. A failure
    * goes to the caller alone, and does not stop the other compactions.
    */
-  async runPlanned(plan: () => Promise<Compaction | null>): Promise<boolean> {
+  async runPlanned(plan: () => Promise<Compaction | readonly Compaction[] | null>): Promise<boolean> {
     let hasRun = false;
     await this.between(async () => {
-      const compaction = await plan();
-      if (compaction === null) return;
-      await this.#compact(compaction);
+      const planned = await plan();
+      if (planned === null) return;
+      for (const compaction of [planned].flat()) await this.#compact(compaction);
       hasRun = true;
       this.wake();
     });
@@ -373,6 +376,7 @@ export class Compactor {
   async #pick(): Promise<Compaction | null> {
     const { versions, limits, damage, flushSpaceBytes, disk, tablesDirectory } = this.#context;
     const freeBytes = await disk.freeBytes(tablesDirectory);
+    this.#context.onFreeBytes(freeBytes);
     const { version } = versions.current;
     const spaceBytes = Math.max(0, freeBytes - flushSpaceBytes);
     const removal = this.#pickRemoval(spaceBytes);
@@ -474,7 +478,7 @@ export class Compactor {
       await this.#install(compaction, compaction.inputs, []);
       return { readBytes: 0, writtenBytes: 0 };
     }
-    const { history, retry } = this.#context;
+    const { history, retry, versions } = this.#context;
     await history.advance();
     // The whole compaction is repeated, because a sync that finds no space has lost the data that
     // it should have made durable.
@@ -483,7 +487,11 @@ export class Compactor {
     const writtenBytes = totalBytes(written);
     this.readBytes += readBytes;
     this.writtenBytes += writtenBytes;
-    await this.#install(compaction, written, opened);
+    // A new table in level 0 would count as the newest one. So a purge that has found rows to keep there is undone.
+    if (compaction.outputLevel === 0 && written.length > 0) await this.#discard(written, opened);
+    else await this.#install(compaction, written, opened);
+    // The next step of a purge needs the space of these inputs.
+    if (compaction.isPurge) await versions.whenRemoved();
     return { readBytes, writtenBytes };
   }
 
@@ -597,6 +605,7 @@ export class Compactor {
       floor: version.historyFloor,
       liveReplicas: [...version.liveReplicas],
       olderRows,
+      ...(compaction.isPurge && { outside: shareOutside(tablesOutside(view, inputs), store, note) }),
     };
   }
 
@@ -611,13 +620,14 @@ export class Compactor {
   }
 
   async #install(compaction: Compaction, tables: readonly TableFile[], opened: readonly OpenTable[]): Promise<void> {
-    const { level, outputLevel, inputs, outputInputs } = compaction;
+    const { level, outputLevel, inputs, outputInputs, piece } = compaction;
+    const merged = piece === undefined || piece.lastRow === null ? inputs : [];
     const largest = inputs.map((table) => table.largestRow).reduce((a, b) => (compareBytes(a, b) >= 0 ? a : b));
     failpoint('engine-tables-compacted');
     await this.#context.versions.commit(
       () => ({
         removed: [
-          ...inputs.map(({ fileNumber }) => ({ level, fileNumber })),
+          ...merged.map(({ fileNumber }) => ({ level, fileNumber })),
           ...outputInputs.map(({ fileNumber }) => ({ level: outputLevel, fileNumber })),
         ],
         added: tables.map((table) => ({ level: outputLevel, table })),

@@ -15,6 +15,7 @@ const RESERVED_FILE_NUMBERS = 1000;
 const REMOVAL_PAUSE_MS = 5;
 /** If more tables wait for their removal, the pauses end, so that removals keep up with compactions. */
 const MAX_PACED_REMOVALS = 64;
+const MANIFEST_APPEND = 'manifest append';
 
 /** A version with its open tables, level by level in the version's order. */
 export interface TreeView {
@@ -73,6 +74,10 @@ export class VersionSet {
     return this.#removals.size > 0;
   }
 
+  get waitsForSpace(): boolean {
+    return this.#retry.waitsForSpace(MANIFEST_APPEND);
+  }
+
   /** The current view, to be kept until `unpin`. */
   pin(): TreeView {
     this.#current.pins++;
@@ -104,7 +109,7 @@ export class VersionSet {
       const version = this.#current.version;
       const edit = this.#withReservation(version, makeEdit(version));
       const next = applyEdit(version, edit);
-      await this.#retry.run('manifest append', () => this.#manifest.append(edit, next));
+      await this.#retry.run(MANIFEST_APPEND, () => this.#manifest.append(edit, next));
       failpoint('engine-manifest-written');
       this.#install(next, tables);
       installed();

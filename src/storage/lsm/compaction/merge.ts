@@ -4,6 +4,7 @@ import type { Cursor } from '../cursor.js';
 import { hasHistory, LATEST, MAX_ROW_KEY_BYTES, readReplicaId, SPACE_BYTES } from '../row-key.js';
 import { DropRules } from './drop-rules.js';
 import type { OlderRows } from './older-rows.js';
+import { NO_VERSION, type OutsideVersions } from './outside-versions.js';
 
 /** Receives the versions that are kept: a table builder. */
 export interface MergeTarget {
@@ -24,6 +25,8 @@ export interface MergeOptions {
   readonly liveReplicas: ReadonlySet<number>;
   /** Rows that may have older versions outside of the merge. */
   readonly olderRows: OlderRows;
+  /** Replaces `olderRows` with exact answers. The merge then also drops the versions that other tables supersede. */
+  readonly outside?: OutsideVersions | undefined;
   /** The merge stops at the first row boundary at which the target has this size. */
   readonly targetBytes: number;
   /** The input ends with this row. Default: null, the end of the cursor. */
@@ -49,11 +52,12 @@ export function* mergeInto(
   openTarget: () => MergeTarget,
   options: MergeOptions,
 ): Generator<void, MergeResult> {
-  const { lastRow = null, stepBytes } = options;
+  const { lastRow = null, outside, stepBytes } = options;
   const rules = new DropRules(options.floor);
   const row = new Uint8Array(MAX_ROW_KEY_BYTES);
   let rowLength = -1;
   let lastRevision: Revision = LATEST;
+  let outsideRevision = NO_VERSION;
   let target: MergeTarget | null = null;
   let bytesOfStep = 0;
   for (; cursor.valid; cursor.next()) {
@@ -68,11 +72,14 @@ export function* mergeInto(
       for (let i = 0; i < keyLength; i++) row[i] = key[keyStart + i]!;
       rowLength = keyLength;
       const live = keyLength >= SPACE_BYTES && options.liveReplicas.has(readReplicaId(key, keyStart));
-      rules.startRow(live, options.olderRows.mayHold(key, keyStart, keyLength), hasHistory(key, keyStart));
+      if (outside !== undefined) outsideRevision = outside.revisionOf(key, keyStart, keyLength);
+      const olderMayExist =
+        outside === undefined ? options.olderRows.mayHold(key, keyStart, keyLength) : outsideRevision !== NO_VERSION;
+      rules.startRow(live, olderMayExist, hasHistory(key, keyStart));
     }
     const repeated = sameRow && revision === lastRevision;
     lastRevision = revision;
-    if (!repeated && rules.keeps(revision, cursor.value, cursor.valueStart)) {
+    if (!repeated && revision >= outsideRevision && rules.keeps(revision, cursor.value, cursor.valueStart)) {
       target ??= openTarget();
       target.add(key, keyStart, keyLength, revision, cursor.value, cursor.valueStart, cursor.valueLength);
     }

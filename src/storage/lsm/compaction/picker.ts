@@ -35,6 +35,10 @@ export interface Compaction {
   readonly trivialMove: boolean;
   /** The size at which the next table begins, if it is not the usual one. */
   readonly targetBytes?: number;
+  /** The merge looks up each row in all other tables, to drop as much as possible. */
+  readonly isPurge?: true;
+  /** Only the rows in (`after`, `lastRow`] are merged. The `inputs` stay in their level until the last piece. */
+  readonly piece?: { readonly after: Uint8Array | null; readonly lastRow: Uint8Array | null };
 }
 
 /**

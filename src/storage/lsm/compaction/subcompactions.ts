@@ -13,9 +13,14 @@ export interface Subcompaction extends Compaction {
  * Divides a compaction into at most `maxCount` adjacent ranges of rows, which can be merged at the same time. The
  * bounds lie between the tables of the output level, so each of those tables is read once.
  */
-export function splitCompaction(compaction: Compaction, maxCount: number): Subcompaction[] {
+export function splitCompaction(
+  compaction: Compaction,
+  maxCount: number,
+  minTables: number = MIN_TABLES,
+): Subcompaction[] {
+  if (compaction.piece !== undefined) return [{ ...compaction, ...compaction.piece }];
   const tables = compaction.outputInputs;
-  const count = Math.max(1, Math.min(maxCount, Math.floor(tables.length / MIN_TABLES)));
+  const count = Math.max(1, Math.min(maxCount, Math.floor(tables.length / minTables)));
   return Array.from({ length: count }, (_, i) => {
     const start = Math.floor((i * tables.length) / count);
     const end = Math.floor(((i + 1) * tables.length) / count);

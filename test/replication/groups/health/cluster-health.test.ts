@@ -30,7 +30,8 @@ class TickedNode {
   readonly #sampler = new LatencySampler({
     clock: this.#clock,
     tickMs: TICK_MS,
-    log: { isWriting: false, durableSequence: 0, isDiskFull: false },
+    log: { isWriting: false, durableSequence: 0 },
+    isDiskFull: () => false,
     engine: { probeTables: () => Promise.resolve() },
     networkJitterMs: () => this.links.jitterMs,
   } as LatencySamplerOptions);
