@@ -21,6 +21,7 @@ tests:
       - { series: 'cairn_peer_up{instance="n1:8081",node="n2"}', values: '1x80' }
       - { series: 'cairn_peer_dropped_messages_total{instance="n1:8081"}', values: '0x80' }
       - { series: 'cairn_clock_seconds{instance="n1:8081"}', values: '0+15x80' }
+      - { series: 'cairn_clock_offset_seconds{instance="n1:8081"}', values: '0x80' }
       - { series: 'cairn_backup_enabled{instance="n1:8081",cluster_id="c1"}', values: '1x80' }
       - { series: 'cairn_backup_restorable_timestamp_seconds{instance="n1:8081",cluster_id="c1"}', values: '0+15x80' }
       - { series: 'cairn_http_requests_total{instance="n1:8081",route="get",status="200"}', values: '0+1000x80' }
@@ -228,6 +229,7 @@ tests:
       - { series: 'cairn_peer_dropped_messages_total{instance="n2:8081"}', values: '0+100x80' }
       - { series: 'cairn_peer_dropped_messages_total{instance="n1:8081"}', values: '0+100x80' }
       - { series: 'cairn_clock_seconds{instance="n1:8081"}', values: '30+15x80' }
+      - { series: 'cairn_clock_offset_seconds{instance="n1:8081"}', values: '28800-1x80' }
       - { series: 'cairn_backup_enabled{instance="n1:8081",cluster_id="c1"}', values: '1x80' }
       - { series: 'cairn_backup_restorable_timestamp_seconds{instance="n1:8081",cluster_id="c1"}', values: '5x80' }
       # The backup of another cluster is all right.
@@ -256,6 +258,7 @@ tests:
           - { labels: '{alertname="CairnPeerNotReached",instance="n1:8081"}', value: 1 }
           - { labels: '{alertname="CairnMessagesDropped",instance="n2:8081"}', value: 1 }
           - { labels: '{alertname="CairnClockOff",instance="n1:8081"}', value: 1 }
+          - { labels: '{alertname="CairnClockSetBack",instance="n1:8081"}', value: 1 }
           - { labels: '{alertname="CairnBackupBehind"}', value: 1 }
           - { labels: '{alertname="CairnErrors",instance="n1:8081"}', value: 1 }
           - { labels: '{alertname="CairnBinaryErrors",instance="n1:8081"}', value: 1 }

@@ -170,6 +170,13 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off, so keys expire at the wrong time. Check NTP.'
 
+      - alert: CairnClockSetBack
+        expr: cairn_clock_offset_seconds > 10
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The revisions of {{ $labels.instance }} are {{ $value | humanizeDuration }} ahead of the wall clock, which was set back. Check NTP.'
+
       - alert: CairnErrors
         expr: |
           sum by (instance) (rate(cairn_http_requests_total{status=~"5..",route!="management"}[5m]))

@@ -1,5 +1,5 @@
 import { revisionAtMs, revisionToMs } from '../../src/base/times.js';
-import { endOf } from '../../src/database/commands/content.js';
+import { endOf, expiryClockOf } from '../../src/database/commands/content.js';
 import type { EtcdFields } from '../../src/storage/lsm/record.js';
 import { describeWrite, KnownWrites, type KnownWrite } from './known-writes.js';
 import { shorten, type Operation } from './operation.js';
@@ -111,7 +111,7 @@ function findUntrue(claims: readonly BackupClaim[], writes: KnownWrites): string
 /** The revision from which the value is absent. It may be later if the clock of its leader lagged behind. */
 function expiryOf({ revision, operation: { call } }: KnownWrite): number {
   const ttlMs = call.kind === 'put' ? (call.ttlMs ?? 0) : 0;
-  return endOf({ ttlSeconds: ttlMs / 1000, expiresAtMs: 0 }, revision, 0) || Infinity;
+  return endOf({ ttlSeconds: ttlMs / 1000, expiresAtMs: 0 }, revision, expiryClockOf()) || Infinity;
 }
 
 function endOfItem({ expiresAtMs }: RestoredItem, write: KnownWrite): number {

@@ -1,4 +1,4 @@
-import { endOf } from '../../src/database/commands/content.js';
+import { endOf, expiryClockOf } from '../../src/database/commands/content.js';
 import { findWrongView } from './filtered-watches.js';
 import { KnownWrites } from './known-writes.js';
 import type { Operation } from './operation.js';
@@ -105,7 +105,7 @@ function findWrongStory(watch: Watched, writes: KnownWrites): string | null {
 export function leastEndOf({ value, revision }: Pick<WatchedEvent, 'value' | 'revision'>, writes: KnownWrites): number {
   const call = writes.writerOf(value!)!.call;
   const ttlMs = call.kind === 'put' ? (call.ttlMs ?? 0) : 0;
-  return endOf({ ttlSeconds: ttlMs / 1000, expiresAtMs: 0 }, revision, 0);
+  return endOf({ ttlSeconds: ttlMs / 1000, expiresAtMs: 0 }, revision, expiryClockOf());
 }
 
 function describe({ kind, key, value, revision }: WatchedEvent): string {

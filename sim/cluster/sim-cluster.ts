@@ -183,6 +183,8 @@ export class SimCluster {
   discovery: 'never' | 'after the first start' | 'always' = 'never';
   /** Most scans are exports and counts, and workers read all but their first key. */
   exportsWithWorkers = false;
+  /** Nodes convert times after a step of the wall clock. Most checkers compute expiries from revisions alone. */
+  convertsTimes = false;
   readonly #reached: Reached;
   readonly #watch: RaftWatch;
   readonly lineage: Lineage;
@@ -466,6 +468,7 @@ export class SimCluster {
         }),
         ...(this.keys && { rotationIntervalMs: this.keys.rotationIntervalMs }),
         ...(this.splitTuning && { splits: this.splitTuning() }),
+        ignoresClockSteps: !this.convertsTimes,
         backups: this.backupTuning,
         feeds: feeds?.tuning ?? {},
         routed: { maxCalls: limits.requestsUnderWay },

@@ -1,5 +1,6 @@
 // The JSON of the routes that describe a cluster. The node, the `cairn` command and the console share these types.
 
+import type { ClockSteps } from './clock-steps.js';
 import type { EncryptionStatus } from './encryption-status.js';
 import type { IntegrityJson } from './integrity-json.js';
 import type { Slowness } from './slowness.js';
@@ -41,6 +42,9 @@ export interface NodeEntry {
   readonly version?: string;
   /** Absent before release 0.4.0. */
   readonly integrity?: IntegrityJson;
+  /** How far the revisions are ahead of the wall clock. Absent if the clock never stepped. */
+  readonly clockOffsetMs?: number;
+  readonly clockSteps?: ClockSteps;
   readonly startedAt?: string;
   /** The node was started with `--partitions`, which prevents automatic splits. Absent before release 0.5.0. */
   readonly hasFixedCount?: boolean;

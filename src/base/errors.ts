@@ -101,7 +101,7 @@ export interface Violation {
  * Further fields of an error's answer, for example the current revision when a condition failed.
  */
 export type ErrorExtra = Readonly<
-  Record<string, string | number | boolean | readonly Violation[] | IndexDefinitionJson>
+  Record<string, string | number | boolean | readonly number[] | readonly Violation[] | IndexDefinitionJson>
 >;
 
 export interface ErrorDetails {

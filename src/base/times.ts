@@ -11,6 +11,11 @@ export type Revision = number;
 export const REVISION_EPOCH_MS = 1_735_689_600_000;
 /** Revisions within one millisecond. */
 export const REVISIONS_PER_MS = 4096;
+/**
+ * The rate of the revision clock while it is ahead of the wall clock, after a crash or a backward clock step. It runs at
+ * 15/16 of real time, so the wall clock makes up the 3 s of a crash in 48 s.
+ */
+export const REVISIONS_PER_MS_AHEAD: number = (REVISIONS_PER_MS * 15) / 16;
 
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)[Tt](?:[01]\d|2[0-4]):\d\d:\d\d(?:\.\d+)?(?:[Zz]|[+-]\d\d:\d\d)$/;
 const DURATION = /^(\d+(?:\.\d+)?(?:[eE][+-]?\d+)?)(ms|s|m|h|d)?$/;

@@ -180,6 +180,8 @@ const VERSIONS = {
      * identity.json that differs from the founding count. An earlier release would write to a sealed partition.
      */
     'splits',
+    /** The setting `clock-steps`. An earlier release would ignore it, and convert times differently. */
+    'clock-steps',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

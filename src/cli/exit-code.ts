@@ -1,6 +1,7 @@
 import { CommanderError } from 'commander';
+import { wallMsAt } from '../base/clock-steps.js';
+import { clusterClockSteps } from './terminal/cluster-times.js';
 import { CairnError, type Violation } from '../base/errors.js';
-import { revisionToMs } from '../base/times.js';
 import {
   AuthError,
   ClientError,
@@ -79,6 +80,8 @@ export function exitCodeOf(error: unknown): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_CODES.ok : EXIT_CODES.usage;
   if (error instanceof UsageError || error instanceof NotTextError) return EXIT_CODES.usage;
   if (error instanceof CairnError && error.extra?.['lacksCredentials'] === true) return EXIT_CODES.usage;
+  // A time is ambiguous.
+  if (error instanceof CairnError && error.extra?.['revisions'] !== undefined) return EXIT_CODES.usage;
   if (error instanceof NotFoundError) return EXIT_CODES.notFound;
   if (error instanceof ClientError && error.code === 'key_not_found') return EXIT_CODES.notFound;
   if (error instanceof QueryError) return QUERY_EXIT_CODES[error.code] ?? EXIT_CODES.error;
@@ -109,7 +112,7 @@ const MIRROR_HINTS: Readonly<Record<string, string>> = {
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error instanceof HistoryGoneError && !error.extra['rewound'] && !error.extra['otherCluster']) {
-    const begin = new Date(revisionToMs(error.minRevision)).toISOString();
+    const begin = new Date(wallMsAt(clusterClockSteps(), error.minRevision)).toISOString();
     const cause =
       error.extra['storeBegin'] === undefined ? '' : '; the requested revision is from before this store began';
     return `${error.code}: the history begins at ${begin}, revision ${error.minRevision}${cause}`;

@@ -4,6 +4,8 @@
 
 import { readFileSync } from 'node:fs';
 import { Command, Help, type Option } from 'commander';
+import { NO_STEPS } from '../base/clock-steps.js';
+import { useClockSteps } from './terminal/cluster-times.js';
 import { mayNameOptions } from '../server/config/option-names.js';
 import { AuthError } from '../client/errors.js';
 import { checkArguments } from './input/arguments.js';
@@ -294,6 +296,7 @@ export async function buildProgram(commandLine: readonly string[], terminal: Ter
     .configureHelp({ groupItems: groupWithOwnOptionsFirst })
     .exitOverride()
     .hook('preAction', async (_, command) => {
+      useClockSteps(NO_STEPS);
       // `serve` warns in its log.
       if (command.name() !== 'serve') for (const text of repeatedFlagWarnings(command)) warn(terminal, text);
       await checkVariables(command.name(), terminal);

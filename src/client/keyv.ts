@@ -275,7 +275,9 @@ export class KeyvCairn {
   async #hideLegacy(legacy: Legacy | null, call: CallOptions): Promise<boolean> {
     const entry = await this.#readLegacy(legacy, call);
     if (entry === null) return false;
-    const lifeMs = (entry.expiresAt?.getTime() ?? Infinity) - revisionToMs(entry.revision);
+    // After the cluster's clock was set back, a revision is later than the time of its write.
+    const writtenMs = Math.min(revisionToMs(entry.revision), new NodeClock().wallMs());
+    const lifeMs = (entry.expiresAt?.getTime() ?? Infinity) - writtenMs;
     await this.#client.put(tombstoneOf(legacy!), true, { ...call, ...expiryOf(lifeMs / 1000) });
     return true;
   }

@@ -235,7 +235,11 @@ async function live(
         fatal = true;
         dies();
       },
-      tuning: { level0: { compactionTables: 2, ...(prng.chance(0.3) ? { slowTables: 0 } : {}) } },
+      // The history counts each ttl in revisions.
+      tuning: {
+        ignoresClockSteps: true,
+        level0: { compactionTables: 2, ...(prng.chance(0.3) ? { slowTables: 0 } : {}) },
+      },
     });
     const node = await starting;
     if (death === 'eio') {

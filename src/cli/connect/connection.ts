@@ -1,4 +1,6 @@
 import { setTimeout as after } from 'node:timers/promises';
+import { clockStepsOf } from '../../client/clock-steps.js';
+import { useClockSteps } from '../terminal/cluster-times.js';
 import { demandRevision } from '../../client/bulk.js';
 import { CairnClient, UnavailableError } from '../../client/index.js';
 import { clientTls } from './client-tls.js';
@@ -39,6 +41,7 @@ export async function withClient<T>(options: ClientOptions, work: (client: Cairn
   if (options.minRevision !== undefined) demandRevision(client, options.minRevision);
   try {
     await connect(client, endpoints, options);
+    useClockSteps(clockStepsOf(client));
     return await work(client);
   } finally {
     await client.close();

@@ -1,28 +1,32 @@
 import { InvalidArgumentError, Option } from 'commander';
+import { readTimestampAtTime } from '../../base/clock-steps.js';
+import { clusterClockSteps } from '../terminal/cluster-times.js';
 import { durationToMs, readTimestampAtMs, timeToMs } from '../../base/times.js';
 import { HistoryGoneError } from '../../client/index.js';
 import { say, timeOf, type Terminal } from '../terminal/output.js';
 
 const FORMS = 'a revision, a time such as 2026-11-22T19:45:17Z, or how long ago, such as 10m';
 
+/** A moment in the past. Only the cluster can tell the revision of a time, so `revisionOf` comes after connecting. */
+export type Moment = { readonly revision: number } | { readonly timeMs: number };
+
 /** An option that takes a moment in the past. */
-export function revisionOption(flag: string, description: string): Option {
-  return new Option(`${flag} <when>`, `${description}: ${FORMS}`).argParser(pastRevision);
-}
-
-/** A moment in the past, and whether it was named by its revision and not by a time. */
-export interface Moment {
-  readonly revision: number;
-  readonly isExact: boolean;
-}
-
-/** An option like `revisionOption` whose value is a Moment. */
 export function momentOption(flag: string, description: string): Option {
-  return revisionOption(flag, description).argParser(pastMoment);
+  return new Option(`${flag} <when>`, `${description}: ${FORMS}`).argParser(pastMoment);
 }
 
+/** A parser for commander. */
 export function pastMoment(text: string): Moment {
-  return { revision: pastRevision(text), isExact: /^\d+$/.test(text) };
+  const moment = /^\d+$/.test(text) ? { revision: Number(text) } : { timeMs: momentMs(text) };
+  const revision = 'timeMs' in moment ? readTimestampAtMs(moment.timeMs) : moment.revision;
+  // A read takes 0 as "now".
+  if (Number.isSafeInteger(revision) && revision > 0) return moment;
+  throw new InvalidArgumentError(`expected ${FORMS}; found "${text}"`);
+}
+
+/** Throws `invalid_request` if the moment is an ambiguous time. */
+export function revisionOf(moment: Moment): number {
+  return 'timeMs' in moment ? readTimestampAtTime(clusterClockSteps(), moment.timeMs) : moment.revision;
 }
 
 /**
@@ -36,22 +40,15 @@ export async function readAt(
   probe: (at: number) => Promise<unknown>,
 ): Promise<{ readonly at?: number }> {
   if (moment === undefined) return {};
+  const at = revisionOf(moment);
   try {
-    if (!moment.isExact) await probe(moment.revision);
-    return { at: moment.revision };
+    if ('timeMs' in moment) await probe(at);
+    return { at };
   } catch (error) {
     if (!(error instanceof HistoryGoneError) || error.extra['storeBegin'] !== error.minRevision) throw error;
     say(terminal, `The store was created at ${timeOf(error.minRevision)}, and had no keys before then.`);
     return { at: error.minRevision };
   }
-}
-
-/** A parser for commander. Returns a revision. */
-export function pastRevision(text: string): number {
-  const revision = /^\d+$/.test(text) ? Number(text) : readTimestampAtMs(momentMs(text));
-  // A read takes 0 as "now".
-  if (Number.isSafeInteger(revision) && revision > 0) return revision;
-  throw new InvalidArgumentError(`expected ${FORMS}; found "${text}"`);
 }
 
 function momentMs(text: string): number {

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { inspect } from 'node:util';
-import { revisionToMs } from '../../base/times.js';
+import { wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
+import { clusterClockSteps } from './cluster-times.js';
 import type { RawEntry } from '../../client/index.js';
 import { guard, ownSequence, type Stream } from './terminal-guard.js';
 
@@ -157,8 +158,8 @@ export function writeRecord(
 }
 
 /** When something with this revision was written. */
-export function timeOf(revision: number): string {
-  return new Date(revisionToMs(revision)).toISOString();
+export function timeOf(revision: number, clockSteps: ClockSteps = clusterClockSteps()): string {
+  return new Date(wallMsAt(clockSteps, revision)).toISOString();
 }
 
 /** How far a feed or a trigger is behind. */

@@ -1,11 +1,11 @@
-// Describes damaged and slow nodes, in the same words for the `cairn` command and the console.
+// Describes the problems of nodes, in the same words for the `cairn` command and the console.
 
 import type { NodeEntry } from '../../base/cluster-json.js';
 import type { DamagedReplicaJson, IntegrityJson } from '../../base/integrity-json.js';
 import type { Slowness } from '../../base/slowness.js';
 
 export interface NodeProblem {
-  readonly kind: 'damaged' | 'repairing' | 'slow' | 'full';
+  readonly kind: 'damaged' | 'repairing' | 'slow' | 'full' | 'clock';
   readonly summary: string;
   readonly advice: string;
 }
@@ -20,8 +20,28 @@ const SLOW_CAUSES: Readonly<Record<Slowness['cause'], string>> = {
 };
 
 /** The most serious problem comes first. */
-export function problemsOf({ id, integrity, slow }: Pick<NodeEntry, 'id' | 'integrity' | 'slow'>): NodeProblem[] {
-  return [...(integrity ? damageProblems(id, integrity) : []), ...(slow ? [slowProblem(id, slow)] : [])];
+export function problemsOf({
+  id,
+  integrity,
+  slow,
+  clockOffsetMs,
+}: Pick<NodeEntry, 'id' | 'integrity' | 'slow' | 'clockOffsetMs'>): NodeProblem[] {
+  return [
+    ...(integrity ? damageProblems(id, integrity) : []),
+    ...(slow ? [slowProblem(id, slow)] : []),
+    ...(clockOffsetMs ? [clockProblem(id, clockOffsetMs)] : []),
+  ];
+}
+
+function clockProblem(id: string, offsetMs: number): NodeProblem {
+  const duration = (ms: number): string =>
+    ms < 3_600_000 ? `${Math.ceil(ms / 1000)} s` : `${(ms / 3_600_000).toFixed(1)} h`;
+  return {
+    kind: 'clock',
+    summary: `The revisions of ${id} are ${duration(offsetMs)} ahead of the wall clock, which was set back`,
+    // The revision clock loses a sixteenth of the time that passes.
+    advice: `Check NTP. If the wall clock is right, it catches up in ${duration(16 * offsetMs)}, and times are converted until then.`,
+  };
 }
 
 function damageProblems(id: string, { damagedTables, damagedReplicas }: IntegrityJson): NodeProblem[] {

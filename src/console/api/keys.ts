@@ -1,6 +1,7 @@
+import type { ClockSteps } from '../../base/clock-steps.js';
 import { query } from '../../client/management/calls.js';
 import { elements, exactText, members } from '../json/text.js';
-import { noteClusterTime } from './cluster-time.js';
+import { noteClockSteps, noteClusterTime } from './cluster-time.js';
 import { consistency } from './mirror.js';
 import { ApiError, request, requestJson } from './request.js';
 
@@ -149,8 +150,9 @@ export interface HistoryBegin {
 }
 
 export async function historyBegin(signal: AbortSignal): Promise<HistoryBegin> {
-  type Json = { readonly minRevision: number; readonly storeBegin: number };
-  const { minRevision, storeBegin } = await requestJson<Json>('GET', '/api/v1/history-window', { signal });
+  type Json = { readonly minRevision: number; readonly storeBegin: number; readonly clockSteps?: ClockSteps };
+  const { minRevision, storeBegin, clockSteps } = await requestJson<Json>('GET', '/api/v1/history-window', { signal });
+  noteClockSteps(clockSteps);
   return { revision: minRevision, isOfStore: minRevision === Math.max(1, storeBegin) };
 }
 

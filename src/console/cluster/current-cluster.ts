@@ -1,6 +1,6 @@
 import { computed } from '@preact/signals';
 import * as calls from '../../client/management/calls.js';
-import { noteClusterTime } from '../api/cluster-time.js';
+import { noteClockSteps, noteClusterTime } from '../api/cluster-time.js';
 import { ApiError, send } from '../api/request.js';
 import { route } from '../state/address.js';
 import { poller } from '../state/poll.js';
@@ -12,6 +12,7 @@ const ELSEWHERE_MS = 5_000;
 
 async function read(signal: AbortSignal): Promise<ClusterState> {
   const views = await send(calls.getNodeStatuses, { signal });
+  noteClockSteps(views.items[0]!.nodes[0]?.clockSteps);
   noteClusterTime(views.items[0]!.revision);
   return clusterState(views);
 }

@@ -76,7 +76,7 @@ export const BATCH: CommandSpec<Batch> = {
       const violation = violations[i]!;
       if (violation !== null) return violation;
       const put = operation.kind === 'put' ? operation : null;
-      const expiresAt = put === null ? 0 : endOf(put.expiry, revision, state.clockLag);
+      const expiresAt = put === null ? 0 : endOf(put.expiry, revision, state);
       if (writes[i]!) applyChange(rows, state, operation.key, put, expiresAt, stale[i] ?? null, revision);
       return put === null ? { revision: answered, deleted: writes[i]! } : { revision: answered };
     });

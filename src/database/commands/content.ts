@@ -1,11 +1,12 @@
+import { expiryRevisionAt, NO_STEPS, offsetMsAt, wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
-import { REVISIONS_PER_MS, revisionAtMs, type Revision } from '../../base/times.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { MAX_REVISION } from '../../replication/groups/revision-clock.js';
 import { JsonPatch } from '../../encoding/json/json-patch.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
 import { recordContentType, recordExpiresAt } from '../../storage/lsm/record.js';
 import type { Expiry, Patch } from './command.js';
-import { payloadOf, type Version } from './state.js';
+import { payloadOf, type State, type Version } from './state.js';
 
 /** What a key holds, or what a write puts there. */
 export interface Content {
@@ -43,9 +44,17 @@ export function contentOf(version: Version): Content {
   return { value: payloadOf(version), contentType, expiry: null, expiresAt };
 }
 
+/** What is needed to turn a ttl or a time into a revision. */
+export type ExpiryClock = Pick<State, 'clockLag' | 'clockSteps' | 'currentClockSteps'>;
+
+/** A clock without lag that has these steps. */
+export function expiryClockOf(clockSteps: ClockSteps = NO_STEPS): ExpiryClock {
+  return { clockLag: 0, clockSteps, currentClockSteps: () => clockSteps };
+}
+
 /** Returns when the content expires if `revision` writes it, or 0 for never. */
-export function expiryOf({ expiry, expiresAt }: Content, revision: Revision, clockLag: Revision): Revision {
-  if (expiry !== null) return endOf(expiry, revision, clockLag);
+export function expiryOf({ expiry, expiresAt }: Content, revision: Revision, clock: ExpiryClock): Revision {
+  if (expiry !== null) return endOf(expiry, revision, clock);
   return expiresAt === 0 ? 0 : Math.max(expiresAt, revision);
 }
 
@@ -53,11 +62,19 @@ export function expiryOf({ expiry, expiresAt }: Content, revision: Revision, clo
  * Returns 0 for never, otherwise at least `revision`. A record that expires at its own revision
  * hides older versions, as a tombstone does.
  */
-export function endOf({ ttlSeconds, expiresAtMs }: Expiry, revision: Revision, clockLag: Revision): Revision {
+export function endOf({ ttlSeconds, expiresAtMs }: Expiry, revision: Revision, clock: ExpiryClock): Revision {
   if (ttlSeconds === 0 && expiresAtMs === 0) return 0;
   const end =
-    expiresAtMs > 0 ? revisionAtMs(expiresAtMs) : revision + clockLag + Math.ceil(ttlSeconds * 1000) * REVISIONS_PER_MS;
+    expiresAtMs > 0
+      ? expiryRevisionAt(clock.currentClockSteps(), expiresAtMs)
+      : endOfTtl(Math.ceil(ttlSeconds * 1000), revision, clock);
   return Math.min(Math.max(end, revision), MAX_REVISION);
+}
+
+function endOfTtl(ttlMs: number, revision: Revision, { clockLag, clockSteps }: ExpiryClock): Revision {
+  if (offsetMsAt(clockSteps, revision) === 0) return revision + clockLag + ttlMs * REVISIONS_PER_MS;
+  // Revisions that are ahead of the wall clock advance more slowly. The time of the write is rounded up.
+  return expiryRevisionAt(clockSteps, wallMsAt(clockSteps, revision) + 1 + ttlMs);
 }
 
 /**

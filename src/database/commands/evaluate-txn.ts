@@ -23,7 +23,11 @@ export function evaluateTxn(
     const results = runAll(txn, succeeded, view);
     writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
     const answered = rows.count > 0 ? revision : state.revision;
-    return { revision: answered, succeeded, results: results.map((result) => answerOf(result, answered)) };
+    return {
+      revision: answered,
+      succeeded,
+      results: results.map((result) => answerOf(result, answered, state.clockSteps)),
+    };
   } catch (error) {
     return errorOrThrow(error);
   }

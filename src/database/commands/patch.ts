@@ -33,7 +33,7 @@ export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
       // A patch that only renews the expiry leaves the value as it is.
       const violation = after.value === before?.value ? null : state.violation(key, after);
       if (violation !== null) return violation;
-      const expiresAt = expiryOf(after, revision, state.clockLag);
+      const expiresAt = expiryOf(after, revision, state);
       applyChange(rows, state, key, after, expiresAt, staleRowsOf(key, version), revision);
       return { revision };
     } catch (error) {

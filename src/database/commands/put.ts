@@ -30,7 +30,7 @@ export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
     }
     const violation = state.violation(key, put);
     if (violation !== null) return violation;
-    const expiresAt = endOf(expiry, revision, state.clockLag);
+    const expiresAt = endOf(expiry, revision, state);
     applyChange(rows, state, key, put, expiresAt, staleRowsOf(key, version), revision);
     return { revision };
   },

@@ -1,3 +1,4 @@
+import type { ClockSteps } from '../../base/clock-steps.js';
 import type { CairnError } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
@@ -34,6 +35,10 @@ export interface State {
   readonly schemaEpoch: number;
   /** How far the revisions lag behind the wall clock. Each ttl is extended by this much. */
   readonly clockLag: Revision;
+  /** The known steps of the wall clock. They can be a tick old. */
+  readonly clockSteps: ClockSteps;
+  /** Looks at the wall clock first. After an unnoticed step back, an `expiresAt` would seem to be in the past. */
+  currentClockSteps(): ClockSteps;
   /** The time from which the retention of a retry's record counts (rule retries-meet-their-record). */
   retentionStart(revision: Revision): Revision;
   readonly indexes: IndexUpkeep;

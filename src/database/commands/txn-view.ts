@@ -1,13 +1,15 @@
+import { expiryMsOf, NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
 import type { CairnError } from '../../base/errors.js';
 import { copyBytes } from '../../base/bytes.js';
 import { SmallMap } from '../../base/small-map.js';
-import { revisionToMs, type Revision } from '../../base/times.js';
+import type { Revision } from '../../base/times.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { isNever, type Answer, type Compare, type TxnOperation } from './command.js';
 import { holds } from './compare.js';
 import {
   contentOf,
+  expiryClockOf,
   expiryOf,
   patchedContent,
   type Content,
@@ -185,7 +187,7 @@ export function writeChanges(
   if (bytes > maxEntryBytes) throw tooLarge(bytes, maxEntryBytes);
   rows.reserve(bytes);
   for (const { key, content } of changes) {
-    const expiresAt = content === null ? 0 : expiryOf(content, revision, state.clockLag);
+    const expiresAt = content === null ? 0 : expiryOf(content, revision, state);
     const stale = content === null || expiresAt !== 0 ? staleRowsOf(key, state.read(key)) : null;
     applyChange(rows, state, key, content, expiresAt, stale, revision, own);
   }
@@ -204,14 +206,14 @@ export function changesBytes(changes: readonly Change[]): number {
 }
 
 /** Completes the result of an operation, once the transaction's `revision` is known. */
-export function answerOf(result: OperationResult, revision: Revision): Answer {
+export function answerOf(result: OperationResult, revision: Revision, clockSteps: ClockSteps = NO_STEPS): Answer {
   if (result.kind === 'written') return { revision };
   if (result.kind === 'deleted') return { revision, deleted: result.deleted };
   const { found } = result;
   if (found === null) return { revision: 0, found: null };
   const foundAt = found.revision || revision;
-  const expiresAt = expiryOf(found, foundAt, 0);
+  const expiresAt = expiryOf(found, foundAt, expiryClockOf(clockSteps));
   const { value, contentType } = found;
-  const expiresAtMs = expiresAt === 0 ? 0 : revisionToMs(expiresAt);
+  const expiresAtMs = expiryMsOf(clockSteps, expiresAt, foundAt);
   return { revision: foundAt, found: { value, contentType, revision: foundAt, expiresAtMs } };
 }

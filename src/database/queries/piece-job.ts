@@ -1,3 +1,4 @@
+import type { ClockSteps } from '../../base/clock-steps.js';
 import { compareBytes, copyBytes } from '../../base/bytes.js';
 import type { SharedScan } from '../../storage/engine/shared-scan.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
@@ -33,20 +34,22 @@ class PieceCollector implements Reducer {
   readonly #collector: Collector;
   readonly #isByKey: boolean;
   readonly #dropped: Int32Array;
+  readonly #clockSteps: ClockSteps;
   readonly #item = new CursorItem();
   readonly #last = new LastKey();
   #lastKey: Uint8Array = new Uint8Array(0);
 
-  constructor({ task, bound, dropped }: QueryPieceInput) {
+  constructor({ scan, task, bound, dropped }: QueryPieceInput) {
     this.#collector = collectorOf(task, bound);
     this.#isByKey = task.plan.order.length === 0;
     this.#dropped = dropped;
+    this.#clockSteps = scan.clockSteps;
   }
 
   take(cursor: Cursor): void {
     const item = this.#item;
     for (; cursor.valid && Atomics.load(this.#dropped, 0) === 0; cursor.next()) {
-      item.show(cursor, false);
+      item.show(cursor, false, this.#clockSteps);
       this.#last.keep(item);
       if (!this.#collector.offer(item) && this.#isByKey) break;
     }

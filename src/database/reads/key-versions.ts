@@ -29,7 +29,7 @@ export interface NewestVersion {
  * transactions too (rule decided-above-locks).
  */
 export async function listVersions(
-  engine: Pick<Engine, 'cursor' | 'historyFloor'>,
+  engine: Pick<Engine, 'clockSteps' | 'cursor' | 'historyFloor'>,
   space: number,
   key: Uint8Array,
   newest: NewestVersion,
@@ -57,7 +57,7 @@ export async function listVersions(
       if (isFull && versions.length > 0) return page(false);
       const expiry = recordExpiresAt(value, valueStart);
       versions.push({
-        ...storedVersion(copyBytes(value, valueStart, valueLength), revision),
+        ...storedVersion(copyBytes(value, valueStart, valueLength), revision, engine.clockSteps),
         deleted: isTombstone(value, valueStart),
         expired: expiry !== 0 && expiry < end,
       });

@@ -35,7 +35,7 @@ export interface CursorPermit {
 }
 
 export interface NodeScanOptions extends ReadReplicas {
-  readonly engine: Pick<Engine, 'scan' | 'keptFrom'> & Partial<Pick<Engine, 'seekMemory'>>;
+  readonly engine: Pick<Engine, 'scan' | 'keptFrom'> & Partial<Pick<Engine, 'clockSteps' | 'seekMemory'>>;
   readonly clock: Clock;
   readonly scan: PartRange;
   /**
@@ -127,7 +127,7 @@ export class NodeScan implements Scan {
         this.#cursor = this.#openCursor(limit - count, maxBytes);
       } else {
         this.#group = this.#groupAt(this.#cursor);
-        item.show(this.#cursor, this.#range.keysOnly || this.#group !== null);
+        item.show(this.#cursor, this.#range.keysOnly || this.#group !== null, this.#options.engine.clockSteps);
         if (this.#range.stored) item.showRecord(this.#cursor);
         take(item);
         this.#isGiven = true;

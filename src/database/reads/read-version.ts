@@ -1,3 +1,4 @@
+import type { ClockSteps } from '../../base/clock-steps.js';
 import { xxHash32 } from '../../base/hash.js';
 import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -21,10 +22,12 @@ export async function readVersion(
 ): Promise<StoredVersion | null> {
   const version = await engine.read(spaceOf(replicaId, USER_DATA), key, xxHash32(key, 0, key.length), at);
   mustBeKept(engine, at);
-  return shownVersion(version, at);
+  return shownVersion(version, at, engine.clockSteps);
 }
 
 /** What a read at `at` shows of the newest version; null if that is a tombstone or has expired. */
-export function shownVersion(newest: FoundRecord | null, at: Revision): StoredVersion | null {
-  return newest === null || isAbsentAt(newest.record, 0, at) ? null : storedVersion(newest.record, newest.revision);
+export function shownVersion(newest: FoundRecord | null, at: Revision, clockSteps: ClockSteps): StoredVersion | null {
+  return newest === null || isAbsentAt(newest.record, 0, at)
+    ? null
+    : storedVersion(newest.record, newest.revision, clockSteps);
 }

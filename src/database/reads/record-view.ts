@@ -1,4 +1,5 @@
-import { revisionToMs, type Revision } from '../../base/times.js';
+import { expiryMsOf, NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
+import type { Revision } from '../../base/times.js';
 import type { ItemView, StoredVersion, VersionView } from '../../encoding/codec/versions.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
 import { recordContentType, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.js';
@@ -12,7 +13,13 @@ export class RecordView implements VersionView {
   expiresAtMs = 0;
   contentType = '';
 
-  set(bytes: Uint8Array, recordStart: number, recordLength: number, revision: Revision): void {
+  set(
+    bytes: Uint8Array,
+    recordStart: number,
+    recordLength: number,
+    revision: Revision,
+    clockSteps: ClockSteps = NO_STEPS,
+  ): void {
     this.bytes = bytes;
     this.revision = revision;
     if (bytes[recordStart] === 0) {
@@ -25,19 +32,23 @@ export class RecordView implements VersionView {
     this.start = recordPayloadStart(bytes, recordStart, recordLength);
     this.length = recordStart + recordLength - this.start;
     const expiresAt = recordExpiresAt(bytes, recordStart);
-    this.expiresAtMs = expiresAt === 0 ? 0 : revisionToMs(expiresAt);
+    this.expiresAtMs = expiryMsOf(clockSteps, expiresAt, revision);
     this.contentType = recordContentType(bytes, recordStart);
   }
 }
 
 /** The result is a view of `record`, which must be a copy. */
-export function storedVersion(record: Uint8Array, revision: Revision): StoredVersion {
+export function storedVersion(
+  record: Uint8Array,
+  revision: Revision,
+  clockSteps: ClockSteps = NO_STEPS,
+): StoredVersion {
   const payload = recordPayloadStart(record, 0, record.length);
   const expiresAt = recordExpiresAt(record, 0);
   return {
     value: record.subarray(payload),
     revision,
-    expiresAtMs: expiresAt === 0 ? 0 : revisionToMs(expiresAt),
+    expiresAtMs: expiryMsOf(clockSteps, expiresAt, revision),
     contentType: recordContentType(record, 0),
   };
 }
@@ -53,11 +64,15 @@ export class CursorItem extends RecordView implements ItemView {
   keyStart = 0;
   keyLength = 0;
 
-  show({ key, keyStart, keyLength, value, valueStart, valueLength, revision }: Cursor, keysOnly: boolean): void {
+  show(
+    { key, keyStart, keyLength, value, valueStart, valueLength, revision }: Cursor,
+    keysOnly: boolean,
+    clockSteps?: ClockSteps,
+  ): void {
     this.key = key;
     this.keyStart = keyStart;
     this.keyLength = keyLength;
-    if (!keysOnly) this.set(value, valueStart, valueLength, revision);
+    if (!keysOnly) this.set(value, valueStart, valueLength, revision, clockSteps);
     else {
       this.revision = revision;
       this.length = 0;

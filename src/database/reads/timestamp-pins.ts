@@ -1,3 +1,4 @@
+import { wallMsAt } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
 import { readTimestampAtMs, isoTime, revisionToMs, type Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
@@ -123,9 +124,10 @@ export class TimestampPins {
       now = await latestClock();
     }
     if (timestamp <= now) return;
+    const { clockSteps } = this.#engine;
     // Most users have given a time, and can't see in a revision that its time zone was wrong.
     const times = Number.isSafeInteger(timestamp)
-      ? ` (as times, ${isoTime(revisionToMs(timestamp))} and ${isoTime(revisionToMs(now))})`
+      ? ` (as times, ${isoTime(wallMsAt(clockSteps, timestamp))} and ${isoTime(wallMsAt(clockSteps, now))})`
       : '';
     throw new CairnError('invalid_request', `${name}: revision ${timestamp} is in the future; now is ${now}${times}`, {
       extra: { currentRevision: now },

@@ -134,7 +134,7 @@ export class NodeService implements LocalService {
         return expiry === 0 || this.#relyNow(at) ? 'absent' : 'blocked';
       }
     }
-    this.found.set(hit.bytes, hit.start, hit.length, hit.revision);
+    this.found.set(hit.bytes, hit.start, hit.length, hit.revision, this.#engine.clockSteps);
     return 'found';
   }
 
@@ -142,7 +142,7 @@ export class NodeService implements LocalService {
     if (options.at !== 0) return this.#past(key, options.at);
     const group = this.#groups[key.partition]!;
     if (options.consistency === 'stale' || !this.#pairReads.serves(group, key)) {
-      return this.#latest(key, options, shownVersion);
+      return this.#latest(key, options, this.#shown);
     }
     return this.#pairReads.get(group, key, this.#freshness.keep(group), this.#getWithRound);
   }
@@ -156,7 +156,10 @@ export class NodeService implements LocalService {
     return true;
   }
 
-  readonly #getWithRound = (key: Key): Promise<StoredVersion | null> => this.#latest(key, LINEARIZABLE, shownVersion);
+  readonly #shown = (newest: FoundRecord | null, at: Revision): StoredVersion | null =>
+    shownVersion(newest, at, this.#engine.clockSteps);
+
+  readonly #getWithRound = (key: Key): Promise<StoredVersion | null> => this.#latest(key, LINEARIZABLE, this.#shown);
 
   async getAlone(key: Key, routed: () => Promise<StoredVersion | null>): Promise<StoredVersion | null> {
     const group = this.#groups[key.partition]!;
@@ -164,9 +167,9 @@ export class NodeService implements LocalService {
     try {
       const newest = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), key.bytes, key.hash, LATEST);
       if (newest === null) return null;
-      if (recordExpiresAt(newest.record, 0) === 0) return shownVersion(newest, newest.revision);
+      if (recordExpiresAt(newest.record, 0) === 0) return this.#shown(newest, newest.revision);
       // A version that has not expired by now was also alive when the read began.
-      const version = shownVersion(newest, Math.max(this.#host.now(), newest.revision));
+      const version = this.#shown(newest, Math.max(this.#host.now(), newest.revision));
       if (version !== null) return version;
     } catch (error) {
       if (!isCorruption(error)) throw error;

@@ -6,6 +6,7 @@
 // `GuardedService` (access/) checks the user's rights, `RoutedService` finds the node that can
 // serve a call, and `NodeService` serves it from this node's replicas.
 
+import type { ClockSteps } from '../../base/clock-steps.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { CairnError } from '../../base/errors.js';
 import type { Slowness } from '../../base/slowness.js';
@@ -125,6 +126,8 @@ export interface NodeStatus {
   readonly startedAtMs: number;
   readonly httpLibrary: string;
   readonly integrity?: IntegrityJson;
+  /** Absent if the wall clock never stepped. */
+  readonly clockSteps?: ClockSteps;
   readonly dataDir: string;
   /** The host that others reach the node by, when there is one. */
   readonly advertiseHost?: string;

@@ -126,7 +126,7 @@ export class CommitStep extends Step {
       const take = ({ positions, txn }: TxnPart, found: readonly OperationResult[]): void => {
         const operations = txn[branch];
         positions[branch].forEach(
-          (position, i) => (results[position] = answerOf(typed(found[i]!, operations[i]!), revision)),
+          (position, i) => (results[position] = answerOf(typed(found[i]!, operations[i]!), revision, state.clockSteps)),
         );
       };
       take(primary, runAll(primary.txn, succeeded, view));

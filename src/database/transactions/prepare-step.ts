@@ -1,3 +1,4 @@
+import { offsetMsAt } from '../../base/clock-steps.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
@@ -7,9 +8,9 @@ import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
 import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
 import { LATEST, TRANSACTIONS } from '../../storage/lsm/row-key.js';
-import type { Outcome, Retry, Txn } from '../commands/command.js';
+import { isNever, type Outcome, type Retry, type Txn } from '../commands/command.js';
 import { keysOf } from '../commands/txn.js';
-import { expiryOf, type OperationResult } from '../commands/content.js';
+import { expiryOf, type Content, type OperationResult } from '../commands/content.js';
 import { entryProblem, type WriteLimits } from '../commands/write-limits.js';
 import type { IndexRowsSize, NeedsFetch, State } from '../commands/state.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
@@ -147,15 +148,17 @@ export class PrepareStep extends Step {
     const compared = TxnView.over(state, limits);
     const isHolding = compared.meets(txn.compares);
     // If a comparison fails here, the failure branch will certainly run.
-    const success = isHolding ? tryBranch(txn, true, state, limits, maxBytes) : NOTHING;
-    const failure = tryBranch(txn, false, state, limits, maxBytes);
+    const evaluate = (succeeded: boolean): EvaluatedBranch =>
+      withFixedExpiries(tryBranch(txn, succeeded, state, limits, maxBytes), revision, state);
+    const success = isHolding ? evaluate(true) : NOTHING;
+    const failure = evaluate(false);
     const sizes = [success, failure].map(({ changes }) => resolvedSize(changes, state, revision));
     const record = encodeIntent({
       indexEpoch: sizes.some(({ isIndexed }) => isIndexed) ? state.schemaEpoch : 0,
       age,
       keys: this.#lockedKeys(success, failure).map(({ bytes }) => bytes),
-      success: withFixedExpiries(success.changes, revision, state.clockLag),
-      failure: withFixedExpiries(failure.changes, revision, state.clockLag),
+      success: success.changes,
+      failure: failure.changes,
     });
     const key = recordKey('lock', group.partition, attempt);
     // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
@@ -224,15 +227,26 @@ function resolvedSize(
   return size;
 }
 
-function withFixedExpiries(changes: readonly Change[], revision: Revision, clockLag: Revision): readonly Change[] {
-  return clockLag === 0 ? changes : changes.map((change) => withFixedExpiry(change, revision, clockLag));
-}
-
 /**
- * Fixes the expiry now. The clock may have caught up when the intent is resolved, and then a ttl
- * that counts from the commit would be over.
+ * Fixes the expiries now, if the revisions differ from the wall clock. A lagging clock may have caught up when the intent
+ * is resolved, and then a ttl that counts from the commit would be over. Intents and votes also have no room for a time,
+ * only for its revision.
  */
-function withFixedExpiry({ key, content }: Change, revision: Revision, clockLag: Revision): Change {
-  if (content === null || content.expiry === null) return { key, content };
-  return { key, content: { ...content, expiry: null, expiresAt: expiryOf(content, revision, clockLag) } };
+function withFixedExpiries(branch: EvaluatedBranch, revision: Revision, state: State): EvaluatedBranch {
+  if (!branch.changes.some(({ content }) => content?.expiry && !isNever(content.expiry))) return branch;
+  const isAhead = offsetMsAt(state.currentClockSteps(), revision) > 0;
+  if (!isAhead && state.clockLag === 0) return branch;
+  const fixed = <T extends Content>(content: T | null): T | null =>
+    content && {
+      ...content,
+      expiry: null,
+      expiresAt: content.expiry ? expiryOf(content, revision, state) : content.expiresAt,
+    };
+  return {
+    ...branch,
+    changes: branch.changes.map(({ key, content }) => ({ key, content: fixed(content) })),
+    results: branch.results.map((result) =>
+      result.kind === 'found' ? { ...result, found: fixed(result.found) } : result,
+    ),
+  };
 }

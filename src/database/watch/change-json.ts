@@ -7,11 +7,20 @@ import type { Change } from './change.js';
 /** Shows a change as a list item, so that `writeListItem` can encode it. */
 const item = new CursorItem();
 
-function showChange({ kind, bytes, keyStart, keyLength, recordStart, recordLength, revision }: Change): void {
+function showChange({
+  kind,
+  bytes,
+  keyStart,
+  keyLength,
+  recordStart,
+  recordLength,
+  revision,
+  clockSteps,
+}: Change): void {
   item.key = bytes;
   item.keyStart = keyStart;
   item.keyLength = keyLength;
-  if (kind === 'put') item.set(bytes, recordStart, recordLength, revision);
+  if (kind === 'put') item.set(bytes, recordStart, recordLength, revision, clockSteps);
   else {
     item.revision = revision;
     item.expiresAtMs = 0;

@@ -1,3 +1,4 @@
+import type { ClockSteps } from '../../base/clock-steps.js';
 import { compareBytes } from '../../base/bytes.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import { bugPlanted } from '../../base/mutations.js';
@@ -36,6 +37,8 @@ export interface Change {
    * `ChangeReader.previous` then adds it.
    */
   readonly previous?: StoredVersion | null;
+  /** Converts the revision and the expiry to times. A watch adds the steps on delivery, if the cluster has any. */
+  readonly clockSteps?: ClockSteps;
 }
 
 /** The key is `bytes[start .. start + length)`. */

@@ -392,7 +392,7 @@ export class StoredChanges {
     const before = change.revision - 1;
     const found = await this.#read(change.partition, keyOf(change), before);
     if (found === null || isAbsentAt(found.record, 0, before)) return { ...change, previous: null };
-    const previous = storedVersion(found.record, found.revision);
+    const previous = storedVersion(found.record, found.revision, this.#engine.clockSteps);
     return { ...change, previous: asRecord ? { ...previous, value: found.record } : previous };
   }
 

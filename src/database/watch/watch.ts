@@ -1,3 +1,4 @@
+import type { ClockSteps } from '../../base/clock-steps.js';
 import { cached } from '../../base/cached.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
@@ -30,6 +31,7 @@ export type WatchEvent =
 export interface WatchHost {
   readonly clock: Clock;
   readonly memory: WatchMemory;
+  readonly clockSteps: ClockSteps;
   /** Everything up to this revision can be delivered. */
   resolvedRevision(topic: Topic): Revision;
   /** Waits until this revision is resolved, or until a short timeout. The caller must check the revision again. */
@@ -454,6 +456,8 @@ export class Watch implements Waiting {
     }
     const last = changes.at(-1)!.revision;
     this.#partialRevision = next > last ? 0 : last;
-    return { kind: 'changes', changes, isWhole: next > last };
+    const { clockSteps } = this.#host;
+    const shown = clockSteps.length === 0 ? changes : changes.map((change) => ({ ...change, clockSteps }));
+    return { kind: 'changes', changes: shown, isWhole: next > last };
   }
 }

@@ -5,6 +5,7 @@
 // that cover its key. When the resolved revision has passed the change, each marked topic reads its changes once, and
 // publishes them as one *list*. A watch that has missed a list reads those changes from the MVCC history.
 
+import type { ClockSteps } from '../../base/clock-steps.js';
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { compareBytes } from '../../base/bytes.js';
 import { ALL_KEYS, disjoint, without, type KeyRange } from '../../base/key-ranges.js';
@@ -371,6 +372,10 @@ export class Watches implements WatchHost {
     // Otherwise a fast client would get all parts of a revision in one loop turn.
     await nextTurn(this.clock);
     return this.reader.previous(changes, from, indexOf);
+  }
+
+  get clockSteps(): ClockSteps {
+    return this.#options.engine.clockSteps;
   }
 
   delivered(changes: number): void {

@@ -1,3 +1,4 @@
+import type { ClockSteps } from '../../base/clock-steps.js';
 import type { CairnError } from '../../base/errors.js';
 import { etcdPartition } from '../../base/etcd-keys.js';
 import type { KeyRange } from '../../base/key-ranges.js';
@@ -35,7 +36,7 @@ export class EvaluationState implements State {
   readonly #queues = new QueueIndexes();
   readonly #etcdPartition: number;
   readonly #engine: Engine;
-  readonly #host: Pick<GroupHost, 'clockLag' | 'clusterClocks'>;
+  readonly #host: Pick<GroupHost, 'checkClock' | 'clockLag' | 'clusterClocks'>;
   readonly #validator: ValueValidator;
   #group: Group | null = null;
   #timestamp: Revision = 0;
@@ -52,7 +53,7 @@ export class EvaluationState implements State {
   constructor(
     engine: Engine,
     validator: ValueValidator,
-    host: Pick<GroupHost, 'clockLag' | 'clusterClocks' | 'groups'>,
+    host: Pick<GroupHost, 'checkClock' | 'clockLag' | 'clusterClocks' | 'groups'>,
   ) {
     this.#etcdPartition = etcdPartition(host.groups.length);
     this.indexes = new IndexChanges(engine);
@@ -98,6 +99,15 @@ export class EvaluationState implements State {
 
   get clockLag(): Revision {
     return this.#host.clockLag;
+  }
+
+  get clockSteps(): ClockSteps {
+    return this.#engine.clockSteps;
+  }
+
+  currentClockSteps(): ClockSteps {
+    this.#host.checkClock();
+    return this.clockSteps;
   }
 
   retentionStart(revision: Revision): Revision {

@@ -77,6 +77,8 @@ export class GroupHost {
   readonly tableRepairs: TableRepairs;
   /** What this node knows of the clocks of the others. */
   readonly clusterClocks: ClusterClocks;
+  /** Looks for a step of the wall clock. Each tick calls it. Set by cluster/clock-monitor.ts. */
+  checkClock: () => void = () => {};
   readonly #engine: Engine;
   readonly #revisionClock: RevisionClock;
   readonly #loop: TurnLoop;
@@ -131,6 +133,7 @@ export class GroupHost {
         networkJitterMs: () => options.links.jitterMs,
       }),
       hasPeers: () => !this.isAlone,
+      checkClock: () => this.checkClock(),
       tickMs: options.tickMs,
       takesPart: () => this.missingMembers.length === 0,
     });

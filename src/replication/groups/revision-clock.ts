@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.js';
-import { revisionAtMs, REVISIONS_PER_MS, type Revision } from '../../base/times.js';
+import { revisionAtMs, REVISIONS_PER_MS, REVISIONS_PER_MS_AHEAD, type Revision } from '../../base/times.js';
 import { MAX_PEER_REVISION } from '../../encoding/codec/peer-protocol.js';
 import type { Clock } from '../../ports/clock.js';
 
@@ -12,12 +12,6 @@ export const MAX_REVISION: Revision = Number.MAX_SAFE_INTEGER - 1;
 const BOUND_LEAD = 3_000 * REVISIONS_PER_MS;
 /** The next log record renews the bound when the clock is this close to it. */
 const BOUND_RENEWAL = 1_500 * REVISIONS_PER_MS;
-
-/**
- * The rate of this clock while it is ahead of the wall clock, after a crash or a backward clock step. It runs at 15/16
- * of real time, so the wall clock makes up the 3 s of a crash in 48 s. Meanwhile a ttl lasts slightly longer.
- */
-const REVISIONS_PER_MS_AHEAD = (REVISIONS_PER_MS * 15) / 16;
 
 /**
  * The node's hybrid logical clock. It never goes back, not even if the node restarts with the wall

@@ -34,6 +34,7 @@ export function nodeStatus(options: StatusSources): NodeStatus {
     clusterVersion: clusterVersion.current,
     highestVersion: clusterVersion.highest,
     revision: revisionClock.now(),
+    ...(engine.clockSteps.length > 0 && { clockSteps: engine.clockSteps }),
     partitions: host.groups.map((group) => ({
       partition: group.partition,
       leader: host.leaderOf(group) ?? '',

@@ -7,6 +7,7 @@ import { OpenStreams } from '../../database/access/open-streams.js';
 import { withBackupKey } from '../../streams/backup/backup-keys.js';
 import { Backups } from '../../streams/backup/backups.js';
 import { CairnError } from '../../base/errors.js';
+import { ClockMonitor } from '../../replication/cluster/clock-monitor.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { LeaderCalls } from '../../replication/cluster/leader-rpc.js';
 import type { ClusterVersion } from '../../replication/cluster/members/cluster-version.js';
@@ -217,6 +218,8 @@ async function startServices(
   const access = await Access.open({ ...context, isJoining });
   const role = await Role.open({ ...context, writer, lacksSettings: () => isJoining && access.known.ageMs === null });
   context.settings.role = role;
+  const { revisionClock, recovered } = local;
+  if (options.tuning?.ignoresClockSteps !== true) await ClockMonitor.start({ ...context, revisionClock, recovered });
   const reads = openReads({ ...context, peers }, transactions);
   const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
   const encryption = { status: (): EncryptionStatus => withBackupKey(local.encryption.status(), backups?.keyId) };
@@ -258,7 +261,7 @@ async function startServices(
     openScan: (scan) => localService.openScan(scan),
   });
   const deliveredChanges = (): number => watches.deliveredChanges;
-  const timelines = await Timelines.open({ ...context, recovered: local.recovered, deliveredChanges });
+  const timelines = await Timelines.open({ ...context, recovered, deliveredChanges });
   const planner = new IndexPlanner({ ...context, indexes, groups: context.host.groups });
   const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner, indexes });
   const routed = new RoutedService({

@@ -1,5 +1,6 @@
 // Connects the parts of a node to its Prometheus metrics, and to the history that the console plots.
 
+import { offsetMsAt } from '../../base/clock-steps.js';
 import type { Logins } from '../../database/access/logins.js';
 import type { Clock } from '../../ports/clock.js';
 import type { PluginStatus } from '../../ports/plugins.js';
@@ -107,8 +108,14 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   observeIntegrity(metrics, () => node.integrity.status(), node.engine.damage, node.integrity.metadata);
   observeSlowness(metrics, () => node.host.health.slownessOf(node.identity.nodeId));
   observeVersion(metrics, node.version);
+  observeClockOffset(metrics, node);
   observeAudit(metrics, audit);
   observeProcess(metrics, { service: node.service, clock, startedAtMs, diskSpace });
+}
+
+function observeClockOffset(metrics: Metrics, { engine, revisionClock }: Node): void {
+  const help = 'How far the revisions are ahead of the wall clock, after the wall clock was set back';
+  metrics.gaugeOf('cairn_clock_offset_seconds', help, () => offsetMsAt(engine.clockSteps, revisionClock.now()) / 1000);
 }
 
 function observeAudit(metrics: Metrics, audit: AuditLog | null): void {

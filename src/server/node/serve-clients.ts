@@ -217,6 +217,7 @@ function sharedOptions(node: Node, { ports, logins, rateLimits, slowRequests }: 
     memory: node.memory,
     gate,
     storeBegin: () => node.historyBegin.revision,
+    clockSteps: () => node.engine.clockSteps,
     historyFloor: () => node.engine.historyFloor,
     schemas: node.schemas,
     indexes: node.indexes,

@@ -1,6 +1,7 @@
 // A cluster that has lost a majority cannot elect a leader, so no node serves the keys that are still on its disk. A
 // salvage reads stopped data directories without Raft and without the engine, and writes an ordinary full backup. It
 // changes no byte of the directories, and reports each loss and doubt as a finding. README.md describes the steps.
+import { CLOCK_STEPS, type RecordedSteps } from '../../replication/cluster/clock-monitor.js';
 import { CairnError } from '../../base/errors.js';
 import { groupBy } from '../../base/group-by.js';
 import { covers, type KeyRange } from '../../base/key-ranges.js';
@@ -84,8 +85,11 @@ export class Salvage {
     const revision = this.#revision;
     const full = { begun: revision, revision };
     const meta = this.#logs.get(META_GROUP);
+    const stepsRow = meta && settingRow(new GroupRows(meta, CLUSTER_DATA), CLOCK_STEPS.name);
+    // Steps are only ever added, so an outdated row is better than none.
+    const recorded = stepsRow === undefined ? null : CLOCK_STEPS.decode(valueOf(stepsRow));
     if (meta !== undefined)
-      await target.write(settingsName(revision), Buffer.from(this.#settings(meta, keepsOutdated)));
+      await target.write(settingsName(revision), Buffer.from(this.#settings(meta, keepsOutdated, recorded)));
 
     const logs = [...this.#logs.values()].filter((log) => log !== meta);
     const lines = new LineWriter(2 * DEFAULT_TUNING.partBytes);
@@ -97,7 +101,7 @@ export class Salvage {
       onProgress?.(count);
     };
     for (const row of mergeRows(logs.map((log) => this.#userRows(log, keepsOutdated)))) {
-      lines.record(row.key, row.record, row.revision);
+      lines.record(row.key, row.record, row.revision, recorded?.steps);
       if (lines.bytes >= DEFAULT_TUNING.partBytes) await writePart();
     }
     if (lines.lines > 0) await writePart();
@@ -123,7 +127,7 @@ export class Salvage {
   }
 
   /** Returns the text of the settings file. */
-  #settings(meta: GroupLog, keepsOutdated: boolean): string {
+  #settings(meta: GroupLog, keepsOutdated: boolean, steps: RecordedSteps | null): string {
     const settings = new GroupRows(meta, CLUSTER_DATA);
     const read = <T>(definition: SettingDefinition<T>, content: string): T | null => {
       const row = settingRow(settings, definition.name);
@@ -138,7 +142,7 @@ export class Salvage {
     this.#findings.push(...findingsOfMirror(settings));
     const schemas = { definition: SCHEMA_SET, current: read(SCHEMA_SET, 'schemas and indexes') };
     const users = { definition: AUTH_CONFIG, current: read(AUTH_CONFIG, 'users and roles') };
-    return settingsOf({ all: [schemas, users] });
+    return settingsOf({ all: [schemas, users, { definition: CLOCK_STEPS, current: steps }] });
   }
 }
 

@@ -2,7 +2,7 @@
 // salvage finishes each transaction as the next leaders would: it applies the intents that have a commit record, and
 // drops the others. It reports a transaction if a partition lacks its part, or may lack the commit record.
 import type { Revision } from '../../base/times.js';
-import { expiryOf } from '../../database/commands/content.js';
+import { expiryClockOf, expiryOf } from '../../database/commands/content.js';
 import type { Change } from '../../database/commands/txn-view.js';
 import {
   attemptOfRecord,
@@ -180,7 +180,7 @@ function groupOfPartition(partition: number): number {
 
 function rowOf({ key, content }: Change, revision: Revision): Row {
   if (content === null) return { key: key.bytes, revision, record: TOMBSTONE_RECORD };
-  const expiresAt = expiryOf(content, revision, 0);
+  const expiresAt = expiryOf(content, revision, expiryClockOf());
   const record = new Uint8Array(recordHeaderBytes(expiresAt > 0, content.contentType.length) + content.value.length);
   record.set(content.value, writeRecordHeader(record, 0, expiresAt, content.contentType));
   return { key: key.bytes, revision, record };

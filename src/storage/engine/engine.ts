@@ -4,6 +4,7 @@
 // (SSTable), and leveled compaction merges tables. A reader names a revision, and sees the newest
 // version at or below it.
 
+import { NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
 import { assert, AssertionFailure } from '../../base/assert.js';
 import { equalRanges } from '../../base/bytes.js';
 import { PLAIN } from '../../base/key-id.js';
@@ -111,6 +112,8 @@ const PREPARE_SPARE_FILL = 0.5;
  * a restart the node applies them again, from `recovered` on.
  */
 export class Engine {
+  /** Converts the revisions of these rows to times. The engine only hands the steps to its readers. */
+  clockSteps: ClockSteps = NO_STEPS;
   readonly recovered: RecoveredState;
   /** What the last `lookup` found. */
   readonly hit: Hit = new Hit();
@@ -649,7 +652,13 @@ export class Engine {
     const note = newDamageNote();
     const { range, levels } = nearTables(view.levels, wanted, maxTables);
     return {
-      scan: { range, memtables: [], tables: this.#shareTables(levels, note), keys: this.#store.keys },
+      scan: {
+        range,
+        memtables: [],
+        tables: this.#shareTables(levels, note),
+        keys: this.#store.keys,
+        clockSteps: this.clockSteps,
+      },
       release: () => {
         // A worker may end after the engine.
         if (this.#isClosing) return;
@@ -676,7 +685,13 @@ export class Engine {
       maxBytes,
     );
     return {
-      scan: { range, memtables, tables: this.#shareTables(levels, note), keys: this.#store.keys },
+      scan: {
+        range,
+        memtables,
+        tables: this.#shareTables(levels, note),
+        keys: this.#store.keys,
+        clockSteps: this.clockSteps,
+      },
       release: () => {
         if (this.#isClosing) return;
         this.damage.takeNote(note);

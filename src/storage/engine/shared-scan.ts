@@ -1,3 +1,4 @@
+import type { ClockSteps } from '../../base/clock-steps.js';
 import { compareBytes, copyBytes } from '../../base/bytes.js';
 import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
 import type { Cursor } from '../lsm/cursor.js';
@@ -20,6 +21,7 @@ export interface SharedScan {
   readonly tables: readonly (readonly SharedTable[])[];
   /** The encryption keys of these tables. */
   readonly keys: DirectoryKeys;
+  readonly clockSteps: ClockSteps;
 }
 
 /**

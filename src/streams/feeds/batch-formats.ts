@@ -1,5 +1,6 @@
+import { NO_STEPS, wallMsAt } from '../../base/clock-steps.js';
 import { writeChangeLine } from '../backup/format/line-writer.js';
-import { isoTime, revisionToMs, type Revision } from '../../base/times.js';
+import { isoTime, type Revision } from '../../base/times.js';
 import { Literal, type ByteWriter } from '../../encoding/codec/items/byte-writer.js';
 import { writeListItem } from '../../encoding/codec/items/list-item.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
@@ -42,14 +43,17 @@ const END = Buffer.from(']}}');
  * feed's random id, so that two feeds never send the same bytes.
  */
 export function messageFormat({ name, id, run, keysOnly }: Feed): BatchFormat {
+  /** The steps that came with the latest change. Later steps do not alter the time of a revision. */
+  let clockSteps = NO_STEPS;
   const head = ({ after, revision, newest }: BatchSpan): string =>
-    `{"type":"cairn.changes","timestamp":"${isoTime(revisionToMs(newest))}",` +
+    `{"type":"cairn.changes","timestamp":"${isoTime(wallMsAt(clockSteps, newest))}",` +
     `"data":{"feed":"${name}","feedId":"${id}","run":${run},"after":${after},"revision":${revision},"changes":[`;
   return {
     frameBytes:
       head({ after: Number.MAX_SAFE_INTEGER, revision: Number.MAX_SAFE_INTEGER, newest: 0 }).length + END.length,
     hasExpiries: true,
     write(writer, change) {
+      clockSteps = change.clockSteps ?? NO_STEPS;
       const start = beginElement(writer, change.kind);
       writeChange(writer, change, keysOnly);
       joinMembers(writer, start);

@@ -120,7 +120,7 @@ export class MirrorService implements Service {
     if (code === BLOCKED) return 'blocked';
     const { hit } = engine;
     if (code === ABSENT || isAbsentAt(hit.bytes, hit.start, mark.revision)) return 'absent';
-    this.#found.set(hit.bytes, hit.start, hit.length, hit.revision);
+    this.#found.set(hit.bytes, hit.start, hit.length, hit.revision, engine.clockSteps);
     return 'found';
   }
 

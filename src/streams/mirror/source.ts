@@ -1,6 +1,7 @@
 // Serves the requests of mirrors on a source. The only state for an edge is its open stream. All heartbeats within a
 // second share one read timestamp and one read of the settings, so many edges cost little more than one.
 
+import type { ClockStep } from '../../base/clock-steps.js';
 import type { Identity } from '../../database/access/identity.js';
 import { copyBytes } from '../../base/bytes.js';
 import { invalidRequest, CairnError, errorOrThrow } from '../../base/errors.js';
@@ -68,13 +69,13 @@ export class Source {
   }
 
   /** See `Store` in proto/client.proto. */
-  get store(): { readonly beganAt: Revision; readonly isMirrored: boolean } {
-    const { role, historyBegin } = this.#context;
+  get store(): { readonly beganAt: Revision; readonly isMirrored: boolean; readonly clockSteps: ClockStep[] } {
+    const { role, historyBegin, engine } = this.#context;
     const { history } = role.state;
     // A new mirror does not know yet when its source began, and a node that has just joined may not know its role.
     const mayBeMirror = !role.isSource;
     const beganAt = history?.beganAt ?? (mayBeMirror ? 0 : historyBegin.revision);
-    return { beganAt, isMirrored: history !== null || mayBeMirror };
+    return { beganAt, isMirrored: history !== null || mayBeMirror, clockSteps: [...engine.clockSteps] };
   }
 
   /** Authenticates and validates a mirror's request. `connected` is the user of the connection. Throws a CairnError. */

@@ -18,6 +18,8 @@ export const PLAIN_STATE: Omit<State, 'revision' | 'read'> = {
   violation: () => null,
   schemaEpoch: 0,
   clockLag: 0,
+  clockSteps: [],
+  currentClockSteps: () => [],
   retentionStart: (revision) => revision,
   indexes: NO_INDEXES,
   etcd: null,

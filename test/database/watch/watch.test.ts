@@ -30,6 +30,7 @@ test('a watch that reads a long history shows after some seconds that it is aliv
       read: () => scheduler.sleep(8_000).then(() => ({ changes: [], to: 100, within: null })),
       previous: () => assert.fail('nobody has asked for previous values'),
       stalled: () => [],
+      clockSteps: [],
       delivered: () => undefined,
       ended: () => undefined,
     },
@@ -65,6 +66,7 @@ test('when a filter drops the rest of a revision, a progress event says at once 
     read: () => Promise.resolve({ changes, to: 9, within: null }),
     previous: () => assert.fail('the list has all previous values'),
     stalled: () => [],
+    clockSteps: [],
     delivered: () => undefined,
     ended: () => undefined,
   };

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { clockStepsIn } from '../../../streams/backup/restore/past-settings.js';
 import { bytesIn, listBackup } from '../../../streams/backup/format/names.js';
 import { DEFAULT_KEEP, parseKeep, prune, pruningMs } from '../../../streams/backup/write/retention.js';
 import { keyName, PLAIN } from '../../../base/key-id.js';
@@ -59,9 +60,10 @@ Examples:
 async function list(terminal: Terminal, name: string, options: ListOptions): Promise<void> {
   const { target, clusterId, keyId = PLAIN } = await openBackup(terminal, name, options);
   const { fullBackups, changes, spans } = await listBackup(target);
-  const restorable = spans.map(({ from, to }) => ({ from: timeOf(from), to: timeOf(to) }));
+  const clockSteps = await clockStepsIn(target);
+  const restorable = spans.map(({ from, to }) => ({ from: timeOf(from, clockSteps), to: timeOf(to, clockSteps) }));
   const bases = fullBackups.map(({ revision, isComplete, parts }) => {
-    return { time: timeOf(revision), revision, whole: isComplete, bytes: bytesIn(parts) };
+    return { time: timeOf(revision, clockSteps), revision, whole: isComplete, bytes: bytesIn(parts) };
   });
   if (options.output === 'json') {
     const key = keyId === PLAIN ? undefined : keyName(keyId);

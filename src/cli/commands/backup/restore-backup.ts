@@ -5,7 +5,7 @@
 import { etcdKindOf } from '../../../base/etcd-keys.js';
 import { prefixRange, without, type KeyRange } from '../../../base/key-ranges.js';
 import { PastState } from '../../../streams/backup/restore/past-state.js';
-import { settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
+import { clockStepsIn, settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
 import type { CairnClient } from '../../../client/index.js';
 import { NodeClock } from '../../../platform/node-clock.js';
@@ -62,7 +62,8 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
   if (prefix !== undefined && withUsers) throw new UsageError('--with-users cannot be used with --prefix');
   const tell = (text: string): void => say(terminal, text);
   const source = await openBackup(terminal, name, options);
-  const plan = await planRestore(source.target, options.to);
+  const clockSteps = await clockStepsIn(source.target);
+  const plan = await planRestore(source.target, options.to, clockSteps);
   const settings = await settingsAt(source.target, plan.revision);
   // Today's schemas may refuse the values of a time without schemas.
   const removesAll = options.all === true && settings.isKnown && settings.schemas.length === 0;
@@ -82,7 +83,9 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       throw new UsageError(`the cluster is not empty; ${remedy}`);
     }
     const indexes = hasIndexes ? await missingIndexes(settings.indexes, options) : [];
-    tell(`restoring ${targetText(source.target)} as it was at ${timeOf(plan.revision)}, revision ${plan.revision}`);
+    tell(
+      `restoring ${targetText(source.target)} as it was at ${timeOf(plan.revision, clockSteps)}, revision ${plan.revision}`,
+    );
     const span = prefixRange(prefix ?? '');
     const beganAt = isNew ? null : await revisionNow(client, span.startKey);
     const target = retryingTarget(source.target, new NodeClock({ keepsAlive: true }), tell);

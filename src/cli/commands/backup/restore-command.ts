@@ -1,11 +1,10 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
-import { revisionToMs } from '../../../base/times.js';
 import { addOpenOptions, targetNamed } from './backup-target.js';
 import { restoreBackup, type RestoreBackupOptions } from './restore-backup.js';
 import { httpOption, managementOption } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
-import { revisionOption, pastRevision } from '../../input/moment-option.js';
+import { momentOption, pastMoment, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, ttlOption } from '../../input/key-argument.js';
 import type { Terminal } from '../../terminal/output.js';
 import { restoreKey, type RestoreKeyOptions } from './restore-key.js';
@@ -13,7 +12,7 @@ import { restorePrefix } from './restore-prefix.js';
 
 type Options = Omit<RestoreKeyOptions, 'at'> &
   Omit<RestoreBackupOptions, 'to'> & {
-    readonly at?: number;
+    readonly at?: Moment;
     readonly to?: RestoreTarget;
     readonly yes?: true;
   };
@@ -24,7 +23,7 @@ const FOR_BACKUPS = ['all', 'withUsers', 's3Endpoint', 's3Region', 's3Addressing
 
 export function defineRestore(restore: Command, terminal: Terminal): void {
   restore
-    .addOption(revisionOption('--at', 'restore a key or a prefix to its state at this time').conflicts('to'))
+    .addOption(momentOption('--at', 'restore a key or a prefix to its state at this time').conflicts('to'))
     .addOption(ttlOption())
     .option('--delete', 'delete the key if it did not exist at the time in --at')
     .addOption(toOption())
@@ -77,8 +76,8 @@ export function toOption(): Option {
   const parse = (text: string): RestoreTarget => {
     if (text === 'newest') return text;
     try {
-      const revision = pastRevision(text);
-      return /^\d+$/.test(text) ? revision : { timeMs: revisionToMs(revision) };
+      const moment = pastMoment(text);
+      return 'timeMs' in moment ? moment : moment.revision;
     } catch (error) {
       if (error instanceof InvalidArgumentError)
         throw new InvalidArgumentError(`${error.message}. For the latest point in the backup, pass "newest"`);

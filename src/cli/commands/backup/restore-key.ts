@@ -1,3 +1,4 @@
+import { revisionOf, type Moment } from '../../input/moment-option.js';
 import type { CairnClient, PutRawOptions, RawEntry } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
@@ -6,7 +7,7 @@ import { say, timeOf, writeRecord, type Terminal } from '../../terminal/output.j
 import { isSameValue } from './conditional-writes.js';
 
 export type RestoreKeyOptions = PrintedKeyOptions & {
-  readonly at: number;
+  readonly at: Moment;
   readonly ttl?: number;
   readonly delete?: true;
 };
@@ -16,7 +17,7 @@ export async function restoreKey(terminal: Terminal, text: string, options: Rest
   const key = keyOf(text, options);
   const name = JSON.stringify(text);
   const { revision, message } = await withClient(options, async (client) => {
-    const [old, current] = await Promise.all([client.getRaw(key, { at: options.at }), client.getRaw(key)]);
+    const [old, current] = await Promise.all([client.getRaw(key, { at: revisionOf(options.at) }), client.getRaw(key)]);
     return old === null ? remove(client, key, current, options) : putAgain(client, key, old, current, options);
   });
   say(terminal, `${name} ${message}`);
@@ -57,7 +58,7 @@ async function remove(
   current: RawEntry | null,
   options: RestoreKeyOptions,
 ): Promise<Restored> {
-  const then = `there was no key at ${timeOf(options.at)}`;
+  const then = `there was no key at ${timeOf(revisionOf(options.at))}`;
   if (current === null) throw new NotFoundError(`key_not_found: ${then}, and there is none now`);
   if (options.delete !== true) {
     throw new NotFoundError(

@@ -5,6 +5,7 @@
  * first write, and either finds the whole past state or changes nothing. Each write is conditional on the key being
  * unchanged since the comparison.
  */
+import { revisionOf, type Moment } from '../../input/moment-option.js';
 import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
 import { KeyRevisions } from '../../../streams/backup/restore/key-revisions.js';
 import type { PastPages } from '../../../streams/backup/restore/past-state.js';
@@ -36,9 +37,14 @@ export type RestorePrefixOptions = SettingsOptions & {
   readonly yes?: true;
 };
 
-export async function restorePrefix(terminal: Terminal, options: RestorePrefixOptions): Promise<void> {
-  const { prefix, at, dryRun: isDry = false } = options;
-  await withClient({ ...options, isBulk: true }, async (client) => {
+export async function restorePrefix(
+  terminal: Terminal,
+  given: Omit<RestorePrefixOptions, 'at'> & { readonly at: Moment },
+): Promise<void> {
+  const { prefix, dryRun: isDry = false } = given;
+  await withClient({ ...given, isBulk: true }, async (client) => {
+    const at = revisionOf(given.at);
+    const options = { ...given, at };
     const restore = new PrefixRestore(terminal, client, options, await revisionNow(client, Buffer.from(prefix)));
     try {
       await restore.compare();

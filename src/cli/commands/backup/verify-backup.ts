@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { clockStepsIn } from '../../../streams/backup/restore/past-settings.js';
 import { etcdKindOf } from '../../../base/etcd-keys.js';
 import { ALL_KEYS, type KeyRange } from '../../../base/key-ranges.js';
 import { PastState, type PastPages } from '../../../streams/backup/restore/past-state.js';
@@ -21,10 +22,11 @@ export type VerifyOptions = OpenOptions & { readonly to: RestoreTarget; readonly
 /** Restores a backup into a node of its own, and compares what the node has with the backup. */
 export async function verifyBackup(terminal: Terminal, name: string, options: VerifyOptions): Promise<void> {
   const source = await openBackup(terminal, name, options);
-  const plan = await planRestore(source.target, options.to);
+  const clockSteps = await clockStepsIn(source.target);
+  const plan = await planRestore(source.target, options.to, clockSteps);
   const open = (span: KeyRange): Promise<PastState> => PastState.open(plan, source, span);
   const past = await open(ALL_KEYS);
-  const when = `as it was at ${timeOf(plan.revision)}`;
+  const when = `as it was at ${timeOf(plan.revision, clockSteps)}`;
   await withTemporaryNode(terminal, source.keyId !== undefined, async (endpoints) => {
     say(terminal, `restoring ${source.target.address}, ${when}, into a temporary node`);
     const connection = { endpoints, timeoutMs: options.timeoutMs, isBulk: true };

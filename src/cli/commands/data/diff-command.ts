@@ -6,7 +6,7 @@ import type { CairnClient, RawEntry, RawKeyVersion } from '../../../client/index
 import { JsonText } from '../../../encoding/json/json-text.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
-import { pastMoment, readAt, type Moment } from '../../input/moment-option.js';
+import { pastMoment, readAt, revisionOf, type Moment } from '../../input/moment-option.js';
 import { addKeyOptions, keyOf, type KeyOptions } from '../../input/key-argument.js';
 import { nothingSince } from './log-command.js';
 import { colour, printable, say, textOf, timeOf, valueCell, write, type Terminal } from '../../terminal/output.js';
@@ -102,7 +102,9 @@ async function stateAt(
   moment: Moment | undefined,
 ): Promise<State> {
   const entry = await client.getRaw(key, await readAt(terminal, moment, (at) => client.getRaw(key, { at })));
-  return entry === null ? absent(`no key ${moment === undefined ? 'now' : timeOf(moment.revision)}`) : stateOf(entry);
+  return entry === null
+    ? absent(`no key ${moment === undefined ? 'now' : timeOf(revisionOf(moment))}`)
+    : stateOf(entry);
 }
 
 function absent(title: string): State {

@@ -1,5 +1,6 @@
 import { Option, type Command } from 'commander';
-import { readTimestampAtMs } from '../../../base/times.js';
+import { wallMsAt } from '../../../base/clock-steps.js';
+import { clusterClockSteps } from '../../terminal/cluster-times.js';
 import {
   HistoryGoneError,
   type CairnClient,
@@ -12,7 +13,7 @@ import { warnOfFilterPositions } from '../../input/path-warnings.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { momentOption, pastRevision, type Moment } from '../../input/moment-option.js';
+import { momentOption, pastMoment, revisionOf, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { wholeNumber } from '../../input/numbers.js';
 import {
@@ -36,7 +37,7 @@ type Options = PrintedKeyOptions & {
   readonly key?: string;
   readonly filter?: string;
   readonly since?: Moment;
-  readonly until?: number;
+  readonly until?: Moment;
   readonly initial?: true;
   readonly previous?: true;
   readonly keysOnly?: true;
@@ -71,7 +72,7 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
     .option(
       '--until <when>',
       'exit after printing all changes up to this point: "now", or a revision or time as for --since',
-      pastRevision,
+      pastMoment,
     )
     .addOption(new Option('--initial', 'print the current values of the keys before their changes').conflicts('since'))
     .addOption(new Option('--prev, --previous', 'also print the previous value of each key').conflicts('keysOnly'))
@@ -100,15 +101,18 @@ Examples:
   addPrintedKeyOptions(watch, 'table');
 }
 
+function requireStart({ since, initial }: Options, untilMs: number): void {
+  if (since !== undefined || initial === true || untilMs > Date.now()) return;
+  throw new UsageError(
+    '--until is not in the future, so --since is required. Without it a watch begins now, ' +
+      'and would print nothing. Try --since 10m',
+  );
+}
+
 async function runWatch(terminal: Terminal, prefixes: readonly string[], options: Options): Promise<void> {
-  const { key, limit = Infinity, until = Infinity } = options;
+  const { key, limit = Infinity } = options;
   if (key !== undefined && prefixes.length > 0) throw new UsageError('pass either a prefix or --key, not both');
-  if (options.since === undefined && options.initial !== true && until <= readTimestampAtMs(Date.now())) {
-    throw new UsageError(
-      '--until is not in the future, so --since is required. Without it a watch begins now, ' +
-        'and would print nothing. Try --since 10m',
-    );
-  }
+  if (options.until !== undefined && 'timeMs' in options.until) requireStart(options, options.until.timeMs);
   const prefix = prefixes.length === 0 ? '' : prefixes.map((each) => keyOf(each, options));
   const ended = new AbortController();
   const forgetSignals = onEndSignals(
@@ -130,6 +134,9 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
   };
   try {
     await withClient(options, async (client) => {
+      const until = options.until === undefined ? Infinity : revisionOf(options.until);
+      if (options.until !== undefined && 'revision' in options.until)
+        requireStart(options, wallMsAt(clusterClockSteps(), until));
       let count = 0;
       let reached = 0;
       for await (const event of watchSince(client, request, options.since, terminal)) {
@@ -161,7 +168,7 @@ async function* watchSince(
   since: Moment | undefined,
   terminal: Terminal,
 ): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
-  let from = since?.revision ?? 0;
+  let from = since === undefined ? 0 : revisionOf(since);
   for (;;) {
     let hasBegun = false;
     try {
@@ -171,7 +178,7 @@ async function* watchSince(
       }
       return;
     } catch (error) {
-      const mayBeginLater = since?.isExact === false && !hasBegun;
+      const mayBeginLater = since !== undefined && 'timeMs' in since && !hasBegun;
       if (!mayBeginLater || !(error instanceof HistoryGoneError) || error.minRevision <= from) throw error;
       from = error.minRevision;
       say(terminal, `The history begins at ${timeOf(from)}.`);

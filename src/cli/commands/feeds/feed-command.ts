@@ -1,4 +1,5 @@
 import { Option, type Command } from 'commander';
+import { isoTime } from '../../../base/times.js';
 import { ConflictError } from '../../../client/errors.js';
 import type { FeedChange } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
@@ -251,7 +252,7 @@ async function skip(terminal: Terminal, name: string, options: SkipOptions): Pro
 
 /** Sends a time as a time. A time before the creation of the store is valid, but its revision would be rejected. */
 function startOf({ since, initial }: StartOptions): object {
-  return { since: since && (since.isExact ? since.revision : timeOf(since.revision)), initial };
+  return { since: since && ('timeMs' in since ? isoTime(since.timeMs) : since.revision), initial };
 }
 
 async function reportStored(

@@ -264,7 +264,7 @@ export class IndexCandidates implements Candidates {
     if (length > this.#largestValueBytes) this.#largestValueBytes = length;
     if (isAbsentAt(bytes, start, this.#read.revision)) return;
     const item = this.#item;
-    item.set(bytes, start, length, revision);
+    item.set(bytes, start, length, revision, this.#read.engine.clockSteps);
     item.key = key;
     item.keyLength = key.length;
     if (item.contentType !== '' || !this.#countsAt(row, item)) return;

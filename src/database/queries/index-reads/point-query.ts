@@ -162,7 +162,7 @@ export class PointQuery {
   #offer(page: PageCollector, row: FoundRow, { bytes, start, length, revision }: RecordLocation): void {
     if (isAbsentAt(bytes, start, this.#timestamp.revision)) return;
     const item = new CursorItem();
-    item.set(bytes, start, length, revision);
+    item.set(bytes, start, length, revision, this.#options.engine.clockSteps);
     item.key = row.key;
     item.keyLength = row.key.length;
     if (item.contentType !== '') return;

@@ -126,7 +126,7 @@ export class PairReads {
   }
 
   #answer(read: Read, newest: FoundRecord | null, timestamp: Revision): void {
-    const version = shownVersion(newest, Math.max(timestamp, newest?.revision ?? 0));
+    const version = shownVersion(newest, Math.max(timestamp, newest?.revision ?? 0), this.#context.engine.clockSteps);
     if (version === null && this.#mayHaveExpired(read, newest)) passRound(read);
     else read.resolve(version);
   }

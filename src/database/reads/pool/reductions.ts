@@ -1,6 +1,7 @@
 // What a worker makes of the keys in a piece of a scan. A new kind is a member of `Reduction`, a
 // class here, and a case in `reducerOf`. A higher layer brings its own `Reducer` in a `PieceJob`.
 
+import type { ClockSteps } from '../../../base/clock-steps.js';
 import { copyBytes, compareBytes } from '../../../base/bytes.js';
 import { copyShared } from '../../../base/shared-copy.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
@@ -36,12 +37,12 @@ export interface Reducer {
   finish(): Summary[];
 }
 
-export function reducerOf(reduction: Reduction, output: Uint8Array): Reducer {
+export function reducerOf(reduction: Reduction, output: Uint8Array, clockSteps: ClockSteps): Reducer {
   switch (reduction.kind) {
     case 'count':
       return new Counter();
     case 'lines':
-      return new LineFormatter(reduction.keysOnly, reduction.summaryBytes, output);
+      return new LineFormatter(reduction.keysOnly, reduction.summaryBytes, output, clockSteps);
   }
 }
 
@@ -69,6 +70,7 @@ class LineFormatter implements Reducer {
   readonly #keysOnly: boolean;
   readonly #summaryBytes: number;
   readonly #output: Uint8Array;
+  readonly #clockSteps: ClockSteps;
   readonly #summaries: Summary[] = [];
   readonly #last = new LastKey();
   /** The lines of the next summary, their number, and their offset in the output. */
@@ -76,10 +78,11 @@ class LineFormatter implements Reducer {
   #count = 0;
   #start = 0;
 
-  constructor(keysOnly: boolean, summaryBytes: number, output: Uint8Array) {
+  constructor(keysOnly: boolean, summaryBytes: number, output: Uint8Array, clockSteps: ClockSteps) {
     this.#keysOnly = keysOnly;
     this.#summaryBytes = summaryBytes;
     this.#output = output;
+    this.#clockSteps = clockSteps;
     this.#lines = new ByteWriter(2 * summaryBytes);
   }
 
@@ -88,7 +91,7 @@ class LineFormatter implements Reducer {
     const lines = this.#lines;
     for (; cursor.valid; cursor.next()) {
       const before = lines.length;
-      item.show(cursor, this.#keysOnly);
+      item.show(cursor, this.#keysOnly, this.#clockSteps);
       writeItemLines(lines, item, this.#keysOnly);
       if (this.#start + lines.length > this.#output.length) {
         lines.length = before;

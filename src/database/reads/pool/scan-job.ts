@@ -25,7 +25,7 @@ const READ_AHEAD_BYTES = 6 << 20;
 let room: Uint8Array | null = null;
 
 export function reduceScan(disk: SyncDisk, { scan, reduction, output }: ReduceScanInput): ReduceScanOutput {
-  return reducePiece(disk, scan, reducerOf(reduction, output));
+  return reducePiece(disk, scan, reducerOf(reduction, output, scan.clockSteps));
 }
 
 export function reducePiece(disk: SyncDisk, scan: SharedScan, reducer: Reducer): ReduceScanOutput {

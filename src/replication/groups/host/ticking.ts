@@ -26,6 +26,7 @@ export interface TickingOptions {
   readonly health: ClusterHealth;
   readonly sampler: LatencySampler;
   readonly hasPeers: () => boolean;
+  readonly checkClock: () => void;
   readonly tickMs: number;
   readonly takesPart: () => boolean;
 }
@@ -88,6 +89,7 @@ export class Ticking {
     const { groups, loop, proposing, takesPart } = this.#options;
     if (!takesPart()) return;
     this.#checkHealth();
+    this.#options.checkClock();
     // Once the node accepts no more writes, leadership stays where it is.
     if (++this.#ticks % TICKS_PER_BALANCE === 0 && !proposing.isClosed) this.#moveLeaders();
     if (this.#ticks % TICKS_PER_RECORD === 0) loop.persisting.recordCommits(groups);

@@ -221,7 +221,7 @@ function eventFields(change: Change, keysOnly: boolean): EventFields {
   const event: EventFields = { kind: KINDS[kind], revision, key: copyBytes(bytes, keyStart, keyLength) };
   if (previous !== undefined) event.previous = previous ?? {};
   if (kind !== 'put') return event;
-  view.set(bytes, recordStart, recordLength, revision);
+  view.set(bytes, recordStart, recordLength, revision, change.clockSteps);
   const { start, length, expiresAtMs, contentType } = view;
   return {
     ...event,

@@ -1,3 +1,4 @@
+import { NO_STEPS, type ClockSteps } from '../../../base/clock-steps.js';
 import type { Identity } from '../../../database/access/identity.js';
 import type { CairnError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
@@ -55,6 +56,8 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
   readonly storeBegin?: () => number;
   /** `Engine.historyFloor`. Default: 0. */
   readonly historyFloor?: () => number;
+  /** `Engine.clockSteps`. Default: none. */
+  readonly clockSteps?: () => ClockSteps;
   readonly metrics: Metrics;
   readonly clock: Clock;
   readonly random: Pick<Random, 'uint32'>;
@@ -74,6 +77,7 @@ export class HttpContext implements GatedPort {
   partitionCount!: number;
   storeBegin!: () => number;
   historyFloor!: () => number;
+  clockSteps!: () => ClockSteps;
   readonly gate: RequestGate;
   readonly exchanges = new OpenRequests<OpenExchange>();
   readonly admission: Admission;
@@ -123,11 +127,14 @@ export class HttpContext implements GatedPort {
   }
 
   /** Serves the node in `options` from now on, also to the requests that wait. */
-  switchTo(options: Pick<HttpContextOptions, 'service' | 'storeBegin' | 'historyFloor' | 'access'>): void {
+  switchTo(
+    options: Pick<HttpContextOptions, 'service' | 'storeBegin' | 'historyFloor' | 'clockSteps' | 'access'>,
+  ): void {
     this.#service = options.service;
     this.partitionCount = options.service.partitionCount;
     this.storeBegin = options.storeBegin ?? noRevision;
     this.historyFloor = options.historyFloor ?? noRevision;
+    this.clockSteps = options.clockSteps ?? (() => NO_STEPS);
     this.admission.switchTo(options);
     for (const exchange of this.exchanges.all) exchange.useCurrentNode();
   }

@@ -1,3 +1,4 @@
+import { offsetMsAt } from '../../../base/clock-steps.js';
 import type {
   ClusterStatus,
   MembersStatus,
@@ -56,6 +57,10 @@ export function clusterStatus(
         ...(status.slow && { slow: status.slow }),
         version: status.version,
         ...(status.integrity && { integrity: status.integrity }),
+        ...(status.clockSteps && {
+          clockOffsetMs: offsetMsAt(status.clockSteps, status.revision),
+          clockSteps: status.clockSteps,
+        }),
         startedAt: new Date(status.startedAtMs).toISOString(),
         ...(splits && { hasFixedCount: splits.hasFixedCount }),
         httpLibrary: status.httpLibrary,

@@ -165,7 +165,7 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
       }
       isRaw = booleanParameter(query, 'raw');
       consistency = consistencyOf(query);
-      const at = timestampParameter(query, target.context.storeBegin());
+      const at = timestampParameter(query, target.context);
       if (at !== 0) {
         readLater(new Exchange(target), at, ifNoneMatch, consistency, isRaw);
         return;

@@ -84,7 +84,7 @@ export const MULTI_GET: Operation<'multiGet'> = {
 };
 
 function handleBatchGet(target: AnswerTarget, _request: HttpRequest, query: Query): void {
-  const at = timestampParameter(query, target.context.storeBegin());
+  const at = timestampParameter(query, target.context);
   const consistency = consistencyOf(query);
   receiveJson(target, (exchange, body) => {
     const { context } = exchange;

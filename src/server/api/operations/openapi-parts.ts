@@ -180,3 +180,9 @@ export const written = object(
 export const keyList: Schema = jsonBody(object({ keys: array(string) }));
 export const results = (member: Schema, optional: Record<string, Schema> = {}): Schema =>
   object({ results: { type: 'object', additionalProperties: member }, ...optional }, ['results']);
+
+export const clockSteps: Schema = {
+  type: 'array',
+  description: 'the steps of the wall clock, which showed `wallMs` at `revision`; absent if the clock never stepped',
+  items: object({ after: revision, revision, wallMs: integer }),
+};

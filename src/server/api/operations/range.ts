@@ -146,7 +146,7 @@ export const RANGE_STOP = connectionOperation<'rangeStop'>(RANGE, (session, _, {
 );
 
 function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): void {
-  const range = readRangeQuery(query, target.context.storeBegin());
+  const range = readRangeQuery(query, target.context);
   const isStream = !target.headOnly && (range.isDownload || acceptsNdjson(request.getHeader('accept')));
   const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;
   const isLines = answer === streamRange && !range.hasLimit;

@@ -109,12 +109,7 @@ function progressBytes(revision: number): Uint8Array {
 }
 
 function handleWatch(target: AnswerTarget, request: HttpRequest, query: Query): void {
-  const options = readWatchQuery(
-    query,
-    request.getQuery(),
-    request.getHeader('last-event-id'),
-    target.context.storeBegin(),
-  );
+  const options = readWatchQuery(query, request.getQuery(), request.getHeader('last-event-id'), target.context);
   answerLater(target, async (exchange) => {
     if (target.headOnly) return exchange.answer(200, EVENT_STREAM, '');
     const watch = await exchange.service.openWatch(options);

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import type { ClockSteps } from '../../../base/clock-steps.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { makeOneLine } from '../../../encoding/codec/items/one-line.js';
 import { writeListItem } from '../../../encoding/codec/items/list-item.js';
@@ -47,7 +48,7 @@ function addEtcdMember(writer: ByteWriter, { createRevision, version, lease }: E
 export function writeChangeLine(writer: ByteWriter, change: Change): boolean {
   const { kind, bytes, keyStart, keyLength, recordStart, recordLength, revision, position } = change;
   if (kind === 'put') {
-    shown.set(bytes, recordStart, recordLength, revision);
+    shown.set(bytes, recordStart, recordLength, revision, change.clockSteps);
     shown.setKey(bytes, keyStart, keyLength);
     writeItemLine(writer, shown, recordStart);
     return true;
@@ -82,14 +83,14 @@ export class LineWriter {
   }
 
   /** Takes an item of a scan with `stored`, whose value is the whole record. */
-  storedItem({ key, keyStart, keyLength, bytes, start, length, revision }: ItemView): void {
-    shown.set(bytes, start, length, revision);
+  storedItem({ key, keyStart, keyLength, bytes, start, length, revision }: ItemView, clockSteps?: ClockSteps): void {
+    shown.set(bytes, start, length, revision, clockSteps);
     shown.setKey(key, keyStart, keyLength);
     this.item(shown, start);
   }
 
-  record(key: Uint8Array, record: Uint8Array, revision: number): void {
-    shown.set(record, 0, record.length, revision);
+  record(key: Uint8Array, record: Uint8Array, revision: number, clockSteps?: ClockSteps): void {
+    shown.set(record, 0, record.length, revision, clockSteps);
     shown.setKey(key, 0, key.length);
     this.item(shown, 0);
   }

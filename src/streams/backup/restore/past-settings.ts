@@ -1,4 +1,5 @@
-import { CorruptionError } from '../../../base/errors.js';
+import { areClockSteps, NO_STEPS, type ClockSteps } from '../../../base/clock-steps.js';
+import { CorruptionError, errorOrThrow } from '../../../base/errors.js';
 import type { IndexDefinitionJson } from '../../../base/query-json.js';
 import type { BackupTarget } from '../../../ports/backup-target.js';
 import { jsonOf } from '../format/file-reader.js';
@@ -26,6 +27,21 @@ const MEMBERS = {
   users: ['name', 'password'],
   roles: ['name'],
 } as const;
+
+/** Reads the steps of the cluster's wall clock from the newest settings file that is intact. */
+export async function clockStepsIn(target: BackupTarget): Promise<ClockSteps> {
+  for (const { name } of (await target.list(SETTINGS)).toReversed()) {
+    try {
+      const bytes = await target.read(name);
+      if (bytes === null) continue;
+      const { clockSteps = NO_STEPS } = jsonOf(bytes, name);
+      if (areClockSteps(clockSteps)) return clockSteps;
+    } catch (error) {
+      if (errorOrThrow(error).code !== 'corruption') throw error;
+    }
+  }
+  return NO_STEPS;
+}
 
 /**
  * Reads the settings at a revision. The first settings file also applies to earlier revisions, because it is written

@@ -1,5 +1,6 @@
+import { NO_STEPS, readTimestampAtTime, wallMsAt, type ClockSteps } from '../../../base/clock-steps.js';
 import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { readTimestampAtMs, revisionAtMs, revisionToMs, isoTime } from '../../../base/times.js';
+import { isoTime, revisionAtMs, revisionToMs } from '../../../base/times.js';
 import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
 import { jsonOf, missing, readFile } from '../format/file-reader.js';
 import {
@@ -35,11 +36,15 @@ export interface RestorePlan {
  * Chooses the newest full backup at or below `when`, and the changes from there on. Throws
  * `history_gone` if the backup does not have the revision, and `corruption` for a missing file.
  */
-export async function planRestore(target: BackupTarget, when: RestoreTarget): Promise<RestorePlan> {
+export async function planRestore(
+  target: BackupTarget,
+  when: RestoreTarget,
+  clockSteps: ClockSteps = NO_STEPS,
+): Promise<RestorePlan> {
   const { fullBackups, changes, spans } = await listBackup(target);
-  const revision = revisionOf(when, spans);
+  const revision = revisionOf(when, spans, clockSteps);
   if (revision === undefined || !spans.some(({ from, to }) => from <= revision && revision <= to)) {
-    throw notCovered(revision, spans);
+    throw notCovered(revision, spans, clockSteps);
   }
   const possible = fullBackups.filter((full) => full.isComplete && full.revision <= revision).reverse();
   let problem: CairnError | null = null;
@@ -54,15 +59,15 @@ export async function planRestore(target: BackupTarget, when: RestoreTarget): Pr
       problem ??= error;
     }
   }
-  throw problem ?? notCovered(revision, spans);
+  throw problem ?? notCovered(revision, spans, clockSteps);
 }
 
 /** Returns undefined if nothing can be restored. */
-function revisionOf(when: RestoreTarget, spans: readonly Restorable[]): number | undefined {
+function revisionOf(when: RestoreTarget, spans: readonly Restorable[], clockSteps: ClockSteps): number | undefined {
   if (when === 'newest') return spans.at(-1)?.to;
   if (typeof when === 'number') return when;
-  const first = revisionAtMs(when.timeMs);
-  const last = readTimestampAtMs(when.timeMs);
+  const last = readTimestampAtTime(clockSteps, when.timeMs);
+  const first = revisionAtMs(revisionToMs(last));
   const span = spans.findLast(({ from, to }) => from <= last && to >= first);
   return span === undefined ? first : Math.min(span.to, last);
 }
@@ -101,22 +106,19 @@ export async function readEarlier(
   throw new CorruptionError(name, 'names in "parts"', JSON.stringify(parts)?.slice(0, 100) ?? 'nothing');
 }
 
-function notCovered(revision: number | undefined, spans: readonly Restorable[]): CairnError {
+function notCovered(revision: number | undefined, spans: readonly Restorable[], clockSteps: ClockSteps): CairnError {
   if (revision === undefined) {
     return new CairnError(
       'history_gone',
       'nothing can be restored yet: the backup has not completed a full copy of the data',
     );
   }
+  const timeOf = (at: number): string => isoTime(wallMsAt(clockSteps, at));
   const known = spans.map(({ from, to }) => (from === to ? timeOf(from) : `${timeOf(from)} to ${timeOf(to)}`));
   const problem = `the backup can restore only these times (${known.join(', ') || 'it has none yet'})`;
   const isNew = revision > (spans.at(-1)?.to ?? Infinity);
   const advice = isNew ? '; that time is not backed up yet: try again in a minute, or name one of these times' : '';
   return new CairnError('history_gone', `${problem}, not ${timeOf(revision)}, revision ${revision}${advice}`);
-}
-
-function timeOf(revision: number): string {
-  return isoTime(revisionToMs(revision));
 }
 
 /** Chooses the fewest files that cover (from, to]. Files overlap after a merge, or if there were two writers. */

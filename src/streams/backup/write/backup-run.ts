@@ -3,6 +3,7 @@
 // files in the target, and continues where they end. Four tasks then run side by side: incremental files, full backups,
 // the lease, and retention. The first task that ends stops the others, and the next attempt begins with the files
 // again.
+import { NO_STEPS, wallMsAt } from '../../../base/clock-steps.js';
 import { CairnError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { revisionToMs, isoTime } from '../../../base/times.js';
@@ -69,7 +70,7 @@ export class BackupRun {
     const state = this.#full !== null ? 'copying' : changes === null ? 'starting' : 'following';
     return {
       state: trouble === null ? state : 'trouble',
-      restorableUntilMs: reach === null ? null : revisionToMs(reach),
+      restorableUntilMs: reach === null ? null : this.#wallMsAt(reach),
       copiedKeys: this.#full?.count ?? 0,
       trouble,
     };
@@ -163,7 +164,7 @@ export class BackupRun {
     } catch (error) {
       if ((error as CairnError).code !== 'history_gone') throw error;
       this.#lostAt = changes.checkpoint;
-      const since = isoTime(revisionToMs(changes.checkpoint));
+      const since = isoTime(this.#wallMsAt(changes.checkpoint));
       const text =
         `the backup is missing changes, because the nodes no longer have all changes since ${since}; ` +
         'a longer --history-window keeps changes for longer';
@@ -232,6 +233,10 @@ export class BackupRun {
       lastMs = clock.monotonicMs();
       await work();
     };
+  }
+
+  #wallMsAt(revision: number): number {
+    return wallMsAt(this.#options.engine?.clockSteps ?? NO_STEPS, revision);
   }
 
   #noteError({ message }: Error): void {

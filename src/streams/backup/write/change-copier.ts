@@ -1,3 +1,4 @@
+import type { ClockSteps } from '../../../base/clock-steps.js';
 import { failpoint } from '../../../base/failpoints.js';
 import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -22,6 +23,7 @@ export interface CopierOptions {
   readonly executor: Executor<BackupJobs>;
   readonly clock: Clock;
   readonly features: Features;
+  readonly engine?: { readonly clockSteps: ClockSteps };
   readonly tuning: BackupTuning;
   /** Reports an error after which the backup retries. */
   readonly onError: (error: Error) => void;

@@ -60,7 +60,7 @@ export function createBackupJobs(
       const cursor = attachSharedScan(source, scan)(scan.range.spaces);
       for (cursor.seekToFirst(); cursor.valid && lines.bytes < maxBytes; cursor.next()) {
         const start = lines.bytes;
-        item.show(cursor, false);
+        item.show(cursor, false, scan.clockSteps);
         lines.item(item, cursor.valueStart);
         addKey(keys, cursor, lines.bytes - start);
       }

@@ -143,7 +143,7 @@ export class FullBackupCopier {
     const lines = new LineWriter();
     let last: Uint8Array = startKey;
     const take = (item: ItemView): void => {
-      if (stored) lines.storedItem(item);
+      if (stored) lines.storedItem(item, this.#options.engine?.clockSteps);
       else lines.item(item, null);
       last = copyBytes(item.key, item.keyStart, item.keyLength);
     };

@@ -1,5 +1,6 @@
+import { readTimestampAtTime, type ClockSteps } from '../../../../base/clock-steps.js';
 import { invalidRequest } from '../../../../base/errors.js';
-import { readTimestampAtMs, timeToMs, type Revision } from '../../../../base/times.js';
+import { timeToMs, type Revision } from '../../../../base/times.js';
 import type { ReadOptions } from '../../../../database/reads/scan.js';
 import { decodePercent } from './key.js';
 import { TTL_REMEDY } from './ttl.js';
@@ -85,11 +86,22 @@ export function stalenessHeader(isStale: boolean, stalenessMs: number | undefine
   return isStale ? `\r\nX-Cairn-Staleness-Ms: ${stalenessMs ?? 0}` : '';
 }
 
+/** What turns a time into a revision of this store. */
+export interface StoreTimes {
+  storeBegin(): Revision;
+  clockSteps(): ClockSteps;
+}
+
+/** A time before `storeBegin` shows the empty store. Throws `invalid_request` if the time is ambiguous. */
+export function timestampAtTime(store: StoreTimes, timeMs: number): Revision {
+  return Math.max(1, store.storeBegin(), readTimestampAtTime(store.clockSteps(), timeMs));
+}
+
 /**
- * Parses a revision or an RFC 3339 time; 0 if the parameter is absent. A time before `storeBegin` shows the empty
- * store. A revision before `storeBegin` belongs to another store, and the service rejects it.
+ * Parses a revision or an RFC 3339 time; 0 if the parameter is absent. A revision before `storeBegin` belongs to another
+ * store, and the service rejects it.
  */
-export function timestampParameter(query: Query, storeBegin: Revision, name: 'at' | 'since' = 'at'): Revision {
+export function timestampParameter(query: Query, store: StoreTimes, name: 'at' | 'since' = 'at'): Revision {
   const value = query.get(name);
   if (value === undefined) return 0;
   if (/^\d+$/.test(value)) {
@@ -105,5 +117,5 @@ export function timestampParameter(query: Query, storeBegin: Revision, name: 'at
   if (Number.isNaN(milliseconds)) {
     throw invalidRequest(`${name}: expected a revision or an RFC 3339 time, found "${value}"`);
   }
-  return Math.max(1, storeBegin, readTimestampAtMs(milliseconds));
+  return timestampAtTime(store, milliseconds);
 }

@@ -6,7 +6,14 @@ import type { ScanOptions } from '../../../../database/reads/scan.js';
 import { rangeBehind, shortBound } from '../../../../database/reads/user-keys.js';
 import { keyBytes } from './key.js';
 import { limitParameter, decodeCursor, PageParameters } from './pages.js';
-import { booleanParameter, consistencyOf, LINEARIZABLE, timestampParameter, type Query } from './query.js';
+import {
+  booleanParameter,
+  consistencyOf,
+  LINEARIZABLE,
+  timestampParameter,
+  type Query,
+  type StoreTimes,
+} from './query.js';
 
 /** These parameters have no meaning for a count. */
 const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter', 'download'];
@@ -25,7 +32,7 @@ export interface RangeRequest {
 }
 
 /** Reads and checks the parameters of a range. Throws `invalid_request`, `invalid_cursor`. */
-export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
+export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
   const reverse = booleanParameter(query, 'reverse');
   const countOnly = booleanParameter(query, 'count');
   if (countOnly) refuseWithCount(query);
@@ -39,7 +46,7 @@ export function readRangeQuery(query: Query, storeBegin: number): RangeRequest {
   const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
   const parameters = new PageParameters(query);
   const consistency = consistencyOf(query);
-  let at = timestampParameter(query, storeBegin);
+  let at = timestampParameter(query, store);
   const cursor = query.get('cursor');
   if (cursor !== undefined) {
     const position = decodeCursor(cursor, parameters.text);

@@ -3,7 +3,7 @@ import { successorOfPrefix, type KeyRange } from '../../../../base/key-ranges.js
 import { keyAfter } from '../../../../database/reads/user-keys.js';
 import type { WatchOptions } from '../../../../database/watch/watches.js';
 import { checkedKeyLength, keyBytes } from './key.js';
-import { allValues, booleanParameter, timestampParameter, type Query } from './query.js';
+import { allValues, booleanParameter, timestampParameter, type Query, type StoreTimes } from './query.js';
 import { boundary, boundaryBytes } from './range-query.js';
 
 const MAX_PREFIXES = 100;
@@ -20,14 +20,14 @@ export function readWatchQuery(
   query: Query,
   text: string | undefined,
   lastEventId: string,
-  storeBegin: number,
+  store: StoreTimes,
 ): WatchRequest {
   const ranges = readRanges(query, allValues(text, 'prefix'));
   const isResumed = lastEventId !== '';
   const initial = booleanParameter(query, 'initial');
   const withPrevious = booleanParameter(query, 'prev');
   const keysOnly = booleanParameter(query, 'keysOnly');
-  const since = timestampParameter(isResumed ? new Map([['since', lastEventId]]) : query, storeBegin, 'since');
+  const since = timestampParameter(isResumed ? new Map([['since', lastEventId]]) : query, store, 'since');
   if (initial && query.has('since'))
     throw invalidRequest(
       'since and initial cannot be combined; a watch begins either after a revision or with the current values',

@@ -16,6 +16,7 @@ import {
   string,
   time,
   boolean,
+  clockSteps,
   type Schema,
 } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
@@ -83,6 +84,11 @@ const clusterNode = object(
     startedAt: time,
     hasFixedCount,
     integrity: integritySchema,
+    clockOffsetMs: {
+      ...integer,
+      description: 'how far the revisions are ahead of the wall clock, after it was set back',
+    },
+    clockSteps,
     sizeBytes: integer,
     storage: { type: 'object' },
   },

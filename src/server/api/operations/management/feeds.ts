@@ -2,8 +2,9 @@
 // whether this user may change the feed. Answers and logs are made of a `FeedStatus` only, which
 // has no secret.
 
+import { timestampAtTime, type StoreTimes } from '../../http/request/query.js';
 import { CairnError } from '../../../../base/errors.js';
-import { readTimestampAtMs, timeToMs, type Revision } from '../../../../base/times.js';
+import { timeToMs, type Revision } from '../../../../base/times.js';
 import type { FeedRequest, FeedStart } from '../../../../streams/feeds/definition.js';
 import { shownTo, type FeedStatus } from '../../../../streams/feeds/status.js';
 import { MAX_QUERY_BYTES } from '../../../../encoding/json/filter/parse-filter.js';
@@ -200,18 +201,18 @@ function requestOf(call: JsonCall): FeedRequest {
 }
 
 function startOf({ members, exchange }: JsonCall): FeedStart {
-  const since = members.has('since') ? sinceOf(members, exchange.context.storeBegin()) : undefined;
+  const since = members.has('since') ? sinceOf(members, exchange.context) : undefined;
   return { since, initial: optionalFlag(members, 'initial') };
 }
 
 /** As in a watch, a time before the store began means the start of the store, and 0 does not mean "now". */
-function sinceOf(members: JsonMembers, storeBegin: Revision): Revision {
+function sinceOf(members: JsonMembers, store: StoreTimes): Revision {
   if (!members.source('since').startsWith('"')) return Math.max(1, members.revision('since'));
   const text = members.text('since');
   if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Math.max(1, Number(text));
   const timeMs = timeToMs(text);
   if (Number.isNaN(timeMs)) throw members.wrong('since', 'a revision, or a time such as 2026-12-26T04:00:00Z');
-  return Math.max(1, storeBegin, readTimestampAtMs(timeMs));
+  return timestampAtTime(store, timeMs);
 }
 
 function optionalFlag(members: JsonMembers, name: string): boolean | undefined {

@@ -1,5 +1,5 @@
 import { writeJson } from '../../http/response/answer.js';
-import { described, object, revision } from '../openapi-parts.js';
+import { clockSteps, described, object, revision } from '../openapi-parts.js';
 import { managementOperation } from './json-route.js';
 
 /** Every `history_gone` error tells a user the same revisions, so this route needs no particular right. */
@@ -12,17 +12,23 @@ export const HISTORY_WINDOW = managementOperation({
   responses: {
     200: described(
       'how far back this node can read and watch old versions of keys',
-      object({
-        minRevision: {
-          ...revision,
-          description: 'the oldest revision that reads accept in `at`, and watches in `since`',
+      object(
+        {
+          minRevision: {
+            ...revision,
+            description: 'the oldest revision that reads accept in `at`, and watches in `since`',
+          },
+          storeBegin: { ...revision, description: 'the revision at which the store was created, or 0 if unknown' },
+          clockSteps,
         },
-        storeBegin: { ...revision, description: 'the revision at which the store was created, or 0 if unknown' },
-      }),
+        ['minRevision', 'storeBegin'],
+      ),
     ),
   },
   handle(target) {
     const storeBegin = target.context.storeBegin();
-    writeJson(target, { minRevision: Math.max(1, storeBegin, target.context.historyFloor()), storeBegin });
+    const minRevision = Math.max(1, storeBegin, target.context.historyFloor());
+    const steps = target.context.clockSteps();
+    writeJson(target, { minRevision, storeBegin, ...(steps.length > 0 && { clockSteps: steps }) });
   },
 });

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  expiryMsOf,
+  expiryRevisionAt,
+  offsetMsAt,
+  readTimestampAtTime,
+  wallMsAt,
+  type ClockStep,
+} from '../../src/base/clock-steps.js';
+import { readTimestampAtMs, revisionAtMs } from '../../src/base/times.js';
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const NOON = Date.UTC(2026, 5, 1, 12);
+
+/** At noon the clock jumps 8 hours ahead. A minute later it is corrected. */
+const AHEAD: ClockStep = {
+  after: revisionAtMs(NOON),
+  revision: revisionAtMs(NOON + 8 * HOUR),
+  wallMs: NOON + 8 * HOUR,
+};
+const CORRECTED = revisionAtMs(NOON + 8 * HOUR + MINUTE);
+const BACK: ClockStep = { after: CORRECTED, revision: CORRECTED, wallMs: NOON + MINUTE };
+const STEPS = [AHEAD, BACK];
+
+test('a time before a step, or after the wall clock has caught up, is converted as without steps', () => {
+  for (const ms of [NOON - 1, NOON + 200 * HOUR]) {
+    assert.equal(readTimestampAtTime(STEPS, ms), readTimestampAtMs(ms));
+    assert.equal(offsetMsAt(STEPS, revisionAtMs(ms)), 0);
+  }
+});
+
+test('a time after the correction names a revision that shows this time', () => {
+  const revision = readTimestampAtTime(STEPS, NOON + HOUR);
+  assert.ok(revision > CORRECTED);
+  assert.ok(Math.abs(wallMsAt(STEPS, revision) - (NOON + HOUR)) <= 1);
+});
+
+test('an expiresAt comes back exactly, also after a later step', () => {
+  const later = { after: CORRECTED + 1e9, revision: CORRECTED + 1e9, wallMs: NOON };
+  for (const ms of [NOON + HOUR + 7, NOON + 128 * HOUR + 1, NOON + 500 * HOUR]) {
+    assert.equal(expiryMsOf([...STEPS, later], expiryRevisionAt(STEPS, ms), CORRECTED + 1), ms);
+  }
+});
+
+test('a time at which the clock was wrong is refused, with the revisions before and after the fault', () => {
+  const refusal = { code: 'invalid_request', extra: { revisions: [AHEAD.after, CORRECTED] } };
+  assert.throws(() => readTimestampAtTime(STEPS, NOON + MINUTE / 2), refusal);
+});
+
+test('a time that the clock has shown twice is refused', () => {
+  const ms = NOON + 8 * HOUR + MINUTE / 2;
+  assert.throws(() => readTimestampAtTime(STEPS, ms), new RegExp(`ambiguous.*${readTimestampAtMs(ms)} or \\d+`));
+});
+
+test('a time that was skipped for good, as in a suspend, names the state before the skip', () => {
+  assert.equal(readTimestampAtTime([AHEAD], NOON + HOUR), AHEAD.after);
+});
