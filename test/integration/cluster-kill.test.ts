@@ -115,12 +115,20 @@ test(`Rule answered-is-durable: three nodes keep every answered write over ${ROU
   const recovered = recoveries.map((ms) => `${Math.round(ms)} ms`).join(', ');
   t.diagnostic(`${writers.acknowledged} acknowledged writes, all found; writes through both others after ${recovered}`);
 
-  await t.test('SIGTERM hands leadership over and ends with 0; writes go on', async () => {
-    await writers.during(async () => assert.equal(await cluster.stopNode('n1', 'SIGTERM'), 0));
-    await check(cluster, histories, ROUNDS + 1);
-    await cluster.startNode('n1');
-    await cluster.whole();
-  });
+  await t.test(
+    'SIGTERM hands leadership over and ends with 0; writes go on, and no peer is logged as lost',
+    async () => {
+      const logs = [...cluster.servers.values()].map(({ lines }) => ({ lines, from: lines.length }));
+      await writers.during(async () => assert.equal(await cluster.stopNode('n1', 'SIGTERM'), 0));
+      await check(cluster, histories, ROUNDS + 1);
+      const allLogs = (text: string): string[][] =>
+        logs.map(({ lines, from }) => lines.slice(from).filter((line) => line.includes(text)));
+      await until('all nodes log the stop', () => allLogs('disconnected as planned').every(({ length }) => length > 0));
+      assert.deepEqual(allLogs('peer lost').flat(), []);
+      await cluster.startNode('n1');
+      await cluster.whole();
+    },
+  );
 
   await t.test(
     'Rule new-directory-new-member: a node with a wiped disk does not go on under its old name',

@@ -102,8 +102,9 @@ export async function listen(
       directory.connected(peer);
       known.acceptedBy(peer);
     },
-    onPeerDown: (peer) => {
+    onPeerDown: (peer, isPlanned) => {
       if (isHolding?.() === true) logger.info({ peer }, 'peer disconnected during a split');
+      else if (isPlanned || host.health.isStopping(peer)) logger.info({ peer }, 'peer disconnected as planned');
       else logger.warn({ peer }, 'peer lost');
       host.peerDown(peer);
       copies.save();
