@@ -79,6 +79,8 @@ export interface AvailabilityDemand {
   /** The time between two rounds, in which each node gets one request of each kind. Default: 230. */
   readonly intervalMs?: number;
   readonly kinds?: readonly RequestKind[];
+  /** The rule that a failure violates. Default: healthy-majority-serves. */
+  readonly rule?: string;
 }
 
 export interface Served {
@@ -88,11 +90,14 @@ export interface Served {
   readonly durationsMs: Map<RequestKind, number[]>;
 }
 
+type World = Pick<StagedCluster, 'scheduler' | 'run'>;
+
 export class AvailabilityChecker {
-  readonly #world: StagedCluster;
+  readonly #world: World;
   #round = 0;
 
-  private constructor(world: StagedCluster) {
+  /** Requests of the kind `lease` need `open`. */
+  constructor(world: World) {
     this.#world = world;
   }
 
@@ -109,7 +114,8 @@ export class AvailabilityChecker {
     const served = await this.load(demand);
     const { failures } = served;
     const examples = failures.slice(0, 5).join('; ');
-    assert.ok(failures.length === 0, `Rule healthy-majority-serves: ${failures.length} requests failed: ${examples}`);
+    const { rule = 'healthy-majority-serves' } = demand;
+    assert.ok(failures.length === 0, `Rule ${rule}: ${failures.length} requests failed: ${examples}`);
     return served;
   }
 

@@ -69,7 +69,9 @@ export function runSeed(given: RunOptions): Promise<RunResult> {
   const features = { ...featuresOf(given.seed), ...given.features };
   const options = { ...given, features, partitions: given.partitions ?? partitionCountOf(given.seed, features.splits) };
   if (features.mirrors) return runMirrors({ ...options, hasRewind: mayRewind(given.seed) });
-  return features.zones ? runZones(options) : runCluster({ ...options, hasSlowReaders: true, fillsDisks: true });
+  return features.zones
+    ? runZones(options)
+    : runCluster({ ...options, hasSlowReaders: true, fillsDisks: true, mayBreakLink: true });
 }
 
 /** Runs seeds in their order until one fails, all are done or `isOver`. */

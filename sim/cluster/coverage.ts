@@ -81,6 +81,7 @@ const OF_ORDINARY_RUNS = [
   'fault slow-link',
   'fault slow-log',
   'fault slow-node',
+  'fault broken-link',
   'fault clock-jump',
   'fault clock-drift',
   'fault disk-full',

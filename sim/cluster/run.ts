@@ -12,6 +12,7 @@ import { EtcdWorkload } from './etcd/etcd-workload.js';
 import { drawFaultPlan, type PlannedFault } from './fault-plan.js';
 import { DAMAGES, inflict } from './faults.js';
 import { REPAIR_MS } from './faults/damage-tables.js';
+import { checkBrokenLink } from './faults/broken-link.js';
 import { FilledDisks, REMOVALS } from './faults/filled-disks.js';
 import { endOutage, outlastsHealing } from './faults/outage.js';
 import { drawSlowReaders, perhapsWithShortLogs } from './faults/slow-reader.js';
@@ -77,6 +78,8 @@ const LOCKS_EVERY = 3;
 const DISCOVERY_EVERY = 4;
 /** In every nth seed, the ring of the log is as small as it can be. */
 const SMALLEST_RING_EVERY = 7;
+/** Every nth seed ends with a broken link. */
+const BROKEN_LINK_EVERY = 4;
 /** The number of calls that a new leader gets at once, some before it is ready to serve. */
 const PROBES = 4;
 const PROBE_WITHIN_MS = 12;
@@ -102,6 +105,7 @@ const KEY_REUSE_SEEDS = 2 ** 46;
 const HOT_KEY_SEEDS = 2 ** 47;
 const LARGE_READ_SEEDS = 2 ** 37;
 const FILLED_DISK_SEEDS = 2 ** 33;
+const BROKEN_LINK_SEEDS = 2 ** 31;
 const SALVAGE_SEEDS = 2 ** 39;
 /** The seed offset for further slow readers. */
 const SLOW_READER_SEEDS = 2 ** 52;
@@ -129,6 +133,8 @@ export interface RunOptions {
   readonly hasSlowReaders?: boolean;
   /** Whether the run may end with `FilledDisks`. False by default, and true in a campaign. */
   readonly fillsDisks?: boolean;
+  /** Whether the run may end with `checkBrokenLink`. False by default, and true in a campaign. */
+  readonly mayBreakLink?: boolean;
   /** Whether the source of a run with mirrors is rewound. By default not; in a campaign, `mayRewind` decides. */
   readonly hasRewind?: boolean;
 }
@@ -166,6 +172,7 @@ export async function runCluster({
   partitions,
   hasSlowReaders = false,
   fillsDisks = false,
+  mayBreakLink = false,
 }: RunOptions): Promise<RunResult> {
   const prng = new Prng(seed);
   const founded = withPartitions(swarmOf(seed, prng), partitions);
@@ -255,6 +262,9 @@ export async function runCluster({
       await scheduler.run(disks.fill(), STUCK_MS);
       await scheduler.run(disks.checkEmptying(), 3 * STUCK_MS);
       reached.count('full disks that were emptied');
+    } else if (mayBreakLink && seed % BROKEN_LINK_EVERY === 1 && !cluster.hasUsers) {
+      // The requests of this check carry no token.
+      await checkBrokenLink(cluster, scheduler, new Prng(BROKEN_LINK_SEEDS + seed));
     }
   } catch (error) {
     failure = error instanceof Error ? error : new Error(String(error));

@@ -39,6 +39,8 @@ export interface NodeEntry {
   readonly encryption?: EncryptionStatus;
   /** Absent while the node is healthy. */
   readonly slow?: Slowness;
+  /** The nodes to which this node's link is broken, or was within the last 30 s. Absent if there are none. */
+  readonly brokenLinks?: readonly string[];
   readonly version?: string;
   /** Absent before release 0.4.0. */
   readonly integrity?: IntegrityJson;

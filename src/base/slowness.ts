@@ -15,8 +15,16 @@ export interface Slowness {
   readonly isRecovering: boolean;
 }
 
+/** What a node knows of its own links. Empty lists are absent. */
+export interface LinkReport {
+  /** The peers that the node does not reach. They may be down. */
+  readonly unreached?: readonly string[];
+  /** The peers that the node has recently missed for seconds while other nodes reached them. */
+  readonly brokenLinks?: readonly string[];
+}
+
 /** What a node tells its peers with each ping. */
-export interface HealthReport {
+export interface HealthReport extends LinkReport {
   /** The highest latencies of the last seconds. */
   readonly peaks: Latencies;
   readonly slowness: Slowness | null;

@@ -104,12 +104,13 @@ export class ZonedCluster {
 
   /**
    * Rule leaders-reach-their-zone: resolves when the zone leads all groups. After several cuts within seconds, a node
-   * counts as slow, and leads nothing until it has recovered (rule slow-node-leads-nothing).
+   * counts as slow, and leads nothing until it has recovered (rule slow-node-leads-nothing). So does a node
+   * that has had a broken link (rule leaders-reach-all-nodes).
    */
   async ledFrom(zone: string, limitMs = LEADERS_MS): Promise<void> {
     const what = `zone ${zone} leads all groups`;
     const hasSlowNode = (): boolean =>
-      this.hostsIn(zone).some(({ name, running }) => running?.node.host.health.isHealthy(name) === false);
+      this.hostsIn(zone).some(({ name, running }) => running?.node.host.health.isFit(name) === false);
     await this.#until(what, limitMs, () => this.leadsAll(zone) || hasSlowNode());
     if (this.leadsAll(zone)) return;
     await this.#until(`the nodes of zone ${zone} recover`, SETTLE_MS, () => this.leadsAll(zone) || !hasSlowNode());

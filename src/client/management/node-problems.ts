@@ -5,7 +5,7 @@ import type { DamagedReplicaJson, IntegrityJson } from '../../base/integrity-jso
 import type { Slowness } from '../../base/slowness.js';
 
 export interface NodeProblem {
-  readonly kind: 'damaged' | 'repairing' | 'slow' | 'full' | 'clock';
+  readonly kind: 'damaged' | 'repairing' | 'broken link' | 'slow' | 'full' | 'clock';
   readonly summary: string;
   readonly advice: string;
 }
@@ -23,11 +23,13 @@ const SLOW_CAUSES: Readonly<Record<Slowness['cause'], string>> = {
 export function problemsOf({
   id,
   integrity,
+  brokenLinks,
   slow,
   clockOffsetMs,
-}: Pick<NodeEntry, 'id' | 'integrity' | 'slow' | 'clockOffsetMs'>): NodeProblem[] {
+}: Pick<NodeEntry, 'id' | 'integrity' | 'brokenLinks' | 'slow' | 'clockOffsetMs'>): NodeProblem[] {
   return [
     ...(integrity ? damageProblems(id, integrity) : []),
+    ...(brokenLinks ? [linkProblem(id, brokenLinks)] : []),
     ...(slow ? [slowProblem(id, slow)] : []),
     ...(clockOffsetMs ? [clockProblem(id, clockOffsetMs)] : []),
   ];
@@ -41,6 +43,16 @@ function clockProblem(id: string, offsetMs: number): NodeProblem {
     summary: `The revisions of ${id} are ${duration(offsetMs)} ahead of the wall clock, which was set back`,
     // The revision clock loses a sixteenth of the time that passes.
     advice: `Check NTP. If the wall clock is right, it catches up in ${duration(16 * offsetMs)}, and times are converted until then.`,
+  };
+}
+
+function linkProblem(id: string, others: readonly string[]): NodeProblem {
+  return {
+    kind: 'broken link',
+    summary: `${id} has a broken link to ${others.join(', ')}`,
+    advice:
+      'Check the firewalls and routes between these nodes. ' +
+      'Nodes with fewer broken links lead the partitions until the link has worked for 30 seconds.',
   };
 }
 

@@ -23,7 +23,7 @@ export interface ReadsOptions
   extends ClusterContext, RemoteGetsOptions, Pick<PartReadsOptions, 'memory'>, Pick<ScanPoolOptions, 'workers'> {
   readonly executor: Executor<RunJobs & ScanJobs>;
   readonly directory: LeaderCache;
-  readonly peers: Pick<PeerTransport, 'isUp' | 'isSuspected'>;
+  readonly peers: Pick<PeerTransport, 'isResponding'>;
   readonly tuning?: { readonly parts?: Pick<PartReadsOptions, 'pageBytes'>; readonly pool?: Partial<ScanPoolLimits> };
 }
 
@@ -55,7 +55,7 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
   const parts = new PartReads({
     ...options,
     server: partServer,
-    isResponsive: (nodeId) => peers.isUp(nodeId) && !peers.isSuspected(nodeId) && host.health.isHealthy(nodeId),
+    isResponsive: (nodeId) => peers.isResponding(nodeId) && host.health.isHealthy(nodeId),
     ask: (nodeId, request, timeoutMs) => ask(PART, nodeId, request, timeoutMs),
     gate,
     pool,

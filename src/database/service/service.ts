@@ -157,12 +157,15 @@ export interface NodeStatus {
   }[];
   /** Absent while this node is healthy. */
   readonly slow?: Slowness;
+  /** The nodes to which this node has a broken link. Absent if there are none. */
+  readonly brokenLinks?: readonly string[];
   /** The other nodes of the cluster. */
   readonly peers: readonly {
     readonly nodeId: string;
     readonly isUp: boolean;
     /** What the node reported last. Absent if it was healthy. */
     readonly slow?: Slowness;
+    readonly brokenLinks?: readonly string[];
     /** This is absent while the node is not connected. */
     readonly highestVersion?: number;
     /** Present only for a node that is known to have no keys. Any other node has to be asked. */

@@ -210,14 +210,14 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
       return logger.warn({ peer: namedOwner, reason: error.message }, text);
     }
     this.#silence = null;
-    const isOwnerSlow = namedOwner !== null && !host.health.isHealthy(namedOwner);
-    if (!(isOwnerSlow || this.#spec.isFailing(status)) || askedMs < this.#nextProbeMs) return;
+    const isOwnerUnfit = namedOwner !== null && !host.health.isFit(namedOwner);
+    if (!(isOwnerUnfit || this.#spec.isFailing(status)) || askedMs < this.#nextProbeMs) return;
     await this.#handOver(namedOwner ?? nodeId, epoch, plan).finally(() => {
       this.#nextProbeMs = clock.monotonicMs() + this.#spec.probeIntervalMs;
     });
   }
 
-  /** Moves the job to a node that can run it, if its owner can't or is slow. A slow node is the last resort. */
+  /** Moves the job to a node that can run it, if its owner can't or is unfit. An unfit node is the last resort. */
   async #handOver(owner: string, epoch: number, plan: Plan): Promise<void> {
     const { host, features, clock, random, logger } = this.#context;
     // Below cluster version 6 every job runs on the leader, so the leadership has to move.
@@ -228,20 +228,21 @@ export class SingletonJob<Plan extends Versioned, Run extends JobRun, Status> {
       .map(({ nodeId }) => nodeId);
     const canRun = (nodeId: string): Promise<boolean> =>
       succeedsWithin(clock, this.#spec.call(nodeId, { kind: 'find', plan }, CALL_TIMEOUT_MS), CALL_TIMEOUT_MS);
-    const isOwnerSlow = !host.health.isHealthy(owner);
-    if (others.length === 0 || (!isOwnerSlow && (await canRun(owner)))) return;
+    const isOwnerUnfit = !host.health.isFit(owner);
+    if (others.length === 0 || (!isOwnerUnfit && (await canRun(owner)))) return;
     const answers = await Promise.all(others.map(canRun));
     const able = others.filter((_, i) => answers[i]);
-    const healthy = able.filter((nodeId) => host.health.isHealthy(nodeId));
-    const leavesSlowOwner = isOwnerSlow && healthy.length > 0;
+    const healthy = able.filter((nodeId) => host.health.isFit(nodeId));
+    const leavesUnfitOwner = isOwnerUnfit && healthy.length > 0;
     // Check the owner again, because the missing resource may have just become available to all nodes.
-    if (able.length === 0 || (!leavesSlowOwner && (await canRun(owner))) || !host.meta.isServing) return;
+    if (able.length === 0 || (!leavesUnfitOwner && (await canRun(owner))) || !host.meta.isServing) return;
     const candidates = healthy.length > 0 ? healthy : able;
     // Choose randomly, so that the job does not keep returning to a node that passes the check and then fails.
     const peer = candidates[random.uint32() % candidates.length]!;
     if (movesLeader) host.leadership.give(host.meta, peer);
     else await this.#assign(epoch, peer);
-    const problem = leavesSlowOwner ? 'is too slow for' : 'cannot run';
+    const unfitness = host.health.isHealthy(owner) ? 'has a broken link while it runs' : 'is too slow for';
+    const problem = leavesUnfitOwner ? unfitness : 'cannot run';
     const text = `node ${owner} ${problem} the ${this.#spec.name}, so node ${peer} takes over`;
     logger.warn({ peer, ...this.#spec.logFields?.(plan) }, text);
   }

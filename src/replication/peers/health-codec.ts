@@ -3,7 +3,8 @@ import type { PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
 
 type HealthFields = NonNullable<PeerFrameFields['health']>;
 
-export function encodeHealth({ peaks, slowness, isStopping, isDiskFull }: HealthReport): HealthFields {
+export function encodeHealth(report: HealthReport): HealthFields {
+  const { peaks, slowness, isStopping, isDiskFull, unreached, brokenLinks } = report;
   return {
     cpuMs: Math.round(peaks.cpu),
     logMs: Math.round(peaks.log),
@@ -12,17 +13,21 @@ export function encodeHealth({ peaks, slowness, isStopping, isDiskFull }: Health
     ...slowness,
     ...(isStopping && { isStopping }),
     ...(isDiskFull && { isDiskFull }),
+    ...(unreached && { unreached: [...unreached] }),
+    ...(brokenLinks && { brokenLinks: [...brokenLinks] }),
   };
 }
 
 /** Ignores a cause that this release does not know. */
 export function decodeHealth(fields: HealthFields): HealthReport {
-  const { cpuMs, logMs, tablesMs, networkMs } = fields;
+  const { cpuMs, logMs, tablesMs, networkMs, unreached, brokenLinks } = fields;
   const cause = SLOW_CAUSES.find((known) => known === fields.cause);
   return {
     peaks: { cpu: cpuMs ?? 0, log: logMs ?? 0, tables: tablesMs ?? 0, network: networkMs ?? 0 },
     slowness: cause === undefined ? null : { cause, isRecovering: fields.isRecovering === true },
     ...(fields.isStopping === true && { isStopping: true }),
     ...(fields.isDiskFull === true && { isDiskFull: true }),
+    ...(unreached && unreached.length > 0 && { unreached }),
+    ...(brokenLinks && brokenLinks.length > 0 && { brokenLinks }),
   };
 }

@@ -275,6 +275,16 @@ export class PeerTransport implements IncomingHost {
     return this.#outgoing.get(nodeId)?.isSuspected ?? false;
   }
 
+  /** The other nodes whose addresses are known. */
+  get peerIds(): readonly string[] {
+    return [...this.#outgoing.keys()];
+  }
+
+  /** Whether the node is connected and responds. */
+  isResponding(nodeId: string): boolean {
+    return this.isUp(nodeId) && !this.isSuspected(nodeId);
+  }
+
   /** The jitter that most of this node's links reach. The bad network of one peer does not raise it. */
   get jitterMs(): number {
     const jitters = [...this.#outgoing.values()].map(({ jitter }) => jitter.ms);

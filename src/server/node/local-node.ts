@@ -475,9 +475,8 @@ function coreFactory(
     nextRevision: (above, group) => parts.host!.nextRevisionAbove(partitionOfGroup(group), above),
     readToken: () => parts.host!.readToken,
     hasSlowLinks: () => roundTrips.longestMs > 0,
-    // A node that is shutting down is as poor a successor as a slow node.
-    isSlow: (nodeId) =>
-      parts.host?.health.isHealthy(nodeId) === false || parts.host?.health.isStopping(nodeId) === true,
+    // A node that is shutting down or has a broken link is as poor a successor as a slow node.
+    isSlow: (nodeId) => parts.host?.health.isFit(nodeId) === false || parts.host?.health.isStopping(nodeId) === true,
     uncommitted,
     pacing,
   };

@@ -51,7 +51,7 @@ export function nodeStatus(options: StatusSources): NodeStatus {
       })),
     })),
     peers: options.peers,
-    ...slowMember(host.health, identity.nodeId),
+    ...healthMembers(host.health, identity.nodeId),
     storage: {
       memtableBytes: stats.memtableBytes,
       frozenMemtables: stats.frozenMemtables,
@@ -69,15 +69,16 @@ export function peerStatus(peers: PeerTransport, health: ClusterHealth, nodeId: 
     nodeId,
     isUp: peers.isUp(nodeId),
     roundTripMs: peers.roundTripMs(nodeId),
-    ...slowMember(health, nodeId),
+    ...healthMembers(health, nodeId),
     ...(highestVersion !== null && { highestVersion }),
     ...(reportsEncryption(highestVersion) && !peers.hasKeys(nodeId) && { encryption: WITHOUT_KEYS }),
   };
 }
 
-function slowMember(health: ClusterHealth, nodeId: string): Pick<NodeStatus, 'slow'> {
+function healthMembers(health: ClusterHealth, nodeId: string): Pick<NodeStatus, 'slow' | 'brokenLinks'> {
   const slow = health.slownessOf(nodeId);
-  return slow === null ? {} : { slow };
+  const brokenLinks = health.brokenLinks.of(nodeId);
+  return { ...(slow && { slow }), ...(brokenLinks.length > 0 && { brokenLinks }) };
 }
 
 /** For a group without a replica here, this is what its leader reported last. */

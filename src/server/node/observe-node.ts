@@ -21,7 +21,7 @@ import {
   observeWatches,
 } from '../observability/cluster-metrics.js';
 import { observeFeeds } from '../observability/feed-metrics.js';
-import { observeIntegrity, observeSlowness } from '../observability/health-metrics.js';
+import { observeBrokenLinks, observeIntegrity, observeSlowness } from '../observability/health-metrics.js';
 import { observeMirror } from '../observability/mirror-metrics.js';
 import { delaySeconds, type LoopDelay, type LoopDelaySummary } from '../observability/loop-delay.js';
 import type { Metrics } from '../observability/metrics.js';
@@ -107,6 +107,11 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   observeEncryption(metrics, () => node.encryption.status());
   observeIntegrity(metrics, () => node.integrity.status(), node.engine.damage, node.integrity.metadata);
   observeSlowness(metrics, () => node.host.health.slownessOf(node.identity.nodeId));
+  observeBrokenLinks(
+    metrics,
+    () => node.peers.peerIds,
+    () => node.host.health.brokenLinks.own,
+  );
   observeVersion(metrics, node.version);
   observeClockOffset(metrics, node);
   observeAudit(metrics, audit);

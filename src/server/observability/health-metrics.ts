@@ -49,3 +49,14 @@ export function observeSlowness(metrics: Metrics, slowness: () => Slowness | nul
     SLOW_CAUSES.map((cause) => ({ labels: { cause }, value: Number(slowness()?.cause === cause) })),
   );
 }
+
+export function observeBrokenLinks(
+  metrics: Metrics,
+  peers: () => readonly string[],
+  broken: () => readonly string[],
+): void {
+  const help = '1 while this node cannot reach that peer although other nodes can, and for 30 seconds afterwards';
+  metrics.gauge('cairn_peer_link_broken', help, ['node'], () =>
+    peers().map((node) => ({ labels: { node }, value: Number(broken().includes(node)) })),
+  );
+}

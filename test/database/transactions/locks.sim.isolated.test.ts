@@ -144,8 +144,10 @@ test('Rule no-lock-stays: intents are resolved when their coordinator has died',
   assert.equal(await locksOfDeadCoordinator(21), 1, 'otherwise the lock stays for ever');
 });
 
-test('Rule decisions-outlive-locks: a commit record stays until an unreachable partition has resolved its intent', async () => {
+test('Rule decisions-outlive-locks: a commit record stays until an unreachable partition has resolved its intent', async (t) => {
   const { world, keys, primary, other } = await twoLeaders(6);
+  // Otherwise both partitions would move away from the broken link.
+  for (const { running } of [primary, other]) t.mock.method(running!.node.host.leadership, 'evacuate', () => undefined);
   at('txn-committed', () => {
     world.cluster.network.cut(primary.name, other.name);
     world.cluster.network.cut(other.name, primary.name);

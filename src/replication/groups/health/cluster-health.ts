@@ -9,7 +9,9 @@
 
 import type { Logger } from '../../../base/logger.js';
 import type { HealthReport, Latencies, SlowCause, Slowness } from '../../../base/slowness.js';
+import type { Features } from '../../../base/versions.js';
 import type { Clock } from '../../../ports/clock.js';
+import { BrokenLinks } from './broken-links.js';
 import { isMuchSlower, Verdict, type Measurement } from './verdict.js';
 
 /** The lower rank makes the better leader. */
@@ -19,6 +21,8 @@ export const SLOW = 2;
 
 /** This node compares itself with the peers that it has heard within this time. */
 const MAX_SILENCE_MS = 5000;
+/** Three pings are missing after this time, so the peer's connection to this node does not work. */
+const MAX_PING_GAP_MS = 1500;
 const NO_LATENCIES: Latencies = { cpu: 0, log: 0, tables: 0, network: 0 };
 
 const SYMPTOMS: Readonly<Record<SlowCause, string>> = {
@@ -32,6 +36,8 @@ const SYMPTOMS: Readonly<Record<SlowCause, string>> = {
 /** What health needs of the connections to other nodes. */
 export interface HealthLinks {
   readonly jitterMs: number;
+  readonly peerIds: readonly string[];
+  isResponding(nodeId: string): boolean;
   /** Sends this node's report at once, ahead of all later messages. */
   announceHealth(): void;
 }
@@ -41,10 +47,12 @@ export interface ClusterHealthOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Logger;
   readonly links: HealthLinks;
+  readonly features: Features;
 }
 
 /** What this node knows of its own health, and of the health of its peers. */
 export class ClusterHealth {
+  readonly brokenLinks: BrokenLinks;
   readonly #options: ClusterHealthOptions;
   readonly #verdict = new Verdict();
   /** The last report of each peer. It outlasts the connection, which a slow peer may lose often. */
@@ -57,12 +65,14 @@ export class ClusterHealth {
 
   constructor(options: ClusterHealthOptions) {
     this.#options = options;
+    this.brokenLinks = new BrokenLinks(options.nodeId, options.logger);
   }
 
   get report(): HealthReport {
     return {
       peaks: this.#peaks,
       slowness: this.#verdict.slowness,
+      ...this.brokenLinks.report,
       ...(this.#isStopping && { isStopping: true }),
       ...(this.#isDiskFull && { isDiskFull: true }),
     };
@@ -92,6 +102,10 @@ export class ClusterHealth {
     return this.#reports.get(nodeId)?.isStopping === true;
   }
 
+  get ownLeaderRank(): number {
+    return this.leaderRankOf(this.#options.nodeId);
+  }
+
   get ownRank(): number {
     return this.rankOf(this.#options.nodeId);
   }
@@ -117,6 +131,16 @@ export class ClusterHealth {
     return slowness.isRecovering ? RECOVERING : SLOW;
   }
 
+  /** Whether the node is healthy and has no broken link, so that it may lead groups and run jobs. */
+  isFit(nodeId: string): boolean {
+    return this.isHealthy(nodeId) && this.brokenLinks.of(nodeId).length === 0;
+  }
+
+  /** The node's rank as a leader. A broken link fails requests, so it weighs more than any slowness. */
+  leaderRankOf(nodeId: string): number {
+    return this.brokenLinks.countAgainst(nodeId) * (SLOW + 1) + this.rankOf(nodeId);
+  }
+
   /**
    * Whether balancing may give the peer a group. One slow disk operation postpones that, because a node that has
    * restarted on a slow disk needs some seconds for its verdict.
@@ -124,7 +148,7 @@ export class ClusterHealth {
   deservesGroups(nodeId: string): boolean {
     const { log, tables } = this.#peaksOf(nodeId);
     const isDoubtful = isMuchSlower('log', log, this.#peaks) || isMuchSlower('tables', tables, this.#peaks);
-    return this.isHealthy(nodeId) && !isDoubtful;
+    return this.leaderRankOf(nodeId) === HEALTHY && !isDoubtful;
   }
 
   /** A peer that sends reports knows if this node is slow, and then offers a group only for lack of a better node. */
@@ -154,6 +178,7 @@ export class ClusterHealth {
     for (const [nodeId, heardMs] of this.#heardMs) if (nowMs - heardMs > MAX_SILENCE_MS) this.#heardMs.delete(nodeId);
     // A peer that sends no reports may be just as slow as this node.
     const peers = [...this.#heardMs.keys()].flatMap((nodeId) => this.#reports.get(nodeId)?.peaks ?? []);
+    this.#checkLinks(nowMs);
     this.#peaks = measurement.peaks;
     this.#verdict.update(measurement, peers, nowMs);
     if (measurement.isDiskFull !== this.#isDiskFull) {
@@ -171,6 +196,16 @@ export class ClusterHealth {
       const text = `this node is slow, and hands over its leaderships and jobs: ${SYMPTOMS[cause]}`;
       logger.warn({ cause, ...latency, recoveryMs }, text);
     }
+  }
+
+  /** Each direction has its own connection, and a firewall may block only one of them. */
+  #checkLinks(nowMs: number): void {
+    const { links, features } = this.#options;
+    if (!features.has('broken-links')) return;
+    const reached = [...this.#reports].filter(
+      ([nodeId]) => links.isResponding(nodeId) && nowMs - (this.#heardMs.get(nodeId) ?? -Infinity) <= MAX_PING_GAP_MS,
+    );
+    this.brokenLinks.update(links.peerIds, new Map(reached), nowMs);
   }
 
   #peaksOf(nodeId: string): Latencies {

@@ -16,6 +16,8 @@ const MOVES_AT_A_TIME = 8;
 const TICKS_PER_REFUSAL = 600;
 /** The same backoff within the leader zone: only 15 s, because a leader outside that zone slows down every write. */
 const TICKS_PER_REFUSAL_IN_LEADER_ZONE = 300;
+/** The same backoff while this node has a broken link: only 3 s, because requests fail until the group has moved. */
+const TICKS_PER_REFUSAL_WITH_BROKEN_LINK = 60;
 const HAND_OVER_CHECK_MS = 20;
 /** After an operator assigns a leader, automatic balancing leaves the group alone for this long. */
 const KEPT_MS = 10 * 60_000;
@@ -38,7 +40,7 @@ const NO_ZONES: LeaderZones = { leaders: [], distant: [] };
 
 /**
  * Transfers leadership of groups: into the leader zone, to the node that receives the writes, to spread leaders evenly,
- * or because this node is shutting down, is slow or cannot write.
+ * or because this node is shutting down, is slow, has a broken link or cannot write.
  */
 export class Leadership {
   readonly #groups: readonly Group[];
@@ -109,7 +111,7 @@ export class Leadership {
 
   /**
    * When this node leads the group, `balance` leaves it here for KEPT_MS. A node that shuts down, is
-   * slow or can't write still hands it over.
+   * slow, has a broken link or can't write still hands it over.
    */
   keep(group: Group): void {
     this.#kept.set(group, this.#clock.monotonicMs() + KEPT_MS);
@@ -149,6 +151,10 @@ export class Leadership {
     }
     if (this.#health.rankOf(nodeId) === SLOW) {
       throw refusal(`node "${nodeId}" is slow, so it must not lead: \`cairn cluster status\` shows the cause`);
+    }
+    const cutOff = this.#health.brokenLinks.of(nodeId);
+    if (cutOff.length > this.#health.brokenLinks.own.length) {
+      throw refusal(`node "${nodeId}" must not lead, because its link to ${cutOff.join(', ')} is broken`);
     }
     const successor = raft.progress.find(({ id }) => id === voter.id);
     if (successor === undefined || !this.#canLeadSoon(successor) || raft.transferLeadership(voter.id) !== null) {
@@ -204,10 +210,14 @@ export class Leadership {
       if (raft.role !== 'leader' || raft.term !== term) return false;
       if (raft.transferee !== NO_MEMBER) return true;
       // The core has given up the transfer.
-      const ticks = this.#zones.leaders.includes(nodeId) ? TICKS_PER_REFUSAL_IN_LEADER_ZONE : TICKS_PER_REFUSAL;
-      this.#backoffUntilTick.set(nodeId, this.#tick + ticks);
+      this.#backoffUntilTick.set(nodeId, this.#tick + this.#backoffTicks(nodeId));
       return false;
     });
+  }
+
+  #backoffTicks(nodeId: string): number {
+    if (this.#health.brokenLinks.own.length > 0) return TICKS_PER_REFUSAL_WITH_BROKEN_LINK;
+    return this.#zones.leaders.includes(nodeId) ? TICKS_PER_REFUSAL_IN_LEADER_ZONE : TICKS_PER_REFUSAL;
   }
 
   /**
@@ -254,7 +264,7 @@ export class Leadership {
       if (nodeId === null || goal?.nodes.includes(nodeId) === false) return undefined;
       return members.find((member) => member.nodeId === nodeId && voters.includes(member.id))?.id;
     };
-    const isFollowed = origin !== null && this.#mayLead(origin) && this.#health.isHealthy(origin);
+    const isFollowed = origin !== null && this.#mayLead(origin) && this.#health.isFit(origin);
     return voterOn(isFollowed ? origin : null) ?? voterOn(goal?.leader ?? null) ?? raft.id;
   }
 
@@ -282,20 +292,24 @@ export class Leadership {
   }
 
   /**
-   * Unless this node is healthy, hands each group to a healthier voter (rule slow-node-leads-nothing). This overrides
-   * pins and the leader zone. A transfer needs only the disks of the other voters.
+   * If this node is slow or has a broken link, hands each group to a voter with a better rank (rule
+   * slow-node-leads-nothing, rule leaders-reach-all-nodes). This overrides pins and the leader zone. A transfer needs
+   * only the disks of the other voters.
    */
   evacuate(tick: number): void {
-    const { ownRank } = this.#health;
-    if (ownRank === HEALTHY) return;
+    const health = this.#health;
+    const { ownRank, ownLeaderRank } = health;
+    if (ownLeaderRank === HEALTHY) return;
     this.#tick = tick;
     this.#noteRefusals();
-    // A recovering node serves well, so it does not block writes with a transfer that has failed before.
-    const isUrgent = ownRank === SLOW;
+    const mayKeep = ownLeaderRank < SLOW;
+    // Only a slow node repeats a failed transfer at once. Any other node serves the writes that a transfer would block.
+    const isUrgent = ({ nodeId }: MemberProgress): boolean => ownRank === SLOW && health.rankOf(nodeId) < SLOW;
     for (const group of this.#groups) {
-      if (group.raft.transferee !== NO_MEMBER || (!isUrgent && this.#keeps(group))) continue;
+      if (group.raft.transferee !== NO_MEMBER || (mayKeep && this.#keeps(group))) continue;
       const successors = this.#successorsOf(group.raft).filter(
-        (member) => this.#health.rankOf(member.nodeId) < ownRank && (isUrgent || !this.#hasRefused(member)),
+        (member) =>
+          health.leaderRankOf(member.nodeId) < ownLeaderRank && (isUrgent(member) || !this.#hasRefused(member)),
       );
       if (successors.length === 0) continue;
       const willing = preferring(successors, (member) => !this.#hasRefused(member));
@@ -305,8 +319,8 @@ export class Leadership {
   }
 
   #healthiest(members: readonly MemberProgress[]): readonly MemberProgress[] {
-    const lowest = Math.min(...members.map(({ nodeId }) => this.#health.rankOf(nodeId)));
-    return members.filter(({ nodeId }) => this.#health.rankOf(nodeId) === lowest);
+    const lowest = Math.min(...members.map(({ nodeId }) => this.#health.leaderRankOf(nodeId)));
+    return members.filter(({ nodeId }) => this.#health.leaderRankOf(nodeId) === lowest);
   }
 
   /**

@@ -55,6 +55,7 @@ export function clusterStatus(
         ...(status.highestVersion === undefined ? {} : { highestVersion: status.highestVersion }),
         ...(status.encryption && { encryption: status.encryption }),
         ...(status.slow && { slow: status.slow }),
+        ...(status.brokenLinks && { brokenLinks: status.brokenLinks }),
         version: status.version,
         ...(status.integrity && { integrity: status.integrity }),
         ...(status.clockSteps && {
@@ -78,6 +79,7 @@ export function clusterStatus(
         ...(peer.highestVersion === undefined ? {} : { highestVersion: peer.highestVersion }),
         ...(peer.encryption && { encryption: peer.encryption }),
         ...(peer.slow && { slow: peer.slow }),
+        ...(peer.brokenLinks && { brokenLinks: peer.brokenLinks }),
         ...(peer.roundTripMs === null ? {} : { roundTripMs: peer.roundTripMs }),
       })),
     ],

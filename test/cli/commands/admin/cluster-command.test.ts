@@ -220,6 +220,15 @@ test('the status names a slow node and the cause', async (t) => {
   assert.match(out, /^n2 has slow disk writes\.[^]*^n2 +connected, slow /m);
 });
 
+test('the status names a broken link, and does not call the node behind it down', async (t) => {
+  const answer = answerOf('n1', [{ leader: 'n1' }]);
+  const behind = { state: 'not_reached', brokenLinks: ['n1'] } as const;
+  const nodes = answer.nodes.map((entry) => (entry.id === 'n2' ? { ...entry, ...behind } : entry));
+  const { out } = await runCli(['cluster', 'status', '--management', await node(t, { ...answer, nodes })]);
+  assert.match(out, /^n2 has a broken link to n1\.[^]*^n2 +not reached, broken link /m);
+  assert.doesNotMatch(out, /a node that is down/);
+});
+
 test('the status has the partitions of the nodes that have finished a split', async (t) => {
   const before = await node(t, answerOf('n1', [{ leader: null, term: 9 }]));
   const after = await node(t, answerOf('n2', [{ leader: 'n2' }, { leader: 'n2' }]));

@@ -17,7 +17,12 @@ class TickedNode {
   /** Null stands for a release that sends no reports. */
   peers: readonly (Latencies | null)[] = [FAST, FAST];
   readonly warnings: string[] = [];
-  readonly links = { jitterMs: 0, announceHealth: (): void => undefined };
+  readonly links = {
+    jitterMs: 0,
+    peerIds: [],
+    isResponding: (): boolean => true,
+    announceHealth: (): void => undefined,
+  };
   #nowMs = 0;
   #cpuMs = 0;
   readonly #clock = { monotonicMs: () => this.#nowMs, cpuMs: () => this.#cpuMs } as Clock;
@@ -25,6 +30,7 @@ class TickedNode {
     nodeId: 'self',
     clock: this.#clock,
     links: this.links,
+    features: { has: () => true },
     logger: { ...SILENT_LOGGER, warn: (_fields, text) => void this.warnings.push(text) },
   });
   readonly #sampler = new LatencySampler({

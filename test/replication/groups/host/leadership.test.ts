@@ -46,8 +46,14 @@ function cluster(): {
   const origins = new WriteOrigins(2, 'n1');
   const time = { ms: 0 };
   const clock = { monotonicMs: () => time.ms } as Partial<Clock> as Clock;
-  const links = { jitterMs: 0, announceHealth: () => undefined };
-  const health = new ClusterHealth({ nodeId: 'n1', clock, logger: SILENT_LOGGER, links });
+  const links = { jitterMs: 0, peerIds: [], isResponding: () => true, announceHealth: () => undefined };
+  const health = new ClusterHealth({
+    nodeId: 'n1',
+    clock,
+    logger: SILENT_LOGGER,
+    links,
+    features: { has: () => true },
+  });
   const leadership = new Leadership([group], clock, turns, origins, health);
   leadership.want([0, 1].map(() => ({ nodes: ['n1', 'n2', 'n3'], leader: 'n2' })));
   return { hosts, leadership, origins, group, time };

@@ -97,8 +97,10 @@ export function mebibytes(bytes: number): string {
   return `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
 }
 
+/** A node behind a broken link is not down, although the responding node may not reach it. */
 function nodesDown(nodes: readonly NodeView[]): ReadonlySet<string> {
-  return new Set(nodes.filter(({ state }) => state === 'not_reached').map(({ id }) => id));
+  const down = nodes.filter(({ state, brokenLinks }) => state === 'not_reached' && brokenLinks === undefined);
+  return new Set(down.map(({ id }) => id));
 }
 
 /** Prints a line for each partition with its leader, term and largest lag, for scripts. */

@@ -70,6 +70,12 @@ const clusterNode = object(
         'why the node is considered slow; present only while it is much slower than the other nodes, ' +
         'or is recovering from that',
     },
+    brokenLinks: {
+      ...array(string),
+      description:
+        'the nodes that the listed node cannot reach although other nodes can; ' +
+        'present only until these links have worked again for 30 seconds',
+    },
     roundTripMs: {
       type: 'number',
       description:
