@@ -87,6 +87,7 @@ export class SnapshotStreams {
    * failing snapshot could have taken the slot (rule stalled-work-yields).
    */
   #sendPostponed(failedNodeId: string | null): void {
+    if (this.#isClosed) return;
     for (const [name, { group, member, to }] of this.#postponed) {
       if (to.nodeId === failedNodeId || group.raft.isDamaged) continue;
       this.#postponed.delete(name);

@@ -145,6 +145,11 @@ test('Rule stalled-work-yields: a snapshot that fails passes its slot to the old
     await new Promise(setImmediate);
     assert.equal(begun.join(), expected);
   }
+  const raft = { awaitsSnapshot: () => assert.fail('no snapshot begins after the streams have closed') };
+  streams.send({ raft, groupId: 5 } as unknown as Group, 2, { nodeId: 'n3', incarnation: 'a' });
+  streams.close();
+  failures.shift()!();
+  await new Promise(setImmediate);
 });
 
 test('a sender gives up an interrupted transfer when the receiver stays unreachable', async () => {
