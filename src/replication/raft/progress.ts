@@ -54,6 +54,8 @@ export class Progress {
   isCatchingUp = false;
   /** Consecutive snapshots that the member did not install although it responds. Its disk may be full. */
   refusedSnapshots = 0;
+  /** The last snapshot was not begun, because the leader or the member had no room for another stream. */
+  isSnapshotQueued = false;
   /** Ticks since its last message. */
   silentTicks = 0;
   /** The remaining ticks for which the member is considered to be repairing its log. 0 if it is not. */
@@ -114,6 +116,7 @@ export class Progress {
   becomeReplicate(): void {
     this.state = 'replicate';
     this.refusedSnapshots = 0;
+    this.isSnapshotQueued = false;
     this.next = this.match + 1;
     this.paused = false;
     this.#clearWindow();

@@ -44,6 +44,8 @@ export interface MemberProgress {
   readonly deferredEntries: number;
   readonly caughtUp: boolean;
   readonly isReceivingSnapshot: boolean;
+  /** Its snapshot waits for a free stream. */
+  readonly isSnapshotQueued: boolean;
   /** The member said recently that its disk lost entries or rows. It would refuse a transfer of leadership. */
   readonly repairing: boolean;
   /** Its wall clock in its last answer of this term, or 0. */
@@ -466,7 +468,7 @@ export class Raft implements Transitions {
     const role = this.#role;
     if (role.name !== 'leader') return NOTHING;
     return role.replicator.members.map(
-      ({ id, nodeId, state, match, deferredEntries, clock, silentTicks, isCopying }) => ({
+      ({ id, nodeId, state, match, deferredEntries, clock, silentTicks, isCopying, isSnapshotQueued }) => ({
         id,
         nodeId,
         state,
@@ -476,6 +478,7 @@ export class Raft implements Transitions {
         silentTicks,
         caughtUp: role.isCaughtUp(id),
         isReceivingSnapshot: state === 'snapshot' && isCopying,
+        isSnapshotQueued,
         repairing: role.refusesToLead(id),
       }),
     );

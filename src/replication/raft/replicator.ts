@@ -297,6 +297,7 @@ export class Replicator {
     const progress = this.member(id);
     if (progress?.state !== 'snapshot') return;
     const { electionTicks } = this.#core.options;
+    progress.isSnapshotQueued = !wasBegun;
     progress.retryTicks = electionTicks * Math.min(2 ** progress.refusedSnapshots, MAX_TIMEOUTS);
     if (progress.silentTicks > electionTicks) progress.refusedSnapshots = 0;
     else if (wasBegun && !bugPlanted('raft-snapshot-hammered')) progress.refusedSnapshots++;

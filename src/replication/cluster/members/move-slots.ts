@@ -8,7 +8,7 @@ import type { MemberProgress } from '../../raft/raft.js';
 
 /** The limit on the moves that advance, and on the moves to one node, including its stalled moves. */
 const MAX_MOVING = 2;
-/** A learner has stalled if it has acknowledged nothing new for this long, and no snapshot is on its way. */
+/** A learner has stalled if it has acknowledged nothing new for this long, and no snapshot is queued or on its way. */
 const STALL_MS = 5000;
 /** After this long, a stalled move no longer delays other moves to its node, because the cause may be its partition. */
 const MAX_STALL_MS = 5 * 60_000;
@@ -43,10 +43,10 @@ export class MoveSlots {
       // A damaged member leads only while no voter is intact, and its snapshots fail at the damage.
       if (raft.isDamaged) continue;
       let isAdvancing = false;
-      for (const { id, nodeId, match, isReceivingSnapshot } of learners) {
+      for (const { id, nodeId, match, isReceivingSnapshot, isSnapshotQueued } of learners) {
         const name = `${groupId}:${id}`;
         const position = earlier.get(name);
-        const sinceMs = position?.match === match ? position.sinceMs : nowMs;
+        const sinceMs = position?.match === match && !isSnapshotQueued ? position.sinceMs : nowMs;
         this.#positions.set(name, { match, sinceMs });
         const stalledMs = isReceivingSnapshot ? 0 : nowMs - sinceMs;
         if (stalledMs < STALL_MS) isAdvancing = true;

@@ -31,3 +31,9 @@ test('Rule stalled-work-yields: after 5 s a stalled move delays only the moves t
   const rooms = [4999, 5000, 299_999, 300_000].map((nowMs) => roomAfter([0, nowMs], () => ({})).join());
   assert.deepEqual(rooms, ['', 'n5', 'n5', 'n4,n5']);
 });
+
+test('the time in which a snapshot waits for a free stream does not count as a stall', () => {
+  const queued = (nowMs: number): Partial<MemberProgress> => ({ isSnapshotQueued: nowMs <= 600_000 });
+  const rooms = [604_999, 605_000].map((nowMs) => roomAfter([0, 600_000, nowMs], queued).join());
+  assert.deepEqual(rooms, ['', 'n5']);
+});
