@@ -1,11 +1,12 @@
 import { CairnError } from '../../base/errors.js';
-import type { CopyProgress, NodeSplitProgress } from '../../base/split-json.js';
+import type { CopyProgress } from '../../base/split-json.js';
 import { isOutOfSpace } from '../../ports/disk.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { PreparedSplit } from '../../replication/cluster/members/split-state.js';
 import { EXPIRIES, RETRIES } from '../../storage/lsm/row-key.js';
 import { EngineClosing } from '../../storage/engine/retry.js';
 import { LocalCopy, type LocalCopyOptions } from './local-copy.js';
+import type { NodeReport } from './requests.js';
 import type { SplitTuning } from './tuning.js';
 
 export interface ChildrenOptions extends LocalCopyOptions, Pick<ClusterContext, 'logger'> {
@@ -62,12 +63,12 @@ export class Children {
     this.#copy = null;
   }
 
-  async report(to: number): Promise<Omit<NodeSplitProgress, 'id' | 'hasFixedCount'>> {
+  async report(to: number): Promise<Omit<NodeReport, 'id' | 'hasFixedCount'>> {
     const copy = this.#copy?.layout.partitionCount === to ? this.#copy : null;
     const problem = this.#problem ?? (copy === null ? await this.#spaceProblem(to) : null);
     const state = copy === null || copy.state === 'stopped' ? 'idle' : copy.state;
-    const { copiedBytes = 0, totalBytes = 0 } = copy ?? {};
-    return { state, copiedBytes, totalBytes, ...(problem !== null && { problem }) };
+    const { copiedBytes = 0, totalBytes = 0, steps = 0 } = copy ?? {};
+    return { state, copiedBytes, totalBytes, steps, ...(problem !== null && { problem }) };
   }
 
   /** Damage may have hit the children, and a full disk needs their space. */

@@ -1,11 +1,11 @@
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
-import type { NodeSplitProgress } from '../../base/split-json.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
 import type { Membership } from '../../replication/cluster/members/membership.js';
 import { pendingSplit, type SplitState } from '../../replication/cluster/members/split-state.js';
 import type { Setting, Settings } from '../../replication/cluster/settings.js';
+import type { NodeReport } from './requests.js';
 import { askNode, askNodes, prepareAll, type SwitchAttemptOptions } from './switch-attempt.js';
 
 export interface CoordinatorOptions extends SwitchAttemptOptions, Pick<ClusterContext, 'logger'> {
@@ -24,7 +24,7 @@ const DRAINING_ATTEMPTS = 3;
 const MAX_ATTEMPTS = 8;
 /** Each attempt delays clients, so the pause after an aborted attempt doubles up to this many times `attemptMs`. */
 const MAX_PAUSE_FACTOR = 16;
-/** A split that has not advanced for this many times `problemMs` yields to the replicas that wait to move. */
+/** A split yields when replicas have waited to move for this many times `problemMs`, while a copy stood still. */
 const STALL_FACTOR = 6;
 
 /**
@@ -37,8 +37,8 @@ export class Coordinator {
   readonly #options: CoordinatorOptions;
   /** When a problem first interrupted the copy. */
   #problemSinceMs: number | null = null;
-  /** How far the copies have come at most during this term of the meta group, and since when. */
-  #furthest: { readonly term: number; readonly progress: number; readonly sinceMs: number } | null = null;
+  /** The previous report of each unfinished copy, and since when it stands still. Empty while no replica waits to move. */
+  #copies = new Map<string, { readonly term: number; readonly steps: number; readonly sinceMs: number }>();
   #failures = 0;
   #restUntilMs = -Infinity;
 
@@ -61,8 +61,8 @@ export class Coordinator {
     else await this.#supervise(map, split, reports);
   }
 
-  reports({ nodes }: ClusterMap, to: number): Promise<NodeSplitProgress[]> {
-    const silent = { state: 'not_reached', copiedBytes: 0, totalBytes: 0, hasFixedCount: false } as const;
+  reports({ nodes }: ClusterMap, to: number): Promise<NodeReport[]> {
+    const silent = { state: 'not_reached', copiedBytes: 0, totalBytes: 0, steps: 0, hasFixedCount: false } as const;
     return Promise.all(
       nodes.map(async ({ nodeId }) => {
         const response = await askNode(this.#options, nodeId, { kind: 'report', to }, REPORT_MS).catch(errorOrThrow);
@@ -71,11 +71,11 @@ export class Coordinator {
     );
   }
 
-  async #begin(split: SplitState, reports: readonly NodeSplitProgress[]): Promise<void> {
+  async #begin(split: SplitState, reports: readonly NodeReport[]): Promise<void> {
     const { logger } = this.#options;
     const problem = this.#problemOf(reports) ?? (this.#hasMoves ? MOVING_PROBLEM : undefined);
     this.#problemSinceMs = null;
-    this.#furthest = null;
+    this.#copies.clear();
     if (problem !== undefined) {
       if (problem !== split.problem) await this.#change(split, { problem });
     } else if (!this.#isResting && (await this.#change(split, { stage: 'copying', problem }))) {
@@ -84,9 +84,9 @@ export class Coordinator {
     }
   }
 
-  async #supervise(map: ClusterMap, split: SplitState, reports: readonly NodeSplitProgress[]): Promise<void> {
+  async #supervise(map: ClusterMap, split: SplitState, reports: readonly NodeReport[]): Promise<void> {
     const { clock, logger, splitTuning } = this.#options;
-    if (this.#stalledMs(reports) >= STALL_FACTOR * splitTuning.problemMs && this.#hasMoves) {
+    if (this.#stalledMs(reports) >= STALL_FACTOR * splitTuning.problemMs) {
       if (await this.#change(split, { stage: 'waiting', problem: MOVING_PROBLEM }))
         logger.warn({}, 'the split makes no progress, and will begin again when the waiting replicas have moved');
       return;
@@ -102,14 +102,22 @@ export class Coordinator {
     await this.#change(split, { stage: 'waiting', problem });
   }
 
-  /** A copy that hangs, or begins again and again, reports no problem (rule stalled-work-yields). */
-  #stalledMs(reports: readonly NodeSplitProgress[]): number {
+  /** How long a copy has stood still while replicas waited. A copy that hangs reports no problem (rule stalled-work-yields). */
+  #stalledMs(reports: readonly NodeReport[]): number {
     const { clock, host } = this.#options;
     const { term } = host.meta.raft;
-    const progress = reports.reduce((sum, { copiedBytes, state }) => sum + copiedBytes + Number(state === 'ready'), 0);
-    if (this.#furthest?.term !== term || progress > this.#furthest.progress)
-      this.#furthest = { term, progress, sinceMs: clock.monotonicMs() };
-    return clock.monotonicMs() - this.#furthest.sinceMs;
+    const nowMs = clock.monotonicMs();
+    const earlier = this.#copies;
+    this.#copies = new Map();
+    if (!this.#hasMoves) return 0;
+    let stalledMs = 0;
+    for (const { id, steps } of reports.filter(({ state }) => state !== 'ready')) {
+      const previous = earlier.get(id);
+      const sinceMs = previous?.term === term && steps <= previous.steps ? previous.sinceMs : nowMs;
+      this.#copies.set(id, { term, steps, sinceMs });
+      stalledMs = Math.max(stalledMs, nowMs - sinceMs);
+    }
+    return stalledMs;
   }
 
   get #hasMoves(): boolean {
@@ -117,7 +125,7 @@ export class Coordinator {
     return moves === null || moves.waiting + moves.moving > 0;
   }
 
-  #problemOf(reports: readonly NodeSplitProgress[]): string | undefined {
+  #problemOf(reports: readonly NodeReport[]): string | undefined {
     if (this.#options.settings.role.isMirror) return MIRROR_PROBLEM;
     const silent = reports.find(({ state }) => state === 'not_reached');
     if (silent !== undefined) return `node ${silent.id} does not respond; start it, or remove it from the cluster`;

@@ -33,7 +33,8 @@ export class LocalCopy {
   firstReplicaId: number | null = null;
   readonly #options: LocalCopyOptions;
   readonly #followers: ReadonlyMap<Group, LogFollower>;
-  #tables: Pick<ChildTables, 'progress' | 'stop'> | null = null;
+  #tables: Pick<ChildTables, 'progress' | 'steps' | 'stop'> | null = null;
+  #replayedEntries = 0;
 
   constructor(options: LocalCopyOptions, layout: PartitionLayout) {
     const { host, engine } = options;
@@ -46,6 +47,11 @@ export class LocalCopy {
 
   get copiedBytes(): number {
     return Math.round((this.#tables?.progress ?? 0) * this.totalBytes);
+  }
+
+  /** Rises for as long as the copy advances. */
+  get steps(): number {
+    return (this.#tables?.steps ?? 0) + this.#replayedEntries;
   }
 
   has(group: Group): boolean {
@@ -67,7 +73,13 @@ export class LocalCopy {
     const shared = { engine, log, clock, slice: new Slice(clock), maxBytes: CATCH_UP_BYTES / parents.length };
     await Promise.all(
       Array.from(this.#followers, ([{ partition }, follower]) =>
-        follower.catchUp({ ...shared, write: (entry) => writer.write(partition, entry) }),
+        follower.catchUp({
+          ...shared,
+          write: (entry) => {
+            writer.write(partition, entry);
+            this.#replayedEntries++;
+          },
+        }),
       ),
     );
     this.#enter('ready');

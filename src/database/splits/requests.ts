@@ -34,9 +34,14 @@ export type StepRequest =
   /** `seals` has one seal for each partition, in order. */
   | { readonly kind: 'prepare'; readonly attempt: number; readonly seals: readonly Seal[] };
 
+export interface NodeReport extends NodeSplitProgress {
+  /** Rises for as long as the node's copy advances. Each copy begins at 0. */
+  readonly steps: number;
+}
+
 export interface StepResponse {
   /** For `report`. */
-  readonly report?: NodeSplitProgress;
+  readonly report?: NodeReport;
   /** For `hold`: whether the requests that were in progress have been answered. */
   readonly isDrained?: boolean;
   /** For `seal`. */

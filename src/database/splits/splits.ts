@@ -116,8 +116,8 @@ export class Splits {
       return isPrevented ? null : this.#changeOf(request, current);
     });
     const { status } = this;
-    const nodes = await this.coordinator.reports(map!, status.split?.partitions ?? 0);
-    return { ...status, nodes };
+    const reports = await this.coordinator.reports(map!, status.split?.partitions ?? 0);
+    return { ...status, nodes: reports.map(({ steps: _steps, ...progress }) => progress) };
   }
 
   async #hasFixedNode(): Promise<boolean> {

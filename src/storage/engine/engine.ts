@@ -398,7 +398,7 @@ export class Engine {
   copyToChildren(
     parents: readonly ParentReplica[],
     partitionCount: number,
-  ): { readonly tables: Pick<ChildTables, 'progress' | 'stop'>; readonly firstReplicaId: Promise<number> } {
+  ): { readonly tables: Pick<ChildTables, 'progress' | 'steps' | 'stop'>; readonly firstReplicaId: Promise<number> } {
     const tables = new ChildTables(this.#splitting);
     const firstReplicaId = this.flush().then(() => tables.run(parents, partitionCount));
     this.#copying = firstReplicaId.catch(() => {});

@@ -76,15 +76,23 @@ test('Rule stalled-work-yields: a split whose copy hangs lets replicas move, and
   const copy = engine.copyToChildren.bind(engine);
   let resume = (): void => undefined;
   const hang = new Promise<void>((resolve) => (resume = resolve));
+  let copying = { steps: 0 };
   engine.copyToChildren = (...parameters) => {
     const { tables, firstReplicaId } = copy(...parameters);
+    copying = tables;
     return { tables, firstReplicaId: hang.then(() => firstReplicaId) };
   };
   await requestSplit(world, 8);
   await world.scheduler.runFor(70_000);
   assert.equal(splits.status.split?.stage, 'copying', 'the split goes on while no replica waits');
   const fresh = await join(world, 'n2');
-  await world.until('a replica has moved', () => partitionsOf(world, fresh).length > 0, 10_000);
+  // The copy begins again, and then advances without copying more bytes.
+  for (const steps of [0, 1]) {
+    copying.steps = steps;
+    await world.scheduler.runFor(40_000);
+    assert.equal(splits.status.split?.stage, 'copying', 'the split goes on while its copy advances');
+  }
+  await world.until('a replica has moved', () => partitionsOf(world, fresh).length > 0, 30_000);
   resume();
   await untilSplit(world, 8);
   world.cluster.stopAll();

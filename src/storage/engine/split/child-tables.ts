@@ -43,6 +43,8 @@ const BACKLOG_PAUSE_MS = 100;
 export class ChildTables {
   /** The share of the work that is done, from 0 to 1. */
   progress = 0;
+  /** Rises with each slice, and whenever the compactions that the copy waits for have reduced their backlog. */
+  steps = 0;
   readonly #context: ChildTablesContext;
   /** An Int32, which ends the running slice. */
   readonly #stopFlag = new SharedArrayBuffer(4);
@@ -98,6 +100,7 @@ export class ChildTables {
       const slice: SplitSliceOutput = await retry.run('split', () => this.#runSlice(parent, firstId, from), 'fail');
       await makeTablesDurable(this.#context, slice.tables);
       for (const table of slice.tables) this.#tables.push(await retry.run('table open', () => store.open(table)));
+      this.steps++;
       after = slice.resumeAfter;
       const leftBytes = after === null ? 0 : replicaBytes(versions.current, parent.replicaId, after);
       onProgress(1 - leftBytes / Math.max(1, replicaBytes(versions.current, parent.replicaId)));
@@ -109,7 +112,9 @@ export class ChildTables {
     const { compactor, urgentLevel0Tables, retry, disk, tablesDirectory, flushSpaceBytes } = this.#context;
     this.#checkRunning();
     while (compactor.backlogTables >= urgentLevel0Tables) {
+      const { backlogTables } = compactor;
       await retry.sleep(BACKLOG_PAUSE_MS);
+      if (compactor.backlogTables < backlogTables) this.steps++;
       this.#checkRunning();
     }
     if ((await disk.freeBytes(tablesDirectory)) < flushSpaceBytes + this.#sliceBytes(parent)) {
