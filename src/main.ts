@@ -80,7 +80,7 @@ export interface RunningNode {
   readonly current: Node;
   readonly service: NodeService;
   readonly settings: Node['settings'];
-  /** As readyz says. A mirror is ready after its first copy. */
+  /** As readyz says, without the check `connections`. A mirror is ready after its first copy. */
   readonly isReady: boolean;
   /**
    * A write to the log does not return. Such a process can only be killed, as process.exit waits

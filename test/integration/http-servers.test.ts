@@ -69,10 +69,11 @@ class Flood {
   readonly #sockets = new Set<Socket>();
   readonly #timer: NodeJS.Timeout;
 
-  constructor(port: number) {
+  constructor(port: number, firstBytes = '') {
     this.#timer = setInterval(() => {
       while (this.#sockets.size < DESCRIPTORS) {
         const socket = connect(port, '127.0.0.1').on('error', () => {});
+        if (firstBytes !== '') socket.write(firstBytes);
         this.#sockets.add(socket.resume());
         socket.on('close', () => {
           this.#sockets.delete(socket);
@@ -107,7 +108,6 @@ test('idle connections to any port leave descriptors for the store and for healt
     // More than three memtables take, so tables must be written.
     for (let i = 0; i < 10; i++) await client.put('b', 'x'.repeat(500_000));
     await until(`livez answers beside ${name}`, answers(server.managementPort, '/livez'));
-    await until(`the node is not ready beside ${name}`, () => isShort(server));
     assert.ok(readdirSync(`/proc/${server.child.pid}/fd`).length < DESCRIPTORS - 8, name);
     flood.end();
     await until(`new clients are served after ${name}`, answers(server.httpPort, '/api/v1/kv/a'));
@@ -122,14 +122,20 @@ test('a node without any descriptor closes connections of clients, and becomes r
   const client = new CairnClient({ endpoints: [`127.0.0.1:${server.clientPort}`] });
   afterwards(t, () => client.close());
   await client.put('a', 1);
-  const flood = new Flood(server.httpPort);
+  const flood = new Flood(server.httpPort, 'GET /');
   afterwards(t, () => flood.end());
-  await until('the node is short of descriptors', () => isShort(server));
+  await until('the node refuses connections', () => isShort(server));
+  assert.equal(await statusOnNewConnection(server.managementPort, '/readyz?caughtUp'), 200);
+  const setLimit = (limit: number): void =>
+    assert.equal(spawnSync('prlimit', [`--nofile=${limit}:`, `--pid=${server.child.pid}`]).status, 0);
   // The lower limit has the effect of a store that has used up the reserve.
-  assert.equal(spawnSync('prlimit', [`--nofile=${DESCRIPTORS - 48}`, `--pid=${server.child.pid}`]).status, 0);
-  for (let i = 0; i < 10; i++) await client.put('b', 'x'.repeat(500_000));
+  setLimit(3);
+  const puts = Promise.allSettled(Array.from({ length: 10 }, () => client.put('b', 'x'.repeat(500_000))));
   await until('connections are closed', () => logged(server, 'connections of clients are closed') !== undefined);
   flood.end();
+  setLimit(DESCRIPTORS);
+  await puts;
+  await client.put('b', 1);
   await until('the node is ready', async () => (await statusOnNewConnection(server.managementPort, '/readyz')) === 200);
   await until('the port is open', async () => (await statusOnNewConnection(server.httpPort, '/api/v1/kv/a')) === 200);
   assert.ok(logged(server, 'enough file descriptors are free again'));

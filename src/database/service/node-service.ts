@@ -316,7 +316,6 @@ export class NodeService implements LocalService {
     const isLed = this.#isReopening || this.#options.clock.monotonicMs() - this.#lastLedMs < ELECTION_MS;
     const { missingMembers } = this.#host;
     const accessProblem = this.#options.accessProblem();
-    const connectionProblem = this.#options.connectionProblem?.() ?? null;
     const leaders =
       missingMembers.length > 0
         ? `a new node starts only after it has connected to each initial member: it waits for ${missingMembers.join(', ')}`
@@ -324,14 +323,14 @@ export class NodeService implements LocalService {
           ? `${leaderless} ${leaderless === 1 ? 'partition has' : 'partitions have'} no leader`
           : `leads ${led} of ${this.#groups.length} ${this.#groups.length === 1 ? 'partition' : 'partitions'}`;
     return {
-      ready: !this.#draining && isLed && accessProblem === null && connectionProblem === null,
+      ready: !this.#draining && isLed && accessProblem === null,
+      connectionProblem: this.#options.connectionProblem?.() ?? null,
       laggingReplicas: this.#host.allGroups.filter(isLagging).length,
       checks: [
         { name: 'serving', ok: !this.#draining, detail: this.#draining ? 'draining' : 'taking requests' },
         { name: 'leaders', ok: isLed, detail: leaders },
         { name: 'writes', ok: refusal === null, detail: refusal?.message ?? 'accepted' },
         { name: 'rights', ok: accessProblem === null, detail: accessProblem?.message ?? 'known' },
-        { name: 'connections', ok: connectionProblem === null, detail: connectionProblem ?? 'accepted' },
       ],
     };
   }

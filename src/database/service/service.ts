@@ -114,7 +114,10 @@ export interface LocalService extends Omit<Service, 'write' | 'query' | 'openWat
 }
 
 export interface Readiness {
+  /** Whether the node can serve the requests that reach it. */
   readonly ready: boolean;
+  /** Why a port refuses new connections of clients. It concerns only load balancers, so `ready` ignores it. */
+  readonly connectionProblem?: string | null;
   /** The local replicas that hear no leader, or are far behind. A node with such replicas forwards their requests. */
   readonly laggingReplicas?: number;
   readonly checks: readonly { readonly name: string; readonly ok: boolean; readonly detail: string }[];

@@ -8,13 +8,14 @@
  * When no other is left, the ports stop growing, and then the spare ones are closed for the store
  * to use. That is a shortage. It ends when the node can hold them again.
  *
- * During a shortage the node is not ready. If the store and the peers use up the spare descriptors
- * too, the node closes connections of clients.
+ * If the spare descriptors are used up too, and the store keeps failing to open files, the node
+ * closes connections of clients.
  */
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { devNull } from 'node:os';
 import type { Logger } from '../../base/logger.js';
+import { takeFailedOpens } from './failed-opens.js';
 import { PortConnections } from './port-connections.js';
 
 const MAX_SPARE = 1024;
@@ -28,8 +29,10 @@ const PLENTY = 16_384;
 const MARGIN_POLLS = 20;
 /** During a shortage, a port may grow by this share of the spare descriptors. */
 const GROWTH_SHARES: Readonly<Record<PortUsers, number>> = { clients: 1 / 8, peers: 1 / 4 };
-/** When less than this share of the spare descriptors is free, connections are closed until twice as many are free. */
-const MIN_FREE_SHARE = 1 / 4;
+/** Connections are closed when the store has failed to open a file before each of this many consecutive reviews. */
+const MAX_STARVED_REVIEWS = 2;
+/** Connections are closed until this share of the spare descriptors is free. */
+const FREED_SHARE = 1 / 2;
 const SHORTAGE = 'few file descriptors are left: new connections are refused';
 const RAISE_LIMIT = 'raise the limit with ulimit -n or LimitNOFILE, or with prlimit while the node runs';
 const WARN_EVERY_MS = 60_000;
@@ -64,6 +67,9 @@ export class DescriptorReserve {
   #isReported = false;
   /** Since the shortage began. */
   #polls = 0;
+  #starvedReviews = 0;
+  /** The last review found no free descriptor, so no port can accept a connection. */
+  #isExhausted = false;
   #timer: NodeJS.Timeout | null = null;
 
   constructor(logger: Logger, countTables: () => number) {
@@ -71,9 +77,11 @@ export class DescriptorReserve {
     this.#countTables = countTables;
   }
 
-  /** Why the node refuses connections, or null. */
+  /** Why a port refuses new connections of clients, or null. A shortage closes each ungated port. */
   get problem(): string | null {
-    return this.#isShort ? `${SHORTAGE}; ${this.#remedy}` : null;
+    if (!this.#isShort) return null;
+    const isRefusing = this.#isExhausted || this.#ungated.size > 0 || this.#clientPorts.some((port) => port.isRefusing);
+    return isRefusing ? `${SHORTAGE}; ${this.#remedy}` : null;
   }
 
   /** Call this after the store has opened its files, which take priority over the spare descriptors. */
@@ -102,6 +110,10 @@ export class DescriptorReserve {
       this.#probe();
       return connections.admit(socket);
     };
+  }
+
+  get #clientPorts(): PortConnections[] {
+    return [...this.#gated.keys()].filter((port) => this.#gated.get(port) === 'clients');
   }
 
   get #spareCount(): number {
@@ -141,6 +153,9 @@ export class DescriptorReserve {
   #beginShortage(): void {
     this.#isShort = true;
     this.#polls = 0;
+    this.#starvedReviews = 0;
+    // Releasing the spare descriptors resolves the failures so far.
+    takeFailedOpens();
     this.#limitPorts();
     this.#release();
     this.#warn(SHORTAGE);
@@ -148,6 +163,7 @@ export class DescriptorReserve {
 
   #reviewShortage(): void {
     const free = this.#countFree();
+    this.#isExhausted = free <= 0;
     // The margin expires, because the store alone may leave less than the margin free.
     this.#isShort = free <= this.#spareCount * (this.#polls <= MARGIN_POLLS ? 1.25 : 1);
     if (this.#isShort) this.#warn(SHORTAGE);
@@ -155,16 +171,16 @@ export class DescriptorReserve {
       this.#isReported = false;
       this.#logger.info({ limit: this.#limit }, 'enough file descriptors are free again: new connections are accepted');
     }
-    if (free < this.#spareCount * MIN_FREE_SHARE) this.#closeConnections();
+    this.#starvedReviews = takeFailedOpens() > 0 ? this.#starvedReviews + 1 : 0;
+    if (this.#starvedReviews >= MAX_STARVED_REVIEWS) this.#closeConnections();
   }
 
   /** Nobody knows the size of an ungated port, so it comes after the crowded ports and before the others. */
   #closeConnections(): void {
     this.#warn('almost no file descriptors are left: connections of clients are closed');
-    const countMissing = (): number => Math.ceil(2 * MIN_FREE_SHARE * this.#spareCount) - this.#countFree();
-    const ports = [...this.#gated.keys()].filter((port) => this.#gated.get(port) === 'clients');
+    const countMissing = (): number => Math.ceil(FREED_SHARE * this.#spareCount) - this.#countFree();
     const shrinkTo = (minSize: number): void => {
-      for (const port of ports.toSorted((a, b) => b.size - a.size))
+      for (const port of this.#clientPorts.toSorted((a, b) => b.size - a.size))
         port.closeNewest(Math.min(countMissing(), port.size - minSize));
     };
     shrinkTo(this.#spareCount);

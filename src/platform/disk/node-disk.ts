@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 import { DiskError, type Disk, type DiskFile, type OpenMode, type SyncDisk, type SyncFile } from '../../ports/disk.js';
 import { diskSpace, diskSpaceSync } from './disk-space.js';
+import { countFailedOpen } from './failed-opens.js';
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL, O_DSYNC } = fs.constants;
 
@@ -72,7 +73,9 @@ function openWhenPossible(path: string, flags: number): number {
     try {
       return fs.openSync(path, flags, FILE_MODE);
     } catch (error) {
-      if (!lacksDescriptors(error) || performance.now() >= untilMs) throw error;
+      if (!lacksDescriptors(error)) throw error;
+      countFailedOpen();
+      if (performance.now() >= untilMs) throw error;
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE_MS);
     }
   }
@@ -83,7 +86,9 @@ function openLater(path: string, flags: number, settle: Settle<number>): void {
   const untilMs = performance.now() + TIMEOUT_MS;
   const attempt = (): void =>
     fs.open(path, flags, FILE_MODE, (error, descriptor) => {
-      if (error !== null && lacksDescriptors(error) && performance.now() < untilMs) setTimeout(attempt, PAUSE_MS);
+      const isLacking = error !== null && lacksDescriptors(error);
+      if (isLacking) countFailedOpen();
+      if (isLacking && performance.now() < untilMs) setTimeout(attempt, PAUSE_MS);
       else settle(error, descriptor);
     });
   attempt();

@@ -12,6 +12,11 @@ export class PortConnections {
     return this.#open.size;
   }
 
+  /** Whether `admit` would close a new connection. */
+  get isRefusing(): boolean {
+    return this.size >= this.#maxSize && [...this.#unheard].every(({ bytesRead }) => bytesRead > 0);
+  }
+
   /** Lets the port grow by `count` connections. Until `liftLimit`, further calls can only lower the limit. */
   limitGrowth(count: number): void {
     this.#maxSize = Math.min(this.#maxSize, this.size + count);

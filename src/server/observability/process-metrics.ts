@@ -17,7 +17,10 @@ export interface ObservedProcess {
  * their name.
  */
 export function observeProcess(metrics: Metrics, { service, clock, startedAtMs, diskSpace }: ObservedProcess): void {
-  metrics.gaugeOf('cairn_ready', '1 while readyz responds with 200', () => Number(service.readiness().ready));
+  metrics.gaugeOf('cairn_ready', '1 while readyz responds with 200', () => {
+    const { ready, connectionProblem = null } = service.readiness();
+    return Number(ready && connectionProblem === null);
+  });
   metrics.gaugeOf(
     'cairn_clock_seconds',
     "The machine's wall clock, in seconds since 1970",

@@ -5,6 +5,7 @@ import { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { DescriptorReserve, type PortUsers } from '../../../src/platform/disk/descriptor-reserve.js';
+import { countFailedOpen } from '../../../src/platform/disk/failed-opens.js';
 
 function failWith(code: string): never {
   throw Object.assign(new Error(code), { code });
@@ -45,7 +46,7 @@ class LimitedProcess {
   readonly #sockets: Socket[] = [];
   #spare = 0;
 
-  constructor(t: TestContext) {
+  constructor(t: TestContext, hasUngatedPort = true) {
     t.mock.timers.enable({ apis: ['setInterval'] });
     t.mock.method(fs, 'readFileSync', () => `Max open files ${LIMIT}`);
     t.mock.method(fs, 'statSync', () => ({ size: LIMIT - this.free }));
@@ -59,7 +60,8 @@ class LimitedProcess {
     });
     const warn = (_fields: object, message: string): void => void this.warnings.push(message);
     this.reserve = new DescriptorReserve({ ...SILENT_LOGGER, warn }, () => this.tables);
-    this.reserve.watch({ pause: () => undefined, closeConnections: () => (this.ungatedConnections = 0) });
+    if (hasUngatedPort)
+      this.reserve.watch({ pause: () => undefined, closeConnections: () => (this.ungatedConnections = 0) });
     this.reserve.start();
   }
 
@@ -79,6 +81,14 @@ class LimitedProcess {
   }
 }
 
+/** The store fails to open a file in each of these seconds. */
+function starve(t: TestContext, seconds: number): void {
+  for (let second = 0; second < seconds; second++) {
+    countFailedOpen();
+    t.mock.timers.tick(1000);
+  }
+}
+
 function countOpen(sockets: readonly Socket[]): number {
   return sockets.filter(({ destroyed }) => !destroyed).length;
 }
@@ -93,9 +103,9 @@ test(
     t.mock.timers.tick(1000);
     assert.match(node.reserve.problem!, /find who opens so many connections/);
     assert.equal(countOpen(crowd), 164);
-    for (let second = 0; second < 5; second++) {
+    for (let round = 0; round < 5; round++) {
       node.tables += node.free;
-      t.mock.timers.tick(1000);
+      starve(t, 2);
       assert.equal(node.free, 16);
     }
     assert.deepEqual([countOpen(peers), countOpen(few), node.ungatedConnections], [40, 10, 10]);
@@ -110,7 +120,7 @@ test('an ungated port loses its connections before a port with few clients does'
   node.ungatedConnections = node.free;
   t.mock.timers.tick(1000);
   node.tables += node.free;
-  t.mock.timers.tick(1000);
+  starve(t, 2);
   assert.deepEqual([countOpen(few), node.ungatedConnections], [10, 0]);
   t.mock.timers.tick(1000);
   assert.equal(node.reserve.problem, null);
@@ -125,4 +135,33 @@ test('a shortage ends with its connections, although the store leaves less than 
   node.ungatedConnections = 0;
   t.mock.timers.tick(1000);
   assert.equal(node.reserve.problem, null);
+});
+
+test('no connection is closed unless the store fails to open files in consecutive reviews', { skip }, (t) => {
+  const node = new LimitedProcess(t);
+  node.ungatedConnections = node.free;
+  t.mock.timers.tick(1000);
+  node.tables += node.free;
+  for (let round = 0; round < 3; round++) {
+    starve(t, 1);
+    t.mock.timers.tick(1000);
+  }
+  assert.equal(node.ungatedConnections, 224);
+});
+
+test('a shortage is a problem only while a port refuses clients, or no descriptor is free', { skip }, (t) => {
+  const node = new LimitedProcess(t, false);
+  node.tables = node.free;
+  const admits = node.reserve.gate();
+  t.mock.timers.tick(1000);
+  assert.deepEqual([node.warnings.length, node.reserve.problem], [1, null]);
+  const sockets = Array.from({ length: 4 }, () => new Socket()).filter(admits);
+  assert.equal(node.reserve.problem, null, 'a new connection would replace a silent connection');
+  for (const socket of sockets) Object.defineProperty(socket, 'bytesRead', { value: 1 });
+  assert.notEqual(node.reserve.problem, null);
+  sockets[0]!.emit('close');
+  assert.equal(node.reserve.problem, null);
+  node.tables += node.free;
+  t.mock.timers.tick(1000);
+  assert.notEqual(node.reserve.problem, null);
 });

@@ -1,5 +1,5 @@
-// gRPC's health protocol (grpc.health.v1). It reports what `/readyz` reports. As in etcd, the only known service is the
-// whole server, whose name is empty.
+// gRPC's health protocol (grpc.health.v1). It reports what `/readyz` reports, without the check `connections`. As in
+// etcd, the only known service is the whole server, whose name is empty.
 
 import { CairnError } from '../../../base/errors.js';
 import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';

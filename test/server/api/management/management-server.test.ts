@@ -91,7 +91,10 @@ test('readyz is 200 or 503, and says which checks fail; verbose lists all', asyn
   const verbose = (await (await fetch('/readyz?verbose')).json()) as { checks: { name: string; ok: boolean }[] };
   assert.deepEqual(
     verbose.checks.map(({ name, ok }) => [name, ok]),
-    [['serving', true]],
+    [
+      ['serving', true],
+      ['connections', true],
+    ],
   );
   service.ready = false;
   const response = await fetch('/readyz');

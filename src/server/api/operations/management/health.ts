@@ -42,7 +42,8 @@ export const HEALTH = managementOperation(
     isUnlimited: true,
     isNeverHeld: true,
     handle(target, _request, query, { service }) {
-      const { ready, checks } = query.has('caughtUp') ? withReplicaCheck(service.readiness()) : service.readiness();
+      const withCheck = query.has('caughtUp') ? withReplicaCheck : withConnectionCheck;
+      const { ready, checks } = withCheck(service.readiness());
       const shown = query.has('verbose') ? checks : checks.filter(({ ok }) => !ok);
       const body = { status: ready ? 'ready' : 'not ready', nodeId: service.nodeId };
       writeJson(target, shown.length > 0 ? { ...body, checks: shown } : body, ready ? 200 : 503);
@@ -65,6 +66,15 @@ export const HEALTH = managementOperation(
       }),
   },
 );
+
+/** A load balancer must avoid a node that refuses connections, but a rolling restart must not wait for that node. */
+function withConnectionCheck({ ready, checks, connectionProblem = null }: Readiness): Readiness {
+  const ok = connectionProblem === null;
+  return {
+    ready: ready && ok,
+    checks: [...checks, { name: 'connections', ok, detail: connectionProblem ?? 'accepted' }],
+  };
+}
 
 /** A node that only forwards requests is ready, but a rolling restart must not stop the next node yet. */
 function withReplicaCheck({ ready, checks, laggingReplicas = 0 }: Readiness): Readiness {
