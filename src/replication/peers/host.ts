@@ -31,8 +31,7 @@ export interface LinkListeners {
   readonly onMessages: (from: DataDirectory, messages: Message[]) => void;
   /** Called when the outgoing connection is established. The incoming connection may still be down. */
   readonly onPeerUp: (nodeId: string) => void;
-  /** `isPlanned` is true if this node has closed the link, or the peer has said that it is shutting down. */
-  readonly onPeerDown: (nodeId: string, isPlanned: boolean) => void;
+  readonly onPeerDown: (nodeId: string, reason: string) => void;
   /** Reports the wall clock of a connected node, twice a second. */
   readonly onClock?: (nodeId: string, clock: Revision) => void;
   /** Returns the report that accompanies this node's pings. */

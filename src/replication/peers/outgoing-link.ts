@@ -28,7 +28,6 @@ import type { PeerState } from './stats.js';
 const MAX_REQUEST_FIELDS_BYTES = 40;
 /** A peer is suspected after this many ping intervals without a sign of life. By then, a pong is overdue. */
 const SUSPECT_AFTER_PINGS = 1.4;
-const PEER_SHUTS_DOWN = 'the peer is shutting down';
 
 /**
  * This node's own connection to one peer. It carries all that this node sends there, and only
@@ -213,7 +212,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#connectLater();
     this.#host.unlinked(peer);
     this.#requests.fail(reason);
-    this.#host.listeners.onPeerDown(this.nodeId, this.#isClosed || reason === PEER_SHUTS_DOWN);
+    this.#host.listeners.onPeerDown(this.nodeId, reason);
   }
 
   /** Gives up the requests whose deadline has passed at `expiredMs`. */
@@ -458,7 +457,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
       socket.refuse(fault);
     } else if (refusal?.code === 'drained') {
       this.#requests.drained(refusal.text ?? '');
-      socket.destroy(PEER_SHUTS_DOWN);
+      socket.destroy('the peer is shutting down');
     } else if (refusal !== null) {
       this.#warn(refusal.code ?? '', `the peer refused: ${refusal.text ?? ''}`);
       socket.destroy(refusal.text ?? 'refused');

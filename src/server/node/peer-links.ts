@@ -102,9 +102,11 @@ export async function listen(
       directory.connected(peer);
       known.acceptedBy(peer);
     },
-    onPeerDown: (peer, isPlanned) => {
+    onPeerDown: (peer) => {
+      // Only an announced stop is planned. A node that exits because its disk hangs closes its connections in order too.
+      const isPlanned = host.leadership.isLeaving || host.health.isStopping(peer);
       if (isHolding?.() === true) logger.info({ peer }, 'peer disconnected during a split');
-      else if (isPlanned || host.health.isStopping(peer)) logger.info({ peer }, 'peer disconnected as planned');
+      else if (isPlanned) logger.info({ peer }, 'peer disconnected as planned');
       else logger.warn({ peer }, 'peer lost');
       host.peerDown(peer);
       copies.save();
