@@ -21,6 +21,8 @@ export interface LinkReport {
   readonly unreached?: readonly string[];
   /** The peers that the node has recently missed for seconds while other nodes reached them. */
   readonly brokenLinks?: readonly string[];
+  /** The nodes that a peer reports as unreached, and that are missing from this node's cluster map. */
+  readonly unknown?: readonly string[];
 }
 
 /** What a node tells its peers with each ping. */

@@ -182,7 +182,7 @@ const VERSIONS = {
     'splits',
     /** The setting `clock-steps`. An earlier release would ignore it, and convert times differently. */
     'clock-steps',
-    /** `unreached` and `broken_links` in a health report. An earlier release would seem to reach every node. */
+    /** The lists of nodes in a health report. An earlier release would seem to reach every node. */
     'broken-links',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;

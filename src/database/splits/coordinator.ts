@@ -127,6 +127,9 @@ export class Coordinator {
 
   #problemOf(reports: readonly NodeReport[]): string | undefined {
     if (this.#options.settings.role.isMirror) return MIRROR_PROBLEM;
+    // The nodes reopen after a split, and would elect leaders before they have found the broken link again.
+    const { ends } = this.#options.host.health.brokenLinks;
+    if (ends.length > 0) return `nodes ${ends.join(', ')} have a broken link; check the firewalls and routes`;
     const silent = reports.find(({ state }) => state === 'not_reached');
     if (silent !== undefined) return `node ${silent.id} does not respond; start it, or remove it from the cluster`;
     const unable = reports.find(({ problem }) => problem !== undefined);

@@ -22,9 +22,6 @@ export class SplitPolicy {
 
   /** The partition count that this node asks for. It is the current count if no split is due. */
   wantedCount(map: ClusterMap): number {
-    const { host } = this.#options;
-    // The nodes reopen after a split, and would elect leaders before they have found the broken link again.
-    if (!host.health.brokenLinks.isEmpty) return host.groups.length;
     return Math.max(this.#countForNodes(map), this.#countForSize());
   }
 

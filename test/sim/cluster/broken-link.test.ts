@@ -2,12 +2,15 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { AvailabilityChecker } from '../../../sim/checkers/availability.js';
 import { BROKEN_LINK_GRACE_MS } from '../../../sim/cluster/faults/broken-link.js';
+import { NEVER_MS } from '../../../sim/cluster/faults/hanging-log.js';
 import { cutPairs } from '../../../sim/cluster/faults/inflict.js';
+import { slowDownLog } from '../../../sim/cluster/faults/slow-node.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { ZonedCluster } from '../../../sim/cluster/zones/zoned-cluster.js';
 import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 import { MIN_RECOVERY_MS } from '../../../src/replication/groups/health/verdict.js';
+import { requestSplit } from '../../database/splits/splitting.js';
 
 const RULE = 'leaders-reach-all-nodes';
 
@@ -140,6 +143,54 @@ test('Rule leaders-reach-all-nodes: planned restarts give no group to an end of 
   const stopping = world.metaLeader()!;
   await world.run(stopping.running!.node.host.leadership.handOver(1000));
   assert.ok(![a, b, stopping].includes(world.metaLeader()!));
+});
+
+test('Rule leaders-reach-all-nodes: the third node gives no group back while its pongs are late', async (t) => {
+  const world = await start(t);
+  const [a, b, c] = world.hostsByRole();
+  world.cut(a, b);
+  await world.scheduler.runFor(BROKEN_LINK_GRACE_MS);
+  const terms = world.terms();
+  t.mock.method(c.running!.node.peers, 'isSuspected', () => true);
+  await world.scheduler.runFor(2000);
+  assert.equal(linksOn(c).length, 2);
+  assert.deepEqual(world.terms(), terms);
+});
+
+test('Rule slow-node-leads-nothing: the ends of a link that works again take over from a hanging disk', async (t) => {
+  const world = await start(t);
+  const [a, b, c] = world.hostsByRole();
+  const heal = world.cut(a, b);
+  await world.scheduler.runFor(BROKEN_LINK_GRACE_MS);
+  heal();
+  await world.scheduler.runFor(5000);
+  slowDownLog(c, NEVER_MS);
+  await world.scheduler.runFor(6000);
+  assert.equal(linksOn(a).length, 2);
+  assert.equal(ledBy(c), 0);
+  await world.servesWithoutElections([a, b]);
+});
+
+test('a node that does not know a dead peer is no witness of a broken link', async (t) => {
+  const world = await start(t);
+  const [a, lagging, dead] = world.hostsByRole();
+  t.mock.getter(lagging.running!.node.peers, 'peerIds', () => [a.name]);
+  world.cluster.kill(dead, 'power-loss');
+  assert.ok(!(await world.scheduler.runUntil(() => linksOn(a).length > 0, 8000)));
+});
+
+test('a requested split waits until no link is broken, and names the link', async (t) => {
+  const world = await start(t, 'aaa', 1);
+  const [a, b, c] = world.hostsByRole();
+  const heal = world.cut(a, b);
+  await world.scheduler.runFor(BROKEN_LINK_GRACE_MS);
+  await requestSplit(world, 2);
+  await world.scheduler.runFor(5000);
+  const { stage, problem } = c.running!.node.membership.map!.split!;
+  assert.equal(stage, 'waiting');
+  assert.ok(problem?.startsWith(`nodes ${[a.name, b.name].sort().join(', ')} have a broken link`), problem);
+  heal();
+  await world.until('the split ends', () => c.running?.node.host.groups.length === 2, 2 * MIN_RECOVERY_MS);
 });
 
 test('if every voter of a partition has a broken link, its leader stays, and serves the nodes that reach it', async (t) => {

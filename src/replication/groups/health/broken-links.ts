@@ -30,6 +30,8 @@ interface Link {
 
 /** For each node, the nodes at the other ends of some of its links. */
 type Ends = Map<string, Set<string>>;
+/** The last reports of some peers. */
+type Reports = ReadonlyMap<string, LinkReport>;
 
 /** Finds this node's broken links, and collects those of its peers. Lookups change only with `update`. */
 export class BrokenLinks {
@@ -39,7 +41,9 @@ export class BrokenLinks {
   #updatedMs: number | null = null;
   #report: LinkReport = {};
   #broken: Ends = new Map();
-  /** The broken links, and the links that are down but not confirmed yet. */
+  /** The broken links that do not work again yet. */
+  #down: Ends = new Map();
+  /** The links that are down, whether or not that is confirmed. */
   #suspected: Ends = new Map();
 
   constructor(nodeId: string, logger: Logger) {
@@ -56,38 +60,52 @@ export class BrokenLinks {
     return this.of(this.#nodeId);
   }
 
-  /** Whether this node knows of no broken link in the cluster. */
-  get isEmpty(): boolean {
-    return this.#broken.size === 0;
+  /** Whether this node has a broken link that does not work again yet. */
+  get isOwnDown(): boolean {
+    return this.#down.has(this.#nodeId);
+  }
+
+  /** The nodes that have a broken link. */
+  get ends(): readonly string[] {
+    return sorted(this.#broken.keys());
   }
 
   /** The nodes to which the node has a broken link. One end's word is enough, because a restart forgets the verdict. */
   of(nodeId: string): readonly string[] {
     const ends = this.#broken.get(nodeId);
-    return ends === undefined ? NOBODY : [...ends].sort((a, b) => (a < b ? -1 : 1));
+    return ends === undefined ? NOBODY : sorted(ends);
   }
 
   /**
-   * The number of broken links that count against the node as a leader. Suspected links count against a peer, but not
-   * against this node, so a suspicion prevents transfers and causes none.
+   * The number of links that are down, and count against the node as a leader. Suspected links count against a peer, but
+   * not against this node, so a suspicion prevents transfers and causes none.
    */
   countAgainst(nodeId: string): number {
-    return (nodeId === this.#nodeId ? this.#broken : this.#suspected).get(nodeId)?.size ?? 0;
+    return (nodeId === this.#nodeId ? this.#down : this.#suspected).get(nodeId)?.size ?? 0;
   }
 
-  /** Takes one measurement. `reached` has the reports of those `peers` that this node reaches in both directions. */
-  update(peers: readonly string[], reached: ReadonlyMap<string, LinkReport>, nowMs: number): void {
+  /**
+   * Takes one measurement. `heard` has the reports of the last seconds, and `reached` has those of the peers that this
+   * node reaches in both directions.
+   */
+  update(peers: readonly string[], heard: Reports, reached: Reports, nowMs: number): void {
     for (const peer of this.#links.keys()) if (!peers.includes(peer)) this.#links.delete(peer);
     const stepMs = Math.min(MAX_STEP_MS, nowMs - (this.#updatedMs ?? nowMs));
     this.#updatedMs = nowMs;
     for (const peer of peers) this.#judge(peer, reached, stepMs, nowMs);
     const unreached = peers.filter((peer) => this.#links.get(peer)!.missedMs >= REPORT_AFTER_MS);
     const brokenLinks = peers.filter((peer) => this.#links.get(peer)!.brokenUntilMs !== null);
-    this.#report = { ...(unreached.length > 0 && { unreached }), ...(brokenLinks.length > 0 && { brokenLinks }) };
-    this.#collect(reached);
+    const missedByPeers = new Set([...heard.values()].flatMap((report) => report.unreached ?? NOBODY));
+    const unknown = [...missedByPeers].filter((nodeId) => nodeId !== this.#nodeId && !peers.includes(nodeId));
+    this.#report = {
+      ...(unreached.length > 0 && { unreached }),
+      ...(brokenLinks.length > 0 && { brokenLinks }),
+      ...(unknown.length > 0 && { unknown }),
+    };
+    this.#collect(heard, reached);
   }
 
-  #judge(peer: string, reached: ReadonlyMap<string, LinkReport>, stepMs: number, nowMs: number): void {
+  #judge(peer: string, reached: Reports, stepMs: number, nowMs: number): void {
     const link = this.#links.get(peer) ?? { missedMs: 0, symptomMs: 0, brokenUntilMs: null };
     this.#links.set(peer, link);
     link.missedMs = reached.has(peer) ? 0 : link.missedMs + stepMs;
@@ -105,12 +123,19 @@ export class BrokenLinks {
     }
   }
 
-  #collect(reached: ReadonlyMap<string, LinkReport>): void {
+  /** A peer's verdict holds while its pongs are late. A suspicion counts only from a peer that this node reaches. */
+  #collect(heard: Reports, reached: Reports): void {
     this.#broken = new Map();
+    this.#down = new Map();
     this.#suspected = new Map();
-    for (const [nodeId, { brokenLinks = NOBODY }] of [...reached, [this.#nodeId, this.#report] as const]) {
+    for (const [nodeId, { brokenLinks = NOBODY, unreached = NOBODY }] of new Map(heard).set(
+      this.#nodeId,
+      this.#report,
+    )) {
       for (const other of brokenLinks) {
         addLink(this.#broken, nodeId, other);
+        if (!unreached.includes(other)) continue;
+        addLink(this.#down, nodeId, other);
         addLink(this.#suspected, nodeId, other);
       }
     }
@@ -124,8 +149,15 @@ export class BrokenLinks {
   }
 }
 
-function isReachedByAny(peer: string, witnesses: ReadonlyMap<string, LinkReport>): boolean {
-  return [...witnesses.values()].some(({ unreached = NOBODY }) => !unreached.includes(peer));
+/** A witness with another cluster map may not know the peer. It says so well within CONFIRM_AFTER_MS. */
+function isReachedByAny(peer: string, witnesses: Reports): boolean {
+  return [...witnesses.values()].some(
+    ({ unreached = NOBODY, unknown = NOBODY }) => !unreached.includes(peer) && !unknown.includes(peer),
+  );
+}
+
+function sorted(nodeIds: Iterable<string>): string[] {
+  return [...nodeIds].sort((a, b) => (a < b ? -1 : 1));
 }
 
 function addLink(ends: Ends, a: string, b: string): void {

@@ -136,9 +136,15 @@ export class ClusterHealth {
     return this.isHealthy(nodeId) && this.brokenLinks.of(nodeId).length === 0;
   }
 
-  /** The node's rank as a leader. A broken link fails requests, so it weighs more than any slowness. */
+  /**
+   * The node's rank as a leader. A link that is down fails requests, so it weighs more than any slowness. While a broken
+   * link works again, its ends are recovering.
+   */
   leaderRankOf(nodeId: string): number {
-    return this.brokenLinks.countAgainst(nodeId) * (SLOW + 1) + this.rankOf(nodeId);
+    const linkRank = this.brokenLinks.of(nodeId).length > 0 ? RECOVERING : HEALTHY;
+    const downLinks = this.brokenLinks.countAgainst(nodeId);
+    const rank = this.rankOf(nodeId);
+    return downLinks > 0 ? downLinks * (SLOW + 1) + rank : Math.max(rank, linkRank);
   }
 
   /**
@@ -202,10 +208,11 @@ export class ClusterHealth {
   #checkLinks(nowMs: number): void {
     const { links, features } = this.#options;
     if (!features.has('broken-links')) return;
-    const reached = [...this.#reports].filter(
-      ([nodeId]) => links.isResponding(nodeId) && nowMs - (this.#heardMs.get(nodeId) ?? -Infinity) <= MAX_PING_GAP_MS,
+    const heard = [...this.#reports].filter(([nodeId]) => this.hears(nodeId));
+    const reached = heard.filter(
+      ([nodeId]) => links.isResponding(nodeId) && nowMs - this.#heardMs.get(nodeId)! <= MAX_PING_GAP_MS,
     );
-    this.brokenLinks.update(links.peerIds, new Map(reached), nowMs);
+    this.brokenLinks.update(links.peerIds, new Map(heard), new Map(reached), nowMs);
   }
 
   #peaksOf(nodeId: string): Latencies {

@@ -16,8 +16,8 @@ const MOVES_AT_A_TIME = 8;
 const TICKS_PER_REFUSAL = 600;
 /** The same backoff within the leader zone: only 15 s, because a leader outside that zone slows down every write. */
 const TICKS_PER_REFUSAL_IN_LEADER_ZONE = 300;
-/** The same backoff while this node has a broken link: only 3 s, because requests fail until the group has moved. */
-const TICKS_PER_REFUSAL_WITH_BROKEN_LINK = 60;
+/** The same backoff while a link of this node is down: only 1 s, because requests fail until the group has moved. */
+const TICKS_PER_REFUSAL_WITH_BROKEN_LINK = 20;
 const HAND_OVER_CHECK_MS = 20;
 /** After an operator assigns a leader, automatic balancing leaves the group alone for this long. */
 const KEPT_MS = 10 * 60_000;
@@ -50,8 +50,8 @@ export class Leadership {
   readonly #health: ClusterHealth;
   /** Hand-overs in progress. */
   #offered: { readonly group: Group; readonly nodeId: string; readonly term: number }[] = [];
-  /** For each node whose last transfer failed, the tick until which it is offered no group. */
-  readonly #backoffUntilTick = new Map<string, number>();
+  /** For each node whose last transfer failed, the tick of the failure, and for how long it is offered no group. */
+  readonly #refusals = new Map<string, { readonly tick: number; readonly backoffTicks: number }>();
   /** The groups that this node was told to lead, and until when it keeps them. */
   readonly #kept = new Map<Group, number>();
   readonly #pins = new Map<Group, () => boolean>();
@@ -79,8 +79,7 @@ export class Leadership {
   /** Sets the desired leaders that follow from the cluster map. */
   want(goals: readonly LeaderGoal[], zones: LeaderZones = NO_ZONES): void {
     // A node that refused a group while it restarted must not hold up a new leader zone.
-    for (const nodeId of zones.leaders)
-      if (!this.#zones.leaders.includes(nodeId)) this.#backoffUntilTick.delete(nodeId);
+    for (const nodeId of zones.leaders) if (!this.#zones.leaders.includes(nodeId)) this.#refusals.delete(nodeId);
     this.#goals = goals;
     this.#zones = zones;
   }
@@ -194,7 +193,7 @@ export class Leadership {
    */
   peerDown(nodeId: string): void {
     this.abortTransfersTo(nodeId);
-    if (this.#zones.leaders.includes(nodeId)) this.#backoffUntilTick.delete(nodeId);
+    if (this.#zones.leaders.includes(nodeId)) this.#refusals.delete(nodeId);
   }
 
   /** The node is shutting down or is gone, so each transfer to it would block writes for an election timeout. */
@@ -210,14 +209,10 @@ export class Leadership {
       if (raft.role !== 'leader' || raft.term !== term) return false;
       if (raft.transferee !== NO_MEMBER) return true;
       // The core has given up the transfer.
-      this.#backoffUntilTick.set(nodeId, this.#tick + this.#backoffTicks(nodeId));
+      const backoffTicks = this.#zones.leaders.includes(nodeId) ? TICKS_PER_REFUSAL_IN_LEADER_ZONE : TICKS_PER_REFUSAL;
+      this.#refusals.set(nodeId, { tick: this.#tick, backoffTicks });
       return false;
     });
-  }
-
-  #backoffTicks(nodeId: string): number {
-    if (this.#health.brokenLinks.own.length > 0) return TICKS_PER_REFUSAL_WITH_BROKEN_LINK;
-    return this.#zones.leaders.includes(nodeId) ? TICKS_PER_REFUSAL_IN_LEADER_ZONE : TICKS_PER_REFUSAL;
   }
 
   /**
@@ -245,8 +240,12 @@ export class Leadership {
     return progress.filter((member) => this.#canLeadSoon(member) && configuration.voters.includes(member.id));
   }
 
+  /** A broken link also shortens a backoff that began before the link broke. */
   #hasRefused({ nodeId }: MemberProgress): boolean {
-    return (this.#backoffUntilTick.get(nodeId) ?? 0) > this.#tick;
+    const last = this.#refusals.get(nodeId);
+    if (last === undefined) return false;
+    const backoffTicks = this.#health.brokenLinks.isOwnDown ? TICKS_PER_REFUSAL_WITH_BROKEN_LINK : last.backoffTicks;
+    return this.#tick - last.tick < backoffTicks;
   }
 
   #offer(group: Group, { id, nodeId }: MemberProgress): void {

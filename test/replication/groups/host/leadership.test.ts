@@ -21,6 +21,7 @@ function cluster(): {
   readonly leadership: Leadership;
   readonly origins: WriteOrigins;
   readonly group: Group;
+  readonly health: ClusterHealth;
   /** Monotonic time. */
   readonly time: { ms: number };
 } {
@@ -41,7 +42,7 @@ function cluster(): {
   while (raft.role === 'follower') raft.tick();
   settle(hosts);
   assert.equal(raft.role, 'leader');
-  const group = { raft, partition: 1, isServing: true } as Partial<Group> as Group;
+  const group = { raft, groupId: 2, partition: 1, isServing: true } as Partial<Group> as Group;
   const turns = { schedule: () => undefined } as Partial<TurnSchedule> as TurnSchedule;
   const origins = new WriteOrigins(2, 'n1');
   const time = { ms: 0 };
@@ -56,7 +57,7 @@ function cluster(): {
   });
   const leadership = new Leadership([group], clock, turns, origins, health);
   leadership.want([0, 1].map(() => ({ nodes: ['n1', 'n2', 'n3'], leader: 'n2' })));
-  return { hosts, leadership, origins, group, time };
+  return { hosts, leadership, origins, group, health, time };
 }
 
 function settle(hosts: readonly MemoryHost[]): void {
@@ -243,5 +244,19 @@ test('a node that took no group gets the next one at once when its zone becomes 
   assert.equal(raft.transferee, NO_MEMBER);
   leadership.want(goals, { leaders: ['n2'], distant: ['n2'] });
   leadership.balance(15);
+  assert.equal(raft.transferee, 2);
+});
+
+test('Rule leaders-reach-all-nodes: a transfer that failed before the link broke does not bar the only successor', () => {
+  const { hosts, leadership, health } = cluster();
+  const { raft } = hosts[0]!;
+  leadership.balance(5);
+  for (let i = 0; i < DEFAULT_RAFT_OPTIONS.electionTicks; i++) raft.tick();
+  leadership.balance(10);
+  const reports = new Map([['n3', { unreached: ['n1'], brokenLinks: ['n1'] }]]);
+  health.brokenLinks.update(['n2', 'n3'], reports, new Map(), 0);
+  leadership.evacuate(25);
+  assert.equal(raft.transferee, NO_MEMBER);
+  leadership.evacuate(30);
   assert.equal(raft.transferee, 2);
 });
