@@ -21,6 +21,7 @@ import type { Membership } from '../../src/replication/cluster/members/membershi
 import { makeDirectoryDurablySync } from '../../src/ports/file-io.js';
 import type { NodeJobs } from '../../src/server/node/node-jobs.js';
 import { CheckedBlockCache } from '../checkers/checked-block-cache.js';
+import { ClockSpread } from './clock-spread.js';
 import { ClockCeiling } from '../checkers/clock-ceiling.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import { simPageThreads } from '../ports/sim-page-reader.js';
@@ -183,8 +184,12 @@ export class SimCluster {
   discovery: 'never' | 'after the first start' | 'always' = 'never';
   /** Most scans are exports and counts, and workers read all but their first key. */
   exportsWithWorkers = false;
-  /** Nodes convert times after a step of the wall clock. Most checkers compute expiries from revisions alone. */
-  convertsTimes = false;
+  /**
+   * Whether nodes look for steps of the wall clock. Most checkers compute expiries from revisions alone. So by default
+   * nodes look only as long as the faults allow no step, and a node that finds a step fails the run.
+   */
+  convertsTimes: boolean | 'until a step is possible' = 'until a step is possible';
+  readonly #clockSpread: ClockSpread;
   readonly #reached: Reached;
   readonly #watch: RaftWatch;
   readonly lineage: Lineage;
@@ -238,6 +243,7 @@ export class SimCluster {
     );
     this.#splitWatch = new SplitWatch(this, scheduler, (split) => this.#watch.split(split));
     this.#hosts = this.#founders.map((name) => this.#newHost(name));
+    this.#clockSpread = ClockSpread.join(scheduler, this);
     // The clocks are recorded now, because a fault may set one back before the first check.
     this.clocks.look();
     this.network = options.site?.network ?? this.#makeNetwork();
@@ -468,7 +474,7 @@ export class SimCluster {
         }),
         ...(this.keys && { rotationIntervalMs: this.keys.rotationIntervalMs }),
         ...(this.splitTuning && { splits: this.splitTuning() }),
-        ignoresClockSteps: !this.convertsTimes,
+        ignoresClockSteps: () => this.#ignoresClockSteps(host),
         backups: this.backupTuning,
         feeds: feeds?.tuning ?? {},
         routed: { maxCalls: limits.requestsUnderWay },
@@ -478,6 +484,14 @@ export class SimCluster {
     host.options = options;
     const given = host.changeOptions(this.#site?.optionsOf(options) ?? options);
     await this.#run(host, machine, given);
+  }
+
+  #ignoresClockSteps({ name, running }: Host): boolean {
+    if (typeof this.convertsTimes === 'boolean') return !this.convertsTimes;
+    if (this.#clockSpread.allowsStep()) return true;
+    if (running !== null && running.node.engine.clockSteps.length > 0)
+      this.#scheduler.fail(new Error(`rule times-mean-the-wall-clock: ${name} has a step, but no clock was set back`));
+    return false;
   }
 
   async #run(host: Host, machine: SimMachine, options: NodeOptions): Promise<void> {
@@ -621,6 +635,7 @@ export class SimCluster {
     this.#reached.count(host.isStarting ? 'killed while starting' : 'killed while running');
     this.#retire(host);
     this.clocks.crashed(CLOCK_LEAD_MS);
+    this.#clockSpread.crashed(CLOCK_LEAD_MS);
     host.machine = host.machine.next(this.#prng.fork(), end);
     this.#reached.count(end === 'exit' ? 'kills' : 'power losses');
   }

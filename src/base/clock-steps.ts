@@ -31,7 +31,7 @@ export type ClockSteps = readonly ClockStep[];
 export const NO_STEPS: ClockSteps = [];
 
 /** A smaller difference is no step. Each crash puts the revisions 3 s ahead, and the wall clock soon catches up. */
-export const MIN_STEP_MS = 10_000;
+export const MIN_STEP_MS = 60_000;
 
 /** Nodes notice a step up to a heartbeat apart, so a write may use a step that is recorded this much later. */
 const NOTICE_DELAY: Revision = 2000 * REVISIONS_PER_MS_AHEAD;
@@ -53,6 +53,11 @@ export function wallMsAt(steps: ClockSteps, revision: Revision): number {
 /** How far a revision is ahead of the wall clock of its time. */
 export function offsetMsAt(steps: ClockSteps, revision: Revision): number {
   return steps.length === 0 ? 0 : revisionToMs(revision) - wallMsAt(steps, revision);
+}
+
+/** Whether the steps change the time or the `expiresAt` of a version that was written at this revision. */
+export function needsConversion(steps: ClockSteps, written: Revision): boolean {
+  return offsetMsAt(steps, written) > 0 || offsetMsAt(steps, written + NOTICE_DELAY) > 0;
 }
 
 /** The revision at which a key must expire if it is written now, and should live until `wallMs`. */
@@ -98,13 +103,14 @@ function timestampsThatShowed(steps: ClockSteps, wallMs: number): Revision[] {
 }
 
 /**
- * For a time that the wall clock has skipped. The state before the skip is the answer, as after a suspend. But if the
- * skip was undone, or has itself undone a step back, then writes went on at that time.
+ * For a time that the wall clock has skipped. Only a suspended node may have skipped it while the others wrote, so the
+ * answer is the usual timestamp, within the skipped revisions. If the skip was undone, or has itself undone a step back,
+ * then writes of that time may also have other revisions.
  */
 function timestampsAroundGap(steps: ClockSteps, wallMs: number): Revision[] {
   const index = steps.findIndex((step, i) => step.wallMs > wallMs && wallMsAfter(steps[i - 1], step.after) < wallMs);
   const skip = steps[index]!;
-  const revisions = [Math.max(1, skip.after)];
+  const revisions = [Math.max(1, skip.after, readTimestampAtMs(wallMs))];
   const undoing = steps.slice(index).find((step) => isBehind(step) && step.wallMs > wallMs);
   if (undoing !== undefined) revisions.push(undoing.revision);
   const undone = steps[steps.findLastIndex((step, i) => i < index && !isBehind(step)) + 1]!;

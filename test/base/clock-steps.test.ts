@@ -45,7 +45,7 @@ test('an expiresAt comes back exactly, also after a later step', () => {
 });
 
 test('a time at which the clock was wrong is refused, with the revisions before and after the fault', () => {
-  const refusal = { code: 'invalid_request', extra: { revisions: [AHEAD.after, CORRECTED] } };
+  const refusal = { code: 'invalid_request', extra: { revisions: [readTimestampAtMs(NOON + MINUTE / 2), CORRECTED] } };
   assert.throws(() => readTimestampAtTime(STEPS, NOON + MINUTE / 2), refusal);
 });
 
@@ -54,6 +54,6 @@ test('a time that the clock has shown twice is refused', () => {
   assert.throws(() => readTimestampAtTime(STEPS, ms), new RegExp(`ambiguous.*${readTimestampAtMs(ms)} or \\d+`));
 });
 
-test('a time that was skipped for good, as in a suspend, names the state before the skip', () => {
-  assert.equal(readTimestampAtTime([AHEAD], NOON + HOUR), AHEAD.after);
+test('a time that a suspended node has skipped includes what the other nodes wrote until then', () => {
+  assert.equal(readTimestampAtTime([AHEAD], NOON + HOUR), readTimestampAtMs(NOON + HOUR));
 });

@@ -237,7 +237,7 @@ async function live(
       },
       // The history counts each ttl in revisions.
       tuning: {
-        ignoresClockSteps: true,
+        ignoresClockSteps: () => true,
         level0: { compactionTables: 2, ...(prng.chance(0.3) ? { slowTables: 0 } : {}) },
       },
     });

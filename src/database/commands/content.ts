@@ -22,6 +22,8 @@ export interface Content {
 export interface FoundContent extends Content {
   /** The revision of the value, or 0 if the transaction itself has written it. */
   readonly revision: Revision;
+  /** Replaces `expiresAt` in a read-only transaction, whose reads have already converted the expiry to a time. */
+  readonly expiresAtMs?: number;
 }
 
 /** The result of an operation. The transaction's own revision may not be known yet. */

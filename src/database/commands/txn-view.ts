@@ -214,6 +214,6 @@ export function answerOf(result: OperationResult, revision: Revision, clockSteps
   const foundAt = found.revision || revision;
   const expiresAt = expiryOf(found, foundAt, expiryClockOf(clockSteps));
   const { value, contentType } = found;
-  const expiresAtMs = expiryMsOf(clockSteps, expiresAt, foundAt);
+  const expiresAtMs = found.expiresAtMs ?? expiryMsOf(clockSteps, expiresAt, foundAt);
   return { revision: foundAt, found: { value, contentType, revision: foundAt, expiresAtMs } };
 }

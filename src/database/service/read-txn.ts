@@ -1,4 +1,3 @@
-import { revisionAtMs } from '../../base/times.js';
 import type { Answer, Txn } from '../commands/command.js';
 import { TXN } from '../commands/txn.js';
 import { keyName } from '../commands/key.js';
@@ -45,6 +44,5 @@ export async function readTxn(
 }
 
 function contentOf({ value, contentType, revision, expiresAtMs }: StoredVersion): FoundContent {
-  const expiresAt = expiresAtMs === 0 ? 0 : revisionAtMs(expiresAtMs);
-  return { value, contentType, expiry: null, expiresAt, revision };
+  return { value, contentType, expiry: null, expiresAt: 0, expiresAtMs, revision };
 }

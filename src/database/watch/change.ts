@@ -37,7 +37,7 @@ export interface Change {
    * `ChangeReader.previous` then adds it.
    */
   readonly previous?: StoredVersion | null;
-  /** Converts the revision and the expiry to times. A watch adds the steps on delivery, if the cluster has any. */
+  /** Converts the revision and the expiry to times. A watch adds the steps on delivery, if the change needs them. */
   readonly clockSteps?: ClockSteps;
 }
 

@@ -1,4 +1,4 @@
-import type { ClockSteps } from '../../base/clock-steps.js';
+import { needsConversion, type ClockSteps } from '../../base/clock-steps.js';
 import { cached } from '../../base/cached.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
@@ -63,6 +63,8 @@ export const RESERVED_PART_BYTES: number = 3 * LIST_BYTES;
 
 /** The parts of each long list, by their first index. Watches share a part, and so its encoded bytes. */
 const partsOfLists = new WeakMap<readonly Change[], Map<number, readonly Change[]>>();
+/** The copies of parts that have the clock steps. Watches share these too. */
+const convertedParts = new WeakMap<readonly Change[], Map<ClockSteps, readonly Change[]>>();
 
 /**
  * One client's watch. The client pulls the next event when it is ready. So a slow client needs no queue: it
@@ -456,8 +458,16 @@ export class Watch implements Waiting {
     }
     const last = changes.at(-1)!.revision;
     this.#partialRevision = next > last ? 0 : last;
-    const { clockSteps } = this.#host;
-    const shown = clockSteps.length === 0 ? changes : changes.map((change) => ({ ...change, clockSteps }));
-    return { kind: 'changes', changes: shown, isWhole: next > last };
+    return { kind: 'changes', changes: withClockSteps(changes, this.#host.clockSteps), isWhole: next > last };
   }
+}
+
+function withClockSteps(changes: readonly Change[], clockSteps: ClockSteps): readonly Change[] {
+  if (clockSteps.length === 0) return changes;
+  const copies = cached(convertedParts, changes, () => new Map());
+  return cached(copies, clockSteps, () =>
+    changes.some(({ revision }) => needsConversion(clockSteps, revision))
+      ? changes.map((change) => ({ ...change, clockSteps }))
+      : changes,
+  );
 }

@@ -1,4 +1,4 @@
-import type { ClockSteps } from '../../base/clock-steps.js';
+import { MIN_STEP_MS, type ClockSteps } from '../../base/clock-steps.js';
 import type { CairnError } from '../../base/errors.js';
 import { etcdPartition } from '../../base/etcd-keys.js';
 import type { KeyRange } from '../../base/key-ranges.js';
@@ -36,7 +36,7 @@ export class EvaluationState implements State {
   readonly #queues = new QueueIndexes();
   readonly #etcdPartition: number;
   readonly #engine: Engine;
-  readonly #host: Pick<GroupHost, 'checkClock' | 'clockLag' | 'clusterClocks'>;
+  readonly #host: Pick<GroupHost, 'checkClock' | 'clockLag' | 'clusterClocks' | 'wallClock'>;
   readonly #validator: ValueValidator;
   #group: Group | null = null;
   #timestamp: Revision = 0;
@@ -53,7 +53,7 @@ export class EvaluationState implements State {
   constructor(
     engine: Engine,
     validator: ValueValidator,
-    host: Pick<GroupHost, 'checkClock' | 'clockLag' | 'clusterClocks' | 'groups'>,
+    host: Pick<GroupHost, 'checkClock' | 'clockLag' | 'clusterClocks' | 'groups' | 'wallClock'>,
   ) {
     this.#etcdPartition = etcdPartition(host.groups.length);
     this.indexes = new IndexChanges(engine);
@@ -106,7 +106,8 @@ export class EvaluationState implements State {
   }
 
   currentClockSteps(): ClockSteps {
-    this.#host.checkClock();
+    // This runs for each key with an `expiresAt`, so the whole check is left to revisions that are far ahead.
+    if (this.#timestamp - this.#host.wallClock > MIN_STEP_MS * REVISIONS_PER_MS) this.#host.checkClock();
     return this.clockSteps;
   }
 

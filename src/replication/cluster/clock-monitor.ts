@@ -2,8 +2,8 @@
 //
 // On each tick, a node compares its revision clock with the wall clock that most nodes have. If the known steps do not
 // explain the difference, the node adds a step, and uses the step at once. The leader of the meta group also records
-// its steps in a setting, so that they survive restarts, and reach all nodes and the backup. A cluster whose clock never
-// steps has no such setting.
+// its steps in a setting, so that they survive restarts, and reach all nodes and the backup. A cluster whose clock is never
+// set back has no steps, and no such setting.
 //
 // Only a leader that evaluates a write converts a time to a revision, so the replicas need not agree on the steps.
 import {
@@ -37,6 +37,8 @@ export const CLOCK_STEPS: SettingDefinition<RecordedSteps> = defineSetting({
 
 /** While the revisions are ahead, an error would last for days, so the leader records a smaller difference. */
 const MAX_ERROR_MS = 1000;
+/** After a stall, a node hears the current clocks of its peers within this time. */
+const SETTLE_MS = 2000;
 /** Older steps are forgotten. */
 const MAX_STEPS = 100;
 
@@ -45,6 +47,8 @@ export interface ClockMonitorOptions extends ClusterContext {
   readonly revisionClock: RevisionClock;
   /** What the disk had at the start. Null unless the node was the only member of its cluster. */
   readonly recovered: Position | null;
+  /** While this returns true, the monitor finds no steps. */
+  readonly isOff?: (() => boolean) | undefined;
 }
 
 interface Sample {
@@ -59,13 +63,22 @@ export class ClockMonitor {
   #setting!: Setting<RecordedSteps>;
   #recorded: ClockSteps = NO_STEPS;
   #unrecorded: ClockSteps = NO_STEPS;
-  /** The jump over the downtime of a single node. It turns out to be a step if the node booted with a wrong clock. */
-  #boot: ClockStep | null = null;
+  /**
+   * The jumps ahead since the last step, and the downtime of a single node. A suspend looks the same as a wrong clock,
+   * so these become steps only if a step back follows.
+   */
+  #skips: ClockSteps = NO_STEPS;
+  /** Null after the first sample. */
+  #recovered: Position | null;
+  /** The local clocks at the previous check. */
+  #checkedMs = { monotonic: Infinity, wall: Infinity };
+  #settledAtMs = -Infinity;
   #last: Sample | null = null;
   #isRecording = false;
 
   private constructor(options: ClockMonitorOptions) {
     this.#options = options;
+    this.#recovered = options.recovered;
   }
 
   /** Keeps `engine.clockSteps` current until the node closes. */
@@ -80,18 +93,28 @@ export class ClockMonitor {
   }
 
   #check(): void {
-    const { engine, host, features } = this.#options;
+    const { engine, host, features, settings, isOff } = this.#options;
+    if (isOff?.() === true) return;
+    if (settings.role.isMirror) return this.#forgetOwnClock();
     if (this.#recorded.length > 0) this.#followLogs();
     const sample = this.#sample();
     if (sample === null) return;
     const last = this.#last ?? sample;
-    if (this.#last === null) this.#boot = this.#bootStep(sample);
     this.#last = sample;
+    this.#skipDowntime(sample);
     // Another node has recorded the step, or this node's revision clock has caught up after a restart.
     if (this.#unrecorded.some(isBehind) && this.#explains(this.#recorded, sample)) this.#setUnrecorded(NO_STEPS);
-    if (!this.#explains(engine.clockSteps, sample) || hasJumpedAhead(last, sample)) this.#add(last, sample);
+    if (!this.#explains(engine.clockSteps, sample)) this.#add(last, sample);
+    else if (hasJumpedAhead(last, sample)) this.#skip(last.revision, sample);
     const mustRecord = this.#unrecorded.length > 0 && host.meta.isServing && features.has('clock-steps');
     if (mustRecord && !this.#isRecording) void this.#record();
+  }
+
+  /** A mirror has the revisions of its source, and copies the source's steps (streams/mirror/copied-settings.ts). */
+  #forgetOwnClock(): void {
+    this.#last = this.#recovered = null;
+    this.#skips = NO_STEPS;
+    if (this.#unrecorded.length > 0) this.#setUnrecorded(NO_STEPS);
   }
 
   /**
@@ -111,35 +134,52 @@ export class ClockMonitor {
     return Math.abs(offsetMs - expectedMs) <= (isExact ? MAX_ERROR_MS : MIN_STEP_MS);
   }
 
-  /** Null while the other nodes' clocks are unknown, and on a mirror, whose revisions come from another clock. */
+  /** Null while the other nodes' clocks are unknown, or may be outdated. A sample changes no clock. */
   #sample(): Sample | null {
-    const { host, revisionClock, clock, settings } = this.#options;
-    if (settings.role.isMirror) return null;
-    const revision = revisionClock.now();
+    const { host, revisionClock, clock } = this.#options;
+    const revision = revisionClock.reached;
     if (!host.clusterClocks.isKnown) return null;
-    const wall = host.clusterClocks.upperMedian || revisionClock.wall;
-    const offsetMs = Math.max(0, revisionToMs(revision) - revisionToMs(wall));
-    return { revision, offsetMs, monotonicMs: clock.monotonicMs() };
+    const monotonicMs = clock.monotonicMs();
+    const ownWallMs = revisionToMs(revisionClock.wall);
+    const wallMs = revisionToMs(host.clusterClocks.upperMedianAt(monotonicMs) || revisionClock.wall);
+    if (this.#followsStall(monotonicMs, ownWallMs) && ownWallMs - wallMs > MAX_ERROR_MS) return null;
+    return { revision, offsetMs: Math.max(0, revisionToMs(revision) - wallMs), monotonicMs };
   }
 
-  #bootStep({ revision, offsetMs }: Sample): ClockStep | null {
-    const { recovered } = this.#options;
-    if (recovered === null || offsetMs > MAX_ERROR_MS) return null;
-    const after = Math.min(revision, Math.max(recovered.revision, recovered.lastChange));
-    return { after, revision, wallMs: revisionToMs(revision) };
+  /**
+   * After a stall, the peers' clocks seem to be behind by its length: either the replies in the sockets are that old, or
+   * the monotonic clock has stood still, and only the wall clock shows the gap.
+   */
+  #followsStall(monotonic: number, wall: number): boolean {
+    const gapMs = Math.max(monotonic - this.#checkedMs.monotonic, wall - this.#checkedMs.wall);
+    this.#checkedMs = { monotonic, wall };
+    if (gapMs > MAX_ERROR_MS) this.#settledAtMs = monotonic + SETTLE_MS;
+    return monotonic < this.#settledAtMs;
+  }
+
+  #skipDowntime(sample: Sample): void {
+    if (this.#recovered === null) return;
+    const { revision, lastChange } = this.#recovered;
+    this.#recovered = null;
+    this.#skip(Math.min(sample.revision, Math.max(revision, lastChange)), sample);
+  }
+
+  #skip(after: Revision, { revision, offsetMs }: Sample): void {
+    if (offsetMs > MAX_ERROR_MS) return;
+    this.#skips = appended(this.#skips, [{ after, revision, wallMs: revisionToMs(revision) }]);
   }
 
   #add(last: Sample, sample: Sample): void {
     const { engine, logger } = this.#options;
     const step = stepBetween(Math.max(last.revision, engine.clockSteps.at(-1)?.revision ?? 0), last, sample);
-    const boot = this.#boot !== null && isBehind(step) ? [this.#boot] : [];
+    const skips = isBehind(step) ? this.#skips : NO_STEPS;
     if (sample.offsetMs > offsetMsAt(engine.clockSteps, sample.revision) + MIN_STEP_MS) {
       const text =
         'the wall clock is behind the revisions, as after it was set back; times are converted until it catches up';
       logger.warn({ offsetMs: sample.offsetMs, revision: step.revision }, text);
     }
-    this.#boot = null;
-    this.#setUnrecorded([...boot, ...this.#unrecorded, step]);
+    this.#skips = NO_STEPS;
+    this.#setUnrecorded([...this.#unrecorded, ...skips, step]);
   }
 
   #setUnrecorded(steps: ClockSteps): void {

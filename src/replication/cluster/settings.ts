@@ -149,6 +149,11 @@ export class Settings {
     if (refusal !== null) throw refusal;
   }
 
+  /** `Setting.current` of a setting that is open. */
+  current<T extends Versioned>({ name }: SettingDefinition<T>): T | null {
+    return this.#byName.get(name)!.current as T | null;
+  }
+
   /** Does what `Setting.copy` does, for a setting that is open. */
   async copy<T extends Versioned>(
     { name }: SettingDefinition<T>,

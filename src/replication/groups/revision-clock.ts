@@ -57,6 +57,11 @@ export class RevisionClock {
     return this.#given > this.#floor ? this.#given : this.#floor;
   }
 
+  /** The least that `now()` can return, whatever the wall clock shows. Unlike `now()`, it does not move this clock. */
+  get reached(): Revision {
+    return Math.max(this.promised, this.#runningAt(this.#clock.monotonicMs()));
+  }
+
   /** What the wall clock shows, but never more than other nodes accept. */
   get wall(): Revision {
     return Math.min(revisionAtMs(this.#clock.wallMs()), MAX_PEER_REVISION);
@@ -89,9 +94,7 @@ export class RevisionClock {
   /** Never goes backwards, and is at least `least` and the capped wall clock. */
   #time(least: Revision): Revision {
     const nowMs = this.#clock.monotonicMs();
-    const running = this.#isStopped
-      ? this.#anchor
-      : this.#anchor + Math.floor((nowMs - this.#anchorMs) * REVISIONS_PER_MS_AHEAD);
+    const running = this.#runningAt(nowMs);
     const wall = this.#isStopped ? 0 : Math.min(this.wall, this.#capAt(nowMs));
     const shown = wall > least ? wall : least;
     if (shown < running) return running;
@@ -99,6 +102,11 @@ export class RevisionClock {
     this.#anchor = shown;
     this.#anchorMs = nowMs;
     return shown;
+  }
+
+  #runningAt(monotonicMs: number): Revision {
+    if (this.#isStopped) return this.#anchor;
+    return this.#anchor + Math.floor((monotonicMs - this.#anchorMs) * REVISIONS_PER_MS_AHEAD);
   }
 
   /** Records that an entry was assigned this revision. */

@@ -81,8 +81,8 @@ export interface NodeOptions
     readonly feeds?: Partial<FeedTuning>;
     readonly splits?: Partial<SplitTuning>;
     readonly scrubPassMs?: number;
-    /** Revisions count as times even after a step of the wall clock. */
-    readonly ignoresClockSteps?: boolean;
+    /** While this returns true, revisions count as times even after a step of the wall clock. */
+    readonly ignoresClockSteps?: () => boolean;
     readonly mirror?: { readonly pageBytes: number };
     /** Wraps the transport of the groups. The simulator loses single messages there. */
     readonly carry?: (transport: RaftTransport) => RaftTransport;

@@ -219,7 +219,7 @@ async function startServices(
   const role = await Role.open({ ...context, writer, lacksSettings: () => isJoining && access.known.ageMs === null });
   context.settings.role = role;
   const { revisionClock, recovered } = local;
-  if (options.tuning?.ignoresClockSteps !== true) await ClockMonitor.start({ ...context, revisionClock, recovered });
+  await ClockMonitor.start({ ...context, revisionClock, recovered, isOff: options.tuning?.ignoresClockSteps });
   const reads = openReads({ ...context, peers }, transactions);
   const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
   const encryption = { status: (): EncryptionStatus => withBackupKey(local.encryption.status(), backups?.keyId) };

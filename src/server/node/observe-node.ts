@@ -118,9 +118,11 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   observeProcess(metrics, { service: node.service, clock, startedAtMs, diskSpace });
 }
 
-function observeClockOffset(metrics: Metrics, { engine, revisionClock }: Node): void {
+function observeClockOffset(metrics: Metrics, { engine, revisionClock, settings }: Node): void {
   const help = 'How far the revisions are ahead of the wall clock, after the wall clock was set back';
-  metrics.gaugeOf('cairn_clock_offset_seconds', help, () => offsetMsAt(engine.clockSteps, revisionClock.now()) / 1000);
+  // The steps of a mirror describe the clock of its source.
+  const offsetMs = (): number => (settings.role.isMirror ? 0 : offsetMsAt(engine.clockSteps, revisionClock.now()));
+  metrics.gaugeOf('cairn_clock_offset_seconds', help, () => offsetMs() / 1000);
 }
 
 function observeAudit(metrics: Metrics, audit: AuditLog | null): void {

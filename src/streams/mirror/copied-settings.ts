@@ -1,10 +1,11 @@
-// Rights, schemas and indexes must apply on a mirror as they do on its source. They are settings of the source's meta
-// group, which no watch delivers. So the source exports them as one JSON text with a tag, and sends the text to each
-// mirror whose tag differs. The leader of the mirror's meta group stores them in the mirror's own settings, so every
-// node has them even while the source is unreachable.
+// Rights, schemas, indexes and clock steps must apply on a mirror as on its source. They are settings of the source's
+// meta group, which no watch delivers. So the source exports them as one JSON text with a tag, and sends the text to
+// each mirror whose tag differs. The leader of the mirror's meta group stores them in the mirror's own settings, so
+// every node has them even while the source is unreachable.
 //
 // `database/access/copied-access.ts` and `database/schemas/copied-schemas.ts` say what is copied and what stays local.
 import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import type { Access } from '../../database/access/access.js';
 import { AUTH_CONFIG, type AuthConfig } from '../../database/access/auth-config.js';
 import {
@@ -14,9 +15,11 @@ import {
   withRangeRules,
   type CopiedAccess,
 } from '../../database/access/copied-access.js';
+import { areClockSteps, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
 import type { Features } from '../../base/versions.js';
 import { PLAIN } from '../../base/key-id.js';
+import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.js';
 import type { Settings } from '../../replication/cluster/settings.js';
 import { isJsonPath } from '../../encoding/json/filter/path.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
@@ -32,7 +35,7 @@ import type { Schemas } from '../../database/schemas/schemas.js';
 export interface CopiedSettingsOptions {
   readonly access: Pick<Access, 'latest' | 'newKey'>;
   readonly schemas: Pick<Schemas, 'latest'>;
-  readonly settings: Pick<Settings, 'copy'>;
+  readonly settings: Pick<Settings, 'copy' | 'current'>;
   readonly clusterId: string;
   readonly features: Features;
   readonly encryptionKeys?: KeyList | undefined;
@@ -45,6 +48,8 @@ interface Copy {
   readonly schemas: CopiedSchemas;
   /** All indexes. Present only if `schemas` lacks some. */
   readonly allIndexes?: CopiedSchemas['indexes'];
+  /** Absent if the source's wall clock was never set back. */
+  readonly clockSteps?: ClockSteps;
   /** The exporting node encrypts its data directory. */
   readonly isEncrypted?: true;
 }
@@ -59,6 +64,7 @@ export interface ExportedSettings {
 interface CachedExport extends ExportedSettings {
   readonly config: AuthConfig | null;
   readonly set: SchemaSet | null;
+  readonly clockSteps: ClockSteps | undefined;
 }
 
 const NO_ACCESS: CopiedAccess = {
@@ -91,19 +97,21 @@ export class CopiedSettings {
 
   /** The settings for an edge or a standby, as a linearizable read on any node of the source. */
   async export(isStandby: boolean): Promise<ExportedSettings> {
-    const { access, schemas, clusterId } = this.#options;
+    const { access, schemas, settings, clusterId } = this.#options;
     const [config, set] = await Promise.all([access.latest(), schemas.latest()]);
+    const clockSteps = settings.current(CLOCK_STEPS)?.steps;
     const cached = this.#exports.get(isStandby);
-    if (cached?.config === config && cached.set === set) return cached;
+    if (cached?.config === config && cached.set === set && cached.clockSteps === clockSteps) return cached;
     const copy: Copy = {
       access: config && exportAccess(config, clusterId, isStandby),
       ...compatibleSchemas(exportSchemas(set)),
+      ...(clockSteps && { clockSteps }),
       ...(this.isEncryptedHere && { isEncrypted: true }),
     };
     const text = JSON.stringify(copy);
     // Epochs would not do as a tag, because two sources may have different settings at the same epochs.
     const tag = createHash('sha256').update(text).digest('base64url').slice(0, 22);
-    const exported = { config, set, tag, json: () => text };
+    const exported = { config, set, clockSteps, tag, json: () => text };
     this.#exports.set(isStandby, exported);
     return exported;
   }
@@ -125,6 +133,12 @@ export class CopiedSettings {
     });
     const schemas = this.#options.features.has('array-positions') ? withAllIndexes(copy) : copy.schemas;
     await settings.copy(SCHEMA_SET, (current) => (isCurrent() ? adoptSchemas(current, schemas) : null));
+    const { clockSteps: steps } = copy;
+    if (steps !== undefined && this.#options.features.has('clock-steps')) {
+      await settings.copy(CLOCK_STEPS, (current) =>
+        isCurrent() && !isDeepStrictEqual(current?.steps, steps) ? { epoch: (current?.epoch ?? 0) + 1, steps } : null,
+      );
+    }
     return copy;
   }
 }
@@ -143,7 +157,8 @@ function parseCopy(json: string): Copy {
   try {
     const copy = JSON.parse(json) as Copy;
     const hasSchemas = isCopiedSchemas(copy.schemas) && isCopiedSchemas(withAllIndexes(copy));
-    if ((copy.access === null || isCopiedAccess(copy.access)) && hasSchemas) return copy;
+    const hasSteps = areClockSteps(copy.clockSteps ?? []);
+    if ((copy.access === null || isCopiedAccess(copy.access)) && hasSchemas && hasSteps) return copy;
   } catch {
     // Reported below.
   }

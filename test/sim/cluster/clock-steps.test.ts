@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { staged } from '../../../sim/cluster/mirrors/mirror-world.js';
 import { runClockSteps } from '../../../sim/cluster/run-clock-steps.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { put, putOf, write } from '../../../sim/writing.js';
-import { offsetMsAt } from '../../../src/base/clock-steps.js';
+import { offsetMsAt, readTimestampAtTime } from '../../../src/base/clock-steps.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { ALL_KEYS } from '../../../src/base/key-ranges.js';
+import { hashKey } from '../../../src/database/commands/key.js';
 import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.js';
+import type { Change } from '../../../src/database/watch/change.js';
 import { writeChange } from '../../../src/database/watch/change-json.js';
 import type { Node } from '../../../src/server/node/node.js';
 import { settingsOf } from '../../../src/streams/backup/backups.js';
@@ -131,3 +134,104 @@ test('a crash, or one wrong clock of three, is no step', async (t) => {
   await scheduler.runFor(1000);
   for (const { engine } of nodesOf(world)) assert.deepEqual(engine.clockSteps, []);
 });
+
+test('ten quick crashes are no step', async (t) => {
+  const world = await started(t, 1, 1);
+  for (let i = 0; i < 10; i++) {
+    await world.run(put(nodesOf(world)[0]!.service, 'key', '1'));
+    world.cluster.kill(world.cluster.hosts[0]!, 'exit');
+    await world.start();
+  }
+  await world.scheduler.runFor(100);
+  assert.deepEqual(nodesOf(world)[0]!.engine.clockSteps, []);
+});
+
+for (const nodes of [1, 3] as const) {
+  test(`a jump ahead, as after a suspend, is no step on ${nodes} nodes`, async (t) => {
+    const world = await started(t, nodes, 1);
+    jump(world, HOUR_MS);
+    await world.scheduler.runFor(3000);
+    for (const { engine } of nodesOf(world)) assert.deepEqual(engine.clockSteps, []);
+  });
+}
+
+test('old clocks in the replies that a leader reads after a stall are no step', async (t) => {
+  const world = await started(t, 3, 1);
+  const { cluster, scheduler } = world;
+  await world.until('the meta group has a leader', () => world.metaLeader() !== undefined);
+  const { machine, running, name } = world.metaLeader()!;
+  const { host, engine } = running!.node;
+  const oldClock = host.wallClock;
+  machine.events.pause();
+  await scheduler.runFor(70_000);
+  for (const peer of cluster.names) if (peer !== name) host.clusterClocks.heard(peer, oldClock);
+  host.checkClock();
+  assert.deepEqual(engine.clockSteps, []);
+  machine.events.resume(false);
+  assert.equal(await scheduler.runUntil(() => engine.clockSteps.length > 0, 4000), false);
+});
+
+test('a put with an expiresAt does not check a clock that is right', async (t) => {
+  const world = await started(t, 1, 1);
+  const { host, service } = nodesOf(world)[0]!;
+  const checkClock = t.mock.method(host, 'checkClock');
+  const puts = Array.from({ length: 50 }, (_, i) => put(service, `k${i}`, '1', { expiresAtMs: wallMs(world) + 9000 }));
+  await world.run(Promise.all(puts));
+  // Ticks check the clock too.
+  assert.ok(checkClock.mock.callCount() < puts.length);
+});
+
+test('a read-only transaction shows the expiresAt that was given', async (t) => {
+  const world = await started(t, 1, 4);
+  const { service } = nodesOf(world)[0]!;
+  await beAhead(world);
+  const expiresAtMs = wallMs(world) + HOUR_MS;
+  const keys = [0, 1].map((partition) => world.keysOf(partition, 1)[0]!);
+  for (const key of keys) await world.run(put(service, key, '1', { expiresAtMs }));
+  const success = keys.map((key) => ({ kind: 'get' as const, key: hashKey(Buffer.from(key), 4) }));
+  const answer = await world.run(write(service, { kind: 'txn', compares: [], success, failure: [] }));
+  assert.ok(!(answer instanceof CairnError));
+  const shown = answer.results!.map((result) => !(result instanceof CairnError) && result.found?.expiresAtMs);
+  assert.deepEqual(shown, [expiresAtMs, expiresAtMs]);
+});
+
+test('after a step, watches share one list of changes, and so its encoding', async (t) => {
+  const world = await started(t, 1, 1);
+  const { service } = nodesOf(world)[0]!;
+  await beAhead(world);
+  await world.scheduler.runFor(1000);
+  const options = { ranges: [ALL_KEYS], since: 0, withState: false, withPrevious: false };
+  const watches = await world.run(Promise.all([service.openWatch(options), service.openWatch(options)]));
+  const lists = watches.map(async (watch): Promise<readonly Change[]> => {
+    let event = await watch.next();
+    while (event?.kind !== 'changes') event = await watch.next();
+    return event.changes;
+  });
+  await world.scheduler.runFor(1000);
+  await world.run(put(service, 'key', '1'));
+  const [first, second] = await world.run(Promise.all(lists));
+  for (const watch of watches) watch.close();
+  assert.ok(first![0]!.clockSteps !== undefined);
+  assert.equal(first, second);
+});
+
+test('a standby converts times with the steps of its source, also after its promotion', () =>
+  staged({ kind: 'standby' }, async (world) => {
+    const { a, b } = world;
+    a.cluster.convertsTimes = b.cluster.convertsTimes = true;
+    const { clock } = a.cluster.hosts[0]!.machine;
+    for (const ms of [8 * HOUR_MS, -8 * HOUR_MS]) {
+      clock.jumpWall(ms);
+      await world.pass(1000);
+    }
+    const expiresAtMs = clock.wallMs() + HOUR_MS;
+    const { revision } = await world.run(put(a.node.service, 'a/session', '1', { expiresAtMs }));
+    await world.pass(3000);
+    assert.deepEqual(b.node.engine.clockSteps, a.node.engine.clockSteps);
+    await world.promote();
+    await world.pass(3000);
+    const { engine, service } = b.node;
+    const { versions } = await world.run(service.multiGet([Buffer.from('a/session')], { at: 0 }));
+    assert.equal(versions[0]?.expiresAtMs, expiresAtMs);
+    assert.ok(readTimestampAtTime(engine.clockSteps, clock.wallMs()) > revision);
+  }));

@@ -42,7 +42,7 @@ class Cluster {
       features: featuresOf(version),
       access: { latest: async () => this.config, newKey },
       schemas: { latest: async () => this.set },
-      settings: { copy: async (definition, next) => this.#copy(definition, next) },
+      settings: { copy: async (definition, next) => this.#copy(definition, next), current: () => null },
     });
   }
 

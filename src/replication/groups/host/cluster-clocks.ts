@@ -76,7 +76,7 @@ export class ClusterClocks {
     if (monotonicMs - this.#renewedMs >= RENEW_MS) {
       this.#renewedMs = monotonicMs;
       this.#median = this.#newMedian(monotonicMs);
-      this.#upperMedian = this.#newUpperMedian(monotonicMs);
+      this.#upperMedian = this.upperMedianAt(monotonicMs);
     }
     if (bugPlanted('cluster-clock-uncapped')) return Infinity;
     return Math.floor(this.#median + monotonicMs * REVISIONS_PER_MS) + AHEAD;
@@ -98,7 +98,8 @@ export class ClusterClocks {
     return this.#upperMedian;
   }
 
-  #newUpperMedian(monotonicMs: number): Revision {
+  /** Computes `upperMedian` anew. */
+  upperMedianAt(monotonicMs: number): Revision {
     if (this.#distances.size === 0) return 0;
     const others = [...this.#distances.values()].map((distance) => distance + monotonicMs * REVISIONS_PER_MS);
     // The extra value makes the later of two middle clocks the median.
