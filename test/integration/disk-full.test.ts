@@ -149,25 +149,25 @@ test('a full disk: writes get 507, reads go on, writes resume by themselves; kil
 });
 
 test('a node that was full takes writes again whenever a little space is freed, also after kill -9', async (t) => {
-  const disk = mountSmallDisk(t, 42);
+  const disk = mountSmallDisk(t, 60);
   if ('obstacle' in disk) {
     t.skip(disk.obstacle);
     return;
   }
   const dataDir = join(disk.directory, 'data');
-  const ballast = join(disk.directory, 'ballast');
-  makeBallast(ballast, 6);
+  // Each round frees new space. If the ballast came back, it would take the reserve, which has to be freed first.
+  const ballasts = [0, 1, 2].map((round) => join(disk.directory, `ballast${round}`));
+  for (const ballast of ballasts) makeBallast(ballast, 8);
   const load = new Load();
   afterwards(t, () => load.agent.destroy());
   let server = await startServer(dataDir, SMALL);
   afterwards(t, () => server.stop('SIGKILL'));
-  for (let round = 0; round < 3; round++) {
+  for (const [round, ballast] of ballasts.entries()) {
     await load.fill(server);
     if (round % 2 === 0) await server.stop('SIGKILL');
     rmSync(ballast);
     if (round % 2 === 0) server = await startServer(dataDir, SMALL);
     await load.resumes(server);
-    makeBallast(ballast, 6);
   }
   t.diagnostic(`${load.acknowledged.size} writes`);
   await load.checkAll(server);
