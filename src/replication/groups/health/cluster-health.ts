@@ -181,7 +181,11 @@ export class ClusterHealth {
     const { clock, links, logger } = this.#options;
     const rankBefore = this.ownRank;
     const nowMs = clock.monotonicMs();
-    for (const [nodeId, heardMs] of this.#heardMs) if (nowMs - heardMs > MAX_SILENCE_MS) this.#heardMs.delete(nodeId);
+    for (const [nodeId, heardMs] of this.#heardMs) {
+      if (nowMs - heardMs <= MAX_SILENCE_MS) continue;
+      this.#heardMs.delete(nodeId);
+      this.#fullPeers.delete(nodeId);
+    }
     // A peer that sends no reports may be just as slow as this node.
     const peers = [...this.#heardMs.keys()].flatMap((nodeId) => this.#reports.get(nodeId)?.peaks ?? []);
     this.#checkLinks(nowMs);

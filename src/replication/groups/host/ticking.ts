@@ -68,7 +68,7 @@ export class Ticking {
   #checkHealth(): void {
     const { groups, health, sampler, proposing, hasPeers } = this.#options;
     // A node whose last peer has left must still be able to recover. A single node reports a full disk too.
-    if (!hasPeers() && health.ownLeaderRank === HEALTHY && !proposing.isDiskFull) return;
+    if (!hasPeers() && health.ownLeaderRank === HEALTHY && !health.hasFullPeers && !proposing.isDiskFull) return;
     const measurement = sampler.tick();
     if (measurement === null) return;
     health.measured(measurement);

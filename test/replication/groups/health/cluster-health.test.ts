@@ -128,3 +128,12 @@ test('each interrupted recovery doubles the time until the node counts as recove
     assert.equal(node.health.slownessOf('self')?.isRecovering, true);
   }
 });
+
+test('a full peer is forgotten when it stays silent', async () => {
+  const node = new TickedNode();
+  node.health.heard('gone', { peaks: FAST, slowness: null, isDiskFull: true });
+  await node.run(3000);
+  assert.ok(node.health.isFull('gone'));
+  await node.run(4000);
+  assert.ok(!node.health.hasFullPeers);
+});
