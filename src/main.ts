@@ -201,6 +201,7 @@ export async function startNode(
         users: 'peers',
       }),
       connectionProblem: () => descriptors.problem,
+      isDirectoryInPlace: () => lock.isInPlace,
       stopSignal,
       executor,
       workers: config.scanWorkers,

@@ -16,9 +16,18 @@ const HOLDER_BYTES = 32;
  */
 export class DataDirectoryLock {
   #descriptor: number;
+  readonly #directory: string;
+  readonly #inodes: string;
 
-  private constructor(descriptor: number) {
+  private constructor(descriptor: number, directory: string) {
     this.#descriptor = descriptor;
+    this.#directory = directory;
+    this.#inodes = inodesOf(directory);
+  }
+
+  /** False if the path leads to another directory or lock file than at the start, or if the lock is released. */
+  get isInPlace(): boolean {
+    return this.#descriptor >= 0 && inodesOf(this.#directory) === this.#inodes;
   }
 
   /** Makes a missing directory. A `configuration` error when another process holds the lock. */
@@ -40,7 +49,7 @@ export class DataDirectoryLock {
       }
       fs.ftruncateSync(descriptor, 0);
       fs.writeSync(descriptor, `${process.pid}\n`, 0);
-      return new DataDirectoryLock(descriptor);
+      return new DataDirectoryLock(descriptor, directory);
     } catch (error) {
       fs.closeSync(descriptor);
       if (error instanceof CairnError) throw error;
@@ -56,7 +65,7 @@ export class DataDirectoryLock {
   static acquireForReading(directory: string): DataDirectoryLock | null {
     const file = path.join(directory, LOCK_FILE);
     if (!fs.existsSync(file)) return null;
-    const lock = new DataDirectoryLock(fs.openSync(file, 'r'));
+    const lock = new DataDirectoryLock(fs.openSync(file, 'r'), directory);
     try {
       if (tryLock(lock.#descriptor, { shared: true })) return lock;
       const problem = `data directory ${directory} is in use by ${holderOf(lock.#descriptor)}`;
@@ -76,6 +85,14 @@ export class DataDirectoryLock {
     fs.closeSync(this.#descriptor);
     this.#descriptor = -1;
   }
+}
+
+/** A copy with hard links has the same lock file, and a directory that was emptied and refilled has the same inode. */
+function inodesOf(directory: string): string {
+  return [directory, path.join(directory, LOCK_FILE)]
+    .map((name) => fs.statSync(name, { bigint: true, throwIfNoEntry: false }))
+    .map((stats) => `${stats?.dev}:${stats?.ino}`)
+    .join();
 }
 
 function holderOf(descriptor: number): string {

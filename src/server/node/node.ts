@@ -226,6 +226,7 @@ async function startServices(
   const integrity = new Integrity({
     ...context,
     damage: local.engine.damage,
+    isDirectoryInPlace: options.isDirectoryInPlace ?? (() => true),
     passMs: options.tuning?.scrubPassMs,
     pageBytes: options.tuning?.parts?.pageBytes,
     onFatal: options.onFatal,

@@ -299,7 +299,8 @@ export class Engine {
       retry,
       flushesWaiting,
       table,
-      onInstalled: (captured) => {
+      onInstalled: (captured, added) => {
+        if (added !== null && added.reader.meta.properties.tombstoneCount > 0) this.#purge.resetBackoff();
         options.onFlushed?.(captured.groups);
         this.#reserve.update();
         this.#compactor.wake();
@@ -764,7 +765,7 @@ export class Engine {
 
   /**
    * Frees space on a full disk (tree/purge.ts), as if the revision clock showed `now`. `relyOnNow` must make that time
-   * durable. Failures go to `onError`.
+   * durable. Failures go to `onError`. Call it at a fixed interval, because the backoff counts the calls.
    */
   async purge(now: Revision, relyOnNow: () => Promise<void>): Promise<void> {
     const floor = this.historyFloorAt(now);
@@ -773,7 +774,7 @@ export class Engine {
     if (versionCount > 0 && minRevision <= floor && usedBytes < this.#reserve.roomBytes) {
       await this.#retry.unlessFull(() => this.flush()).catch(() => {});
     }
-    await this.#purge.run(floor, relyOnNow);
+    if (this.#purge.isDue(floor)) await this.#purge.run(floor, relyOnNow);
   }
 
   /** The revisions in the active memtable, as `Memtable` defines them; null when it is empty. */
@@ -828,8 +829,18 @@ export class Engine {
     return this.#versions.findManifestDamage();
   }
 
-  rewriteManifest(): Promise<void> {
-    return this.#versions.rewriteManifest();
+  /** The path of a current table whose file is missing, or null. Blocks while it lists the directory. */
+  findMissingTable(): string | null {
+    const { disk, directory } = this.#options;
+    const tables = `${directory}/${TABLES_DIRECTORY}`;
+    const present = new Set(disk.blocking.list(tables).map((name) => `${tables}/${name}`));
+    const paths = this.#versions.current.version.levels.flat().map(({ fileNumber }) => this.#store.path(fileNumber));
+    return paths.find((path) => !present.has(path)) ?? null;
+  }
+
+  /** See `VersionSet.rewriteManifest`. */
+  rewriteManifest(check: () => void): Promise<void> {
+    return this.#versions.rewriteManifest(check);
   }
 
   /** See `TableStore.probe`. */

@@ -1,19 +1,23 @@
 // Only a start reads the manifest, CURRENT, identity.json, peers.json and repairs.json. By then their damage is final,
 // although the previous process had their content in memory. So a running node reads these files back, and rewrites a
 // damaged file (rule metadata-is-rewritten).
+//
+// The files are read by their paths. If an operator has put other files there, such as a copy of the directory, they
+// look damaged too, but must stay as they are.
 
 import { errorMessage } from '../../../base/error-message.js';
 import type { DamagedFileJson } from '../../../base/integrity-json.js';
 import type { Logger } from '../../../base/logger.js';
-import { findJsonDamage, keptFiles, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
+import { findJsonDamage, keptFiles, readKeptOrRecall, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
 import type { Disk } from '../../../ports/disk.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import { logDirectory } from '../format-1/prepare.js';
 
 export interface MetadataCheckOptions {
-  readonly engine: Pick<Engine, 'findManifestDamage' | 'rewriteManifest'>;
+  readonly engine: Pick<Engine, 'findManifestDamage' | 'findMissingTable' | 'rewriteManifest'>;
   readonly disk: Disk;
   readonly dataDir: string;
+  readonly isDirectoryInPlace: () => boolean;
   readonly logger: Logger;
 }
 
@@ -39,19 +43,56 @@ export class MetadataCheck {
     );
   }
 
+  /** Also rewrites the files that look intact, because the page cache hides damage on the device. Only logs an error. */
+  async refresh(): Promise<void> {
+    try {
+      await this.run();
+      for (const path of this.#jsonPaths()) this.#rewriteJson(path);
+      await this.#rewriteManifest();
+    } catch (error) {
+      this.#options.logger.warn({ reason: errorMessage(error) }, 'could not refresh the metadata files');
+    }
+  }
+
   async #check(): Promise<DamagedFileJson[]> {
-    const { engine, disk, dataDir } = this.#options;
-    const { blocking } = disk;
-    // An operator has emptied the directory. New files would keep the node from joining as a new member.
-    if (!blocking.exists(logDirectory(dataDir))) throw new Error(`${logDirectory(dataDir)} is missing`);
+    const { engine, disk } = this.#options;
+    this.#requireOwnDirectory();
     const found: Promise<DamagedFileJson>[] = [];
-    for (const [path, value] of keptFiles(blocking)) {
-      const damage = path.startsWith(`${dataDir}/`) ? findJsonDamage(blocking, path) : null;
-      if (damage !== null) found.push(this.#repair(damage, () => replaceKeptJson(blocking, path, value)));
+    for (const path of this.#jsonPaths()) {
+      const damage = findJsonDamage(disk.blocking, path);
+      if (damage !== null) found.push(this.#repair(damage, () => this.#rewriteJson(path)));
     }
     const damage = await engine.findManifestDamage();
-    if (damage !== null) found.push(this.#repair(damage, () => engine.rewriteManifest()));
+    if (damage !== null) found.push(this.#repair(damage, () => this.#rewriteManifest()));
     return Promise.all(found);
+  }
+
+  #jsonPaths(): string[] {
+    const { disk, dataDir } = this.#options;
+    return [...keptFiles(disk.blocking).keys()].filter((path) => path.startsWith(`${dataDir}/`));
+  }
+
+  #rewriteJson(path: string): void {
+    const { blocking } = this.#options.disk;
+    this.#requireOwnFiles();
+    replaceKeptJson(blocking, path, readKeptOrRecall(blocking, path));
+  }
+
+  #rewriteManifest(): Promise<void> {
+    return this.#options.engine.rewriteManifest(() => this.#requireOwnFiles());
+  }
+
+  #requireOwnDirectory(): void {
+    const { disk, dataDir, isDirectoryInPlace } = this.#options;
+    if (!isDirectoryInPlace()) throw new Error(`${dataDir} or its LOCK file was replaced after the node had started`);
+    // An operator has emptied the directory. New files would keep the node from joining as a new member.
+    if (!disk.blocking.exists(logDirectory(dataDir))) throw new Error(`${logDirectory(dataDir)} is missing`);
+  }
+
+  #requireOwnFiles(): void {
+    this.#requireOwnDirectory();
+    const missing = this.#options.engine.findMissingTable();
+    if (missing !== null) throw new Error(`${missing} is missing`);
   }
 
   async #repair({ message }: Error, rewrite: () => Promise<void> | void): Promise<DamagedFileJson> {

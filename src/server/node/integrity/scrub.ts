@@ -48,7 +48,7 @@ const FIRST_STATE: ScrubState = {
 
 export interface ScrubOptions {
   readonly damage: Pick<TableDamage, 'tables' | 'liveTables' | 'verify' | 'onChange'>;
-  readonly metadata: Pick<MetadataCheck, 'tryRun'>;
+  readonly metadata: Pick<MetadataCheck, 'tryRun' | 'refresh'>;
   readonly disk: Disk;
   readonly dataDir: string;
   readonly clock: Clock;
@@ -101,11 +101,12 @@ export class Scrub {
   }
 
   async #step(): Promise<void> {
-    this.#checkMetadataIfDue();
     const nowMs = this.#options.clock.wallMs();
     // A wall clock that was set back must not suspend the scrub.
     if (nowMs < this.#state.startedAtMs) this.#update({ startedAtMs: nowMs });
-    if (this.#state.belowFileNumber === 0 && nowMs >= this.#state.startedAtMs + this.#passMs) this.#beginPass(nowMs);
+    const isPassDue = this.#state.belowFileNumber === 0 && nowMs >= this.#state.startedAtMs + this.#passMs;
+    this.#checkMetadataIfDue(isPassDue);
+    if (isPassDue) this.#beginPass(nowMs);
     const { startedAtMs, totalBytes, belowFileNumber, skippedTables } = this.#state;
     if (belowFileNumber === 0) return this.#schedule();
 
@@ -124,12 +125,13 @@ export class Scrub {
     this.#schedule(next.sizeBytes / MAX_BYTES_PER_MS);
   }
 
-  #checkMetadataIfDue(): void {
+  /** Between two passes, the steps are as far apart as the checks. So each pass begins with a refresh. */
+  #checkMetadataIfDue(isPassDue: boolean): void {
     const { clock, metadata } = this.#options;
     // A timer may fire a little early, which must not double the interval.
     if (clock.monotonicMs() - this.#metadataCheckedAtMs < 0.99 * METADATA_INTERVAL_MS) return;
     this.#metadataCheckedAtMs = clock.monotonicMs();
-    void metadata.tryRun();
+    void (isPassDue ? metadata.refresh() : metadata.tryRun());
   }
 
   #beginPass(startedAtMs: number): void {

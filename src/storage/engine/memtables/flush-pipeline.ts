@@ -7,7 +7,7 @@ import type { CapturedState } from '../engine-options.js';
 import type { EngineJobs } from '../jobs/jobs.js';
 import type { Executor } from '../../../ports/executor.js';
 import { EngineClosing, type Retry } from '../retry.js';
-import type { TableStore } from '../tree/table-store.js';
+import type { OpenTable, TableStore } from '../tree/table-store.js';
 import type { VersionSet } from '../tree/version-set.js';
 import type { HeldMemtable, MemtableSet } from './memtable-set.js';
 
@@ -30,7 +30,7 @@ export interface FlushContext {
    */
   readonly flushesWaiting: SharedArrayBuffer;
   readonly table: Partial<TableOptions>;
-  readonly onInstalled: (captured: CapturedState) => void;
+  readonly onInstalled: (captured: CapturedState, added: OpenTable | null) => void;
   readonly onError: (error: unknown) => void;
 }
 
@@ -110,7 +110,7 @@ export class FlushPipeline {
       this.flushedTables++;
       this.flushedBytes += table.sizeBytes;
     }
-    onInstalled(captured);
+    onInstalled(captured, open);
   }
 
   #writeTable(held: HeldMemtable): Promise<TableFile | null> {

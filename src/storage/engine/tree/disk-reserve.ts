@@ -44,11 +44,11 @@ export class DiskReserve {
   }
 
   measured(freeBytes: number): void {
-    const { versions, logBytes, isMerging } = this.#context;
-    const capacityBytes = freeBytes + this.#tableBytes + logBytes();
-    // The space that a compaction takes for a while must not make the node reject writes.
-    const isUnderstated = isMerging() || versions.isRemoving;
-    this.#capacityBytes = isUnderstated ? Math.max(this.#capacityBytes, capacityBytes) : capacityBytes;
+    const { versions, logBytes, frozenBytes, isMerging } = this.#context;
+    const leastBytes = freeBytes + versions.heldBytes + logBytes();
+    // The files of a running flush or compaction are neither free space nor tables, and must not count as lost.
+    const mostBytes = isMerging() || versions.isRemoving ? Infinity : leastBytes + frozenBytes();
+    this.#capacityBytes = Math.max(leastBytes, Math.min(this.#capacityBytes, mostBytes));
     this.update();
   }
 

@@ -2,23 +2,30 @@
 // whole levels on the way. A purge frees space on a full disk. It rewrites one table at a time, and looks up each row
 // in the other tables instead of merging them. So it needs space only for what stays of one table, and a table that
 // holds only garbage is dropped without writing (rule full-disks-can-be-emptied).
+//
+// A pass samples every table, which is wasted on a disk full of live data. So passes that free nothing become rarer,
+// until there is a sign of new garbage.
 
 import type { Revision } from '../../../base/times.js';
 import { planLevel, planRewrite, type Compaction } from '../../lsm/compaction/picker.js';
 import { splitCompaction } from '../../lsm/compaction/subcompactions.js';
-import type { TableFile } from '../../lsm/version/table-file.js';
+import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import { isOutOfSpace } from '../../../ports/disk.js';
 import { isCorruption, newDamageNote } from '../damage/read-errors.js';
 import { EngineClosing } from '../retry.js';
 import { shareTable } from '../shared-scan.js';
 import type { Compactor, CompactorContext } from './compactor.js';
 import type { DiskReserve } from './disk-reserve.js';
-import { shareOutside, tablesOutside } from './outside-tables.js';
+import { shareOutside, tablesAround, tablesOutside } from './outside-tables.js';
 
 /** A table with less garbage than this is not rewritten. */
 const MIN_GARBAGE_SHARE = 1 / 32;
 /** A log that is full may never let the history floor rise. */
 const MAX_FLOOR_WAIT_MS = 5000;
+/** The backoff skips at most this many rounds in a small store. */
+const MAX_SKIPPED_ROUNDS = 3;
+/** A large store may skip more rounds, until it samples this many tables for each round. */
+const TABLES_PER_ROUND = 32;
 
 export interface PurgeContext extends Pick<
   CompactorContext,
@@ -33,9 +40,31 @@ export class Purge {
   #running: Promise<void> | null = null;
   #floor: Revision = 0;
   #allowFloor: () => Promise<void> = () => Promise.resolve();
+  /** The number of consecutive passes that freed nothing. */
+  #futilePasses = 0;
+  #skippedRounds = 0;
+  /** The last pass saw the garbage up to this history floor. */
+  #passedFloor: Revision = 0;
 
   constructor(context: PurgeContext) {
     this.#context = context;
+  }
+
+  /** Counts a round, and returns false if the backoff skips that round. */
+  isDue(floor: Revision): boolean {
+    const tables = this.#context.versions.current.levels.flat();
+    const isNew = (revision: Revision): boolean => revision > this.#passedFloor && revision <= floor;
+    const hasNewGarbage = tables.some(({ file, reader }) => {
+      const { quarterGarbageRevision, tombstoneCount } = reader.meta.properties;
+      return isNew(quarterGarbageRevision) || (tombstoneCount > 0 && isNew(file.largestRevision));
+    });
+    if (hasNewGarbage) this.resetBackoff();
+    const limit = Math.max(MAX_SKIPPED_ROUNDS, tables.length / TABLES_PER_ROUND);
+    return this.#skippedRounds++ >= Math.min(2 ** (this.#futilePasses - 1) - 1, limit);
+  }
+
+  resetBackoff(): void {
+    this.#futilePasses = 0;
   }
 
   /**
@@ -54,11 +83,17 @@ export class Purge {
 
   /** The oldest tables come first, because a tombstone can go only after the versions that it hides. */
   async #pass(): Promise<void> {
-    const { levels } = this.#context.versions.current.version;
+    const { versions } = this.#context;
+    const { levels } = versions.current.version;
+    const floor = this.#floor;
     for (const [level, tables] of [...levels.entries()].toReversed()) {
       for (const table of tables.toReversed()) await this.#attempt(() => this.#planRewrite(level, table));
     }
     for (const table of levels[0]!.toReversed()) await this.#attempt(() => this.#planDrain(table));
+    const hasFreed = totalBytes(versions.current.version.levels.flat()) < totalBytes(levels.flat());
+    this.#futilePasses = hasFreed ? 0 : this.#futilePasses + 1;
+    this.#skippedRounds = 0;
+    this.#passedFloor = Math.min(floor, this.#floor);
   }
 
   async #attempt(plan: () => Promise<readonly Compaction[] | null>): Promise<void> {
@@ -107,7 +142,7 @@ export class Purge {
     const view = versions.pin();
     const note = newDamageNote();
     try {
-      const open = view.levels[level]!.find(({ file }) => file.fileNumber === table.fileNumber);
+      const open = tablesAround(view, level, table).find(({ file }) => file.fileNumber === table.fileNumber);
       if (open === undefined) return null;
       const outside = tablesOutside(view, [table]);
       const needed = new Set([open, ...outside.flat()].map(({ file }) => file.fileNumber));

@@ -42,6 +42,7 @@ export class VersionSet {
   #current: CountedView;
   /** How many views hold a table. */
   readonly #holders = new Map<number, number>();
+  #heldBytes = 0;
   #nextFileNumber: number;
   #commits: Promise<unknown> = Promise.resolve();
   /** Removing a large file takes long. Concurrent removals would occupy libuv's pool, which reads need too. */
@@ -67,6 +68,11 @@ export class VersionSet {
 
   get current(): TreeView {
     return this.#current;
+  }
+
+  /** The size of the current tables, and of the obsolete tables that readers still pin. */
+  get heldBytes(): number {
+    return this.#heldBytes;
   }
 
   /** Whether tables are about to release their disk space. */
@@ -123,10 +129,11 @@ export class VersionSet {
     return this.#enqueue(() => this.#manifest.findDamage());
   }
 
-  /** Writes the current version to a new manifest. Rejects if the disk is full. */
-  rewriteManifest(): Promise<void> {
+  /** Writes the current version to a new manifest. Rejects if the disk is full, or if `check` throws just before. */
+  rewriteManifest(check: () => void): Promise<void> {
     return this.#enqueue(async () => {
       if (this.#retry.closing) throw new EngineClosing();
+      check();
       await this.#manifest.repair(this.#current.version).catch((error: unknown) => {
         // After such a failure it may be unknown which manifest CURRENT names.
         if (!isTransient(error)) this.#onError(error);
@@ -175,6 +182,7 @@ export class VersionSet {
       files.map((file) => {
         const table = tables.get(file.fileNumber);
         if (table === undefined) throw new AssertionFailure(`table ${file.fileNumber} is not open`);
+        if (!this.#holders.has(file.fileNumber)) this.#heldBytes += file.sizeBytes;
         this.#holders.set(file.fileNumber, (this.#holders.get(file.fileNumber) ?? 0) + 1);
         return { file, reader: table.reader };
       }),
@@ -191,6 +199,7 @@ export class VersionSet {
           continue;
         }
         this.#holders.delete(file.fileNumber);
+        this.#heldBytes -= file.sizeBytes;
         this.#removeTable(file.fileNumber);
       }
     }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Cluster } from '../../../integration/cluster-processes.js';
@@ -81,6 +81,27 @@ test('a single node reports damage that it cannot repair, also after a restart',
     /n1 +serving, damaged/.test((await cairn(cluster, 'cluster status')).out),
   );
   assert.match((await cluster.manage('n1', '/metrics')).body, /^cairn_damaged_replicas\{state="waiting"\} 1$/m);
+});
+
+test('a node that stops leaves a copy alone that was put in the place of its directory', async (t) => {
+  const cluster = await startWithTables(t, ['n1']);
+  const dataDir = cluster.directory('n1');
+  await cluster.stopNode('n1', 'SIGTERM');
+  cpSync(dataDir, `${dataDir}.copy`, { recursive: true });
+  await cluster.startNode('n1');
+  await cluster.call('n1', 'PUT', '/api/v1/kv/later', '{"value":1}');
+  renameSync(dataDir, `${dataDir}.bad`);
+  renameSync(`${dataDir}.copy`, dataDir);
+  const files = (): string[] =>
+    readdirSync(dataDir, { recursive: true, encoding: 'utf8' }).map(
+      (name) => `${name} ${statSync(join(dataDir, name)).mtimeMs}`,
+    );
+  const before = files();
+  await cluster.stopNode('n1', 'SIGTERM');
+  assert.deepEqual(files(), before);
+  await cluster.startNode('n1');
+  assert.equal((await cluster.call('n1', 'GET', '/api/v1/kv/key0')).status, 200);
+  assert.equal((await cluster.call('n1', 'GET', '/api/v1/kv/later')).status, 404);
 });
 
 test('a single node rewrites a damaged manifest for node verify, and damaged files when it stops', async (t) => {

@@ -78,6 +78,32 @@ test('on a full disk the damage is reported, and a later check rewrites the mani
   await assertStarts(sim);
 });
 
+test('a refresh replaces the files that look intact', async () => {
+  const sim = await filled();
+  const { disk } = sim.machine;
+  const files = ['MANIFEST', 'CURRENT', 'identity.json'].map((name) => disk.blocking.open(pathOf(disk, name), 'write'));
+  await sim.run(sim.node.integrity.metadata.refresh());
+  for (const file of files) {
+    file.write(new Uint8Array(20), 0);
+    file.sync();
+  }
+  assert.deepEqual([await check(sim), sim.node.integrity.metadata.foundCount], [[], 0]);
+  await assertStarts(sim);
+});
+
+test('no file is rewritten while a table is missing', async () => {
+  const sim = await filled();
+  const { disk } = sim.machine;
+  const paths = ['MANIFEST', 'CURRENT', 'identity.json'].map((name) => pathOf(disk, name));
+  for (const path of paths) disk.flipBit(path, 5, 0);
+  disk.blocking.remove(pathOf(disk, 'tables/'));
+  const contents = (): Uint8Array[] => paths.map((path) => readFileSync(disk.blocking, path));
+  const before = contents();
+  assert.deepEqual(await check(sim), [false, false]);
+  await sim.run(sim.node.integrity.metadata.refresh());
+  assert.deepEqual(contents(), before);
+});
+
 test('a start with a damaged metadata file names the salvage', async () => {
   for (const [file, offset] of [
     ['MANIFEST', 8200],

@@ -17,6 +17,7 @@ class World {
   live = ALL;
   forbidden = 0;
   metadataChecks = 0;
+  metadataRefreshes = 0;
   readonly verified: number[] = [];
   scrub = this.#start();
 
@@ -42,7 +43,10 @@ class World {
         return 'intact';
       },
     };
-    const metadata = { tryRun: async (): Promise<void> => void this.metadataChecks++ };
+    const metadata = {
+      tryRun: async (): Promise<void> => void this.metadataChecks++,
+      refresh: async (): Promise<void> => void this.metadataRefreshes++,
+    };
     const scrub = new Scrub({ damage, metadata, disk, clock, dataDir: '/data', logger: SILENT_LOGGER });
     void scrub.start();
     return scrub;
@@ -60,10 +64,12 @@ test('Rule scrub-reaches-every-table: a node that restarts daily verifies a seve
   assert.deepEqual(world.verified, [...ALL, ...ALL]);
 });
 
-test('Rule metadata-is-rewritten: the scrub checks the metadata every ten minutes', async () => {
+test('Rule metadata-is-rewritten: the scrub checks the metadata every ten minutes, and refreshes it in each pass', async () => {
   const world = new World();
   await world.run(1.001);
-  assert.equal(world.metadataChecks, 144);
+  assert.deepEqual([world.metadataChecks, world.metadataRefreshes], [143, 1]);
+  await world.run(14);
+  assert.equal(world.metadataRefreshes, 3);
 });
 
 test('a pass skips removed tables, and leaves new tables to the next pass', async () => {

@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Prng } from '../../../sim/prng.js';
+import { DiskReserve, type DiskReserveContext } from '../../../src/storage/engine/tree/disk-reserve.js';
+import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';
+import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
+import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write, type Harness } from './engine-harness.js';
+
+const KIB = 1024;
+const KEYS = 40;
+
+/** Writes one table of 40 KiB that cannot be compressed. */
+async function writeKeys({ engine }: Harness, replicaId: number, revision: number): Promise<void> {
+  const prng = new Prng(revision);
+  for (let i = 0; i < KEYS; i++) {
+    const value = Array.from({ length: 146 }, () => prng.uint32().toString(36).padStart(7, '0')).join('');
+    write(engine, replicaId, bytesOf(`key${i}`), revision, putRecord(value));
+  }
+  await engine.flush();
+  await engine.settled();
+}
+
+/** Returns the rounds in which the purge has sampled a table. */
+async function purgeRounds({ engine, executor, now }: Harness, count: number): Promise<number[]> {
+  const rounds = [];
+  for (let round = 0; round < count; round++) {
+    executor.started.length = 0;
+    await engine.purge(now, () => Promise.resolve());
+    if (executor.started.includes('sampleGarbage')) rounds.push(round);
+  }
+  return rounds;
+}
+
+test('the purge backs off among live data, until tombstones are flushed or leave the history window', async () => {
+  const harness = await openHarness();
+  const { engine } = harness;
+  const [replicaId] = await engine.createReplicas([1]);
+  await writeKeys(harness, replicaId!, 1);
+  harness.now = 2;
+  await engine.compact();
+  assert.deepEqual(await purgeRounds(harness, 12), [0, 1, 3, 7, 11]);
+
+  for (let i = 0; i < KEYS; i++) write(engine, replicaId!, bytesOf(`key${i}`), 10, TOMBSTONE_RECORD);
+  await engine.flush();
+  assert.equal((await purgeRounds(harness, 10))[0], 0);
+  harness.now = 10;
+  await purgeRounds(harness, 1);
+  assert.ok(engine.stats().levels.every(({ files }) => files === 0));
+  await engine.close();
+});
+
+test('obsolete tables that a scan pins do not count as lost capacity', async () => {
+  const disk = newDisk();
+  const harness = await openHarness(disk, {
+    clock: new StandingClock(),
+    reserve: { bytes: 100 * KIB, logBytes: () => 0 },
+  });
+  const { engine } = harness;
+  const [replicaId] = await engine.createReplicas([1]);
+  await writeKeys(harness, replicaId!, 1);
+  await writeKeys(harness, replicaId!, 2);
+  const scan = engine.shareScan({
+    spaces: [spaceOf(replicaId!, USER_DATA)],
+    startKey: new Uint8Array(),
+    endKey: null,
+    at: 2,
+  });
+  harness.now = 2;
+  await engine.compact();
+  disk.capacityBytes = disk.usedBytes + 10 * KIB;
+  await engine.flush();
+  await engine.settled();
+  assert.equal(engine.isInReserve, false);
+  scan.release();
+});
+
+test('a running flush counts once, but does not hide that another program has taken space', () => {
+  let frozenBytes = 0;
+  const reserve = new DiskReserve({
+    versions: { current: { version: { levels: [] } }, heldBytes: 0, isRemoving: false },
+    reserveBytes: 0,
+    logBytes: () => 0,
+    frozenBytes: () => frozenBytes,
+    isMerging: () => false,
+  } as unknown as DiskReserveContext);
+  reserve.measured(1000);
+  frozenBytes = 100;
+  reserve.measured(920);
+  assert.equal(reserve.roomBytes, 900);
+  reserve.measured(300);
+  assert.equal(reserve.roomBytes, 300);
+});
