@@ -33,13 +33,16 @@ async function checkMembers(world: StagedCluster, keys: readonly string[]): Prom
   }
 }
 
-/** Writes through any node until `isOver`. */
+/** Writes through any node until `isOver`. Then waits for the retries, which could take effect between two reads. */
 async function writeOn(world: StagedCluster, isOver: () => boolean): Promise<void> {
+  const writes = [];
   for (let i = 0; !isOver(); i++) {
     const host = world.cluster.hosts[i % 3]!;
-    if (host.running !== null) void world.put(host, KEYS[i % KEYS.length]!, `${i}`);
+    const { running } = host;
+    if (running !== null) writes.push({ host, running, done: world.put(host, KEYS[i % KEYS.length]!, `${i}`) });
     await world.cluster.sleep(2);
   }
+  await Promise.all(writes.filter(({ host, running }) => host.running === running).map(({ done }) => done));
 }
 
 test('etcd 13766: revisions differed between members after crashes under load', async () => {
