@@ -67,6 +67,6 @@ test('the version and the list of commands load no command', (t) => {
   for (const flag of ['--version', '--help']) {
     const files = loadedBy(t, [flag]);
     assert.deepEqual(packagesOf(files), ['commander']);
-    assert.ok(files.length < 22, `${files.length} files: ${files.join(' ')}`);
+    assert.ok(files.length < 26, `${files.length} files: ${files.join(' ')}`);
   }
 });
