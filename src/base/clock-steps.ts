@@ -87,7 +87,9 @@ export function readTimestampAtTime(steps: ClockSteps, wallMs: number): Revision
   const revisions = [...new Set(shown.length > 0 ? shown : timestampsAroundGap(steps, wallMs))].sort((a, b) => a - b);
   if (revisions.length === 1) return revisions[0]!;
   const problem = `the time ${isoTime(wallMs)} is ambiguous, because the cluster's clock was set back`;
-  const remedy = `pass a revision instead: ${revisions.join(' or ')}, or one between them`;
+  const remedy =
+    `pass a revision instead: ${revisions.join(' or ')}. ` +
+    'The lowest is from before the clock was corrected, and the highest from afterwards';
   throw new CairnError('invalid_request', `${problem}; ${remedy}`, { extra: { revisions } });
 }
 

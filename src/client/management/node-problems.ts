@@ -90,7 +90,9 @@ function slowProblem(id: string, { cause, isRecovering }: Slowness): NodeProblem
   // A newer node may report a cause that this program does not know.
   const summary = `${id} ${isRecovering ? 'is recovering from' : 'has'} ${SLOW_CAUSES[cause] ?? cause}`;
   if (cause === 'disk_full' && !isRecovering) {
-    const advice = 'Free disk space, or delete keys. Writes that add data need a majority of nodes with free space.';
+    const advice =
+      'Free disk space, or delete keys: their space returns after --history-window. ' +
+      'A write that adds data needs free space on most of its replicas.';
     return { kind: 'full', summary, advice };
   }
   return {
