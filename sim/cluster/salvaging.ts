@@ -21,7 +21,6 @@ import type { SimDisk } from '../ports/sim-disk.js';
 import { Prng } from '../prng.js';
 import type { ClientHistory } from './client-history.js';
 import { DATA_DIR, type SimCluster } from './sim-cluster.js';
-import { identityOn } from './splits/split-watch.js';
 
 const RULE = 'salvage-reports-every-loss';
 
@@ -83,14 +82,12 @@ export class Salvaging {
     const { operations } = this.#copy!;
     const salvaged = await salvageDisks(disks, { keys });
     if (salvaged === null) return null;
-    const { report } = salvaged;
+    const { report, partitions } = salvaged;
     const names = new Set(operations.map(({ key }) => key));
     const items = salvaged.items
       .filter(({ key }) => names.has(key.toString()))
       .map(({ key, value, revision }) => ({ key: key.toString(), value: storedText(value!.bytes), revision }));
     const findings = report.findings.filter(({ kind }) => kind !== 'torn-log' || !hasIntactLogs);
-    // If any node has switched, the salvage finishes the split for the others.
-    const partitions = Math.max(...disks.map((disk) => identityOn(disk)?.partitions ?? 0));
     const problem = checkSalvaged({ items, findings, partitions }, operations);
     if (problem !== null)
       throw new InvariantViolation(RULE, [problem, ...findings.map(({ message }) => message)].join('; '));
@@ -103,11 +100,18 @@ export function stoppedCopy(disk: SimDisk, prng: Prng): SimDisk {
   return disk.crashImage(prng, { scheduler: undefined });
 }
 
+interface SalvagedDisks {
+  readonly report: SalvageReport;
+  readonly items: readonly PastItem[];
+  /** The highest count of the directories that have data. If one has switched, the salvage finishes the split. */
+  readonly partitions: number;
+}
+
 /** Salvages the disks, and reads the backup. Resolves with null if no node had finished its first start. */
 export async function salvageDisks(
   disks: readonly SimDisk[],
   { keys = [], keepsOutdated = false }: { readonly keys?: readonly MasterKey[]; readonly keepsOutdated?: boolean } = {},
-): Promise<{ readonly report: SalvageReport; readonly items: readonly PastItem[] } | null> {
+): Promise<SalvagedDisks | null> {
   const mutations = disks.map(({ mutationCount }) => mutationCount);
   const directories: StoppedDirectory[] = [];
   for (const disk of disks) {
@@ -125,7 +129,7 @@ export async function salvageDisks(
   const state = await PastState.open(await planRestore(backup.target, 'newest'), backup, ALL_KEYS);
   const items: PastItem[] = [];
   for await (const page of state.unchanged()) items.push(...page);
-  return { report, items };
+  return { report, items, partitions: Math.max(...directories.map(({ identity }) => identity.partitions)) };
 }
 
 function damage(disk: SimDisk, files: RegExp, prng: Prng): void {
