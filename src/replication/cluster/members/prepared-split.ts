@@ -55,9 +55,11 @@ export async function finishSplit(
  */
 export function childStates({ to, firstReplicaId, parents, lastTerms }: PreparedSplit): GroupState[] {
   const childrenPerParent = to / parents.length;
+  // A write after the split gets a higher revision than any write before it, in whichever partition.
+  const revision = Math.max(...parents.map((parent) => parent.revision));
   return Array.from({ length: to }, (_, partition) => {
     const parent = Math.floor(partition / childrenPerParent);
-    const { memberId, index, term, revision, configIndex, configuration } = parents[parent]!;
+    const { memberId, index, term, configIndex, configuration } = parents[parent]!;
     const empty = emptyGroupState(partition + 1, firstReplicaId + partition);
     // Without a recorded configuration, a start would take the founders' first configuration for this partition.
     if (memberId === NO_MEMBER) return { ...empty, configuration: encodeConfiguration(NO_CONFIGURATION) };
