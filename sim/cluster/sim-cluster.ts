@@ -196,6 +196,8 @@ export class SimCluster {
   readonly #splitWatch: SplitWatch;
   /** For the nodes that open from now on. Null: as in production. */
   splitTuning: (() => Partial<SplitTuning>) | null = null;
+  /** If false, leaders read old entries from their logs even with `MIN_KEPT_ENTRIES`. */
+  mayHideOldEntries = true;
   /** Restarts pass --partitions too, which prevents automatic splits. */
   fixesPartitions = true;
   #lastReplaced: string | null = null;
@@ -445,7 +447,7 @@ export class SimCluster {
       tuning: {
         onRecovered: (groups, log) => {
           // Otherwise leaders would read old entries from the log's segments, and would not send snapshots.
-          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) readOnlyForSplits(log, groups);
+          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) readOnlyForSplits(log, groups, this);
           this.#watch.started(groups, log, !host.hasBegun);
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
@@ -835,13 +837,13 @@ function blockReaderOf({ disk, clock }: SimMachine): SimBlockReader {
 }
 
 /** Makes the log's segments seem to lack old entries, unless the children of a split are catching up from them. */
-function readOnlyForSplits(log: Log, { groups }: GroupHost): void {
+function readOnlyForSplits(log: Log, { groups }: GroupHost, cluster: SimCluster): void {
   const readEntries = log.readEntries.bind(log);
   log.readEntries = (request) => {
     const isCopied = groups.some(
       (group) => group.replicaId === request.replicaId && group.keepsLogAbove < request.from,
     );
-    return isCopied ? readEntries(request) : Promise.resolve(null);
+    return isCopied || !cluster.mayHideOldEntries ? readEntries(request) : Promise.resolve(null);
   };
 }
 
