@@ -157,11 +157,6 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['idle, shortly after the start', 'scaling-idle'],
     ],
   },
-  split: {
-    heading: 'three nodes',
-    peers: [],
-    lines: ['time', 'wait', 'p99', 'memory', 'disk'].map((name) => [null, `split-${name}`]),
-  },
   growth: {
     heading: 'CPU time of the busiest node',
     peers: ['three nodes'],
