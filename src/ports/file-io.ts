@@ -104,6 +104,18 @@ export function readFileSync(disk: SyncDisk, path: string): Uint8Array {
   }
 }
 
+/** Does the same as `readFileSync` without blocking. */
+export async function readFile(disk: Disk, path: string): Promise<Uint8Array> {
+  const file = await disk.open(path, 'read');
+  try {
+    const bytes = new Uint8Array(await file.size());
+    await readExactly(file, bytes, 0);
+    return bytes;
+  } finally {
+    await file.close();
+  }
+}
+
 /**
  * Creates a file. It is durable, with its name, when the call returns (rule
  * sync-file-then-directory). EEXIST when the name is taken. A failure or a crash may leave a

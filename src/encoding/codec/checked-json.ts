@@ -14,8 +14,11 @@ export function encodeCheckedJson(value: unknown): Uint8Array {
 
 /** Returns null when there is no file. Throws a CorruptionError when the checksum does not fit. */
 export function readCheckedJson(disk: SyncDisk, path: string): unknown {
-  if (!disk.exists(path)) return null;
-  const [line = '', checksum = ''] = Buffer.from(readFileSync(disk, path)).toString('utf8').split('\n');
+  return disk.exists(path) ? decodeCheckedJson(readFileSync(disk, path), path) : null;
+}
+
+export function decodeCheckedJson(bytes: Uint8Array, path: string): unknown {
+  const [line = '', checksum = ''] = Buffer.from(bytes).toString('utf8').split('\n');
   if (checksum !== checksumOf(line)) {
     throw new CorruptionError(path, `checksum ${checksumOf(line)}`, JSON.stringify(checksum));
   }

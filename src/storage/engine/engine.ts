@@ -829,17 +829,20 @@ export class Engine {
     return this.#versions.findManifestDamage();
   }
 
-  /** The path of a current table whose file is missing, or null. Blocks while it lists the directory. */
-  findMissingTable(): string | null {
+  /** The path of a current table whose file is missing, or null. */
+  async findMissingTable(): Promise<string | null> {
     const { disk, directory } = this.#options;
     const tables = `${directory}/${TABLES_DIRECTORY}`;
-    const present = new Set(disk.blocking.list(tables).map((name) => `${tables}/${name}`));
-    const paths = this.#versions.current.version.levels.flat().map(({ fileNumber }) => this.#store.path(fileNumber));
+    // Without the pin, a table that a compaction removes meanwhile would count as missing.
+    const view = this.#versions.pin();
+    const names = await disk.list(tables).finally(() => this.#versions.unpin(view));
+    const present = new Set(names.map((name) => `${tables}/${name}`));
+    const paths = view.version.levels.flat().map(({ fileNumber }) => this.#store.path(fileNumber));
     return paths.find((path) => !present.has(path)) ?? null;
   }
 
   /** See `VersionSet.rewriteManifest`. */
-  rewriteManifest(check: () => void): Promise<void> {
+  rewriteManifest(check: () => Promise<void>): Promise<void> {
     return this.#versions.rewriteManifest(check);
   }
 

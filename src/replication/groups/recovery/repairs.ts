@@ -1,6 +1,4 @@
-import { encodeCheckedJson } from '../../../encoding/codec/checked-json.js';
-import { keepJson, readKeptJson, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
-import { writeNewFile } from '../../../ports/file-io.js';
+import { keepJson, readKeptJson, replaceKeptJson, rewriteKeptJson } from '../../../encoding/codec/kept-json.js';
 import type { Disk, SyncDisk } from '../../../ports/disk.js';
 import { NOTHING_LOST, type RaftStart, type RepairBound } from '../../raft/options.js';
 
@@ -68,12 +66,8 @@ export class Repairs {
 
   async #replace(left: ReadonlyMap<number, RepairBound>): Promise<void> {
     const path = `${this.#directory}/${FILE}`;
-    const temporary = `${path}.new`;
-    if (await this.#disk.exists(temporary)) await this.#disk.remove(temporary);
-    await writeNewFile(this.#disk, temporary, encodeCheckedJson(stored(left)));
-    await this.#disk.rename(temporary, path);
-    await this.#disk.syncDirectory(this.#directory);
     keepJson(this.#disk.blocking, path, stored(left));
+    await rewriteKeptJson(this.#disk, path);
     this.#bounds = left;
   }
 }

@@ -8,7 +8,7 @@
 import { errorMessage } from '../../../base/error-message.js';
 import type { DamagedFileJson } from '../../../base/integrity-json.js';
 import type { Logger } from '../../../base/logger.js';
-import { findJsonDamage, keptFiles, readKeptOrRecall, replaceKeptJson } from '../../../encoding/codec/kept-json.js';
+import { findJsonDamage, keptPaths, rewriteKeptJson } from '../../../encoding/codec/kept-json.js';
 import type { Disk } from '../../../ports/disk.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import { logDirectory } from '../format-1/prepare.js';
@@ -47,7 +47,7 @@ export class MetadataCheck {
   async refresh(): Promise<void> {
     try {
       await this.run();
-      for (const path of this.#jsonPaths()) this.#rewriteJson(path);
+      for (const path of this.#jsonPaths()) await this.#rewriteJson(path);
       await this.#rewriteManifest();
     } catch (error) {
       this.#options.logger.warn({ reason: errorMessage(error) }, 'could not refresh the metadata files');
@@ -56,46 +56,45 @@ export class MetadataCheck {
 
   async #check(): Promise<DamagedFileJson[]> {
     const { engine, disk } = this.#options;
-    this.#requireOwnDirectory();
-    const found: Promise<DamagedFileJson>[] = [];
+    await this.#requireOwnDirectory();
+    const found: DamagedFileJson[] = [];
     for (const path of this.#jsonPaths()) {
-      const damage = findJsonDamage(disk.blocking, path);
-      if (damage !== null) found.push(this.#repair(damage, () => this.#rewriteJson(path)));
+      const damage = await findJsonDamage(disk, path);
+      if (damage !== null) found.push(await this.#repair(damage, () => this.#rewriteJson(path)));
     }
     const damage = await engine.findManifestDamage();
-    if (damage !== null) found.push(this.#repair(damage, () => this.#rewriteManifest()));
-    return Promise.all(found);
+    if (damage !== null) found.push(await this.#repair(damage, () => this.#rewriteManifest()));
+    return found;
   }
 
   #jsonPaths(): string[] {
     const { disk, dataDir } = this.#options;
-    return [...keptFiles(disk.blocking).keys()].filter((path) => path.startsWith(`${dataDir}/`));
+    return keptPaths(disk.blocking).filter((path) => path.startsWith(`${dataDir}/`));
   }
 
-  #rewriteJson(path: string): void {
-    const { blocking } = this.#options.disk;
-    this.#requireOwnFiles();
-    replaceKeptJson(blocking, path, readKeptOrRecall(blocking, path));
+  async #rewriteJson(path: string): Promise<void> {
+    await this.#requireOwnFiles();
+    await rewriteKeptJson(this.#options.disk, path);
   }
 
   #rewriteManifest(): Promise<void> {
     return this.#options.engine.rewriteManifest(() => this.#requireOwnFiles());
   }
 
-  #requireOwnDirectory(): void {
+  async #requireOwnDirectory(): Promise<void> {
     const { disk, dataDir, isDirectoryInPlace } = this.#options;
-    if (!isDirectoryInPlace()) throw new Error(`${dataDir} or its LOCK file was replaced after the node had started`);
     // An operator has emptied the directory. New files would keep the node from joining as a new member.
-    if (!disk.blocking.exists(logDirectory(dataDir))) throw new Error(`${logDirectory(dataDir)} is missing`);
+    if (!(await disk.exists(logDirectory(dataDir)))) throw new Error(`${logDirectory(dataDir)} is missing`);
+    if (!isDirectoryInPlace()) throw new Error(`${dataDir} or its LOCK file was replaced after the node had started`);
   }
 
-  #requireOwnFiles(): void {
-    this.#requireOwnDirectory();
-    const missing = this.#options.engine.findMissingTable();
+  async #requireOwnFiles(): Promise<void> {
+    const missing = await this.#options.engine.findMissingTable();
+    await this.#requireOwnDirectory();
     if (missing !== null) throw new Error(`${missing} is missing`);
   }
 
-  async #repair({ message }: Error, rewrite: () => Promise<void> | void): Promise<DamagedFileJson> {
+  async #repair({ message }: Error, rewrite: () => Promise<void>): Promise<DamagedFileJson> {
     const { logger } = this.#options;
     this.foundCount++;
     try {

@@ -1,4 +1,3 @@
-import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError, CorruptionError } from '../../../base/errors.js';
 import { PLAIN } from '../../../base/key-id.js';
 import { bugPlanted } from '../../../base/mutations.js';
@@ -7,7 +6,7 @@ import { decodeEdit, encodeEdit } from '../../lsm/version/edit-codec.js';
 import { applyEdit, EMPTY_VERSION, snapshotEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
 import { DiskError, isOutOfSpace, type Disk, type DiskFile } from '../../../ports/disk.js';
-import { isDamage, readExactly, writeFully, writeNewFile } from '../../../ports/file-io.js';
+import { isDamage, readFile, writeFully, writeNewFile } from '../../../ports/file-io.js';
 import { isTransient } from '../retry.js';
 import {
   CURRENT_NAME,
@@ -152,7 +151,7 @@ export class Manifest {
       if (named !== number) {
         return new CorruptionError(`${this.#directory}/${CURRENT_NAME}`, manifestName(number), manifestName(named));
       }
-      verifyFile(await readWhole(this.#disk, path), number, slot, path);
+      verifyFile(await readFile(this.#disk, path), number, slot, path);
       return null;
     } catch (error) {
       if (!isDamage(error)) throw error;
@@ -235,7 +234,7 @@ interface Replayed {
 async function replay(disk: Disk, directory: string, number: number, keys: ManifestKeys): Promise<Replayed> {
   const path = `${directory}/${manifestName(number)}`;
   if (!(await disk.exists(path))) throw new CorruptionError(path, 'the manifest that CURRENT names', 'no such file');
-  const bytes = await readWhole(disk, path);
+  const bytes = await readFile(disk, path);
   const slots = [decodeSlot(bytes, 0, number, path), decodeSlot(bytes, SLOT_STRIDE_BYTES, number, path)].filter(
     (slot) => slot !== null,
   );
@@ -310,7 +309,7 @@ async function refuseTraces(disk: Disk, directory: string, names: readonly strin
 }
 
 async function holdsEdits(disk: Disk, directory: string): Promise<boolean> {
-  const bytes = await readWhole(disk, `${directory}/${manifestName(1)}`);
+  const bytes = await readFile(disk, `${directory}/${manifestName(1)}`);
   const first = decodeRecord(bytes, RECORDS_START, 1);
   return first !== null && decodeRecord(bytes, RECORDS_START + recordBytes(first.length), 1) !== null;
 }
@@ -359,22 +358,10 @@ async function pointCurrentTo(disk: Disk, directory: string, number: number): Pr
   }
 }
 
-async function readWhole(disk: Disk, path: string): Promise<Uint8Array> {
-  const file = await disk.open(path, 'read');
-  try {
-    const bytes = new Uint8Array(await file.size());
-    if (!(bytes.length < 2 ** 32)) throw new AssertionFailure(`${path} is ${bytes.length} bytes`);
-    await readExactly(file, bytes, 0);
-    return bytes;
-  } finally {
-    await file.close();
-  }
-}
-
 /** Returns the number of the active manifest. */
 export async function readCurrent(disk: Disk, directory: string): Promise<number> {
   const path = `${directory}/${CURRENT_NAME}`;
-  return decodeCurrent(await readWhole(disk, path), path);
+  return decodeCurrent(await readFile(disk, path), path);
 }
 
 /** Returns the version that `Manifest.open` would find in this manifest, and changes no file. */

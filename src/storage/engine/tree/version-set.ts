@@ -129,11 +129,11 @@ export class VersionSet {
     return this.#enqueue(() => this.#manifest.findDamage());
   }
 
-  /** Writes the current version to a new manifest. Rejects if the disk is full, or if `check` throws just before. */
-  rewriteManifest(check: () => void): Promise<void> {
+  /** Writes the current version to a new manifest. Rejects if the disk is full, or if `check` rejects just before. */
+  rewriteManifest(check: () => Promise<void>): Promise<void> {
     return this.#enqueue(async () => {
       if (this.#retry.closing) throw new EngineClosing();
-      check();
+      await check();
       await this.#manifest.repair(this.#current.version).catch((error: unknown) => {
         // After such a failure it may be unknown which manifest CURRENT names.
         if (!isTransient(error)) this.#onError(error);

@@ -91,6 +91,23 @@ test('a refresh replaces the files that look intact', async () => {
   await assertStarts(sim);
 });
 
+test('a check, a repair and a refresh make no blocking call', async (t) => {
+  const sim = await filled();
+  const { disk } = sim.machine;
+  disk.flipBit(pathOf(disk, 'identity.json'), 5, 0);
+  const calls = (['open', 'exists', 'list', 'rename', 'syncDirectory'] as const).map(
+    (name) => t.mock.method(disk.blocking, name).mock,
+  );
+  await sim.run(sim.node.integrity.metadata.refresh());
+  assert.deepEqual([await check(sim), sim.node.integrity.metadata.foundCount], [[], 1]);
+  // The simulated log thread and workers share the blocking disk.
+  const paths = calls.flatMap((mock) => mock.calls.map((call) => String(call.arguments[0])));
+  assert.deepEqual(
+    paths.filter((path) => !/\/(log|tables)\//.test(path)),
+    [],
+  );
+});
+
 test('no file is rewritten while a table is missing', async () => {
   const sim = await filled();
   const { disk } = sim.machine;
