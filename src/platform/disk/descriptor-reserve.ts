@@ -18,6 +18,7 @@ import type { Logger } from '../../base/logger.js';
 import { takeFailedOpens } from './failed-opens.js';
 import { PortConnections } from './port-connections.js';
 
+const MIN_SPARE = 8;
 const MAX_SPARE = 1024;
 /** The store waits this long for a descriptor if uWebSockets.js has taken the last one. */
 const POLL_INTERVAL_MS = 250;
@@ -116,8 +117,9 @@ export class DescriptorReserve {
     return [...this.#gated.keys()].filter((port) => this.#gated.get(port) === 'clients');
   }
 
+  /** The reserve shrinks as the store grows. Otherwise tables alone would close the ports of all nodes for good. */
   get #spareCount(): number {
-    return Math.min(MAX_SPARE, Math.floor(this.#limit / 8));
+    return Math.max(MIN_SPARE, Math.min(MAX_SPARE, Math.floor((this.#limit - this.#countTables()) / 8)));
   }
 
   get #remedy(): string {
@@ -140,10 +142,12 @@ export class DescriptorReserve {
   #probe(): void {
     if (this.#isShort || this.#timer === null) return;
     try {
+      if (this.#spare.length > 0) this.#release(this.#spareCount);
       const lowest = openSync(devNull, 'r');
       closeSync(lowest);
       if (lowest + PLENTY < this.#limit) return;
-      while (this.#spare.length < this.#spareCount) this.#spare.push(openSync(devNull, 'r'));
+      const spareCount = this.#spareCount;
+      while (this.#spare.length < spareCount) this.#spare.push(openSync(devNull, 'r'));
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       if (code === 'EMFILE' || code === 'ENFILE') this.#beginShortage();
@@ -218,8 +222,8 @@ export class DescriptorReserve {
     this.#logger.warn({ limit: this.#limit, tableFiles: this.#countTables(), remedy: this.#remedy }, message);
   }
 
-  #release(): void {
-    for (const descriptor of this.#spare.splice(0)) closeSync(descriptor);
+  #release(keptCount = 0): void {
+    for (const descriptor of this.#spare.splice(keptCount)) closeSync(descriptor);
   }
 }
 

@@ -5,7 +5,7 @@ import { descriptorLimit } from '../disk/descriptor-reserve.js';
 import { SMALL_HEAP } from './worker-heap.js';
 
 const ENTRY = new URL('../../../bundle/workers/page-reader.js', import.meta.url);
-/** Under a low limit, four threads then take at most half of the descriptors that are reserved for the store. */
+/** Under a low limit, four threads then take at most a sixteenth of the descriptors. */
 const DESCRIPTOR_SHARE = 1 / 64;
 
 /** Starts workers/page-reader.ts. The thread keeps the process alive until it is stopped. */

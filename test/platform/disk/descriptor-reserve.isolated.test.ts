@@ -34,13 +34,14 @@ test('without /proc a reserve starts, and a shortage ends', { skip }, (t) => {
   }
 });
 
-/** The reserve is 32 descriptors. */
+/** Without tables, the reserve is 32 descriptors. */
 const LIMIT = 256;
 
 /** A process whose descriptors only the test, its sockets and the reserve take. */
 class LimitedProcess {
   tables = 0;
   ungatedConnections = 0;
+  isUngatedPaused = false;
   readonly warnings: string[] = [];
   readonly reserve: DescriptorReserve;
   readonly #sockets: Socket[] = [];
@@ -61,7 +62,10 @@ class LimitedProcess {
     const warn = (_fields: object, message: string): void => void this.warnings.push(message);
     this.reserve = new DescriptorReserve({ ...SILENT_LOGGER, warn }, () => this.tables);
     if (hasUngatedPort)
-      this.reserve.watch({ pause: () => undefined, closeConnections: () => (this.ungatedConnections = 0) });
+      this.reserve.watch({
+        pause: (isPaused) => (this.isUngatedPaused = isPaused),
+        closeConnections: () => (this.ungatedConnections = 0),
+      });
     this.reserve.start();
   }
 
@@ -106,10 +110,10 @@ test(
     for (let round = 0; round < 5; round++) {
       node.tables += node.free;
       starve(t, 2);
-      assert.equal(node.free, 16);
+      assert.equal(node.free, Math.ceil(Math.floor((LIMIT - node.tables) / 8) / 2));
     }
     assert.deepEqual([countOpen(peers), countOpen(few), node.ungatedConnections], [40, 10, 10]);
-    assert.deepEqual([countOpen(crowd), countOpen(crowd.slice(0, 84))], [84, 84]);
+    assert.deepEqual([countOpen(crowd), countOpen(crowd.slice(0, 102))], [102, 102]);
     assert.equal(node.warnings.length, 2);
   },
 );
@@ -126,15 +130,25 @@ test('an ungated port loses its connections before a port with few clients does'
   assert.equal(node.reserve.problem, null);
 });
 
+test('a growing store leaves an ungated port open until hardly any descriptor is free', { skip }, (t) => {
+  const node = new LimitedProcess(t);
+  node.ungatedConnections = 20;
+  while (node.tables + node.ungatedConnections < LIMIT - 9) {
+    node.tables++;
+    t.mock.timers.tick(250);
+    assert.deepEqual([node.reserve.problem, node.isUngatedPaused], [null, false], `${node.tables} tables`);
+  }
+});
+
 test('a shortage ends with its connections, although the store leaves less than the margin free', { skip }, (t) => {
   const node = new LimitedProcess(t);
-  node.tables = node.free - 4;
-  node.ungatedConnections = 4;
+  node.tables = LIMIT - 9;
+  node.ungatedConnections = 1;
   t.mock.timers.tick(10_000);
   assert.match(node.reserve.problem!, /table files use most descriptors: raise the limit/);
   node.ungatedConnections = 0;
   t.mock.timers.tick(1000);
-  assert.equal(node.reserve.problem, null);
+  assert.deepEqual([node.reserve.problem, node.isUngatedPaused], [null, false]);
 });
 
 test('no connection is closed unless the store fails to open files in consecutive reviews', { skip }, (t) => {
@@ -151,7 +165,7 @@ test('no connection is closed unless the store fails to open files in consecutiv
 
 test('a shortage is a problem only while a port refuses clients, or no descriptor is free', { skip }, (t) => {
   const node = new LimitedProcess(t, false);
-  node.tables = node.free;
+  node.tables = LIMIT - 8;
   const admits = node.reserve.gate();
   t.mock.timers.tick(1000);
   assert.deepEqual([node.warnings.length, node.reserve.problem], [1, null]);
@@ -159,7 +173,7 @@ test('a shortage is a problem only while a port refuses clients, or no descripto
   assert.equal(node.reserve.problem, null, 'a new connection would replace a silent connection');
   for (const socket of sockets) Object.defineProperty(socket, 'bytesRead', { value: 1 });
   assert.notEqual(node.reserve.problem, null);
-  sockets[0]!.emit('close');
+  sockets.at(-1)!.emit('close');
   assert.equal(node.reserve.problem, null);
   node.tables += node.free;
   t.mock.timers.tick(1000);
