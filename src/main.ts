@@ -202,6 +202,7 @@ export async function startNode(
       }),
       connectionProblem: () => descriptors.problem,
       isDirectoryInPlace: () => lock.isInPlace,
+      keepsBallast: true,
       stopSignal,
       executor,
       workers: config.scanWorkers,

@@ -45,6 +45,7 @@ import { LogMonitor } from '../../replication/groups/host/log-monitor.js';
 import { LogRelease } from '../../replication/groups/log-release.js';
 import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
 import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
+import { Ballast, type DiskShares } from './ballast.js';
 import { withRemedy } from './damage-remedy.js';
 import { KeyRotation, ROTATION_INTERVAL_MS } from './key-rotation.js';
 import type { NodeJobs } from './node-jobs.js';
@@ -90,6 +91,8 @@ export interface LocalNodeOptions {
   readonly compactionThreads?: number;
   /** The number of blocks that may be read through `disk` at once. */
   readonly concurrentReads?: number;
+  /** Watches the free disk space, and holds a part of the reserve as a file when space is low. Default: false. */
+  readonly keepsBallast?: boolean;
   readonly historyWindowMs: number;
   /** Compactions keep all history from this revision on. */
   readonly keepFrom?: Revision;
@@ -161,8 +164,9 @@ export interface LocalNode {
  */
 export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNode> {
   const { clock, disk, dataDir, tuning } = options;
+  const ballast = options.keepsBallast ? new Ballast({ ...options, ...diskSharesOf(options) }) : null;
   const parts: Parts = { log: null, host: null, revisionClock: null, logRelease: null, watching: null, groups: [] };
-  const engine = await openEngine(options, parts).catch((error: unknown) => {
+  const engine = await openEngine(options, parts, ballast).catch((error: unknown) => {
     throw withRemedy(error, dataDir);
   });
   let isRepairable = true;
@@ -192,6 +196,8 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const intervalMs = tuning?.garbageIntervalMs ?? GARBAGE_INTERVAL_MS;
     const rounds = new GarbageRounds({ engine, host, intervalMs });
     const garbage = every(clock, intervalMs, () => {
+      if (ballast !== null) void engine.measureDisk().then((freeBytes) => ballast.review(freeBytes));
+      if (log.isDiskFull) void ballast?.release();
       if (engine.isManifestBlocked) log.giveReserveBack();
       if (host.proposing.isDiskFull) purge(engine, host, revisionClock).catch(options.onFatal);
       rounds.run().catch(options.onFatal);
@@ -233,6 +239,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
         await rotated;
         // A repair that is being written down may wait for a flush.
         await repairs.close();
+        await ballast?.close();
         await log.close(() => revisionClock.stop());
         watching.cancel();
       },
@@ -260,7 +267,7 @@ interface Parts {
   groups: readonly Group[];
 }
 
-function openEngine(options: LocalNodeOptions, parts: Parts): Promise<Engine> {
+function openEngine(options: LocalNodeOptions, parts: Parts, ballast: Ballast | null): Promise<Engine> {
   const { blockReaderThread, keys, onFatal } = options;
   return Engine.open({
     ...options.tuning,
@@ -286,15 +293,21 @@ function openEngine(options: LocalNodeOptions, parts: Parts): Promise<Engine> {
     onFlushed: () => void parts.logRelease?.run().catch(onFatal),
     giveSpaceBack: () => {
       shrinkLog(parts, onFatal);
-      return parts.log?.giveSpaceBack() ?? Promise.resolve(false);
+      const fromLog = parts.log?.giveSpaceBack() ?? Promise.resolve(false);
+      return ballast === null ? fromLog : fromLog.then((hasFreed) => hasFreed || ballast.release());
     },
     reserve: {
-      bytes: RESERVED_MEMTABLES * options.memtableSizeBytes + options.logSegmentSizeBytes,
-      logBytes: () => parts.log?.releasableBytes ?? 0,
+      bytes: diskSharesOf(options).reserveBytes,
+      releasableBytes: () => (parts.log?.releasableBytes ?? 0) + (ballast?.bytes ?? 0),
     },
     onError: onFatal,
     log: options.logger,
   });
+}
+
+/** The ballast has room to flush a memtable, and for a log segment that takes the deletes. */
+function diskSharesOf({ memtableSizeBytes: memtable, logSegmentSizeBytes: segment }: LocalNodeOptions): DiskShares {
+  return { reserveBytes: RESERVED_MEMTABLES * memtable + segment, ballastBytes: memtable + segment };
 }
 
 /** `host.now()` stands still while the log is full, so the time comes from the clock itself. */

@@ -84,7 +84,7 @@ export interface EngineOptions {
    */
   readonly giveSpaceBack?: () => Promise<boolean>;
   /** The disk space that is kept for deletes and for the purge, and how much space `giveSpaceBack` can free. Default: none. */
-  readonly reserve?: { readonly bytes: number; readonly logBytes: () => number };
+  readonly reserve?: { readonly bytes: number; readonly releasableBytes: () => number };
   /** Called once, for a failure that must end the node, such as EIO while a table is written. */
   readonly onError: (error: Error) => void;
   readonly log?: Logger;

@@ -277,7 +277,7 @@ export class Engine {
       retry,
       reserveBytes: options.reserve?.bytes ?? -Infinity,
       freeBytes: () => this.freeDiskBytes(),
-      logBytes: () => options.reserve?.logBytes() ?? 0,
+      releasableBytes: () => options.reserve?.releasableBytes() ?? 0,
       frozenBytes: () => this.#memtables.frozen.reduce((sum, { memtable }) => sum + memtable.usedBytes, 0),
       isMerging: () => this.#compactor.merging !== null,
     });
@@ -794,6 +794,13 @@ export class Engine {
   freeDiskBytes(): Promise<number> {
     const { disk, directory } = this.#options;
     return disk.freeBytes(`${directory}/${TABLES_DIRECTORY}`).catch(() => 0);
+  }
+
+  /** Like `freeDiskBytes`, and updates `isInReserve`, because another program may fill the disk of an idle engine. */
+  async measureDisk(): Promise<number> {
+    const freeBytes = await this.freeDiskBytes();
+    this.#reserve.measured(freeBytes);
+    return freeBytes;
   }
 
   /** Whether the free disk space is at least twice the size of the active memtable. */

@@ -53,7 +53,7 @@ test('obsolete tables that a scan pins do not count as lost capacity', async () 
   const disk = newDisk();
   const harness = await openHarness(disk, {
     clock: new StandingClock(),
-    reserve: { bytes: 100 * KIB, logBytes: () => 0 },
+    reserve: { bytes: 100 * KIB, releasableBytes: () => 0 },
   });
   const { engine } = harness;
   const [replicaId] = await engine.createReplicas([1]);
@@ -79,7 +79,7 @@ test('a running flush counts once, but does not hide that another program has ta
   const reserve = new DiskReserve({
     versions: { current: { version: { levels: [] } }, heldBytes: 0, isRemoving: false },
     reserveBytes: 0,
-    logBytes: () => 0,
+    releasableBytes: () => 0,
     frozenBytes: () => frozenBytes,
     isMerging: () => false,
   } as unknown as DiskReserveContext);

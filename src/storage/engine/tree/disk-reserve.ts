@@ -15,8 +15,8 @@ export interface DiskReserveContext {
   readonly retry: Retry;
   readonly reserveBytes: number;
   readonly freeBytes: () => Promise<number>;
-  /** The space that the write-ahead log gives back when tables need it. */
-  readonly logBytes: () => number;
+  /** The space that the write-ahead log and the ballast give back when tables need it. */
+  readonly releasableBytes: () => number;
   /** The memtables that are waiting for their flush. */
   readonly frozenBytes: () => number;
   readonly isMerging: () => boolean;
@@ -44,8 +44,8 @@ export class DiskReserve {
   }
 
   measured(freeBytes: number): void {
-    const { versions, logBytes, frozenBytes, isMerging } = this.#context;
-    const leastBytes = freeBytes + versions.heldBytes + logBytes();
+    const { versions, releasableBytes, frozenBytes, isMerging } = this.#context;
+    const leastBytes = freeBytes + versions.heldBytes + releasableBytes();
     // The files of a running flush or compaction are neither free space nor tables, and must not count as lost.
     const mostBytes = isMerging() || versions.isRemoving ? Infinity : leastBytes + frozenBytes();
     this.#capacityBytes = Math.max(leastBytes, Math.min(this.#capacityBytes, mostBytes));
