@@ -61,7 +61,6 @@ export abstract class IndexStep extends Step {
  * writes rows at the revision of the commit, which may lie below that of this step.
  */
 export class BuildStep extends IndexStep {
-  override readonly addsData = true;
   override readonly keys: readonly Key[];
   override readonly maxWaitMs: number;
   readonly #index: Index;
@@ -74,6 +73,10 @@ export class BuildStep extends IndexStep {
     this.maxWaitMs = maxWaitMs;
     this.#index = index;
     this.#isLast = isLast;
+  }
+
+  override addsData(): boolean {
+    return true;
   }
 
   protected take({ state, revision, rows }: Evaluation, maxBytes: number): void {

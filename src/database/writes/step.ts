@@ -50,14 +50,17 @@ export abstract class Step {
   readonly age: Age | null = null;
   /** It changes users' keys although it has no `txn`, so a mirror rejects it. */
   readonly changesUserKeys: boolean = false;
-  /** It adds data although it has no `txn`, so a full disk rejects it. */
-  readonly addsData: boolean = false;
   /** Its entry locks its keys. */
   readonly locksKeys: boolean = false;
   /** How long it may wait for locked keys. */
   readonly maxWaitMs: number = 0;
   /** Its entry adopts the newest schemas, even if it changes nothing else. */
   readonly adoptsSchemas: boolean = false;
+
+  /** It adds data although it has no `txn`, so a full disk rejects it. */
+  addsData(): boolean {
+    return false;
+  }
 
   /** The revision of its entry will be above this. */
   get above(): Revision {
@@ -88,7 +91,7 @@ export function changesUserKeysAnew(work: Work): boolean {
 /** False for deletes, and for the steps that finish earlier work. They may use the reserve of a full disk. */
 export function addsData(work: Work): boolean {
   if (work.kind !== 'step') return specOf(work).addsData(work);
-  return work.addsData || (work.txn !== null && TXN.addsData(work.txn));
+  return work.addsData() || (work.txn !== null && TXN.addsData(work.txn));
 }
 
 /** What commands and steps have in common. */

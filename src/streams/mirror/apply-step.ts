@@ -182,7 +182,6 @@ function putWithoutExpiryRow(rows: RowWriter, state: State, { key, revision, val
 
 /** Writes as many changes as fit into one log entry. A step without changes only begins the generation. */
 export class ApplyStep extends Step {
-  override readonly addsData = true;
   /** After the evaluation: the offset of the first change that is left for the next step. */
   next: number;
   /** After the evaluation: the highest source revision in the partition. */
@@ -200,6 +199,14 @@ export class ApplyStep extends Step {
 
   override get above(): Revision {
     return this.#application.above;
+  }
+
+  /** A full mirror still stores deletions, and still begins the generation of a promotion. */
+  override addsData(): boolean {
+    for (const row = this.#rowsLeft(); row.next();) {
+      if (row.recordLength > 0 && !isTombstone(row.bytes, row.recordStart)) return true;
+    }
+    return false;
   }
 
   override refusal({ raft, name }: Group): CairnError | null {
