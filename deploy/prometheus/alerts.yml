@@ -69,7 +69,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} is much slower than its peers, which lead in its place. `cairn cluster status` shows the cause.'
+          summary: '{{ $labels.instance }} has a full disk, or is much slower than its peers. `cairn cluster status` shows the cause.'
 
       - alert: CairnCertificateExpires
         expr: (cairn_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400

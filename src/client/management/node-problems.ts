@@ -90,9 +90,7 @@ function slowProblem(id: string, { cause, isRecovering }: Slowness): NodeProblem
   // A newer node may report a cause that this program does not know.
   const summary = `${id} ${isRecovering ? 'is recovering from' : 'has'} ${SLOW_CAUSES[cause] ?? cause}`;
   if (cause === 'disk_full' && !isRecovering) {
-    const advice =
-      'Free disk space, or delete keys: their space returns after --history-window. ' +
-      'A write that adds data needs free space on most of its replicas.';
+    const advice = 'Free disk space, or delete keys: their space returns after --history-window.';
     return { kind: 'full', summary, advice };
   }
   return {

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { problemsOf, type NodeProblem } from '../../../src/client/management/node-problems.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 import { deletionOf } from '../../../sim/writing.js';
@@ -180,7 +182,7 @@ for (const [when, idleMs] of [
     let count = 400;
     // The other program also takes the space that the log gives back.
     for (; (await put(count)) === 'ok'; count++) if (hasBallast(machine)) leaveFree(machine, 0);
-    await machine.scheduler.runFor(3000);
+    await machine.scheduler.runFor(12_000);
     assert.equal(await put(count), 'disk_full');
     for (let i = 1; i < count; i += 20) {
       const deletions = Array.from({ length: 20 }, (_, j) => deletionOf(1, `key:${i + j}`));
@@ -192,3 +194,28 @@ for (const [when, idleMs] of [
     assert.ok(hasBallast(machine), 'the ballast returns with the space');
   });
 }
+
+test('a full single node gets no advice about other nodes, and has no time of recovery', async () => {
+  const texts: string[] = [];
+  const record = (fields: object, text: string): void => void texts.push(`${text} ${JSON.stringify(fields)}`);
+  const machine = SimMachine.first(new Prng(1));
+  const node = await start(machine, { logger: { ...SILENT_LOGGER, info: record, warn: record } });
+  const watchStatus = async (seconds: number): Promise<string[]> => {
+    let problems: NodeProblem[] = [];
+    for (let i = 0; i < 4 * seconds; i++) {
+      await machine.scheduler.runFor(250);
+      const { slow } = node.service.status();
+      problems = problemsOf({ id: 'n1', ...(slow && { slow }) });
+      texts.push(...problems.map(({ summary, advice }) => `${summary}. ${advice}`));
+    }
+    return problems.map(({ kind }) => kind);
+  };
+  texts.length = 0;
+  leaveFree(machine, 0);
+  for (let i = 0; (await node.run(node.put(`key:${i}`, valueOf(`key:${i}`)))).code === 'ok'; i++) leaveFree(machine, 0);
+  assert.deepEqual(await watchStatus(5), ['full']);
+  machine.disk.capacityBytes = Infinity;
+  assert.deepEqual(await watchStatus(8), []);
+  assert.match(texts.join('\n'), /n1 has a full disk. Free disk space/);
+  assert.doesNotMatch(texts.join('\n'), /lead|replica|slow|recovering/);
+});

@@ -190,12 +190,14 @@ export class ClusterHealth {
     const peers = [...this.#heardMs.keys()].flatMap((nodeId) => this.#reports.get(nodeId)?.peaks ?? []);
     this.#checkLinks(nowMs);
     this.#peaks = measurement.peaks;
-    this.#verdict.update(measurement, peers, nowMs);
+    const isAlone = this.#heardMs.size === 0 && links.peerIds.length === 0;
+    this.#verdict.update(measurement, peers, nowMs, isAlone);
     if (measurement.isDiskFull !== this.#isDiskFull) {
       this.#isDiskFull = measurement.isDiskFull;
       links.announceHealth();
     }
-    if (this.ownRank === rankBefore) return;
+    // A single node is slow only with a full disk, and the log reports that with the refused writes.
+    if (this.ownRank === rankBefore || isAlone) return;
     // Otherwise a peer could hand a group straight back.
     links.announceHealth();
     const { slowness, recoveryMs } = this.#verdict;

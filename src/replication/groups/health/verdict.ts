@@ -36,8 +36,8 @@ export class Verdict {
   #lastSymptomMs = 0;
   #recoveredMs = -Infinity;
 
-  /** `peers` has the peak latencies of the peers that respond. */
-  update(own: Measurement, peers: readonly Latencies[], nowMs: number): void {
+  /** `peers` has the peak latencies of the peers that respond. A node that is alone has no leaderships to win back. */
+  update(own: Measurement, peers: readonly Latencies[], nowMs: number, isAlone = false): void {
     const wasRecovering = this.slowness?.isRecovering === true;
     const cause = own.isDiskFull ? 'disk_full' : RESOURCES.find((resource) => isOutlier(resource, own, peers));
     // One fast operation of an erratic disk does not restart the count.
@@ -48,7 +48,7 @@ export class Verdict {
     if (persists(this.slowness.cause, own, peers)) this.#lastSymptomMs = nowMs;
     const healthyMs = nowMs - this.#lastSymptomMs;
     if (wasRecovering && healthyMs === 0) this.#quietMs = Math.min(2 * this.#quietMs, this.recoveryMs);
-    if (healthyMs < this.recoveryMs) {
+    if (healthyMs < (isAlone ? MIN_QUIET_MS : this.recoveryMs)) {
       this.slowness = { cause: this.slowness.cause, isRecovering: healthyMs >= this.#quietMs };
     } else {
       this.slowness = null;
