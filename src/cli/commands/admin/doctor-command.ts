@@ -14,6 +14,7 @@ import { glibcVersion } from '../../../platform/http/uws-library.js';
 import { addOutputOption, dataDirOption, timeoutOption, type OutputOptions } from '../../connect/connection-options.js';
 import { addTrustOptions } from '../../connect/fetch-node.js';
 import { checkCluster, type Finding } from './doctor-cluster.js';
+import { metadataFindings } from './doctor-metadata.js';
 import { portList, wholeNumber } from '../../input/numbers.js';
 import { colour, rawRows, say, warn, writeRows, type Terminal } from '../../terminal/output.js';
 import { addAccessOptions, type AccessOptions } from '../../connect/token-option.js';
@@ -109,6 +110,7 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
     descriptors(),
     ...disk(options.dataDir, options.syncs),
     ...dataFormat(options.dataDir),
+    ...(await metadataFindings(options.dataDir)),
     clock(),
     ...(await Promise.all(options.ports.map((port) => portFinding(options.host, port)))),
   ];

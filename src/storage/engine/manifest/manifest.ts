@@ -231,8 +231,12 @@ interface Replayed {
   readonly encryption: RecordEncryption | null;
 }
 
-async function replay(disk: Disk, directory: string, number: number, keys: ManifestKeys): Promise<Replayed> {
-  const path = `${directory}/${manifestName(number)}`;
+/** Returns the content of the manifest, and its newest valid slot. */
+async function readManifest(
+  disk: Disk,
+  path: string,
+  number: number,
+): Promise<{ bytes: Uint8Array; newest: CommitSlot }> {
   if (!(await disk.exists(path))) throw new CorruptionError(path, 'the manifest that CURRENT names', 'no such file');
   const bytes = await readFile(disk, path);
   const slots = [decodeSlot(bytes, 0, number, path), decodeSlot(bytes, SLOT_STRIDE_BYTES, number, path)].filter(
@@ -243,6 +247,12 @@ async function replay(disk: Disk, directory: string, number: number, keys: Manif
   if (newest.durableEnd > bytes.length) {
     throw new CorruptionError(path, `${newest.durableEnd} acknowledged bytes`, `${bytes.length}`);
   }
+  return { bytes, newest };
+}
+
+async function replay(disk: Disk, directory: string, number: number, keys: ManifestKeys): Promise<Replayed> {
+  const path = `${directory}/${manifestName(number)}`;
+  const { bytes, newest } = await readManifest(disk, path, number);
   let version = EMPTY_VERSION;
   let at = RECORDS_START;
   let encryption: RecordEncryption | null = null;
@@ -270,6 +280,10 @@ function verifyFile(bytes: Uint8Array, number: number, newest: CommitSlot, path:
       throw new CorruptionError(`${path} offset ${offset}`, `commit slot ${sequence}`, 'a damaged or older slot');
     }
   }
+  verifyRecords(bytes, number, newest, path);
+}
+
+function verifyRecords(bytes: Uint8Array, number: number, newest: CommitSlot, path: string): void {
   for (let at = RECORDS_START; at < newest.durableEnd;) {
     const body = decodeRecord(bytes, at, number);
     if (body === null) throw new CorruptionError(`${path} offset ${at}`, 'a valid record', 'a damaged record');
@@ -367,4 +381,12 @@ export async function readCurrent(disk: Disk, directory: string): Promise<number
 /** Returns the version that `Manifest.open` would find in this manifest, and changes no file. */
 export async function readVersion(disk: Disk, directory: string, number: number, keys: ManifestKeys): Promise<Version> {
   return (await replay(disk, directory, number, keys)).version;
+}
+
+/** Rejects if a checksum of CURRENT or the manifest would fail a start. Needs no encryption key, and changes no file. */
+export async function verifyManifest(disk: Disk, directory: string): Promise<void> {
+  const number = await readCurrent(disk, directory);
+  const path = `${directory}/${manifestName(number)}`;
+  const { bytes, newest } = await readManifest(disk, path, number);
+  verifyRecords(bytes, number, newest, path);
 }
