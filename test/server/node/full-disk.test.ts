@@ -3,37 +3,9 @@ import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { problemsOf, type NodeProblem } from '../../../src/client/management/node-problems.js';
-import type { NodeOptions } from '../../../src/server/node/node-options.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
-import { deletionOf } from '../../../sim/writing.js';
-import { SimNode } from './sim-node.js';
-
-const KIB = 1024;
-
-/** A node whose log has its spare segment and its reserve. */
-async function start(machine: SimMachine, options: Partial<NodeOptions> = {}): Promise<SimNode> {
-  const node = await SimNode.start(machine, { logSegmentSizeBytes: 128 * KIB, ...options });
-  await machine.scheduler.runFor(1000);
-  return node;
-}
-
-/** Other programs fill the disk except for `bytes`. */
-function leaveFree({ disk }: SimMachine, bytes: number): void {
-  disk.capacityBytes = disk.usedBytes + bytes;
-}
-
-/** A value that can't be compressed. */
-function valueOf(key: string): string {
-  const prng = new Prng(Number(key.slice(4)));
-  return `"${Array.from({ length: 600 }, () => prng.uint32().toString(36).padStart(7, '0')).join('')}"`;
-}
-
-async function write(node: SimNode, from: number, count: number): Promise<void> {
-  for (let i = from; i < from + count; i++) {
-    const { code } = await node.run(node.put(`key:${i}`, valueOf(`key:${i}`)));
-    assert.equal(code, 'ok', `key:${i}`);
-  }
-}
+import { KIB, leaveFree, start, valueOf, write } from './filling.js';
+import type { SimNode } from './sim-node.js';
 
 function logFiles({ disk }: SimMachine): string[] {
   return disk.paths().flatMap((path) => /\/log\/.*\.(\w+)$/.exec(path)?.[1] ?? []);
@@ -153,47 +125,6 @@ test('Rule full-disks-can-be-emptied: deleted values stay for the history window
   await machine.scheduler.runFor(30_000);
   assert.equal(await put(0), 'ok');
 });
-
-const WITH_BALLAST = { historyWindowMs: 1000, memtableSizeBytes: 128 * KIB, keepsBallast: true };
-
-function hasBallast({ disk }: SimMachine): boolean {
-  return disk.blocking.exists('/data/ballast');
-}
-
-for (const [when, idleMs] of [
-  ['while the node writes', 0],
-  ['while the node is idle', 11_000],
-] as const) {
-  test(`Rule full-disks-can-be-emptied: deletes free a disk that another program has filled ${when}`, async () => {
-    let machine = SimMachine.first(new Prng(1));
-    let node = await start(machine, WITH_BALLAST);
-    await write(node, 0, 400);
-    await machine.scheduler.runFor(11_000);
-    assert.ok(!hasBallast(machine), 'a disk with much space has no ballast');
-    leaveFree(machine, 2048 * KIB);
-    await machine.scheduler.runFor(11_000);
-    machine = machine.restart(new Prng(2));
-    node = await start(machine, WITH_BALLAST);
-    assert.ok(hasBallast(machine));
-
-    leaveFree(machine, 0);
-    await machine.scheduler.runFor(idleMs);
-    const put = async (i: number): Promise<string> => (await node.run(node.put(`key:${i}`, valueOf(`key:${i}`)))).code;
-    let count = 400;
-    // The other program also takes the space that the log gives back.
-    for (; (await put(count)) === 'ok'; count++) if (hasBallast(machine)) leaveFree(machine, 0);
-    await machine.scheduler.runFor(12_000);
-    assert.equal(await put(count), 'disk_full');
-    for (let i = 1; i < count; i += 20) {
-      const deletions = Array.from({ length: 20 }, (_, j) => deletionOf(1, `key:${i + j}`));
-      for (const { code } of await node.run(node.batch(deletions))) assert.equal(code, 'ok');
-    }
-    await machine.scheduler.runFor(45_000);
-    assert.deepEqual(await node.run(node.scan()), ['key:0']);
-    await write(node, 1, 50);
-    assert.ok(hasBallast(machine), 'the ballast returns with the space');
-  });
-}
 
 test('a full single node gets no advice about other nodes, and has no time of recovery', async () => {
   const texts: string[] = [];
