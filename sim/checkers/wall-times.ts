@@ -18,17 +18,10 @@ interface TimedWrite {
 /** Compares the times that a node converts with the true times of writes (rule times-mean-the-wall-clock). */
 export class WallTimes {
   readonly #writes: TimedWrite[] = [];
-  #mayRefuse = false;
 
   /** Writes follow each other after more than twice the tolerance. */
   written(write: TimedWrite): void {
     this.#writes.push(write);
-  }
-
-  /** The nodes may have forgotten a jump ahead, so they may refuse any time, and cannot place the writes so far. */
-  jumpForgotten(): void {
-    this.#writes.length = 0;
-    this.#mayRefuse = true;
   }
 
   check(node: string, steps: ClockSteps): void {
@@ -36,7 +29,7 @@ export class WallTimes {
       if (!write.isDisturbed)
         expectNear(`on ${node}, the time of revision ${write.revision}`, wallMsAt(steps, write.revision), write.atMs);
       const next = this.#writes[i + 1];
-      if (next !== undefined) checkBetween(node, steps, write, next, this.#mayRefuse);
+      if (next !== undefined) checkBetween(node, steps, write, next);
     }
   }
 }
@@ -47,20 +40,14 @@ export function expectNear(what: string, foundMs: number, expectedMs: number, to
 }
 
 /** A time between two writes names the state between them. It may be refused only near a fault. */
-function checkBetween(
-  node: string,
-  steps: ClockSteps,
-  first: TimedWrite,
-  second: TimedWrite,
-  mayRefuse: boolean,
-): void {
+function checkBetween(node: string, steps: ClockSteps, first: TimedWrite, second: TimedWrite): void {
   const timeMs = Math.floor((first.atMs + second.atMs) / 2);
   let found: Revision | string;
   try {
     found = readTimestampAtTime(steps, timeMs);
     if (first.revision <= found && found < second.revision) return;
   } catch (error) {
-    if (mayRefuse || first.isDisturbed || second.isDisturbed) return;
+    if (first.isDisturbed || second.isDisturbed) return;
     found = errorOrThrow(error).message;
   }
   const expected = `a revision from ${first.revision} to below ${second.revision}`;

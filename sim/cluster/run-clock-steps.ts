@@ -55,10 +55,7 @@ class ClockStepRun {
     // In a cluster, the revisions follow only after the nodes have heard each other's clocks.
     await this.#world.scheduler.runFor(this.#world.cluster.hosts.length === 1 ? prng.pick([0, 500]) : 500);
     await this.#mark(true);
-    if (prng.chance(0.4)) {
-      await this.#restart(prng.pick(downtimesMs));
-      if (errorMs > 0) this.#times.jumpForgotten();
-    }
+    if (prng.chance(0.4)) await this.#restart(prng.pick(downtimesMs));
     this.#setClocks(0);
     await this.#world.scheduler.runFor(1000);
     await this.#mark(true);

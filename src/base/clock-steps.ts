@@ -113,16 +113,22 @@ function timestampsAroundGap(steps: ClockSteps, wallMs: number): Revision[] {
   const index = steps.findIndex((step, i) => step.wallMs > wallMs && wallMsAfter(steps[i - 1], step.after) < wallMs);
   const skip = steps[index]!;
   const revisions = [Math.max(1, skip.after, readTimestampAtMs(wallMs))];
-  const undoing = steps.slice(index).find((step) => isBehind(step) && step.wallMs > wallMs);
+  // Most skips are downtime. A step back can have undone only as much of a skip as its offset.
+  const minOffsetMs = Math.max(0, skip.wallMs - wallMs - MIN_STEP_MS);
+  const undoing = steps.slice(index).find((step) => step.wallMs > wallMs && offsetMsOf(step) > minOffsetMs);
   if (undoing !== undefined) revisions.push(undoing.revision);
-  const undone = steps[steps.findLastIndex((step, i) => i < index && !isBehind(step)) + 1]!;
-  if (undone !== skip && revisionToMs(skip.revision) - skip.wallMs < MIN_STEP_MS) revisions.push(undone.after);
+  if (offsetMsAt(steps.slice(0, index), skip.after) > 0 && offsetMsOf(skip) < MIN_STEP_MS)
+    revisions.push(steps[steps.findLastIndex((step, i) => i < index && !isBehind(step)) + 1]!.after);
   return revisions;
 }
 
 /** Whether the step has left the wall clock behind the revisions. */
-export function isBehind({ revision, wallMs }: ClockStep): boolean {
-  return wallMs < revisionToMs(revision);
+export function isBehind(step: ClockStep): boolean {
+  return offsetMsOf(step) > 0;
+}
+
+function offsetMsOf({ revision, wallMs }: ClockStep): number {
+  return revisionToMs(revision) - wallMs;
 }
 
 function wallMsAfter(step: ClockStep | undefined, revision: Revision): number {

@@ -57,3 +57,13 @@ test('a time that the clock has shown twice is refused', () => {
 test('a time that a suspended node has skipped includes what the other nodes wrote until then', () => {
   assert.equal(readTimestampAtTime([AHEAD], NOON + HOUR), readTimestampAtMs(NOON + HOUR));
 });
+
+test('a time in the downtime before or after a step is not refused', () => {
+  const downtime = (fromMs: number): ClockStep => {
+    const wallMs = fromMs + 20 * HOUR;
+    return { after: revisionAtMs(fromMs), revision: revisionAtMs(wallMs), wallMs };
+  };
+  const [before, after] = [NOON - 100 * HOUR, NOON + 200 * HOUR];
+  for (const ms of [before + HOUR, after + HOUR])
+    assert.equal(readTimestampAtTime([downtime(before), ...STEPS, downtime(after)], ms), readTimestampAtMs(ms));
+});

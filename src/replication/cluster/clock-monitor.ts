@@ -2,8 +2,10 @@
 //
 // On each tick, a node compares its revision clock with the wall clock that most nodes have. If the known steps do not
 // explain the difference, the node adds a step, and uses the step at once. The leader of the meta group also records
-// its steps in a setting, so that they survive restarts, and reach all nodes and the backup. A cluster whose clock is never
-// set back has no steps, and no such setting.
+// its steps in a setting, so that they survive restarts, and reach all nodes and the backup.
+//
+// A jump ahead is a step too, because it tells which times were skipped if it is undone later. A suspend or downtime
+// looks the same, so the steps convert nothing until the clock has been set back.
 //
 // Only a leader that evaluates a write converts a time to a revision, so the replicas need not agree on the steps.
 import {
@@ -20,7 +22,6 @@ import { REVISIONS_PER_MS_AHEAD, revisionToMs, type Revision } from '../../base/
 import type { RevisionClock } from '../groups/revision-clock.js';
 import type { ClusterContext } from './context.js';
 import { defineSetting, type Setting, type SettingDefinition, type Settings, type Versioned } from './settings.js';
-import type { Position } from './timelines.js';
 
 export interface RecordedSteps extends Versioned {
   readonly steps: ClockSteps;
@@ -32,7 +33,7 @@ export const CLOCK_STEPS: SettingDefinition<RecordedSteps> = defineSetting({
   isValid: ({ steps }) => areClockSteps(steps),
   feature: 'clock-steps',
   // The steps describe the revisions of the backup. A restore must not give them to another cluster.
-  backup: { members: (recorded) => (recorded === null ? {} : { clockSteps: recorded.steps }) },
+  backup: { members: (recorded) => (recorded?.steps.some(isBehind) === true ? { clockSteps: recorded.steps } : {}) },
 });
 
 /** While the revisions are ahead, an error would last for days, so the leader records a smaller difference. */
@@ -45,8 +46,8 @@ const MAX_STEPS = 100;
 export interface ClockMonitorOptions extends ClusterContext {
   readonly settings: Settings;
   readonly revisionClock: RevisionClock;
-  /** What the disk had at the start. Null unless the node was the only member of its cluster. */
-  readonly recovered: Position | null;
+  /** The revision at which the store was created, or 0 if unknown. Null until this node has a cluster map. */
+  readonly beganAt: () => Revision | null;
   /** While this returns true, the monitor finds no steps. */
   readonly isOff?: (() => boolean) | undefined;
 }
@@ -63,22 +64,19 @@ export class ClockMonitor {
   #setting!: Setting<RecordedSteps>;
   #recorded: ClockSteps = NO_STEPS;
   #unrecorded: ClockSteps = NO_STEPS;
-  /**
-   * The jumps ahead since the last step, and the downtime of a single node. A suspend looks the same as a wrong clock,
-   * so these become steps only if a step back follows.
-   */
-  #skips: ClockSteps = NO_STEPS;
-  /** Null after the first sample. */
-  #recovered: Position | null;
+  /** The recorded steps, followed by the unrecorded steps. */
+  #steps: ClockSteps = NO_STEPS;
   /** The local clocks at the previous check. */
   #checkedMs = { monotonic: Infinity, wall: Infinity };
   #settledAtMs = -Infinity;
-  #last: Sample | null = null;
+  #last: Sample | null;
   #isRecording = false;
 
   private constructor(options: ClockMonitorOptions) {
     this.#options = options;
-    this.#recovered = options.recovered;
+    // The first sample is compared with the end of the previous process, so that downtime is a jump ahead.
+    const revision = options.revisionClock.recoveredBound;
+    this.#last = revision === 0 ? null : { revision, offsetMs: 0, monotonicMs: options.clock.monotonicMs() };
   }
 
   /** Keeps `engine.clockSteps` current until the node closes. */
@@ -96,24 +94,20 @@ export class ClockMonitor {
     const { engine, host, features, settings, isOff } = this.#options;
     if (isOff?.() === true) return;
     if (settings.role.isMirror) return this.#forgetOwnClock();
-    if (this.#recorded.length > 0) this.#followLogs();
+    if (engine.clockSteps.length > 0) this.#followLogs();
     const sample = this.#sample();
     if (sample === null) return;
     const last = this.#last ?? sample;
     this.#last = sample;
-    this.#skipDowntime(sample);
-    // Another node has recorded the step, or this node's revision clock has caught up after a restart.
-    if (this.#unrecorded.some(isBehind) && this.#explains(this.#recorded, sample)) this.#setUnrecorded(NO_STEPS);
-    if (!this.#explains(engine.clockSteps, sample)) this.#add(last, sample);
-    else if (hasJumpedAhead(last, sample)) this.#skip(last.revision, sample);
+    if (this.#areUnrecordedObsolete(sample)) this.#setUnrecorded(NO_STEPS);
+    if (!this.#explains(engine.clockSteps, sample) || this.#hasJumpedAhead(last, sample)) this.#add(last, sample);
     const mustRecord = this.#unrecorded.length > 0 && host.meta.isServing && features.has('clock-steps');
     if (mustRecord && !this.#isRecording) void this.#record();
   }
 
   /** A mirror has the revisions of its source, and copies the source's steps (streams/mirror/copied-settings.ts). */
   #forgetOwnClock(): void {
-    this.#last = this.#recovered = null;
-    this.#skips = NO_STEPS;
+    this.#last = null;
     if (this.#unrecorded.length > 0) this.#setUnrecorded(NO_STEPS);
   }
 
@@ -125,6 +119,16 @@ export class ClockMonitor {
     const { host } = this.#options;
     for (const { lastRevision } of host.allGroups)
       if (offsetMsAt(this.#recorded, lastRevision) > 0) host.raiseClock(lastRevision);
+  }
+
+  /**
+   * A step back is obsolete once another node has recorded it, or this node's revision clock has caught up after a restart.
+   * A follower's jump ahead is obsolete at once, because the cluster may have written while the follower was down.
+   */
+  #areUnrecordedObsolete(sample: Sample): boolean {
+    const { host, nodeId } = this.#options;
+    if (this.#unrecorded.length === 0 || !this.#explains(this.#recorded, sample)) return false;
+    return this.#unrecorded.some(isBehind) || (host.leaderOf(host.meta) ?? nodeId) !== nodeId;
   }
 
   /** A follower's revision clock may be a few seconds off after a crash, so the leader's steps are more exact. */
@@ -157,35 +161,30 @@ export class ClockMonitor {
     return monotonic < this.#settledAtMs;
   }
 
-  #skipDowntime(sample: Sample): void {
-    if (this.#recovered === null) return;
-    const { revision, lastChange } = this.#recovered;
-    this.#recovered = null;
-    this.#skip(Math.min(sample.revision, Math.max(revision, lastChange)), sample);
-  }
-
-  #skip(after: Revision, { revision, offsetMs }: Sample): void {
-    if (offsetMs > MAX_ERROR_MS) return;
-    this.#skips = appended(this.#skips, [{ after, revision, wallMs: revisionToMs(revision) }]);
+  /** The revisions follow a jump ahead, so no offset shows it. The first jump of a new store's revisions does not count. */
+  #hasJumpedAhead(last: Sample, sample: Sample): boolean {
+    const jumpMs = wallMsOf(sample) - wallMsOf(last) - (sample.monotonicMs - last.monotonicMs);
+    if (jumpMs <= MIN_STEP_MS || sample.offsetMs > MAX_ERROR_MS) return false;
+    return last.revision >= (this.#options.beganAt() ?? Infinity);
   }
 
   #add(last: Sample, sample: Sample): void {
-    const { engine, logger } = this.#options;
-    const step = stepBetween(Math.max(last.revision, engine.clockSteps.at(-1)?.revision ?? 0), last, sample);
-    const skips = isBehind(step) ? this.#skips : NO_STEPS;
+    const { engine, logger, beganAt } = this.#options;
+    const step = stepBetween(Math.max(last.revision, this.#steps.at(-1)?.revision ?? 0), last, sample);
     if (sample.offsetMs > offsetMsAt(engine.clockSteps, sample.revision) + MIN_STEP_MS) {
       const text =
         'the wall clock is behind the revisions, as after it was set back; times are converted until it catches up';
       logger.warn({ offsetMs: sample.offsetMs, revision: step.revision }, text);
     }
-    this.#skips = NO_STEPS;
-    this.#setUnrecorded([...this.#unrecorded, ...skips, step]);
+    // The first step is the creation of the store, because the wall clock showed no earlier time to this store.
+    const revision = Math.min(beganAt() ?? 0, step.after);
+    this.#setUnrecorded([{ after: 0, revision, wallMs: revisionToMs(revision) }, ...this.#unrecorded, step]);
   }
 
   #setUnrecorded(steps: ClockSteps): void {
-    const all = appended(this.#recorded, steps);
-    this.#unrecorded = steps.filter((step) => all.includes(step));
-    this.#options.engine.clockSteps = all;
+    this.#steps = appended(this.#recorded, steps);
+    this.#unrecorded = steps.filter((step) => this.#steps.includes(step));
+    this.#options.engine.clockSteps = this.#steps.some(isBehind) ? this.#steps : NO_STEPS;
   }
 
   /** After a failure, the next tick tries again. */
@@ -199,11 +198,6 @@ export class ClockMonitor {
       this.#isRecording = false;
     }
   }
-}
-
-/** The revisions follow a jump ahead, so no offset shows it. It tells which times were skipped if it is undone later. */
-function hasJumpedAhead(last: Sample, sample: Sample): boolean {
-  return wallMsOf(sample) - wallMsOf(last) - (sample.monotonicMs - last.monotonicMs) > MIN_STEP_MS;
 }
 
 function wallMsOf({ revision, offsetMs }: Sample): number {

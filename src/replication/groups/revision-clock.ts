@@ -20,6 +20,8 @@ const BOUND_RENEWAL = 1_500 * REVISIONS_PER_MS;
  * needs no extra wait, as its own record carries the bound.
  */
 export class RevisionClock {
+  /** Where the previous process ended, or 0 on a new node. */
+  readonly recoveredBound: Revision;
   readonly #clock: Clock;
   /** New revisions are above this: a read, a scan or an earlier process relied on it. */
   #floor: Revision;
@@ -39,6 +41,7 @@ export class RevisionClock {
 
   /** `capAt` limits how far this clock follows a wall clock that is ahead of the peers. Infinity on a single node. */
   constructor(clock: Clock, recoveredBound: Revision, capAt: (monotonicMs: number) => Revision = () => Infinity) {
+    this.recoveredBound = recoveredBound;
     this.#clock = clock;
     this.#capAt = capAt;
     this.#floor = recoveredBound;

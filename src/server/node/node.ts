@@ -219,9 +219,10 @@ async function startServices(
   const role = await Role.open({ ...context, writer, lacksSettings: () => isJoining && access.known.ageMs === null });
   context.settings.role = role;
   const { revisionClock, recovered } = local;
-  await ClockMonitor.start({ ...context, revisionClock, recovered, isOff: options.tuning?.ignoresClockSteps });
-  const reads = openReads({ ...context, peers }, transactions);
   const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
+  const beganAt = (): number | null => membership.map && historyBegin.revision;
+  await ClockMonitor.start({ ...context, revisionClock, beganAt, isOff: options.tuning?.ignoresClockSteps });
+  const reads = openReads({ ...context, peers }, transactions);
   const encryption = { status: (): EncryptionStatus => withBackupKey(local.encryption.status(), backups?.keyId) };
   const integrity = new Integrity({
     ...context,

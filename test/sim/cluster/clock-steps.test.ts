@@ -12,6 +12,7 @@ import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.js';
 import type { Change } from '../../../src/database/watch/change.js';
 import { writeChange } from '../../../src/database/watch/change-json.js';
 import type { Node } from '../../../src/server/node/node.js';
+import { CLOCK_STEPS } from '../../../src/replication/cluster/clock-monitor.js';
 import { settingsOf } from '../../../src/streams/backup/backups.js';
 
 const HOUR_MS = 3_600_000;
@@ -154,6 +155,62 @@ for (const nodes of [1, 3] as const) {
     for (const { engine } of nodesOf(world)) assert.deepEqual(engine.clockSteps, []);
   });
 }
+
+/** Crashes the nodes, calls `meanwhile`, and starts the nodes again. */
+async function restart(world: StagedCluster, meanwhile = (): unknown => undefined, hosts = world.cluster.hosts): Promise<void> {
+  for (const host of hosts) world.cluster.kill(host, 'exit');
+  await world.scheduler.runFor(5000);
+  await meanwhile();
+  await world.run(Promise.all(hosts.map((host) => world.cluster.start(host))));
+  await world.until('every partition has a leader', () => world.cluster.isWhole);
+  await world.scheduler.runFor(2000);
+}
+
+async function expectTimeNamesLastWrite(world: StagedCluster): Promise<void> {
+  await world.scheduler.runFor(2000);
+  const { revision } = await world.run(put(nodesOf(world)[0]!.service, 'key', '1'));
+  await world.scheduler.runFor(2000);
+  for (const { engine } of nodesOf(world)) assert.ok(readTimestampAtTime(engine.clockSteps, wallMs(world)) > revision);
+}
+
+for (const [nodes, groups] of [
+  [1, 1],
+  [3, 4],
+] as const) {
+  for (const when of ['while running', 'while down'] as const) {
+    test(`${nodes} nodes remember a jump ahead ${when} across a restart`, async (t) => {
+      const world = await started(t, nodes, groups);
+      await world.scheduler.runFor(1000);
+      if (when === 'while down') await restart(world, () => jump(world, 8 * HOUR_MS));
+      else jump(world, 8 * HOUR_MS);
+      await world.scheduler.runFor(1000);
+      await world.run(put(nodesOf(world)[0]!.service, 'other', '1'));
+      await world.scheduler.runFor(1000);
+      await restart(world);
+      jump(world, -8 * HOUR_MS);
+      await expectTimeNamesLastWrite(world);
+    });
+  }
+
+  test(`times are not ambiguous on ${nodes} nodes that were created and restarted with clocks ahead`, async (t) => {
+    const world = await started(t, nodes, groups);
+    await world.scheduler.runFor(1000);
+    await restart(world);
+    jump(world, -8 * HOUR_MS);
+    await expectTimeNamesLastWrite(world);
+  });
+}
+
+test('neither a new cluster nor the downtime of one node records a jump', async (t) => {
+  const world = await started(t, 3, 1);
+  await world.until('the meta group has a leader', () => world.metaLeader() !== undefined);
+  const follower = world.cluster.hosts.find((host) => host !== world.metaLeader())!;
+  await restart(world, () => world.scheduler.runFor(70_000), [follower]);
+  // Only a leader records its steps.
+  for (let i = 0; i < 20 && world.metaLeader() !== follower; i++) await restart(world, undefined, [world.metaLeader()!]);
+  assert.ok(world.metaLeader() === follower);
+  for (const { settings } of nodesOf(world)) assert.equal(settings.current(CLOCK_STEPS), null);
+});
 
 test('old clocks in the replies that a leader reads after a stall are no step', async (t) => {
   const world = await started(t, 3, 1);
