@@ -11,6 +11,7 @@ import {
   isoTime,
   readTimestampAtMs,
   revisionAtMs,
+  REVISIONS_PER_MS,
   REVISIONS_PER_MS_AHEAD,
   revisionToMs,
   type Revision,
@@ -35,6 +36,10 @@ export const MIN_STEP_MS = 60_000;
 
 /** Nodes notice a step up to a heartbeat apart, so a write may use a step that is recorded this much later. */
 const NOTICE_DELAY: Revision = 2000 * REVISIONS_PER_MS_AHEAD;
+
+/** A clock that goes back without having jumped ahead may be the fault, and not its correction, for this long. */
+const DOUBT_PERIOD: Revision = 10 * 60_000 * REVISIONS_PER_MS_AHEAD;
+const DAY: Revision = 86_400_000 * REVISIONS_PER_MS;
 
 export function areClockSteps(value: unknown): value is ClockSteps {
   const isStep = (step: Partial<ClockStep> | null): boolean =>
@@ -61,21 +66,54 @@ export function needsConversion(steps: ClockSteps, written: Revision): boolean {
 }
 
 /** The revision at which a key must expire if it is written now, and should live until `wallMs`. */
-export function expiryRevisionAt(steps: ClockSteps, wallMs: number): Revision {
-  return revisionAfter(steps.at(-1), wallMs);
+export function expiryRevisionAt(steps: ClockSteps, wallMs: number, written: Revision): Revision {
+  const plain = revisionAtMs(wallMs);
+  const converted = revisionAfter(steps.at(-1), wallMs);
+  // While the step is in doubt, only a time that would otherwise have passed is converted.
+  return converted === plain || (plain > written && isInDoubt(steps, written)) ? plain : markedAsConverted(converted);
+}
+
+/** The revision at which a ttl ends. Revisions that are ahead of the wall clock advance more slowly. */
+export function endOfTtlAhead(steps: ClockSteps, ttlMs: number, written: Revision): Revision {
+  if (isInDoubt(steps, written)) return markedAsConverted(written + ttlMs * REVISIONS_PER_MS);
+  // The time of the write is rounded up.
+  return expiryRevisionAt(steps, wallMsAt(steps, written) + 1 + ttlMs, written);
+}
+
+/** An expiry at the first revision of a millisecond means that millisecond, whatever the steps are. */
+function markedAsConverted(expiresAt: Revision): Revision {
+  return expiresAt % REVISIONS_PER_MS === 0 ? expiresAt + 1 : expiresAt;
 }
 
 /**
- * The `expiresAt` of a version, or 0 for never. Steps after the write do not count, so that a version always shows the
- * time that it was given, and a copy of the version gets that time.
+ * Whether the wall clock has just gone back, and no jump ahead explains that. If the clock is then corrected, the revisions
+ * were right all along, and a converted expiry would be wrong by up to the step.
+ */
+function isInDoubt(steps: ClockSteps, now: Revision): boolean {
+  const index = steps.findLastIndex(
+    (step, i) => isBehind(step) && wallMsAfter(steps[i - 1], step.after) === revisionToMs(step.after),
+  );
+  const back = steps[index];
+  if (back === undefined || now - back.revision > DOUBT_PERIOD) return false;
+  return !steps.slice(0, index + 1).some(({ after, revision }) => {
+    const ratio = (revision - after) / REVISIONS_PER_MS / offsetMsOf(back);
+    // A jump across a restart includes the downtime, so a recent jump may be much larger than the step back.
+    return after > 0 && ratio > 0.5 && (ratio < 2 || back.revision - revision < DAY);
+  });
+}
+
+/**
+ * The `expiresAt` of a version, or 0 for never. Steps after the write do not count, so that a version shows the time that
+ * it was given, and a copy of the version gets that time. A step back that was soon undone does not count either.
  */
 export function expiryMsOf(steps: ClockSteps, expiresAt: Revision, written: Revision): number {
   if (expiresAt === 0) return 0;
-  if (steps.length === 0) return revisionToMs(expiresAt);
-  return wallMsAfter(
-    steps.findLast((step) => step.revision <= written + NOTICE_DELAY),
-    expiresAt,
-  );
+  if (steps.length === 0 || expiresAt % REVISIONS_PER_MS === 0) return revisionToMs(expiresAt);
+  const index = steps.findLastIndex((step) => step.revision <= written + NOTICE_DELAY);
+  const step = steps[index];
+  const undoing = steps.find((later, i) => i > index && !isBehind(later));
+  const isUndone = step !== undefined && undoing !== undefined && undoing.revision - step.revision < DOUBT_PERIOD;
+  return wallMsAfter(isUndone ? undefined : step, expiresAt);
 }
 
 /**

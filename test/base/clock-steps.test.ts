@@ -8,7 +8,7 @@ import {
   wallMsAt,
   type ClockStep,
 } from '../../src/base/clock-steps.js';
-import { readTimestampAtMs, revisionAtMs } from '../../src/base/times.js';
+import { readTimestampAtMs, revisionAtMs, REVISIONS_PER_MS_AHEAD } from '../../src/base/times.js';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -40,7 +40,7 @@ test('a time after the correction names a revision that shows this time', () => 
 test('an expiresAt comes back exactly, also after a later step', () => {
   const later = { after: CORRECTED + 1e9, revision: CORRECTED + 1e9, wallMs: NOON };
   for (const ms of [NOON + HOUR + 7, NOON + 128 * HOUR + 1, NOON + 500 * HOUR]) {
-    assert.equal(expiryMsOf([...STEPS, later], expiryRevisionAt(STEPS, ms), CORRECTED + 1), ms);
+    assert.equal(expiryMsOf([...STEPS, later], expiryRevisionAt(STEPS, ms, CORRECTED + 1), CORRECTED + 1), ms);
   }
 });
 
@@ -66,4 +66,34 @@ test('a time in the downtime before or after a step is not refused', () => {
   const [before, after] = [NOON - 100 * HOUR, NOON + 200 * HOUR];
   for (const ms of [before + HOUR, after + HOUR])
     assert.equal(readTimestampAtTime([downtime(before), ...STEPS, downtime(after)], ms), readTimestampAtMs(ms));
+});
+
+test('a step back converts a distant expiresAt if it undoes a jump ahead, or has lasted for 10 minutes', () => {
+  const ms = NOON + 24 * HOUR;
+  const isConverted = (steps: ClockStep[], afterMs: number): boolean => {
+    const written = CORRECTED + afterMs * REVISIONS_PER_MS_AHEAD;
+    const expiry = expiryRevisionAt(steps, ms, written);
+    assert.equal(expiryMsOf(steps, expiry, written), ms);
+    return expiry > revisionAtMs(ms);
+  };
+  const jump = (agoMs: number, sizeMs: number): ClockStep => {
+    const wallMs = AHEAD.wallMs - agoMs;
+    return { after: revisionAtMs(wallMs - sizeMs), revision: revisionAtMs(wallMs), wallMs };
+  };
+  assert.equal(isConverted([BACK], MINUTE), false);
+  assert.equal(isConverted([BACK], 11 * MINUTE), true);
+  assert.equal(isConverted([{ ...AHEAD, after: 0 }, BACK], MINUTE), false, 'the creation of the store is no jump');
+  assert.equal(isConverted([jump(0, 8 * HOUR), BACK], MINUTE), true);
+  assert.equal(isConverted([jump(100 * HOUR, 8 * HOUR), BACK], MINUTE), true);
+  assert.equal(isConverted([jump(0, 30 * HOUR), BACK], MINUTE), true);
+  assert.equal(isConverted([jump(100 * HOUR, 30 * HOUR), BACK], MINUTE), false);
+  assert.equal(isConverted([jump(0, HOUR), BACK], MINUTE), false);
+});
+
+test('a step in doubt does not end a key at once, and every converted expiresAt comes back exactly', () => {
+  for (let ms = NOON + HOUR; ms < NOON + HOUR + 16; ms++) {
+    const expiry = expiryRevisionAt([BACK], ms, CORRECTED + 1);
+    assert.ok(expiry > CORRECTED + 1);
+    assert.equal(expiryMsOf([BACK], expiry, CORRECTED + 1), ms);
+  }
 });

@@ -1,4 +1,4 @@
-import { expiryRevisionAt, NO_STEPS, offsetMsAt, wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
+import { endOfTtlAhead, expiryRevisionAt, NO_STEPS, offsetMsAt, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { MAX_REVISION } from '../../replication/groups/revision-clock.js';
@@ -68,15 +68,14 @@ export function endOf({ ttlSeconds, expiresAtMs }: Expiry, revision: Revision, c
   if (ttlSeconds === 0 && expiresAtMs === 0) return 0;
   const end =
     expiresAtMs > 0
-      ? expiryRevisionAt(clock.currentClockSteps(), expiresAtMs)
+      ? expiryRevisionAt(clock.currentClockSteps(), expiresAtMs, revision)
       : endOfTtl(Math.ceil(ttlSeconds * 1000), revision, clock);
   return Math.min(Math.max(end, revision), MAX_REVISION);
 }
 
 function endOfTtl(ttlMs: number, revision: Revision, { clockLag, clockSteps }: ExpiryClock): Revision {
   if (offsetMsAt(clockSteps, revision) === 0) return revision + clockLag + ttlMs * REVISIONS_PER_MS;
-  // Revisions that are ahead of the wall clock advance more slowly. The time of the write is rounded up.
-  return expiryRevisionAt(clockSteps, wallMsAt(clockSteps, revision) + 1 + ttlMs);
+  return endOfTtlAhead(clockSteps, ttlMs, revision);
 }
 
 /**

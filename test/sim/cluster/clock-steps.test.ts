@@ -192,6 +192,28 @@ for (const [nodes, groups] of [
     });
   }
 
+  test(`keys expire on time after the clocks of ${nodes} nodes were briefly behind`, async (t) => {
+    const world = await started(t, nodes, groups);
+    const { service, engine, host } = nodesOf(world)[0]!;
+    await world.scheduler.runFor(1000);
+    const endMs = wallMs(world) + 40_000;
+    jump(world, -8 * HOUR_MS);
+    await world.scheduler.runFor(1000);
+    assert.ok(offsetMsAt(engine.clockSteps, host.now()) > 7 * HOUR_MS);
+    await world.run(put(service, 'time', '1', { expiresAtMs: endMs }));
+    await world.run(put(service, 'ttl', '1', { ttlSeconds: 39 }));
+    jump(world, 8 * HOUR_MS);
+    const read = async (atMs: number): Promise<(number | undefined)[]> => {
+      await world.scheduler.runFor(atMs - wallMs(world));
+      const { versions } = await world.run(service.multiGet([Buffer.from('time'), Buffer.from('ttl')], { at: 0 }));
+      return versions.map((version) => version?.expiresAtMs);
+    };
+    const [ofTime, ofTtl] = await read(endMs - 1000);
+    assert.equal(ofTime, endMs);
+    assert.ok(Math.abs(ofTtl! - endMs) < 1000);
+    assert.deepEqual(await read(endMs + 1000), [undefined, undefined]);
+  });
+
   test(`times are not ambiguous on ${nodes} nodes that were created and restarted with clocks ahead`, async (t) => {
     const world = await started(t, nodes, groups);
     await world.scheduler.runFor(1000);
