@@ -9,6 +9,7 @@ import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/clien
 import { sendBatch } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import { OPTIONS, checkMembers, type RuleSet } from './check-options.js';
+import { readTimeOf } from './clock-steps.js';
 import { LINEARIZABLE, understoodBy, type ConsistencyFields } from './consistency.js';
 import { atCaller, withNameOf } from './errors.js';
 import {
@@ -659,6 +660,12 @@ export class BinaryClient {
     } catch (error) {
       throw atCaller(error);
     }
+  }
+
+  /** Returns what the cluster's wall clock showed at a revision, even if that clock was set back. */
+  async timeOf(revision: number, options: CallOptions = NO_OPTIONS): Promise<Date> {
+    checkOptions(options, OPTIONS.call);
+    return readTimeOf(this.#calls, revision, options);
   }
 
   /** Resolves with the milliseconds that a node took to answer. */

@@ -1,5 +1,4 @@
 /** The published entry `cairn-kv/unstorage`: a driver for unstorage, which Nuxt and Nitro use. */
-import { revisionToMs } from '../base/times.js';
 import { CairnClient, HistoryGoneError } from './index.js';
 import type { ClientOptions, PutOptions, Token } from './options.js';
 import type { RawEntry } from './results.js';
@@ -78,7 +77,7 @@ export function cairnDriver(options: CairnDriverOptions): CairnDriver {
       const entry = await read(key);
       if (entry === null) return null;
       const { bytes, revision, expiresAt } = entry;
-      const meta = { mtime: new Date(revisionToMs(revision)), size: bytes.length };
+      const meta = { mtime: await client.timeOf(revision), size: bytes.length };
       return expiresAt === undefined ? meta : { ...meta, expiresAt };
     },
     async getKeys(within = '') {

@@ -3,6 +3,8 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
+import { cairnDriver } from '../../src/client/unstorage.js';
+import { runCli } from '../cli/run-cli.js';
 import { cairn, done } from '../cli/commands/mirror/secured-source.js';
 import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
 import { startServer } from './server-process.js';
@@ -16,6 +18,12 @@ async function quietTime(): Promise<string> {
   return new Date(middleMs).toISOString();
 }
 
+/** The first time in the text must not be off by the step. */
+function expectRecentTime(text: string): void {
+  const time = /\d{4}-\d\d-\d\dT[\d:.]+Z/.exec(text)?.[0] ?? '';
+  assert.ok(Math.abs(Date.parse(time) - Date.now()) < HOUR_MS, text);
+}
+
 test('Rule times-mean-the-wall-clock: a node whose clock was 8 hours ahead for a moment', async (t) => {
   const directory = temporaryDirectory(t);
   const [ahead, preload, backup] = ['ahead', 'clock.cjs', 'backup'].map((name) => join(directory, name)) as [
@@ -26,7 +34,9 @@ test('Rule times-mean-the-wall-clock: a node whose clock was 8 hours ahead for a
   // Only the node's process sees another time, while the file exists.
   const isAhead = `require('node:fs').existsSync(${JSON.stringify(ahead)})`;
   writeFileSync(preload, `const now = Date.now; Date.now = () => now() + (${isAhead} ? ${8 * HOUR_MS} : 0);`);
-  const flags = [...SMALL, '--partitions', '2'];
+  // Nothing is delivered there, because no key has the feed's prefix.
+  const sink = 'http://127.0.0.1:1/';
+  const flags = [...SMALL, '--partitions', '2', '--feed-allow', sink];
   const node = await startServer(join(directory, 'data'), flags, { NODE_OPTIONS: `--require ${preload}` });
   afterwards(t, () => node.stop('SIGKILL'));
   const client = new CairnClient({ endpoints: [`127.0.0.1:${node.clientPort}`] });
@@ -37,6 +47,10 @@ test('Rule times-mean-the-wall-clock: a node whose clock was 8 hours ahead for a
   mkdirSync(backup);
   await run(`backup start ${backup}`);
   await client.put('user:1', 'old');
+  // This connection is older than the step.
+  const driver = cairnDriver({ endpoints: [`127.0.0.1:${node.clientPort}`], base: 'user' });
+  afterwards(t, () => driver.dispose());
+  await driver.hasItem('1');
   writeFileSync(ahead, '');
   await client.put('other', 1);
   const wrongTime = await quietTime();
@@ -86,11 +100,25 @@ test('Rule times-mean-the-wall-clock: a node whose clock was 8 hours ahead for a
     assert.match((await cairn(node, '', `restore ${backup} --to ${wrongTime} --all`)).err, /ambiguous/);
   });
 
+  await t.test('unstorage and a feed show the wall clock', async () => {
+    expectRecentTime((await driver.getMeta('1'))!.mtime.toISOString());
+    await assert.rejects(client.timeOf(-1), { code: 'invalid_request' });
+    await run(`feed create none --prefix none: --webhook ${sink}`);
+    expectRecentTime(await run('feed show none'));
+  });
+
   await t.test('the status, doctor and a metric show the offset', async () => {
     assert.match(await run('cluster status'), /8\.0 h ahead of the wall clock/);
     const doctor = await cairn(node, '', 'doctor');
     assert.match(doctor.out, /8\.0 h ahead of the wall clock/, doctor.err);
     const metrics = await (await fetch(`http://127.0.0.1:${node.managementPort}/metrics`)).text();
     assert.match(metrics, /^cairn_clock_offset_seconds 28\d{3}\b/m);
+  });
+
+  await t.test('a salvage shows the wall clock', async () => {
+    await node.stop('SIGTERM');
+    const salvage = ['salvage', '--data-dir', join(directory, 'data')];
+    expectRecentTime((await runCli([...salvage, join(directory, 'saved')])).out);
+    expectRecentTime((await runCli([...salvage, join(directory, 'saved-again'), '-o', 'json'])).out);
   });
 });

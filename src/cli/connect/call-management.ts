@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { FeedListJson } from '../../base/feed-json.js';
-import { listFeeds, type Call } from '../../client/management/calls.js';
+import { getHistoryWindow, listFeeds, type Call } from '../../client/management/calls.js';
 import { NotFoundError, UsageError } from '../exit-code.js';
 import { callHttp, type NodePort } from './call-http.js';
 import {
@@ -10,6 +10,7 @@ import {
   timeoutOption,
   type OutputOptions,
 } from './connection-options.js';
+import { useClockSteps } from '../terminal/cluster-times.js';
 import type { OutputFormat } from '../terminal/output.js';
 import { addAccessOptions } from './token-option.js';
 
@@ -68,6 +69,12 @@ export async function fetchAnswer<Json>(node: NodePort, call: Call<Json>, init?:
 
 export async function callManagement<Json>(options: ManagementPort, call: Call<Json>): Promise<Json> {
   return (await fetchAnswer(managementPort(options), call)).json;
+}
+
+/** Lets `timeOf` convert this cluster's revisions. A node that rejects the call does not fail the command. */
+export async function fetchClockSteps(options: ManagementPort): Promise<void> {
+  const window = await callManagement(options, getHistoryWindow).catch(() => null);
+  useClockSteps(window?.clockSteps ?? []);
 }
 
 export async function callHttpPort<Json>(options: HttpPort, call: Call<Json>, init?: RequestInit): Promise<Json> {

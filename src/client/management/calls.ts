@@ -4,6 +4,7 @@
 // uses a token and its own TLS settings (cli/connect/call-http.ts). The console uses a cookie (console/api/request.ts),
 // and also shows each request as code. This folder runs in browsers, so it must not use Node.js.
 
+import type { ClockSteps } from '../../base/clock-steps.js';
 import type { ClusterStatus, MemberEntry, NodeStatuses, SlowRequestJson } from '../../base/cluster-json.js';
 import type { EtcdLeaseKeysJson, EtcdLeasePageJson, EtcdStatusJson } from '../../base/etcd-json.js';
 import type { FeedListJson, FeedStartJson, StoredFeedJson } from '../../base/feed-json.js';
@@ -42,6 +43,7 @@ export function query(parameters: Readonly<Record<string, string | number | bool
 
 export const getCluster: Call<ClusterStatus> = call('GET', '/cluster');
 export const getNodeStatuses: Call<NodeStatuses> = call('GET', '/cluster/nodes');
+export const getHistoryWindow: Call<{ readonly clockSteps?: ClockSteps }> = call('GET', '/history-window');
 export const getSamples: Call<json.NodeSamples> = call('GET', '/history');
 export const getClusterSamples: Call<json.ClusterSamples> = call('GET', '/cluster/history');
 export const listSlowRequests: Call<json.List<SlowRequestJson>> = call('GET', '/slow-requests');

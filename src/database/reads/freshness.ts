@@ -1,5 +1,6 @@
+import { wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
 import { bugPlanted } from '../../base/mutations.js';
-import { revisionToMs, type Revision } from '../../base/times.js';
+import type { Revision } from '../../base/times.js';
 import type { RoundTrips } from '../../replication/peers/round-trips.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
@@ -78,13 +79,15 @@ export class Freshness<G extends Replica> {
   readonly #host: Rounds<G>;
   readonly #clock: Clock;
   readonly #roundTrips: RoundTrips;
+  readonly #clockSteps: () => ClockSteps;
   readonly #states: State[];
   readonly #startedMs: number;
   #refreshedAllMs = -Infinity;
   /** `keep` confirms each group once after this time, so that the rounds of a busy node share their packets. */
   #periodBeganMs = -Infinity;
 
-  constructor(host: Rounds<G>, clock: Clock, roundTrips: RoundTrips) {
+  constructor(host: Rounds<G>, clock: Clock, roundTrips: RoundTrips, clockSteps: () => ClockSteps) {
+    this.#clockSteps = clockSteps;
     this.#host = host;
     this.#clock = clock;
     this.#roundTrips = roundTrips;
@@ -121,7 +124,7 @@ export class Freshness<G extends Replica> {
     const nowMs = this.#clock.monotonicMs();
     // The wall clock may have been set back since then.
     const minAgeMs = nowMs - sinceMs;
-    const ageMs = Math.max(minAgeMs, this.#clock.wallMs() - revisionToMs(revision)) + CLOCK_ERROR_MS;
+    const ageMs = Math.max(minAgeMs, this.#clock.wallMs() - wallMsAt(this.#clockSteps(), revision)) + CLOCK_ERROR_MS;
     return { asOfMs: nowMs - ageMs, timestamp: revision };
   }
 

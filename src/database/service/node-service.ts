@@ -105,7 +105,7 @@ export class NodeService implements LocalService {
     const { gate } = options.transactions;
     this.#snapshotReads = new SnapshotReads({ ...options, groups: this.#groups, timestamps: this.#pins, gate });
     this.#mirrorView = options.mirrorView;
-    this.#freshness = new Freshness(options.host, options.clock, this.#roundTrips);
+    this.#freshness = new Freshness(options.host, options.clock, this.#roundTrips, () => this.#engine.clockSteps);
     this.#pairReads = options.pairReads;
   }
 

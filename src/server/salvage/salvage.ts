@@ -1,15 +1,16 @@
 // A cluster that has lost a majority cannot elect a leader, so no node serves the keys that are still on its disk. A
 // salvage reads stopped data directories without Raft and without the engine, and writes an ordinary full backup. It
 // changes no byte of the directories, and reports each loss and doubt as a finding. README.md describes the steps.
-import { CLOCK_STEPS, type RecordedSteps } from '../../replication/cluster/clock-monitor.js';
+import { NO_STEPS, wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
 import { groupBy } from '../../base/group-by.js';
 import { covers, type KeyRange } from '../../base/key-ranges.js';
-import { isoTime, revisionToMs, type Revision } from '../../base/times.js';
+import { isoTime, type Revision } from '../../base/times.js';
 import { AUTH_CONFIG } from '../../database/access/auth-config.js';
 import { SCHEMA_SET } from '../../database/schemas/schema-set.js';
 import type { BackupTarget, Compressor } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
+import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.js';
 import { CLUSTER_MAP } from '../../replication/cluster/members/cluster-map.js';
 import type { SettingDefinition } from '../../replication/cluster/settings.js';
 import { groupIds, META_GROUP, partitionOfGroup } from '../../replication/groups/group-ids.js';
@@ -52,6 +53,7 @@ export interface SalvageReport {
 }
 
 export class Salvage {
+  readonly clockSteps: ClockSteps;
   readonly #findings: Finding[] = [];
   /** The groups that have a replica, by ascending id. */
   readonly #logs = new Map<number, GroupLog>();
@@ -75,9 +77,13 @@ export class Salvage {
       if (replicas !== undefined) this.#logs.set(groupId, chooseLog(replicas));
     }
     this.#revision = Math.max(1, ...Array.from(this.#logs.values(), ({ last }) => last.revision));
+    const meta = this.#logs.get(META_GROUP);
+    const stepsRow = meta && settingRow(new GroupRows(meta, CLUSTER_DATA), CLOCK_STEPS.name);
+    // Steps are only ever added, so an outdated row is better than none.
+    this.clockSteps = stepsRow === undefined ? NO_STEPS : CLOCK_STEPS.decode(valueOf(stepsRow)).steps;
     const transactions = new Transactions(this.#logs, partitions);
     this.#resolved = transactions.rows;
-    this.#findings = this.#findings.concat(findingsOfLogs(this.#logs, partitions), transactions.findings);
+    this.#findings = this.#findings.concat(findingsOfLogs(this.#logs, partitions, this.clockSteps), transactions.findings);
   }
 
   /** Writes the files of a backup, except its marker. Call it once. */
@@ -85,11 +91,8 @@ export class Salvage {
     const revision = this.#revision;
     const full = { begun: revision, revision };
     const meta = this.#logs.get(META_GROUP);
-    const stepsRow = meta && settingRow(new GroupRows(meta, CLUSTER_DATA), CLOCK_STEPS.name);
-    // Steps are only ever added, so an outdated row is better than none.
-    const recorded = stepsRow === undefined ? null : CLOCK_STEPS.decode(valueOf(stepsRow));
     if (meta !== undefined)
-      await target.write(settingsName(revision), Buffer.from(this.#settings(meta, keepsOutdated, recorded)));
+      await target.write(settingsName(revision), Buffer.from(this.#settings(meta, keepsOutdated)));
 
     const logs = [...this.#logs.values()].filter((log) => log !== meta);
     const lines = new LineWriter(2 * DEFAULT_TUNING.partBytes);
@@ -101,7 +104,7 @@ export class Salvage {
       onProgress?.(count);
     };
     for (const row of mergeRows(logs.map((log) => this.#userRows(log, keepsOutdated)))) {
-      lines.record(row.key, row.record, row.revision, recorded?.steps);
+      lines.record(row.key, row.record, row.revision, this.clockSteps);
       if (lines.bytes >= DEFAULT_TUNING.partBytes) await writePart();
     }
     if (lines.lines > 0) await writePart();
@@ -111,7 +114,7 @@ export class Salvage {
     const partitions = logs.map(({ groupId, newest, last }) => ({
       partition: partitionOfGroup(groupId),
       dataDir: newest.path,
-      until: timeOf(last.revision),
+      until: timeOf(last.revision, this.clockSteps),
     }));
     return { revision, keys: count, outdated: this.#outdated, partitions, findings: this.#findings };
   }
@@ -127,7 +130,7 @@ export class Salvage {
   }
 
   /** Returns the text of the settings file. */
-  #settings(meta: GroupLog, keepsOutdated: boolean, steps: RecordedSteps | null): string {
+  #settings(meta: GroupLog, keepsOutdated: boolean): string {
     const settings = new GroupRows(meta, CLUSTER_DATA);
     const read = <T>(definition: SettingDefinition<T>, content: string): T | null => {
       const row = settingRow(settings, definition.name);
@@ -139,10 +142,10 @@ export class Salvage {
       if (isLost) this.#findings.push(finding('setting', [META_GROUP], text));
       return isSaved ? definition.decode(valueOf(row)) : null;
     };
-    this.#findings.push(...findingsOfMirror(settings));
+    this.#findings.push(...findingsOfMirror(settings, this.clockSteps));
     const schemas = { definition: SCHEMA_SET, current: read(SCHEMA_SET, 'schemas and indexes') };
     const users = { definition: AUTH_CONFIG, current: read(AUTH_CONFIG, 'users and roles') };
-    return settingsOf({ all: [schemas, users, { definition: CLOCK_STEPS, current: steps }] });
+    return settingsOf({ all: [schemas, users, { definition: CLOCK_STEPS, current: { epoch: 0, steps: this.clockSteps } }] });
   }
 }
 
@@ -216,7 +219,7 @@ function settingRow(settings: GroupRows, name: string): FoundRow | undefined {
   return [...settings.rows()].find(({ key }) => Buffer.from(name).equals(key));
 }
 
-function findingsOfLogs(logs: ReadonlyMap<number, GroupLog>, partitionCount: number): Finding[] {
+function findingsOfLogs(logs: ReadonlyMap<number, GroupLog>, partitionCount: number, steps: ClockSteps): Finding[] {
   const findings: Finding[] = [];
   const report = (kind: FindingKind, text: string, applies: (log: GroupLog | undefined) => boolean): void => {
     const affected = groupIds(partitionCount).filter((groupId) => applies(logs.get(groupId)));
@@ -245,9 +248,9 @@ function findingsOfLogs(logs: ReadonlyMap<number, GroupLog>, partitionCount: num
   for (const { groupId, gaps } of logs.values()) {
     for (const gap of gaps) {
       const count = gap.entries === 1 ? '1 log entry is' : `${gap.entries} log entries are`;
-      const from = gap.afterRevision === 0 ? 'the start' : timeOf(gap.afterRevision);
+      const from = gap.afterRevision === 0 ? 'the start' : timeOf(gap.afterRevision, steps);
       const text =
-        `${count} missing between ${from} and ${timeOf(gap.beforeRevision)}; ` +
+        `${count} missing between ${from} and ${timeOf(gap.beforeRevision, steps)}; ` +
         'keys whose last change was in that period are saved in their earlier state';
       findings.push(finding('log-gap', [groupId], text, gap));
     }
@@ -255,7 +258,7 @@ function findingsOfLogs(logs: ReadonlyMap<number, GroupLog>, partitionCount: num
   return findings;
 }
 
-function findingsOfMirror(settings: GroupRows): Finding[] {
+function findingsOfMirror(settings: GroupRows, steps: ClockSteps): Finding[] {
   const row = settingRow(settings, MIRROR_STATE.name);
   const state = row && MIRROR_STATE.decode(valueOf(row));
   if (state?.role !== 'mirror') return [];
@@ -266,7 +269,7 @@ function findingsOfMirror(settings: GroupRows): Finding[] {
     finding(
       'mirror',
       [],
-      `this is a mirror of ${scope}; its source's writes after ${timeOf(state.mark.revision)} may be missing or incomplete`,
+      `this is a mirror of ${scope}; its source's writes after ${timeOf(state.mark.revision, steps)} may be missing or incomplete`,
     ),
   ];
 }
@@ -284,6 +287,6 @@ function rangeText({ startKey, endKey }: KeyRange): string {
   return `keys from ${keyText(startKey)} ${endKey === null ? 'onwards' : `to ${keyText(endKey)}`}`;
 }
 
-function timeOf(revision: Revision): string {
-  return isoTime(revisionToMs(revision));
+function timeOf(revision: Revision, steps: ClockSteps): string {
+  return isoTime(wallMsAt(steps, revision));
 }

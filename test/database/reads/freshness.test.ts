@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { revisionAtMs } from '../../../src/base/times.js';
+import type { ClockStep } from '../../../src/base/clock-steps.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../sim/prng.js';
 import { Freshness, type Confirmed } from '../../../src/database/reads/freshness.js';
@@ -17,7 +18,8 @@ class World {
   roundMs = 10;
   hasQuorum = true;
   timestamp = 1000;
-  readonly freshness = new Freshness(this, this.clock, NO_ROUND_TRIPS);
+  clockSteps: ClockStep[] = [];
+  readonly freshness = new Freshness(this, this.clock, NO_ROUND_TRIPS, () => this.clockSteps);
 
   async linearize({ partition }: { readonly partition: number }): Promise<number> {
     this.rounds.push(partition);
@@ -141,6 +143,14 @@ test('without a round since the start, data is as old as its newest entry, and a
   assert.ok((await world.read()).stalenessMs > 3_600_000);
   world.clock.jumpWall(2 * 86_400_000);
   assert.ok((await world.read()).stalenessMs > 86_400_000);
+});
+
+test('the age of an entry from before a restart counts from its time, even if its revision is ahead', () => {
+  const world = new World();
+  const revision = revisionAtMs(world.clock.wallMs() + 8 * 3_600_000);
+  world.clockSteps = [{ after: revision, revision, wallMs: world.clock.wallMs() - 3_600_000 }];
+  const confirmed = world.freshness.byWallClock(revision, world.clock.monotonicMs());
+  assert.equal(world.freshness.stalenessMs(confirmed), 3_600_000 + 60_000);
 });
 
 test('linearizable reads confirm all groups now and then, so that each has a bound when the quorum is lost', async () => {

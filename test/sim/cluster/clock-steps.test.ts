@@ -307,7 +307,8 @@ test('a standby converts times with the steps of its source, also after its prom
     const { revision } = await world.run(put(a.node.service, 'a/session', '1', { expiresAtMs }));
     await world.pass(3000);
     assert.deepEqual(b.node.engine.clockSteps, a.node.engine.clockSteps);
-    await world.promote();
+    const { time } = await world.promote();
+    assert.ok(Math.abs(Date.parse(time) - clock.wallMs()) < 10_000, time);
     await world.pass(3000);
     const { engine, service } = b.node;
     const { versions } = await world.run(service.multiGet([Buffer.from('a/session')], { at: 0 }));

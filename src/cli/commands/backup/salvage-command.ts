@@ -23,6 +23,7 @@ import { claim } from '../../../streams/backup/ownership.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, ReportedError, throwAsUsage, UsageError } from '../../exit-code.js';
 import { repeated } from '../../input/repeated-flags.js';
+import { useClockSteps } from '../../terminal/cluster-times.js';
 import { printable, rawRows, say, timeOf, write, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import {
@@ -115,6 +116,7 @@ async function salvage(terminal: Terminal, address: string, options: SalvageOpti
 
   say(terminal, `checking the tables and logs of ${directories.map(({ identity }) => identity.nodeId).join(', ')}`);
   const found = new Salvage(directories);
+  useClockSteps(found.clockSteps);
   const owner = { clusterId: directories[0]!.identity.clusterId, id: randomHex(random, 16), keyId: key?.id ?? PLAIN };
   await claim(store, owner);
   const encrypting = key === null ? store : new EncryptedTarget(store, { owner, key, random, clock });

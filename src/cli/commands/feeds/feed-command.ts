@@ -7,6 +7,7 @@ import {
   addManagementOptions,
   checkedName,
   fetchAnswer,
+  fetchClockSteps,
   fetchFeeds,
   managementPort,
   type Answer,
@@ -212,6 +213,7 @@ async function callFeed<Json>(port: ManagementPort, name: string, call: calls.Ca
 
 async function show(terminal: Terminal, name: string, options: ManagementOptions): Promise<void> {
   const answer = await callFeed(options, name, calls.getFeed(name));
+  await fetchClockSteps(options);
   await printFeed(terminal, options.output, answer);
   if (answer.json.error !== undefined) throw new ReportedError(EXIT_CODES.error);
 }
@@ -231,6 +233,7 @@ async function pause(terminal: Terminal, name: string, options: ManagementOption
 async function resume(terminal: Terminal, name: string, options: StartOptions): Promise<void> {
   const answer = await callFeed(options, name, calls.resumeFeed(name, startOf(options)));
   const { run, revision } = answer.json;
+  await fetchClockSteps(options);
   const begin = options.initial || revision === 0 ? 'with the current values of its keys' : `after ${timeOf(revision)}`;
   await writeOutcome(terminal, options.output, answer.text, `the feed ${name} continues ${begin}, in run ${run}`);
 }

@@ -5,6 +5,7 @@ import {
   addManagementOptions,
   callManagement,
   checkedName,
+  fetchClockSteps,
   requireRoute,
   UPGRADE_REMEDY,
   type ManagementOptions,
@@ -90,6 +91,7 @@ Examples:
 
 async function status(terminal: Terminal, options: ManagementOptions): Promise<void> {
   const found = await readStatus(options);
+  if (options.output === 'table') await fetchClockSteps(options);
   await printStatus(terminal, options.output, found);
   if (found.role === 'source' && found.standbys === undefined)
     say(terminal, 'listing standbys requires the right "metrics"');
@@ -101,6 +103,7 @@ async function promote(terminal: Terminal, options: PromoteOptions): Promise<voi
   const { role, state, revision, error: cause } = await readStatus(options);
   // A cluster that is not a standby rejects the call or repeats its earlier response, so no confirmation is needed.
   const force = options.force === true && role === 'standby';
+  if (force) await fetchClockSteps(options);
   if (force && cause?.startsWith(REWOUND) === true) {
     say(
       terminal,

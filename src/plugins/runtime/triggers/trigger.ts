@@ -2,6 +2,7 @@
 // the trigger's lock, and the one that has it delivers the changes behind the checkpoint. The
 // others read the checkpoint for their status. README.md has the whole design.
 
+import { MIN_STEP_MS } from '../../../base/clock-steps.js';
 import type { LogFields, Logger } from '../../../base/logger.js';
 import type { TriggerJson } from '../../../base/plugin-json.js';
 import { revisionToMs } from '../../../base/times.js';
@@ -53,6 +54,8 @@ export class Trigger {
   /** Why the lock, the checkpoint or the watch failed last. Progress clears it. */
   #problem: string | null = null;
   #failures = 0;
+  /** How far the position's revision is ahead of its time, after the cluster's clock was set back. */
+  #offsetMs = 0;
 
   /** Throws a TypeError for a bad name, bad options or a handler that is no function. */
   constructor(setup: TriggerSetup) {
@@ -100,7 +103,15 @@ export class Trigger {
   }
 
   #ageSeconds(revision: number): number {
-    return Math.max(0, this.#context.clock.wallMs() - revisionToMs(revision)) / 1000;
+    return Math.max(0, this.#context.clock.wallMs() - revisionToMs(revision) + this.#offsetMs) / 1000;
+  }
+
+  /** Sends no request while the revisions match the wall clock. */
+  async #updateOffset(): Promise<void> {
+    const { cairn, clock, stop } = this.#context;
+    const revision = this.#position?.revision ?? 0;
+    if (this.#offsetMs === 0 && revisionToMs(revision) - clock.wallMs() < MIN_STEP_MS) return;
+    this.#offsetMs = revisionToMs(revision) - (await cairn.timeOf(revision, { signal: stop })).getTime();
   }
 
   /** A failure releases the lock, as another node may be able to continue. */
@@ -158,6 +169,7 @@ export class Trigger {
     while (!stop.aborted) {
       try {
         if (!this.#runsHere) this.#observed(await cairn.get(definition.key, { signal: stop }));
+        await this.#updateOffset();
       } catch {
         // The status keeps the last position, whose lag grows. `#contend` reports the cause.
       }

@@ -13,7 +13,7 @@ export const HELLO = connectionOperation<'hello'>({ label: 'hello', traffic: 'ot
 );
 
 export const PING = connectionOperation<'ping'>({ label: 'ping', traffic: 'other' }, (session, { id }) =>
-  session.answer({ id, ping: {} }),
+  session.answer({ id, ping: { clockSteps: session.host.source?.store.clockSteps ?? [] } }),
 );
 
 export const CLUSTER_MAP = connectionOperation<'clusterMap'>(

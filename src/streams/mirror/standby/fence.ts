@@ -8,8 +8,9 @@
 // An earlier, read-only call checks for temporary obstacles. The fence itself is rejected only for permanent reasons,
 // so a delayed duplicate of a rejected request cannot fence the source.
 
+import { wallMsAt } from '../../../base/clock-steps.js';
 import { invalidRequest, CairnError, errorOrThrow } from '../../../base/errors.js';
-import { revisionToMs, type Revision } from '../../../base/times.js';
+import type { Revision } from '../../../base/times.js';
 import type { MirrorAnswer, MirrorFields } from '../link.js';
 import type { MirrorState } from '../state.js';
 import { FENCE_OUTCOMES, type FenceOutcome } from './fence-calls.js';
@@ -90,9 +91,9 @@ export class Fences {
 
   /** Returns the latest time known to precede the promotion. A forced fence may arrive days after the promotion. */
   #lastFollowedMs(successor: string): number {
-    const { role, standbys } = this.#context;
+    const { role, standbys, engine } = this.#context;
     const listed = standbys.all.find(({ name }) => name === successor);
-    return listed?.markedAtMs ?? revisionToMs(listed?.heldFrom ?? role.state.history?.beganAt ?? 0);
+    return listed?.markedAtMs ?? wallMsAt(engine.clockSteps, listed?.heldFrom ?? role.state.history?.beganAt ?? 0);
   }
 
   async #lastRevision(isForced: boolean): Promise<Revision> {

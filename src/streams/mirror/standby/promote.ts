@@ -2,9 +2,10 @@
 // that a promotion has begun, and waits for the result. The leader of the meta group does the work (promoter.ts), and
 // continues even if this node or the caller fails.
 
+import { wallMsAt } from '../../../base/clock-steps.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { PromotionJson } from '../../../base/promotion-json.js';
-import { isoTime, revisionToMs } from '../../../base/times.js';
+import { isoTime } from '../../../base/times.js';
 import { retry } from '../../../replication/cluster/leader-rpc.js';
 import { Backoff } from '../../../ports/backoff.js';
 import { randomHex } from '../../../ports/random.js';
@@ -50,7 +51,7 @@ export async function promote(options: PromoteOptions, isForced: boolean): Promi
   const { lastRevision: revision, firstRevision, inexactPartitions } = promoted;
   // A successful response promises that every running node accepts writes.
   await liveness.run();
-  const time = isoTime(revisionToMs(revision));
+  const time = isoTime(wallMsAt(options.engine.clockSteps, revision));
   return {
     role: 'source',
     forced: promoted.isForced,

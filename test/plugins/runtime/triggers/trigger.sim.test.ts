@@ -153,6 +153,22 @@ test('a call that never returns shows in the status, and is repeated at last', a
   assert.deepEqual(taken(world), ['put k']);
 });
 
+test('the lag grows after the clock was set back', async (t) => {
+  const world = await worldOf(t);
+  const { cluster } = world;
+  cluster.convertsTimes = true;
+  const { clock } = cluster.hosts[0]!.machine;
+  clock.jumpWall(3_600_000);
+  cluster.clocks.look();
+  await put(world, 'other', 1);
+  clock.jumpWall(-3_600_000);
+  await world.startPlugins();
+  world.handle = () => NEVER;
+  await world.run(world.write(['k']));
+  const { lagSeconds } = await untilError(world, /has not returned for more than 2 s/);
+  assert.ok(lagSeconds! >= 1 && lagSeconds! < 10, `${lagSeconds}`);
+});
+
 test('a changed prefix or filter under the same name gives a reset and the new state', async (t) => {
   const world = await worldOf(t);
   await put(world, 'k', { n: 1 });
