@@ -52,6 +52,7 @@ import { collectUnderPressure } from './platform/process/pressure-collection.js'
 import { concurrentDiskReads } from './platform/process/machine-limits.js';
 import { JwtKeys } from './platform/secrets/jwt-keys.js';
 import { keepTicksFast } from './platform/process/fast-ticks.js';
+import { markStart } from './ports/clock.js';
 import { NodeClock } from './platform/node-clock.js';
 import { diskSpace } from './platform/disk/disk-space.js';
 import { NodeDisk } from './platform/disk/node-disk.js';
@@ -143,7 +144,7 @@ export async function startNode(
   surroundings: Surroundings = { machine: LARGE_MACHINE, output: { lostLines: 0 } },
 ): Promise<RunningNode> {
   const { machine, output, encryptionKeys, stopSignal, isTerminal } = surroundings;
-  const startedAtMs = Date.now();
+  const startedAtMs = markStart(new NodeClock());
   await prepareFastPaths(logger);
   const httpServer = chooseServer(config.httpServer, config.tlsCert !== '');
   await checkPorts(config);
@@ -221,7 +222,7 @@ export async function startNode(
         maxAgeMs: config.authMaxAgeMs,
         foreign: foreignKeys === null ? null : foreignIssuer(config, foreignKeys),
       },
-      about: { version: VERSION, startedAtMs, httpLibrary: httpServer.description },
+      about: () => ({ version: VERSION, startedAtMs: startedAtMs(), httpLibrary: httpServer.description }),
       // The process can't end while its threads are loading, so the node connects to others only
       // after that.
       onOpened: () => executor.loaded,

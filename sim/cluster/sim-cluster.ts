@@ -432,7 +432,7 @@ export class SimCluster {
       logWriter: logWriterOf(host),
       access: { maxAgeMs: this.authMaxAgeMs },
       logger: SILENT_LOGGER,
-      about: { version: '0', startedAtMs: 0, httpLibrary: '' },
+      about: () => ({ version: '0', startedAtMs: 0, httpLibrary: '' }),
       ...(this.backups && { backups: this.backups(machine) }),
       ...(feeds && { feeds }),
       ...(this.keys && { encryptionKeys: this.keys.starting(host) }),

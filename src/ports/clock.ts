@@ -22,3 +22,15 @@ export interface Timer {
   /** Has no effect after the callback ran, or when called again. */
   cancel(): void;
 }
+
+/**
+ * Returns a function that tells when this call was made, by the wall clock as it is set at present. So the time since then
+ * stays right after a step of the clock. The result moves in whole seconds, so that it is constant without a step.
+ */
+export function markStart(clock: Pick<Clock, 'wallMs' | 'monotonicMs'>): () => number {
+  const [wallMs, monotonicMs] = [clock.wallMs(), clock.monotonicMs()];
+  return () => {
+    const stepMs = clock.wallMs() - wallMs - (clock.monotonicMs() - monotonicMs);
+    return wallMs + Math.round(stepMs / 1000) * 1000;
+  };
+}

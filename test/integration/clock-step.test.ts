@@ -18,6 +18,14 @@ async function quietTime(): Promise<string> {
   return new Date(middleMs).toISOString();
 }
 
+/** A process with this environment is 8 hours ahead while the file `ahead` exists. */
+function settableClock(directory: string): { ahead: string; environment: Record<string, string> } {
+  const [ahead, preload] = [join(directory, 'ahead'), join(directory, 'clock.cjs')];
+  const isAhead = `require('node:fs').existsSync(${JSON.stringify(ahead)})`;
+  writeFileSync(preload, `const now = Date.now; Date.now = () => now() + (${isAhead} ? ${8 * HOUR_MS} : 0);`);
+  return { ahead, environment: { NODE_OPTIONS: `--require ${preload}` } };
+}
+
 /** The first time in the text must not be off by the step. */
 function expectRecentTime(text: string): void {
   const time = /\d{4}-\d\d-\d\dT[\d:.]+Z/.exec(text)?.[0] ?? '';
@@ -26,18 +34,12 @@ function expectRecentTime(text: string): void {
 
 test('Rule times-mean-the-wall-clock: a node whose clock was 8 hours ahead for a moment', async (t) => {
   const directory = temporaryDirectory(t);
-  const [ahead, preload, backup] = ['ahead', 'clock.cjs', 'backup'].map((name) => join(directory, name)) as [
-    string,
-    string,
-    string,
-  ];
-  // Only the node's process sees another time, while the file exists.
-  const isAhead = `require('node:fs').existsSync(${JSON.stringify(ahead)})`;
-  writeFileSync(preload, `const now = Date.now; Date.now = () => now() + (${isAhead} ? ${8 * HOUR_MS} : 0);`);
+  const backup = join(directory, 'backup');
+  const { ahead, environment } = settableClock(directory);
   // Nothing is delivered there, because no key has the feed's prefix.
   const sink = 'http://127.0.0.1:1/';
   const flags = [...SMALL, '--partitions', '2', '--feed-allow', sink];
-  const node = await startServer(join(directory, 'data'), flags, { NODE_OPTIONS: `--require ${preload}` });
+  const node = await startServer(join(directory, 'data'), flags, environment);
   afterwards(t, () => node.stop('SIGKILL'));
   const client = new CairnClient({ endpoints: [`127.0.0.1:${node.clientPort}`] });
   afterwards(t, () => client.close());
@@ -121,4 +123,18 @@ test('Rule times-mean-the-wall-clock: a node whose clock was 8 hours ahead for a
     expectRecentTime((await runCli([...salvage, join(directory, 'saved')])).out);
     expectRecentTime((await runCli([...salvage, join(directory, 'saved-again'), '-o', 'json'])).out);
   });
+});
+
+test('the uptime is right after the clock was set back', async (t) => {
+  const directory = temporaryDirectory(t);
+  const { ahead, environment } = settableClock(directory);
+  writeFileSync(ahead, '');
+  const node = await startServer(join(directory, 'data'), SMALL, environment);
+  afterwards(t, () => node.stop('SIGKILL'));
+  rmSync(ahead);
+  const get = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${node.managementPort}${path}`);
+  const { nodes } = (await (await get('/api/v1/cluster')).json()) as { nodes: [{ startedAt: string }] };
+  expectRecentTime(nodes[0].startedAt);
+  const [, seconds] = /^process_start_time_seconds (.*)$/m.exec(await (await get('/metrics')).text())!;
+  assert.equal(Math.round(Number(seconds) * 1000), Date.parse(nodes[0].startedAt));
 });

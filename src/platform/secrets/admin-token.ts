@@ -20,6 +20,8 @@ export class AdminToken {
   readonly #isEncrypted: boolean;
   #text = '';
   #writtenAtMs = 0;
+  /** Limits the token's life even if the wall clock is set back. */
+  readonly #startedMs = performance.now();
 
   constructor(dataDir: string, isEncrypted = false) {
     this.#isEncrypted = isEncrypted;
@@ -58,7 +60,8 @@ export class AdminToken {
     const [found, expected] = [token, this.#text].map((text) => createHash('sha256').update(text).digest());
     if (this.#text === '' || !timingSafeEqual(found!, expected!)) return null;
     if (!this.#text.startsWith('reset-')) return 'first';
-    if (this.#isEncrypted && Date.now() - this.#writtenAtMs > RESET_LIFETIME_MS) {
+    const ageMs = Math.max(Date.now() - this.#writtenAtMs, performance.now() - this.#startedMs);
+    if (this.#isEncrypted && ageMs > RESET_LIFETIME_MS) {
       const problem = 'on a node with encryption, the token of `cairn auth reset` expires after an hour';
       throw new CairnError('unauthenticated', `${problem}: stop the node, and run that command again`);
     }

@@ -49,7 +49,7 @@ export interface NodeOptions
   readonly workers?: number;
   readonly access?: AccessConfig;
   /** For `NodeStatus`. */
-  readonly about: Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary'>;
+  readonly about: () => Pick<NodeStatus, 'version' | 'startedAtMs' | 'httpLibrary'>;
   /** Called when the groups are open, before the node connects to others. */
   readonly onOpened?: (node: LocalNode) => Promise<void> | void;
   /** Opens backup targets. If it is absent, this node runs no backup. */

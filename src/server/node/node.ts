@@ -244,7 +244,7 @@ async function startServices(
     accessProblem: () => access.problem,
     status: () =>
       nodeStatus({
-        ...options.about,
+        ...options.about(),
         node: { ...local, encryption },
         dataDir,
         integrity: integrity.status(),

@@ -7,7 +7,7 @@ import type { Metrics } from './metrics.js';
 export interface ObservedProcess {
   readonly service: Pick<Service, 'readiness'>;
   readonly clock: Pick<Clock, 'wallMs'>;
-  readonly startedAtMs: number;
+  readonly startedAtMs: () => number;
   /** The space of the file system with the data directory. */
   readonly diskSpace: () => Promise<{ readonly sizeBytes: number; readonly freeBytes: number }>;
 }
@@ -41,7 +41,7 @@ export function observeProcess(metrics: Metrics, { service, clock, startedAtMs, 
   metrics.gaugeOf(
     'process_start_time_seconds',
     'When the process started, in seconds since 1970',
-    () => startedAtMs / 1000,
+    () => startedAtMs() / 1000,
   );
   metrics.gaugeOf('process_resident_memory_bytes', 'Resident memory', () => residentBytes());
   metrics.counterOf('process_cpu_seconds_total', 'CPU time of all threads, in seconds', () => {

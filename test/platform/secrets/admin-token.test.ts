@@ -19,3 +19,15 @@ test('the token of a reset ends after an hour on a node with encryption, and onl
   assert.equal(kindAtAge(61, false), 'reset');
   assert.throws(() => kindAtAge(61, true), { code: 'unauthenticated', message: /expires after an hour/ });
 });
+
+test('the token of a reset ends although the clock was set back', (t) => {
+  const dataDir = temporaryDirectory(t);
+  const file = AdminToken.reset(dataDir);
+  const written = new Date(Date.now() + 8 * 3_600_000);
+  utimesSync(file, written, written);
+  const token = new AdminToken(dataDir, true);
+  token.open(true);
+  const laterMs = performance.now() + 61 * 60_000;
+  t.mock.method(performance, 'now', () => laterMs);
+  assert.throws(() => token.kindOf(readFileSync(file, 'utf8').trim()), { code: 'unauthenticated' });
+});

@@ -35,7 +35,7 @@ export function aloneOn(machine: SimMachine): NodeOptions {
     executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync, machine.nonces)),
     logWriter: new SimLogWriter({ disk: disk.blocking, clock, latencyMs: () => 1 }),
     logger: SILENT_LOGGER,
-    about: { version: '0', startedAtMs: 0, httpLibrary: '' },
+    about: () => ({ version: '0', startedAtMs: 0, httpLibrary: '' }),
     onFatal: (error) => machine.scheduler.fail(error),
     onHangingDisk: () => machine.scheduler.fail(new Error('a write to the log does not return')),
     onReopen: () => machine.scheduler.fail(new Error('the only node has split')),

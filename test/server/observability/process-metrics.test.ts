@@ -8,7 +8,7 @@ test('the process tells whether it is ready, its clock, its disk, its memory and
   observeProcess(metrics, {
     service: { readiness: () => ({ ready: true, checks: [] }) },
     clock: { wallMs: () => 1500 },
-    startedAtMs: 1000,
+    startedAtMs: () => 1000,
     diskSpace: () => Promise.resolve({ sizeBytes: 100, freeBytes: 40 }),
   });
   const text = await metrics.text();
@@ -30,7 +30,7 @@ test('a disk that does not answer takes no other metric away', async () => {
   observeProcess(metrics, {
     service: { readiness: () => ({ ready: false, checks: [] }) },
     clock: { wallMs: () => 0 },
-    startedAtMs: 0,
+    startedAtMs: () => 0,
     diskSpace: () => Promise.reject(new Error('EIO')),
   });
   const text = await metrics.text();

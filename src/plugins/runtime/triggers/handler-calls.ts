@@ -141,7 +141,7 @@ const MAX_REPORT_AGE_MS = 3000;
  */
 export class TriggerHold {
   readonly #clock: Clock;
-  #report: { readonly reason: string | null; readonly wallMs: number } | null = null;
+  #report: { readonly reason: string | null; readonly wallMs: number; readonly monotonicMs: number } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -150,14 +150,14 @@ export class TriggerHold {
   /** Why no handler may be called now, or null. The wall clock also counts the suspension of a machine. */
   get reason(): string | null {
     if (this.#report === null) return null;
-    const isOld = this.#clock.wallMs() - this.#report.wallMs > MAX_REPORT_AGE_MS;
-    return isOld
+    const { wallMs, monotonicMs } = this.#report;
+    return Math.max(this.#clock.wallMs() - wallMs, this.#clock.monotonicMs() - monotonicMs) > MAX_REPORT_AGE_MS
       ? 'the trigger is paused until the node has confirmed that no standby was promoted in place of this cluster; ' +
           'it then continues automatically'
       : this.#report.reason;
   }
 
   reported(reason: string | null): void {
-    this.#report = { reason, wallMs: this.#clock.wallMs() };
+    this.#report = { reason, wallMs: this.#clock.wallMs(), monotonicMs: this.#clock.monotonicMs() };
   }
 }

@@ -35,3 +35,13 @@ test('a handler is called neither during a hold, nor on a report from before a p
   await scheduler.run(delivered, 1000);
   assert.deepEqual([count, calls.problem], [1, null]);
 });
+
+test('a report becomes old although the wall clock was set back', async () => {
+  const { scheduler } = pluginWorld();
+  const clock = new SimClock(scheduler);
+  const hold = new TriggerHold(clock);
+  hold.reported(null);
+  clock.jumpWall(-3_600_000);
+  await scheduler.runFor(5000);
+  assert.match(hold.reason ?? '', /paused/);
+});
