@@ -36,8 +36,7 @@ test('Rule times-mean-the-wall-clock: a node whose clock was 8 hours ahead for a
   const directory = temporaryDirectory(t);
   const backup = join(directory, 'backup');
   const { ahead, environment } = settableClock(directory);
-  // Nothing is delivered there, because no key has the feed's prefix.
-  const sink = 'http://127.0.0.1:1/';
+  const sink = join(directory, 'feed');
   const flags = [...SMALL, '--partitions', '2', '--feed-allow', sink];
   const node = await startServer(join(directory, 'data'), flags, environment);
   afterwards(t, () => node.stop('SIGKILL'));
@@ -105,7 +104,7 @@ test('Rule times-mean-the-wall-clock: a node whose clock was 8 hours ahead for a
   await t.test('unstorage and a feed show the wall clock', async () => {
     expectRecentTime((await driver.getMeta('1'))!.mtime.toISOString());
     await assert.rejects(client.timeOf(-1), { code: 'invalid_request' });
-    await run(`feed create none --prefix none: --webhook ${sink}`);
+    await run(`feed create none --prefix none: --to ${sink}`);
     expectRecentTime(await run('feed show none'));
   });
 

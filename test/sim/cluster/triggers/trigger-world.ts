@@ -170,6 +170,7 @@ export class TriggerWorld extends StagedCluster {
     this.#served.set(host, running);
     TcpServer.listen({
       service: running.node.service,
+      source: running.node.mirror.source,
       network: this.cluster.network.streams.host(host.name),
       clock: running.machine.clock,
       host: host.name,
