@@ -85,10 +85,7 @@ function markedAsConverted(expiresAt: Revision): Revision {
   return expiresAt % REVISIONS_PER_MS === 0 ? expiresAt + 1 : expiresAt;
 }
 
-/**
- * Whether the wall clock has just gone back, and no jump ahead explains that. If the clock is then corrected, the revisions
- * were right all along, and a converted expiry would be wrong by up to the step.
- */
+/** Whether the wall clock has just gone back without a jump ahead. The revisions may then be right, and the clock wrong. */
 function isInDoubt(steps: ClockSteps, now: Revision): boolean {
   const index = steps.findLastIndex(
     (step, i) => isBehind(step) && wallMsAfter(steps[i - 1], step.after) === revisionToMs(step.after),

@@ -23,14 +23,12 @@ export interface Timer {
   cancel(): void;
 }
 
-/**
- * Returns a function that tells when this call was made, by the wall clock as it is set at present. So the time since then
- * stays right after a step of the clock. The result moves in whole seconds, so that it is constant without a step.
- */
+/** Returns a function that tells the time of this call, corrected by the steps of the wall clock since then. */
 export function markStart(clock: Pick<Clock, 'wallMs' | 'monotonicMs'>): () => number {
   const [wallMs, monotonicMs] = [clock.wallMs(), clock.monotonicMs()];
   return () => {
     const stepMs = clock.wallMs() - wallMs - (clock.monotonicMs() - monotonicMs);
+    // The rounding keeps the result constant while there is no step.
     return wallMs + Math.round(stepMs / 1000) * 1000;
   };
 }

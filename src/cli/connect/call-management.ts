@@ -73,8 +73,7 @@ export async function callManagement<Json>(options: ManagementPort, call: Call<J
 
 /** Lets `timeOf` convert this cluster's revisions. A node that rejects the call does not fail the command. */
 export async function fetchClockSteps(options: ManagementPort): Promise<void> {
-  const window = await callManagement(options, getHistoryWindow).catch(() => null);
-  useClockSteps(window?.clockSteps ?? []);
+  useClockSteps((await callManagement(options, getHistoryWindow).catch(() => null))?.clockSteps ?? []);
 }
 
 export async function callHttpPort<Json>(options: HttpPort, call: Call<Json>, init?: RequestInit): Promise<Json> {

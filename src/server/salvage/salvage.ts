@@ -83,7 +83,10 @@ export class Salvage {
     this.clockSteps = stepsRow === undefined ? NO_STEPS : CLOCK_STEPS.decode(valueOf(stepsRow)).steps;
     const transactions = new Transactions(this.#logs, partitions);
     this.#resolved = transactions.rows;
-    this.#findings = this.#findings.concat(findingsOfLogs(this.#logs, partitions, this.clockSteps), transactions.findings);
+    this.#findings = this.#findings.concat(
+      findingsOfLogs(this.#logs, partitions, this.clockSteps),
+      transactions.findings,
+    );
   }
 
   /** Writes the files of a backup, except its marker. Call it once. */
@@ -145,7 +148,8 @@ export class Salvage {
     this.#findings.push(...findingsOfMirror(settings, this.clockSteps));
     const schemas = { definition: SCHEMA_SET, current: read(SCHEMA_SET, 'schemas and indexes') };
     const users = { definition: AUTH_CONFIG, current: read(AUTH_CONFIG, 'users and roles') };
-    return settingsOf({ all: [schemas, users, { definition: CLOCK_STEPS, current: { epoch: 0, steps: this.clockSteps } }] });
+    const steps = { definition: CLOCK_STEPS, current: { epoch: 0, steps: this.clockSteps } };
+    return settingsOf({ all: [schemas, users, steps] });
   }
 }
 

@@ -157,7 +157,11 @@ for (const nodes of [1, 3] as const) {
 }
 
 /** Crashes the nodes, calls `meanwhile`, and starts the nodes again. */
-async function restart(world: StagedCluster, meanwhile = (): unknown => undefined, hosts = world.cluster.hosts): Promise<void> {
+async function restart(
+  world: StagedCluster,
+  meanwhile = (): unknown => undefined,
+  hosts = world.cluster.hosts,
+): Promise<void> {
   for (const host of hosts) world.cluster.kill(host, 'exit');
   await world.scheduler.runFor(5000);
   await meanwhile();
@@ -229,7 +233,8 @@ test('neither a new cluster nor the downtime of one node records a jump', async 
   const follower = world.cluster.hosts.find((host) => host !== world.metaLeader())!;
   await restart(world, () => world.scheduler.runFor(70_000), [follower]);
   // Only a leader records its steps.
-  for (let i = 0; i < 20 && world.metaLeader() !== follower; i++) await restart(world, undefined, [world.metaLeader()!]);
+  for (let i = 0; i < 20 && world.metaLeader() !== follower; i++)
+    await restart(world, undefined, [world.metaLeader()!]);
   assert.ok(world.metaLeader() === follower);
   for (const { settings } of nodesOf(world)) assert.equal(settings.current(CLOCK_STEPS), null);
 });
