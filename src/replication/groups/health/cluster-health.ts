@@ -187,7 +187,9 @@ export class ClusterHealth {
       this.#fullPeers.delete(nodeId);
     }
     // A peer that sends no reports may be just as slow as this node.
-    const peers = [...this.#heardMs.keys()].flatMap((nodeId) => this.#reports.get(nodeId)?.peaks ?? []);
+    const peers = [...this.#heardMs.keys()]
+      .filter((nodeId) => !this.#isGone(nodeId, nowMs))
+      .flatMap((nodeId) => this.#reports.get(nodeId)?.peaks ?? []);
     this.#checkLinks(nowMs);
     this.#peaks = measurement.peaks;
     const isAlone = this.#heardMs.size === 0 && links.peerIds.length === 0;
@@ -208,6 +210,15 @@ export class ClusterHealth {
       const text = `this node is slow, and hands over its leaderships and jobs: ${SYMPTOMS[cause]}`;
       logger.warn({ cause, ...latency, recoveryMs }, text);
     }
+  }
+
+  /**
+   * Whether this node and another node both miss the peer. The last report of a dead peer must not make this node slow,
+   * because the transfers of its groups would prolong the elections that follow the peer's death.
+   */
+  #isGone(nodeId: string, nowMs: number): boolean {
+    if (nowMs - this.#heardMs.get(nodeId)! <= MAX_PING_GAP_MS) return false;
+    return [...this.#heardMs.keys()].some((other) => this.#reports.get(other)?.unreached?.includes(nodeId) === true);
   }
 
   /** Each direction has its own connection, and a firewall may block only one of them. */

@@ -16,6 +16,8 @@ const FAST: Latencies = { cpu: 1, log: 1, tables: 1, network: 1 };
 class TickedNode {
   /** Null stands for a release that sends no reports. */
   peers: readonly (Latencies | null)[] = [FAST, FAST];
+  /** The nodes that the peers miss. */
+  unreached: string[] = [];
   readonly warnings: string[] = [];
   readonly links = {
     jitterMs: 0,
@@ -48,7 +50,8 @@ class TickedNode {
     while (this.#nowMs < endMs) {
       this.#nowMs += TICK_MS + tickDelayMs;
       this.#cpuMs += cpuShare * (TICK_MS + tickDelayMs);
-      this.peers.forEach((peaks, i) => this.health.heard(`peer${i}`, peaks && { peaks, slowness: null }));
+      const report = { slowness: null, unreached: this.unreached };
+      this.peers.forEach((peaks, i) => this.health.heard(`peer${i}`, peaks && { peaks, ...report }));
       const measurement = this.#sampler.tick();
       if (measurement !== null) this.health.measured(measurement);
       await Promise.resolve();
@@ -79,6 +82,18 @@ test('a node is slow only if most peers, and at least two, are much faster', asy
     const node = new TickedNode();
     node.peers = peers;
     assert.equal(await node.run(5000, 100), peers[2] !== FAST);
+  }
+});
+
+test('the last report of a dead peer does not make a node slow', async () => {
+  for (const unreached of [[], ['peer1']]) {
+    const node = new TickedNode();
+    await node.run(3000);
+    node.peers = [FAST];
+    node.unreached = unreached;
+    await node.run(1600);
+    node.links.jitterMs = 200;
+    assert.equal(await node.run(3000), unreached.length > 0);
   }
 });
 
