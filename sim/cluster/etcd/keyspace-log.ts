@@ -1,4 +1,5 @@
 import { etcdPartition } from '../../../src/base/etcd-keys.js';
+import { META_GROUP } from '../../../src/replication/groups/group-ids.js';
 import type { CommittedEntry } from '../../checkers/etcd/timeline.js';
 import { WrittenEntries } from '../../checkers/queries/written-entries.js';
 import type { Scheduler } from '../../ports/scheduler.js';
@@ -7,9 +8,10 @@ import type { SimCluster } from '../sim-cluster.js';
 
 /** Records the log of the keyspace's partition in one cluster. It must exist before the first node starts. */
 export class KeyspaceLog {
-  /** The highest revision of any entry, committed or not. */
-  ceiling = 0;
   readonly #cluster: SimCluster;
+  /** The highest revision in the log of any partition, for each count of partitions. */
+  readonly #highestByCount = new Map<number, number>();
+  #highestOfKeyspace = 0;
   readonly #entries: WrittenEntries;
   /** The time at which each entry was appended, by term and revision. */
   readonly #appendedMs = new Map<string, number>();
@@ -26,9 +28,12 @@ export class KeyspaceLog {
       return partition === etcdPartition(partitions);
     };
     cluster.watchEntries((group, entry, previousTerm) => {
+      if (group === META_GROUP) return;
+      const { partitions } = cluster.lineage.placeOf(group);
+      this.#highestByCount.set(partitions, Math.max(this.#highestByCount.get(partitions) ?? 0, entry.revision));
       if (!hasKeyspace(group)) return;
       this.#entries.add(group, entry, previousTerm);
-      this.ceiling = Math.max(this.ceiling, entry.revision);
+      this.#highestOfKeyspace = Math.max(this.#highestOfKeyspace, entry.revision);
       const name = `${entry.term} ${entry.revision}`;
       if (!this.#appendedMs.has(name)) this.#appendedMs.set(name, scheduler.nowMs);
     });
@@ -37,6 +42,12 @@ export class KeyspaceLog {
       const isLater = group === this.#applied.group ? index > this.#applied.index : group > this.#applied.group;
       if (isLater && hasKeyspace(group)) this.#applied = { group, index, term };
     });
+  }
+
+  /** The highest revision of any entry, committed or not. After a split, the keyspace starts from the highest seal. */
+  get ceiling(): number {
+    const ofParents = [...this.#highestByCount].filter(([partitions]) => partitions < this.#cluster.groups);
+    return Math.max(this.#highestOfKeyspace, ...ofParents.map(([, revision]) => revision));
   }
 
   /** The highest history floor that any node has had. */
