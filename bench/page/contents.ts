@@ -95,8 +95,6 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
     lines: [
       ['GET; etcd', 'large-latency-get-etcd'],
       ['PUT; etcd', 'large-latency-put-etcd'],
-      ['GET with cold files beside compactions; without compactions', 'large-compacting-get'],
-      ['PUT, likewise', 'large-compacting-put'],
     ],
   },
   capacity: {
@@ -207,7 +205,7 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
 };
 
 export function isPageRow({ name, group }: Row): boolean {
-  return group === 'large' || PAGE_ROWS.includes(name);
+  return (group === 'large' && name !== 'large-compacting') || PAGE_ROWS.includes(name);
 }
 
 export function isOnPage(figure: string): boolean {

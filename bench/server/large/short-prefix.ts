@@ -1,6 +1,8 @@
 // The row `short-prefix`: the ten items of a random order, in a store that is six times its cache.
+// The store has many partitions, because one partition leaves a prefix filter nothing to skip.
 import { Prng } from '../../../sim/prng.js';
 import { compiled } from '../../runner/c-program.js';
+import { MANY_PARTITIONS } from '../../runner/cairn-cluster.js';
 import { settle, startCairn } from '../../runner/cairn-node.js';
 import { withFilesCached } from '../../runner/data-files.js';
 import { RequestSequence, type Replayed, type Request } from '../../runner/replay.js';
@@ -39,7 +41,7 @@ function cpuSeries(name: string, results: readonly Replayed[]): Series {
 async function run(bench: Bench): Promise<Figure[]> {
   compiled('replay');
   const keys = bench.keys ?? (bench.quick ? 20_000 : 3_000_000);
-  const node = await startCairn(bench.folder, CACHE_FLAGS);
+  const node = await startCairn(bench.folder, [...CACHE_FLAGS, `--partitions=${bench.partitions ?? MANY_PARTITIONS}`]);
   const store = cairnStore(node);
   const orders: Store = { ...store, insertMany: (documents) => store.insertMany(documents.map(asOrderItem)) };
   await load(orders, shuffledIds(keys), LARGE_BATCHES);
