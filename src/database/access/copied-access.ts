@@ -1,16 +1,16 @@
-// A mirror checks tokens by itself, also offline, and yet whoever steals an edge must not be able to
-// sign one. So a source hands out its signing keys only as public keys, each with its issuer, and
-// password hashes only to a standby. A standby signs logins with a key of its own, which its
-// followers learn when it is promoted. So no seed ever leaves the cluster that made it, and tokens
-// outlive any number of promotions.
+// A mirror must verify tokens even while its source is unreachable, but a stolen edge must not be able to sign tokens.
+// So a source sends only the public parts of its signing keys, and sends password hashes only to standbys.
+//
+// A standby signs logins with its own key, which other mirrors learn when the standby is promoted. No private key ever
+// leaves the cluster that created it, and tokens remain valid across any number of promotions.
 import type { AuthConfig, SigningKey, TrustedKey, User } from './auth-config.js';
 import { ed25519Keys, issuerOf, publicKeyText } from './jwt.js';
 
 /** The users and roles that a source sends to its mirrors. `trusted` includes the source's own public keys. */
 export interface CopiedAccess extends Required<Omit<AuthConfig, 'keys'>> {
   /**
-   * The roles that have range rules, in full. `roles` has them without those rules, because a mirror of an earlier
-   * release would reject the whole copy. Such a mirror ignores this member, and so allows less than its source.
+   * Complete copies of the roles that have range rules. `roles` omits those rules, because a mirror of an earlier
+   * release would reject the whole copy. Such a mirror ignores this member, and so grants fewer rights than its source.
    */
   readonly rolesWithRanges?: AuthConfig['roles'];
 }
@@ -51,7 +51,7 @@ export function adoptAccess(
   const keys = newKey === null || copied.trusted.length === 0 ? [] : ownKeys(current, copied, clusterId, newKey);
   const own = new Set(keys.map((key) => publicPartOf(key, clusterId).publicKey));
   const next: AuthConfig = {
-    // After a promotion each new `since` must lie above those that the source has given to logins.
+    // A user's `since` comes from the epoch. After a promotion, a new `since` must exceed those in the source's logins.
     epoch: Math.max(copied.epoch, current?.epoch ?? 1),
     isEnabled,
     users: newKey === null ? users.map(withoutHash) : users,
@@ -66,8 +66,8 @@ export function adoptAccess(
 }
 
 /**
- * If the source has none of the keys known here, it has replaced them all, which invalidates every token.
- * The compromised key may belong to this cluster, so this cluster's own keys are dropped too.
+ * Returns a standby's signing keys. If the source trusts none of the keys that the standby knows, an administrator has
+ * replaced all keys to invalidate every token. The standby then replaces its own keys too, since they may be stolen.
  */
 function ownKeys(
   current: AuthConfig | null,
@@ -94,8 +94,8 @@ function publicPartOf({ id, seed }: SigningKey, clusterId: string): TrustedKey {
 }
 
 /**
- * Checks parsed JSON, and may throw instead of returning false. Rights that this release does not
- * know pass: they allow nothing here.
+ * Validates parsed JSON, and may throw instead of returning false. Rights that this release does not know are accepted,
+ * and grant nothing.
  */
 export function isCopiedAccess(copied: CopiedAccess): boolean {
   const { epoch, isEnabled, users, tokens, revoked, trusted, rolesWithRanges = [] } = copied;

@@ -1,3 +1,5 @@
+// The transaction as a command: its partition, rights, limits and encoding. evaluate-txn.ts evaluates it.
+
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { longListProblem } from '../../base/txn-lengths.js';
 import type { CommandSpec } from './command-spec.js';
@@ -9,7 +11,7 @@ import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
 import { operationSpecOf } from './txn-operation.js';
 import { firstProblem } from './write-limits.js';
 
-/** The limit of all keys, values and patches together. */
+/** The limit for the total size of a transaction's keys, values and patches. */
 const MAX_TXN_BYTES = 4 << 20;
 
 export const TXN: CommandSpec<Txn> = {
@@ -18,10 +20,9 @@ export const TXN: CommandSpec<Txn> = {
   keys: keysOf,
   evaluate: evaluateTxn,
 
-  /** The leader of this partition coordinates the transaction, or hands it over to the leader of a busy key. */
+  /** The leader of this partition coordinates the transaction, or hands it over to the leader of a hot key. */
   partition(txn) {
-    // A repeated request must meet its idempotency record, even if it names its keys in another
-    // order.
+    // A retry must reach the partition that has its idempotency record, even if it lists its keys in another order.
     if (txn.retry?.by === 'key') return Math.min(...keysOf(txn).map(({ partition }) => partition));
     return (txn.compares[0] ?? txn.success[0] ?? txn.failure[0])!.key.partition;
   },
@@ -104,10 +105,7 @@ export function isGet({ kind }: TxnOperation): boolean {
   return kind === 'get';
 }
 
-/**
- * Returns what is wrong with the lengths of a transaction's lists, or null. The protocols ask this
- * before they decode the lists.
- */
+/** Returns an error if all lists are empty or one is too long. Protocols call this before they decode the lists. */
 export function lengthProblem(...lengths: readonly number[]): CairnError | null {
   if (Math.max(...lengths) === 0) {
     return invalidRequest('the transaction is empty; it must name at least one key');
@@ -127,7 +125,7 @@ function listProblem<T>(
   return null;
 }
 
-/** An idempotent request is never read-only, because its answer is recorded. */
+/** A request that may be retried is never read-only, because its response is stored as a row. */
 export function isReadOnly({ retry, success, failure }: Txn): boolean {
   return retry === undefined && success.every(isGet) && failure.every(isGet);
 }

@@ -1,8 +1,9 @@
-// A list has whole revisions, and one revision can have 100,000 changes. If hundreds of watches each kept such a list
-// while their clients read, they would exhaust the node's memory (rule memory-is-budgeted).
+// A watch reads its changes in lists that never split a revision, and one revision can have 100,000 changes. If
+// hundreds of watches each kept such a list for a slow client, the node would run out of memory (rule
+// memory-is-budgeted).
 //
-// So readers of the same changes hold one copy of a *large* list, which has one share of the memory budget. The size of
-// a list is known only after the read. If the budget has no room, the reader drops the list, waits, and reads again.
+// So watches that read the same large list share one copy, which counts once against the memory budget. A list's size
+// is known only after the read. If the budget has no room, the watch drops the list, waits, and reads it again.
 
 import { errorOrThrow, type CairnError } from '../../base/errors.js';
 import { Semaphore } from '../../base/semaphore.js';
@@ -24,7 +25,7 @@ interface HeldList {
   readers: number;
 }
 
-/** What the readers of a node share. */
+/** The large lists and the time slice that all watches of a node share. */
 export class WatchMemory {
   readonly budget: MemoryBudget;
   readonly lists = new Map<string, HeldList>();
@@ -56,7 +57,7 @@ export class WatchMemory {
 export class ReaderMemory {
   readonly #node: WatchMemory;
   readonly #part: MemoryShare;
-  /** Room for the next list. */
+  /** The share that is reserved for the next list. */
   #room: MemoryShare;
   #list: HeldList | null = null;
   #missingBytes = 0;
@@ -73,7 +74,7 @@ export class ReaderMemory {
     return this.#list !== null;
   }
 
-  /** Returns an equal list, which the caller may keep until `releaseList`. Returns null if the budget has no room. */
+  /** Returns the shared copy of `list`, which is valid until `releaseList`, or null if the budget has no room. */
   hold(keys: ReadKeys, list: ChangeList): ChangeList | null {
     const { changes } = list;
     const { lists, budget } = this.#node;
@@ -97,7 +98,7 @@ export class ReaderMemory {
     return { ...list, changes: this.#list.changes };
   }
 
-  /** Waits for the room that the last `hold` has lacked. Call `hold` or `releaseList` after the next read. */
+  /** Waits for memory after `hold` has returned null. Call `hold` or `releaseList` after the next read. */
   whenRoom(): Promise<void> | null {
     return this.#missingBytes === 0 ? null : this.#node.grow(this.#room, this.#missingBytes, () => this.#isClosed);
   }
@@ -133,7 +134,7 @@ export class ReaderMemory {
     if (this.#part.bytes > 0) this.#part.awaitClient(evict);
   }
 
-  /** Reports that the client has read a good deal of its part. */
+  /** Reports that the client is reading, which restarts the time until its eviction. */
   progressed(): void {
     this.#part.progressed(Infinity);
   }
@@ -149,7 +150,7 @@ export function isLarge(changes: readonly Change[]): boolean {
   return memoryOf(changes) > SMALL_MESSAGE_BYTES;
 }
 
-/** A list has all changes of its keys between its first and its last change, so these changes identify the list. */
+/** A list has no gaps, so its keys and its first and last change identify it. */
 function nameOfList({ ranges, withPrevious, name }: ReadKeys, changes: readonly Change[]): string {
   const ends = [changes[0]!, changes.at(-1)!].map(({ revision, position }) => `${revision} ${position?.join()}`);
   return `${changes.length} ${ends.join()} ${name ?? `${withPrevious} ${nameOfRanges(ranges)}`}`;

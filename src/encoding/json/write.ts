@@ -1,16 +1,19 @@
+// Turns a patched document (draft.ts) back into JSON text. The parts that the patch has not changed are copied byte
+// for byte, so they keep their white space and the spelling of their numbers.
+
 import { ABSENT } from './member-finder.js';
 import { Item, TextValue, type Container, type Draft, type Run } from './draft.js';
 
 const COMMA = Buffer.from(',');
 
-/** The text of a draft, or null when it is longer than `maxBytes`. */
+/** Returns the text of a draft, or null if the text is longer than `maxBytes`. */
 export function writeDraft(draft: Draft, maxBytes: number): Uint8Array | null {
   const target = new TextWriter(maxBytes);
   write(draft, target);
   return target.written();
 }
 
-/** False when there is no room left. The recursion is at most 128 deep, as patches are. */
+/** Returns false if `target` is full. The recursion is bounded, because a patch has at most 128 levels. */
 function write(draft: Draft, target: TextWriter): boolean {
   const { text, value } = draft;
   if (draft instanceof TextValue) return target.copy(text.bytes, text.start(value), text.end(value));
@@ -28,7 +31,7 @@ function write(draft: Draft, target: TextWriter): boolean {
 function writeItem({ text, children, isArray }: Container, { child, name, draft }: Item, target: TextWriter): boolean {
   if (name !== null && !target.copy(name.bytes, 0, name.bytes.length)) return false;
   if (child !== ABSENT) {
-    // The white space before it, and the name of a member.
+    // An existing child keeps the white space before it, and a member also keeps the text of its name.
     const entry = children[child]!;
     const value = isArray ? entry : entry + 1;
     if (!target.copy(text.bytes, text.beforeSpace(text.start(entry)), text.start(value))) return false;
@@ -66,14 +69,14 @@ export class TextWriter {
       this.#bytes = larger;
     }
     const target = this.#bytes;
-    // For short ranges a loop is faster than the call.
+    // For short ranges, a loop is faster than the native call of `Buffer.copy`.
     if (end - start > 64) bytes.copy(target, at, start, end);
     else for (let i = 0; i < end - start; i++) target[at + i] = bytes[start + i]!;
     this.#length = length;
     return true;
   }
 
-  /** The text, or null when it was longer than the limit. */
+  /** Returns the text, or null if it has exceeded the limit. */
   written(): Uint8Array | null {
     return this.#isFull ? null : this.#bytes.subarray(0, this.#length);
   }

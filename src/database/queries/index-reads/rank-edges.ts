@@ -1,6 +1,7 @@
-// A cursor and the last item of a full page are ranks, and an index is read by rows. This finds the
-// position of a rank among the rows of a range. Where the index has only a part of the order, some rows tie
-// with the rank. They are always read, because only their values can tell.
+// A page of a query needs only the items between two *ranks* (positions in the sort order): its cursor, and the last
+// item once the page is full. An index scan needs row keys as its bounds. This file converts a rank to such a row key,
+// an *edge*. If the index covers only a part of the sort order, some rows tie with the rank. The scan always includes
+// these rows, because only their values determine their order.
 
 import { compareBytes } from '../../../base/bytes.js';
 import { keyBehind } from '../../../base/key-ranges.js';
@@ -10,7 +11,7 @@ import { joined, withKey, type AccessPath, type RowRange } from '../planner/acce
 import { behind } from '../planner/allowed-keys.js';
 import { keyDirectionOf, type Rank } from '../rank.js';
 
-/** The rows in [start, end), and where they rank. Those on either side rank as they are read. */
+/** The index rows in [start, end) rank on this `side` of a rank. All other rows are in the order of the scan. */
 interface Zone {
   readonly start: Uint8Array;
   readonly end: Uint8Array;
@@ -18,13 +19,13 @@ interface Zone {
 }
 
 export interface Progress {
-  /** An edge up to which the range is read already. */
+  /** The edge up to which the range has already been read. */
   readonly from: Uint8Array | null;
   readonly after: Rank | null;
   readonly bound: Rank | null;
 }
 
-/** The part of a range that can still give an item of the page. Its end may lie before its start. */
+/** Returns the rows that may still belong to the page. If there are none, the end may be below the start. */
 export function rowsLeft(
   path: AccessPath,
   range: RowRange,
@@ -40,13 +41,13 @@ export function rowsLeft(
   return { startKey, endKey };
 }
 
-/** Rows that are read before this edge have no item that ranks after `rank`. */
+/** No row that the scan reads before this edge belongs to an item after `rank`. */
 function edgeBehind(path: AccessPath, range: RowRange, rank: Rank): Uint8Array {
   const { start, end, side } = zoneOf(path, range, rank);
   return (side === 'before' || side === 'same') === path.isBackward ? start : end;
 }
 
-/** The rows that are read after this edge have no item before the rank. */
+/** No row that the scan reads after this edge belongs to an item before `rank`. */
 export function edgeBefore(path: AccessPath, range: RowRange, rank: Rank): Uint8Array {
   const { start, end, side } = zoneOf(path, range, rank);
   return (side === 'behind' || side === 'same') === path.isBackward ? end : start;
@@ -88,7 +89,7 @@ function zoneUnder(stem: Uint8Array, side: Zone['side']): Zone {
   return { start: stem, end: behind(stem), side };
 }
 
-/** The order key at `at`. The bytes of a cursor come from a client, so there may be none. */
+/** Returns the order key at offset `at`. A cursor comes from a client, so the key may be truncated or missing. */
 function ascendingKey(fields: Uint8Array, at: number, isDescending: boolean): Uint8Array {
   const bytes = new Uint8Array(Math.min(fields.length - at, MAX_ORDER_KEY_BYTES));
   for (let i = 0; i < bytes.length; i++) bytes[i] = isDescending ? fields[at + i]! ^ 0xff : fields[at + i]!;

@@ -1,3 +1,7 @@
+// A restore into a running cluster must find the keys to write and the keys to delete, without holding all keys in
+// memory. The full backup and the cluster's keys are both sorted, so this file merges the two streams. Keys that have
+// changed since the full backup come last, because the incremental files are ordered by revision.
+
 import { compareBytes } from '../../../base/bytes.js';
 import { PAGE_ITEMS, type PastItem } from '../format/file-reader.js';
 import { KeyRevisions } from './key-revisions.js';
@@ -16,9 +20,8 @@ export interface Difference {
 }
 
 /**
- * Compares a past state with the current keys, which must arrive in key order. Yields each key that exists on either
- * side once. A value that has expired by `nowMs` counts as absent. Each page has values from only one page of the
- * state, and may be empty.
+ * Yields one difference for each key that exists in `state` or in `present`, which must be in key order. A value that
+ * has expired by `nowMs` counts as absent. A page may be empty, and has values from at most one page of `state`.
  */
 export async function* differences(
   state: Pick<PastState, 'changed' | 'unchanged' | 'lastChanges'>,

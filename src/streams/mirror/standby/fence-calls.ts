@@ -1,6 +1,6 @@
-// A standby's calls to fence its source. They go to all endpoints in parallel, because the endpoints may belong to
-// several clusters, and an unreachable region must not delay the call. Possibly none of those clusters is still a
-// source.
+// To be promoted, a standby asks its source to stop accepting writes, which *fences* the source. The standby does not
+// know which of its endpoints belong to the source: they may belong to several clusters, and none of those may be a
+// source any more. So it calls all endpoints in parallel, and an unreachable region cannot delay the response.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { MirrorFields, SourceLink } from '../link.js';
@@ -65,7 +65,7 @@ export function isLineageOver(answers: readonly (FenceAnswer | CairnError)[]): b
   return answers.every((each) => answerWith([each], 'superseded', 'unrelated') !== null);
 }
 
-/** Says why none of the answers is a confirmation. */
+/** Describes, for an error message, why no endpoint has confirmed the fence. */
 export function reasonsOf(answers: readonly (FenceAnswer | CairnError)[]): string {
   return [...new Set(answers.map((each) => (each instanceof CairnError ? each.message : reasonOf(each))))].join('; ');
 }
