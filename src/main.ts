@@ -13,16 +13,11 @@ import type { Logger } from './base/logger.js';
 import type { KeyList } from './encoding/codec/encryption-keys.js';
 import type { Config } from './server/config/options.js';
 import { isOpenSinceFormat1, isReachable } from './server/config/checks.js';
-import {
-  defaultSizes,
-  LARGE_MACHINE,
-  memoryBudgetBytes,
-  MIN_MEMORY_SHARE,
-  type Machine,
-} from './server/config/default-sizes.js';
+import { defaultSizes, LARGE_MACHINE, MIN_MEMORY_SHARE, type Machine } from './server/config/default-sizes.js';
 import { EDGE_SIZES, isEdge } from './server/config/mirror.js';
 import { forgetFormat1 } from './replication/cluster/members/node-identity.js';
 import { readCheckedIdentity } from './server/node/claim-identity.js';
+import { memoryAccount } from './server/node/memory-account.js';
 import type { NodeJobs } from './server/node/node-jobs.js';
 import { openNode, type Node } from './server/node/node.js';
 import { ReopeningNode } from './server/node/reopening-node.js';
@@ -192,7 +187,8 @@ export async function startNode(
     if (foreignKeys !== null) open.push(() => foreignKeys.close());
     // The block reader's thread would take as much memory as the whole cache of such an edge.
     const isSmall = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
-    const gate = new RequestGate(clock);
+    const { budgetBytes, queueBytes } = memoryAccount(machine);
+    const gate = new RequestGate(clock, queueBytes);
     const nodeOptions: Omit<NodeOptions, 'logWriter' | 'onReopen'> = {
       ...options,
       ...ports,
@@ -211,7 +207,8 @@ export async function startNode(
       compactionThreads: Math.max(1, config.workers - 1),
       concurrentReads: concurrentDiskReads(process.env),
       memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
-      memory: new MemoryBudget(memoryBudgetBytes(machine), clock),
+      memory: new MemoryBudget(budgetBytes, clock, queueBytes),
+      queueBytes,
       tableMetas: new Map(),
       isHolding: () => gate.isHolding,
       ...(!isSmall && { pageThreads: { start: startPageReaderThread, maxThreads: config.scanWorkers } }),
@@ -284,6 +281,7 @@ export async function startNode(
       ...config,
       ...ports,
       gate,
+      queueBytes,
       cluster: [...config.cluster, ...config.discover],
       network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
       dataHttp: httpServer.make(httpOptions),
@@ -388,7 +386,8 @@ function pluginsOf(
     clock,
     logger,
   });
-  return new Plugins(config.plugins, { processes, requestTimeoutMs: config.requestTimeoutMs, clock, logger });
+  const { queueBytes } = memoryAccount(machine);
+  return new Plugins(config.plugins, { ...config, processes, queueBytes, clock, logger });
 }
 
 /** The plugins outlive a reopening, so their hold follows the current node. */

@@ -12,6 +12,7 @@ import { CairnError } from '../base/errors.js';
 import { Semaphore } from '../base/semaphore.js';
 import type { Clock } from './clock.js';
 
+/** The limit of each queue of requests on a large node. server/node/memory-account.ts lowers it for a small node. */
 export const MAX_QUEUED_BYTES: number = 64 << 20;
 /** Estimates the memory of a waiting request without its body, so that the number of small requests is bounded too. */
 export const REQUEST_OVERHEAD_BYTES: number = 4 << 10;

@@ -66,7 +66,7 @@ interface Transfer {
 
 /** The memory of one request or response. After `release`, the share can be used again. All sizes are totals. */
 export class MemoryShare {
-  /** Only the budget changes this field and the next. */
+  /** Only the budget changes `bytes` and `hasOverdraft`. */
   bytes = 0;
   hasOverdraft = false;
   readonly stage: MemoryStage;
@@ -141,16 +141,16 @@ export class MemoryBudget {
   readonly #bytes: Record<Pool, number> = { smallRequests: 0, smallOthers: 0, large: 0 };
   #evictionTimer: Timer | null = null;
 
-  constructor(maxBytes: number, clock: BudgetClock) {
+  constructor(maxBytes: number, clock: BudgetClock, queueBytes: number = MAX_QUEUED_BYTES) {
     this.maxBytes = maxBytes;
     this.#clock = clock;
-    const queuedBytes = Math.min(2 * maxBytes, MAX_QUEUED_REQUEST_BYTES);
+    // A waiting watch holds no memory of its own, so `queueBytes` does not apply to the stages of watches.
     this.queues = {
-      request: new AdmissionQueue('request bodies', 1, clock, Math.max(MAX_QUEUED_BYTES, queuedBytes)),
+      request: new AdmissionQueue('request bodies', 1, clock, queuedRequestBytes(maxBytes)),
       changes: new AdmissionQueue('large lists of changes', 1, clock),
       events: new AdmissionQueue('large events', 1, clock),
-      response: new AdmissionQueue('large responses', 1, clock),
-      peer: new AdmissionQueue('large responses to other nodes', 1, clock),
+      response: new AdmissionQueue('large responses', 1, clock, queueBytes),
+      peer: new AdmissionQueue('large responses to other nodes', 1, clock, queueBytes),
       delivery: new AdmissionQueue('copies of large events', 1, clock),
     };
   }
@@ -204,7 +204,7 @@ export class MemoryBudget {
       const getsOverdraft = this.#removeWaiter(share);
       if (refusal === null) this.#account(share, Math.max(share.bytes, wantedBytes), getsOverdraft);
       if (caller !== undefined) caller.onAborted = null;
-      // The wait is not the client's fault.
+      // The time in the queue must not count as a stall of the client.
       this.progressed(share, Infinity);
       done(refusal);
     });
@@ -351,6 +351,10 @@ export class MemoryBudget {
     // A connection with unsent bytes may keep the overdraft of `delivery` in another share.
     return stalledBytes >= this.maxBytes * MAX_STALLED_SHARE || this.queues.delivery.length > 0;
   }
+}
+
+export function queuedRequestBytes(budgetBytes: number): number {
+  return Math.max(MAX_QUEUED_BYTES, Math.min(2 * budgetBytes, MAX_QUEUED_REQUEST_BYTES));
 }
 
 function poolOf(stage: MemoryStage, bytes: number): Pool {

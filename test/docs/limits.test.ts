@@ -44,7 +44,7 @@ import { MAX_VIOLATIONS } from '../../src/encoding/json/schema/check-run.js';
 import { MAX_SCHEMA_BYTES } from '../../src/encoding/json/schema/compile.js';
 import { MAX_CONTENT_TYPE_BYTES } from '../../src/storage/lsm/record.js';
 import { MAX_USER_KEY_BYTES } from '../../src/storage/lsm/row-key.js';
-import { MAX_PLUGIN_CALL_BYTES, MAX_PLUGIN_CALLS } from '../../src/plugins/host/calls-under-way.js';
+import { MAX_PLUGIN_CALLS } from '../../src/plugins/host/calls-under-way.js';
 import { MAX_OUTPUT_LINES_PER_SECOND } from '../../src/platform/plugins/plugin-output.js';
 import { MAX_LINES_PER_SECOND } from '../../src/plugins/runtime/plugin-log.js';
 import { MAX_SETUP_MS } from '../../src/plugins/runtime/plugin-runtime.js';
@@ -151,7 +151,7 @@ test('the docs have the limits and defaults of the code', () => {
     feeds: MAX_FEEDS,
     'batch size of a feed': MAX_BATCH_BYTES,
     'concurrent calls per plugin': MAX_PLUGIN_CALLS,
-    "request bodies of a plugin's concurrent calls": MAX_PLUGIN_CALL_BYTES,
+    "request bodies of a plugin's concurrent calls": MAX_QUEUED_BYTES,
     'setup time of a plugin': MAX_SETUP_MS / 1000,
     'lines of `plugin.log` per second': MAX_LINES_PER_SECOND,
     "lines of a plugin's standard output or error per second": MAX_OUTPUT_LINES_PER_SECOND,

@@ -12,6 +12,8 @@ export interface Login {
   readonly expiresAtMs: number;
 }
 
+type LoginAccess = Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>;
+
 interface Failures {
   count: number;
   /** No attempt is allowed before this time of the monotonic clock. */
@@ -49,7 +51,7 @@ const MAX_NAME_LENGTH = 301;
  */
 export class Logins {
   readonly queue: AdmissionQueue;
-  readonly #access: Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>;
+  readonly #access: LoginAccess;
   readonly #passwords: Passwords;
   readonly #clock: Clock;
   readonly #failures = new Map<string, Failures>();
@@ -59,8 +61,8 @@ export class Logins {
   readonly #verified = new Set<string>();
   readonly #slice: Slice;
 
-  constructor(access: Pick<Access, 'known' | 'randomText' | 'refuseOnEdge'>, passwords: Passwords, clock: Clock) {
-    this.queue = new AdmissionQueue('logins', 1, clock);
+  constructor(access: LoginAccess, passwords: Passwords, clock: Clock, queueBytes?: number) {
+    this.queue = new AdmissionQueue('logins', 1, clock, queueBytes);
     this.#access = access;
     this.#passwords = passwords;
     this.#clock = clock;

@@ -18,6 +18,10 @@ const OBJECT_BYTES = 256;
 /** Clients of etcd do not repeat a rejected Range, so a Range waits much longer than the request timeout. */
 export const MAX_RESPONSE_WAIT_MS = 60_000;
 
+export function maxRangeMemoryBytes(budgetBytes: number): number {
+  return Math.max(MAX_BUDGETS * budgetBytes, MIN_RANGE_MEMORY_BYTES);
+}
+
 /** Selects and encodes the keys of one Range, within the node's memory budget (rule memory-is-budgeted). */
 export class RangeOutput implements SharedBytes {
   readonly selection: Selection;
@@ -34,7 +38,7 @@ export class RangeOutput implements SharedBytes {
     this.selection = new Selection(request);
     this.#request = request;
     this.#share = memory.share('response');
-    this.#maxMemoryBytes = Math.max(MAX_BUDGETS * memory.maxBytes, MIN_RANGE_MEMORY_BYTES);
+    this.#maxMemoryBytes = maxRangeMemoryBytes(memory.maxBytes);
     this.#reader = reader;
   }
 

@@ -41,7 +41,7 @@ export class Queries {
       slices: new QuerySlices(options.clock),
       allPartitions: options.host.groups.map(({ partition }) => partition),
     };
-    this.queue = new AdmissionQueue('queries', MAX_RUNNING_QUERIES, options.clock);
+    this.queue = new AdmissionQueue('queries', MAX_RUNNING_QUERIES, options.clock, options.queueBytes);
     this.steps = new StepServer({ ...this.#options, limits: options.tuning?.queries });
   }
 

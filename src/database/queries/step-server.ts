@@ -24,7 +24,7 @@ export interface StepServerOptions extends ReplicaReadsOptions {
 }
 
 const DEFAULT_LIMITS: StepLimits = { stepKeys: Infinity, stepBytes: 1 << 20 };
-/** A step may then wait a second for a worker, and must be answered within two. */
+/** A step is this short, because it may also wait a second for a worker, and must respond within 2 seconds. */
 const STEP_MS = 250;
 /** This bounds memory: each step holds a partial result. Further steps wait. */
 export const MAX_CONCURRENT_STEPS = 128;
@@ -41,7 +41,7 @@ export class StepServer {
   #isClosed = false;
 
   constructor(options: StepServerOptions) {
-    this.queue = new AdmissionQueue('query steps', MAX_CONCURRENT_STEPS, options.clock);
+    this.queue = new AdmissionQueue('query steps', MAX_CONCURRENT_STEPS, options.clock, options.queueBytes);
     this.#options = options;
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.#pins = new PinCache(options.engine, options.clock);

@@ -32,8 +32,8 @@ export class CheckedValues {
   }
 }
 
-const MAX_WAITING_BYTES = 64 << 20;
-/** Less than a request may take, so that the client gets an answer. */
+export const MAX_CHECKED_BYTES: number = 64 << 20;
+/** This is shorter than the request timeout, so that the error still reaches the client. */
 const TIMEOUT_MS = 5_000;
 
 /**
@@ -51,17 +51,14 @@ export class LongChecks {
     this.#clock = clock;
   }
 
-  /**
-   * Rejects with `overloaded` if the values must wait for too long or are too many, or
-   * `unavailable`.
-   */
+  /** Rejects with `overloaded` if the queue is full or the wait times out, or with `unavailable`. */
   async run(checks: readonly LongCheck[], checked: CheckedValues, timeoutMs = TIMEOUT_MS): Promise<void> {
     const bytes = checks.reduce((sum, { value }) => sum + value.length, 0);
-    if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > MAX_WAITING_BYTES) throw overloaded(this.#waitingBytes);
+    if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > MAX_CHECKED_BYTES) throw overloaded(this.#waitingBytes);
     this.#waitingBytes += bytes;
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
     try {
-      // A job ends after some time, and leaves the rest for the next one.
+      // A job has a time limit, so it may check only the first values.
       for (let left = checks; left.length > 0;) {
         const found = await this.#worker.run(() => this.#check(left, deadlineMs), left[0]!.rule.source.prefix);
         found.forEach((violations, i) => checked.add(left[i]!, violations));
@@ -76,7 +73,7 @@ export class LongChecks {
     if (this.#clock.monotonicMs() > deadlineMs) throw overloaded(this.#waitingBytes);
     const rules = [...new Set(checks.map(({ rule }) => rule))];
     const positions = new Map(rules.map((rule, position) => [rule, position]));
-    // The worker gets each value as an array of its own, not the memory around it.
+    // Posting a view to the worker would copy its whole buffer, so each value is copied first.
     const values = checks.map(({ rule, value }) => ({ schema: positions.get(rule)!, value: copyBytes(value) }));
     const input = { schemas: rules.map(({ source }) => source.schema), values };
     return this.#executor.run('checkValues', input, 'background');

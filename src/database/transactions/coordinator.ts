@@ -42,18 +42,16 @@ import { partsOf, type TxnPart } from '../commands/txn-parts.js';
 /** The longest pause before a transaction is retried. It doubles each time. */
 const FIRST_PAUSE_MS = 10;
 const LAST_PAUSE_MS = 100;
-/** How long a partition may take to prepare, if nobody else has the keys. */
+/** How long a partition may take to prepare, if no other transaction has locked the keys. */
 const PREPARE_TIMEOUT_MS = 2_000;
-/**
- * The share of the request timeout that attempts get, so that a refusal still reaches the client.
- */
+/** Attempts get only this share of the request timeout, so that an error still reaches the client. */
 const TIME_SHARE = 0.9;
-/** The limit for all transactions that run or wait. They stay in memory until they are answered. */
-const MAX_RUNNING_BYTES = 64 << 20;
 
 export interface CoordinatorOptions extends ParticipantsOptions {
   readonly participants: Participants;
   readonly memory: MemoryBudget;
+  /** The limit for all transactions that run or wait. They stay in memory until they are answered. */
+  readonly queueBytes: number;
 }
 
 /** What the attempts of one transaction have in common. */
@@ -194,8 +192,9 @@ export class Coordinator {
   }
 
   #admit(bytes: number): CairnError | null {
-    if (this.#runningBytes + bytes > MAX_RUNNING_BYTES) {
-      const expected = `the transactions in progress exceed this node's limit of ${MAX_RUNNING_BYTES} bytes`;
+    const { queueBytes } = this.#options;
+    if (this.#runningBytes + bytes > queueBytes) {
+      const expected = `the transactions in progress exceed this node's limit of ${queueBytes} bytes`;
       return new CairnError('overloaded', `${expected}; retry`);
     }
     this.#runningBytes += bytes;

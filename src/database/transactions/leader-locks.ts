@@ -31,11 +31,11 @@ interface Waiting {
   readonly sinceMs: number;
   readonly bytes: number;
   readonly timer: Timer;
-  /** It was resumed or has given up. */
+  /** True once the write has been resumed or has timed out. */
   isOver: boolean;
 }
 
-export interface LeaderLocksOptions extends Pick<ClusterContext, 'clock' | 'requestTimeoutMs'> {
+export interface LeaderLocksOptions extends Pick<ClusterContext, 'clock' | 'requestTimeoutMs' | 'queueBytes'> {
   readonly records: OpenRecords;
 }
 
@@ -62,10 +62,9 @@ class PartitionLocks {
   }
 }
 
-/** These limits apply to all partitions together. Further writes are rejected. */
+/** Like `queueBytes`, this limit applies to all partitions together. Further writes are rejected. */
 const MAX_WAITING = 16_384;
-const MAX_WAITING_BYTES = 64 << 20;
-/** Writes that are resumed in one loop turn. */
+/** At most this many writes are resumed in one loop turn. */
 const RESUMED_AT_ONCE = 128;
 /** A write waits for this share of its timeout, so that the client still gets the answer. */
 export const TIMEOUT_SHARE = 0.8;
@@ -187,9 +186,9 @@ export class LeaderLocks implements LockTable {
   }
 
   wait(group: Group, work: Work, done: Done, sinceMs?: number): CairnError | null {
-    const { clock } = this.#options;
+    const { clock, queueBytes } = this.#options;
     const bytes = workSpecOf(work).bytes(work);
-    if (this.waitingCount >= MAX_WAITING || this.#waitingBytes + bytes > MAX_WAITING_BYTES) {
+    if (this.waitingCount >= MAX_WAITING || this.#waitingBytes + bytes > queueBytes) {
       const text =
         'too many writes are queued: ' +
         `${this.waitingCount} writes with ${this.#waitingBytes} bytes wait for locked keys; retry`;

@@ -5,9 +5,8 @@ import { keyName } from '../commands/key.js';
 import { workSpecOf, type Work } from './step.js';
 import { keyLocked } from './lock-table.js';
 
-/** These limits apply to all partitions together. Further writes are rejected. */
+/** Like `maxBytes`, this limit applies to all partitions together. Further writes are rejected. */
 const MAX_WAITING = 16_384;
-const MAX_WAITING_BYTES = 64 << 20;
 
 /** The latches of one write. */
 export interface WriteLatches {
@@ -28,13 +27,15 @@ export class CheckLatches {
   readonly #latches = new KeyLatches();
   readonly #clock: Pick<Clock, 'setTimer'>;
   readonly #maxWaitMs: number;
+  readonly #maxBytes: number;
   #waiting = 0;
   #waitingBytes = 0;
 
   /** `maxWaitMs` is how long a client's write may wait. */
-  constructor(clock: Pick<Clock, 'setTimer'>, maxWaitMs: number) {
+  constructor(clock: Pick<Clock, 'setTimer'>, maxWaitMs: number, maxBytes: number) {
     this.#clock = clock;
     this.#maxWaitMs = maxWaitMs;
+    this.#maxBytes = maxBytes;
   }
 
   /** Whether the work names a latched key. Allocates nothing while no value is being checked. */
@@ -68,7 +69,7 @@ export class CheckLatches {
 
   async #wait(work: Work, acquired: Promise<void>): Promise<void> {
     const bytes = workSpecOf(work).bytes(work);
-    if (this.#waiting >= MAX_WAITING || this.#waitingBytes + bytes > MAX_WAITING_BYTES) {
+    if (this.#waiting >= MAX_WAITING || this.#waitingBytes + bytes > this.#maxBytes) {
       const found = `${this.#waiting} writes with ${this.#waitingBytes} bytes`;
       throw new CairnError(
         'overloaded',

@@ -3,22 +3,22 @@ import { Fifo } from '../../base/fifo.js';
 import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.js';
 import { SLICE_MS } from '../../ports/slice.js';
 
-const MAX_WAITING_BYTES = 64 << 20;
-
 /**
  * Admission control for patches. A patch of a value of 1 MiB takes 10 to 50 ms. So all patches share
  * one time slice of each loop turn, and the node sends heartbeats and serves other requests in between.
  */
 export class PatchAdmission {
   readonly #clock: SchedulerClock;
+  readonly #maxBytes: number;
   readonly #scheduler: SliceScheduler;
   /** When each waiting patch arrived, oldest first. */
   readonly #arrivalsMs = new Fifo<number>();
   #waitingBytes = 0;
   #startedMs = 0;
 
-  constructor(clock: SchedulerClock) {
+  constructor(clock: SchedulerClock, maxBytes: number) {
     this.#clock = clock;
+    this.#maxBytes = maxBytes;
     this.#scheduler = new SliceScheduler(clock, { budgetMs: SLICE_MS, accounting: 'charged' });
   }
 
@@ -31,8 +31,8 @@ export class PatchAdmission {
   wait(bytes: number, maxWaitMs: number): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const waitedMs = Math.round(nowMs - (this.#arrivalsMs.peek() ?? nowMs));
-    if (waitedMs >= maxWaitMs || this.#waitingBytes >= MAX_WAITING_BYTES) {
-      const expected = `the queue of patches is full (its limits are ${Math.round(maxWaitMs)} ms and ${MAX_WAITING_BYTES} bytes)`;
+    if (waitedMs >= maxWaitMs || this.#waitingBytes >= this.#maxBytes) {
+      const expected = `the queue of patches is full (its limits are ${Math.round(maxWaitMs)} ms and ${this.#maxBytes} bytes)`;
       throw new CairnError(
         'overloaded',
         `${expected}: the wait is ${waitedMs} ms, with ${this.#waitingBytes} bytes queued; retry`,

@@ -70,6 +70,7 @@ export interface WriterOptions extends WriteLimits {
   readonly features: Features;
   readonly locks: LockTable;
   readonly memory: Pick<MemoryBudget, 'maxBytes'>;
+  readonly queueBytes: number;
   readonly validator: ValueValidator;
   readonly seals: WriteGuard;
   readonly foundingPartitions: number;
@@ -105,6 +106,7 @@ export class Writer {
     locks,
     memory,
     validator,
+    queueBytes,
     seals,
     foundingPartitions,
     maxValueBytes,
@@ -117,8 +119,8 @@ export class Writer {
     this.#clock = clock;
     this.#state = new EvaluationState(engine, validator, host);
     this.#rangeSlice = new SliceScheduler(clock, { budgetMs: SLICE_MS, accounting: 'elapsed' });
-    this.#patches = new PatchAdmission(clock);
-    this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs);
+    this.#patches = new PatchAdmission(clock, queueBytes);
+    this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs, queueBytes);
     this.#locks = locks;
     this.#validator = validator;
     this.#seals = seals;

@@ -1,5 +1,5 @@
-// The calls that a plugin's process has not answered yet. Each ends exactly once: by its answer, by
-// its deadline, by its caller's leaving, or by the end of the process. None is ever sent again
+// Tracks the calls that a plugin's process has not answered yet. Each call ends exactly once: with its response, at its
+// deadline, when its client disconnects, or when the process exits. No call is ever sent again
 // (rule plugins-cost-only-their-calls).
 
 import type { CallDone, PluginCall } from '../../server/api/operations/data-calls.js';
@@ -13,8 +13,6 @@ import { statusOfProblem } from '../../server/api/operations/plugins.js';
 
 /** Further calls wait. */
 export const MAX_PLUGIN_CALLS = 256;
-/** Includes the bodies of queued calls. */
-export const MAX_PLUGIN_CALL_BYTES = 64 << 20;
 /**
  * A call whose caller has left keeps running, and still counts against the limits for this long. Without this timeout,
  * handlers that never return would block the plugin permanently.
@@ -33,6 +31,8 @@ export class CallsUnderWay {
   readonly #name: string;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
+  /** The limit for the bodies of all calls, including queued calls. */
+  readonly #maxBytes: number;
   readonly #send: PluginProcess['send'];
   /** All calls have the same timeout, so the map is ordered by deadline and needs only one timer. */
   readonly #waiting = new Map<number, Waiting>();
@@ -43,19 +43,20 @@ export class CallsUnderWay {
   #bytes = 0;
   #lastId = 0;
 
-  constructor(name: string, clock: Clock, timeoutMs: number, send: PluginProcess['send']) {
-    this.queue = new AdmissionQueue(`calls of plugin ${name}`, MAX_PLUGIN_CALLS, clock);
+  constructor(name: string, clock: Clock, timeoutMs: number, maxBytes: number, send: PluginProcess['send']) {
+    this.queue = new AdmissionQueue(`calls of plugin ${name}`, MAX_PLUGIN_CALLS, clock, maxBytes);
     this.#name = name;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
+    this.#maxBytes = maxBytes;
     this.#send = send;
   }
 
   /** Counts and returns the refusal if there is no room for a call with a body of `bytes`. */
   refusal(bytes: number): CairnError | null {
-    if (this.#bytes + bytes <= MAX_PLUGIN_CALL_BYTES) return null;
+    if (this.#bytes + bytes <= this.#maxBytes) return null;
     this.counts.overloaded++;
-    const limit = `${MAX_PLUGIN_CALL_BYTES >> 20} MiB of bodies`;
+    const limit = `${this.#maxBytes >> 20} MiB of bodies`;
     return new CairnError('overloaded', `plugin ${this.#name} is busy: at most ${limit} may be in progress; retry`);
   }
 
@@ -115,13 +116,13 @@ export class CallsUnderWay {
     if (call !== undefined) this.#abandon(id, call, 'cancelled');
   }
 
-  /** The process takes no more calls. */
+  /** Call this when the process accepts no more calls. */
   rejectQueued(): void {
     const message = `plugin ${this.#name} stopped while the call was queued, so nothing was executed; retry`;
     this.queue.rejectAll(new CairnError('plugin_unavailable', message));
   }
 
-  /** The process has ended. */
+  /** Call this when the process has exited. */
   loseAll(): void {
     this.rejectQueued();
     const lost = [...this.#waiting.values()];

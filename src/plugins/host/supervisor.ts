@@ -26,6 +26,7 @@ const MAX_ERROR_LENGTH = 1000;
 export interface SupervisorOptions {
   readonly processes: PluginProcesses;
   readonly requestTimeoutMs: number;
+  readonly queueBytes: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -58,8 +59,9 @@ export class Supervisor implements ServedPlugin {
   constructor(plugin: PluginDefinition, options: SupervisorOptions) {
     this.#plugin = plugin;
     this.#options = options;
-    const { clock, requestTimeoutMs } = options;
-    this.#calls = new CallsUnderWay(plugin.name, clock, requestTimeoutMs, (message) => this.#process?.send(message));
+    const { clock, requestTimeoutMs, queueBytes } = options;
+    const send: PluginProcess['send'] = (message) => this.#process?.send(message);
+    this.#calls = new CallsUnderWay(plugin.name, clock, requestTimeoutMs, queueBytes, send);
   }
 
   get counts(): Readonly<Record<CallOutcome, number>> {

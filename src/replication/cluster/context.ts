@@ -27,4 +27,6 @@ export interface ClusterContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly requestTimeoutMs: number;
+  /** The limit of each queue of requests, from the node's memory account. */
+  readonly queueBytes: number;
 }

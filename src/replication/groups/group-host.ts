@@ -41,7 +41,7 @@ import { settling, type Done } from './waiters.js';
  * The leaders send them again. A follower acknowledges entries before it applies them, so Raft's flow control does not
  * limit this backlog.
  */
-const MAX_BACKLOG_BYTES = 32 << 20;
+export const MAX_BACKLOG_BYTES: number = 32 << 20;
 const NOBODY: readonly string[] = [];
 
 export interface GroupHostOptions extends Omit<TurnLoopOptions, 'groups'>, Pick<ReplicaChangesOptions, 'newCore'> {

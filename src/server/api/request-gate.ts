@@ -7,12 +7,10 @@
 
 import { CairnError } from '../../base/errors.js';
 import type { RequestHold } from '../../database/splits/participant.js';
-import { MAX_QUEUED_BYTES } from '../../ports/admission-queue.js';
+import { MAX_QUEUED_BYTES, REQUEST_OVERHEAD_BYTES } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import { Slice } from '../../ports/slice.js';
 
-/** The memory of a held request without its bytes. It limits the held requests to 16,384. */
-const REQUEST_BYTES = 4 << 10;
 const DRAIN_POLL_MS = 2;
 
 /** A port, as the gate sees it. */
@@ -36,14 +34,16 @@ export class RequestGate {
   /** A plain field, because every request reads it. */
   isHolding = false;
   readonly #clock: Clock;
+  readonly #maxBytes: number;
   readonly #ports: GatedPort[] = [];
   readonly #holds = new Set<object>();
   /** In order of arrival. */
   readonly #held = new Set<HeldRequest>();
   #heldBytes = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, maxBytes: number = MAX_QUEUED_BYTES) {
     this.#clock = clock;
+    this.#maxBytes = maxBytes;
   }
 
   add(port: GatedPort): void {
@@ -76,8 +76,8 @@ export class RequestGate {
    * request keeps outside the memory budget. Throws `overloaded` if too many requests wait.
    */
   wait(bytes: number, resume: () => void): () => void {
-    const request = { bytes: bytes + REQUEST_BYTES, resume };
-    if (this.#heldBytes + request.bytes > MAX_QUEUED_BYTES) {
+    const request = { bytes: bytes + REQUEST_OVERHEAD_BYTES, resume };
+    if (this.#heldBytes + request.bytes > this.#maxBytes) {
       throw new CairnError('overloaded', 'too many requests are waiting for the end of a split; retry');
     }
     this.#held.add(request);

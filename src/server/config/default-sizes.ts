@@ -35,7 +35,7 @@ const MB_FOR_EACH_WORKER = 512;
 
 export interface Machine {
   readonly cores: number;
-  /** A CPU quota limits the cores. When it is used up, all threads stand still, whatever their priority. */
+  /** A CPU quota limits the cores. When the quota is used up, all threads pause, whatever their priority. */
   readonly hasQuota?: boolean;
   readonly memoryBytes: number;
 }
@@ -77,6 +77,11 @@ export function defaultSizes({ cores, hasQuota = false, memoryBytes }: Machine):
 /** The memory for the requests and responses of all ports. */
 export function memoryBudgetBytes({ memoryBytes }: Machine): number {
   return Math.min(Math.ceil((BUDGET_SHARE * memoryBytes) / MEBIBYTE), MAX_BUDGET_MB) * MEBIBYTE;
+}
+
+/** The buffers of replication and watches. Their minimum sizes add up to about a fifth of their full sizes. */
+export function bufferBytes({ memoryShare }: DefaultSizes): number {
+  return Math.ceil(Math.max(memoryShare, 1 / 5) * (REPLICATION_MB + WATCHES_MB)) * MEBIBYTE;
 }
 
 /** About how much memory a busy node takes with these sizes. */

@@ -67,14 +67,14 @@ const TICK_MS = 50;
 /** Applied entries that all groups together keep in memory for slow followers. */
 const KEPT_ENTRIES_BYTES = 32 << 20;
 /** The limit for uncommitted entries of all leaders on this node. Above it, writes fail with `overloaded`. */
-const MAX_UNCOMMITTED_BYTES = 64 << 20;
+export const MAX_UNCOMMITTED_BYTES: number = 64 << 20;
 /** The limit for the entries that one group has in flight to a follower. It leaves room in the queue to that node. */
 const MAX_SENT_BYTES = 32 << 20;
 /** How often the node checks whether damaged groups are whole again. */
 const REPAIR_CHECK_MS = 1000;
 const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
 /** A batch's part for one partition: an HTTP body of 16 MiB and what the operations add. */
-const MAX_ENTRY_BYTES = 17 << 20;
+export const MAX_ENTRY_BYTES: number = 17 << 20;
 
 export interface LocalNodeOptions {
   /** The identity of the data directory, which no other process may use. */

@@ -44,6 +44,8 @@ export interface NodeOptions
   readonly memoryBudgetBytes?: number;
   /** A budget that outlives the node, as the ports do. Default: the node has its own, of `memoryBudgetBytes`. */
   readonly memory?: MemoryBudget;
+  /** The limit of each queue of requests. Default: the limit of a large node. */
+  readonly queueBytes?: number;
   readonly deadAfterMs?: number;
   /** The executor's threads for scans. Default: 1. */
   readonly workers?: number;

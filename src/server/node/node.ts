@@ -1,7 +1,6 @@
-// A node is put together here and nowhere else, from ports that are real (main.ts) or simulated.
-// This file only wires: it opens the data, builds one context, and lets each feature open itself
-// from it, lowest layer first. A feature opens its own settings and serves its own RPCs. The peer
-// port opens last, so no request meets a node that is half built.
+// This file assembles a node from ports that are real (main.ts) or simulated. It opens the data, builds one context,
+// and opens each feature with that context, lowest layer first. Each feature opens its own settings and serves its own
+// RPCs. The peer port opens last, so no request reaches a node that is only partly open.
 import { Access } from '../../database/access/access.js';
 import { OpenStreams } from '../../database/access/open-streams.js';
 import { withBackupKey } from '../../streams/backup/backup-keys.js';
@@ -64,6 +63,7 @@ import type { NodeOptions } from './node-options.js';
 import { nodeStatus, peerStatus } from './node-status.js';
 import { listen, openPeerLinks, type PeerLinks } from './peer-links.js';
 import { registerRpcs } from './register-rpcs.js';
+import { MAX_QUEUED_BYTES } from '../../ports/admission-queue.js';
 import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../ports/memory-budget.js';
 
 /** A running node. serve-clients.ts opens its ports for clients. */
@@ -101,7 +101,7 @@ export interface Node extends LocalNode, Reads {
 interface NodeContext
   extends
     ClusterContext,
-    Omit<NodeOptions, 'host' | 'maxEntryBytes' | 'memory'>,
+    Omit<NodeOptions, 'host' | 'maxEntryBytes' | 'memory' | 'queueBytes'>,
     Pick<LocalNode, 'identity' | 'maxEntryBytes'>,
     Pick<PeerLinks, 'directory'> {
   readonly clusterId: string;
@@ -169,6 +169,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     ask: peers.call.bind(peers),
     roundTrips: peers.roundTrips,
     serve: peers.serve.bind(peers),
+    queueBytes: options.queueBytes ?? MAX_QUEUED_BYTES,
   };
   const map = partitionMap(options.nodeId, host, directory, peers);
   return {
@@ -275,6 +276,7 @@ async function startServices(
     claims,
     openStreams: new OpenStreams(access.known),
     onWrite: (partition) => host.writeOrigins.cameThrough(partition, nodeId),
+    maxBytes: context.queueBytes,
     ...options.tuning?.routed,
   });
   const consumers = new Consumers({ ...context, watches });

@@ -40,6 +40,7 @@ export interface ClientOptions extends ObserveOptions {
   readonly managementPort: number;
   readonly advertiseHost: string;
   readonly maxValueBytes: number;
+  readonly queueBytes: number;
   readonly corsOrigins: readonly string[];
   readonly allowedHosts: readonly string[];
   /** The nodes of the cluster, as far as the options name them. */
@@ -186,7 +187,7 @@ function lastingParts(served: Served, options: ClientOptions) {
   const ports: PortNumbers = {};
   return {
     ports,
-    logins: new Logins(access, options.passwords, clock),
+    logins: new Logins(access, options.passwords, clock, options.queueBytes),
     // All ports share the limits, so that a client gains nothing by using several ports.
     rateLimits: new RateLimits(options.rateLimit),
     slowRequestLog,
@@ -287,6 +288,7 @@ function etcdOptions(node: Node, options: ClientOptions, shared: SharedOptions):
     ...shared,
     ...options.etcd!,
     advertiseHost: options.advertiseHost,
+    queueBytes: options.queueBytes,
     etcd: node.etcd,
     feeds: node.feeds,
     features: node.version,

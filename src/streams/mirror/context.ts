@@ -18,6 +18,7 @@ export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions 
   readonly map: PartitionMap;
   readonly mirrorFrom?: MirrorFrom | undefined;
   readonly dataDir: string;
+  readonly queueBytes: number;
   readonly access: Access;
   readonly routed: RoutedService;
   readonly timestamps: ReadTimestamps;

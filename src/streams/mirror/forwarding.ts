@@ -22,11 +22,12 @@ export interface ForwardingOptions {
   readonly link: Pick<SourceLink, 'ready' | 'connect'> | null;
   readonly clock: Pick<Clock, 'setTimer'>;
   readonly requestTimeoutMs: number;
+  readonly queueBytes: number;
 }
 
 /** Forwarded writes are limited, because heartbeats share their connection and must not queue for long. */
 export const MAX_FORWARDED_WRITES = 4096;
-/** Includes the writes that wait for a permit. */
+/** Includes the writes that wait for a permit. A lower `queueBytes` replaces this limit. */
 export const MAX_FORWARDED_BYTES: number = 32 << 20;
 /** A write waits this long for a connection at most. */
 const MAX_CONNECT_WAIT_MS = 3000;
@@ -47,7 +48,7 @@ export class Forwarding {
 
   write(command: Command, done: Done): void {
     const write = encodeCommandFrame(ONLY_ID, command).subarray(FRAME_HEADER_BYTES);
-    if (this.#bytes > 0 && this.#bytes + write.length > MAX_FORWARDED_BYTES) {
+    if (this.#bytes > 0 && this.#bytes + write.length > Math.min(MAX_FORWARDED_BYTES, this.#options.queueBytes)) {
       const text = `too many writes are being forwarded to the source (${this.#bytes} bytes); retry`;
       return queueMicrotask(() => done(new CairnError('overloaded', text)));
     }

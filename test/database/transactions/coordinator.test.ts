@@ -21,6 +21,7 @@ function coordinator(prepare: () => Promise<never>, answer: Outcome, monotonicMs
     writer: { idempotency: {}, execute: () => Promise.resolve(answer) },
     clock: { monotonicMs, setTimer: (_ms: number, callback: () => void) => void setImmediate(callback) },
     memory: new MemoryBudget(1 << 20, new ManualClock()),
+    queueBytes: 20 << 20,
     features: { has: () => false },
     random: { uint32: () => 1 },
     requestTimeoutMs: 1000,
@@ -45,7 +46,7 @@ test('transactions that wait for a partition take a bounded amount of memory', (
     if (refusal === null) taken++;
   }
   assert.equal(refusal?.code, 'overloaded');
-  assert.equal(taken, 21);
+  assert.equal(taken, 6);
 });
 
 const SPREAD = txnOf({ put: { a: 1, b: 2, c: 3, d: 4, e: 5 } });

@@ -32,6 +32,7 @@ function lockedWorld(): {
     records: records as unknown as OpenRecords,
     clock: machine.clock,
     requestTimeoutMs: 10_000,
+    queueBytes: 20 << 20,
   });
   const resumed: number[] = [];
   locks.resume = (_group, work) => void resumed.push(Number(Buffer.from((work as Put).value).toString()));
@@ -80,7 +81,7 @@ test('writes that wait take a bounded amount of memory', () => {
   for (; refusal === null && taken < 1000; taken++)
     refusal = locks.wait(group, plainPut(key, value), () => assert.fail());
   assert.equal(refusal?.code, 'overloaded');
-  assert.ok(taken < 100);
+  assert.equal(taken, 20);
 });
 
 test('a write that waited too long is told that nothing was written', async () => {

@@ -22,7 +22,7 @@ interface SlowNode {
 }
 
 /** A node on which the evaluation of a patch takes `stepMs`. */
-async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
+async function nodeWithSlowPatches(stepMs: number, queueBytes = 64 << 20): Promise<SlowNode> {
   const node = await SimNode.start(SimMachine.first(new Prng(1)));
   await node.run(node.put('key', '{}'));
   const { clock } = node.machine;
@@ -56,6 +56,7 @@ async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
     features: featuresOf(HIGHEST_VERSION),
     locks: transactions.locks,
     memory: node.node.memory,
+    queueBytes,
     validator: new ValueChecker(schemas.known),
   });
   return {
@@ -101,6 +102,13 @@ test('patches that take no time are evaluated in the step in which they come', a
   const answers = ['a', 'b', 'c'].map(patch);
   assert.equal(node.node.host.unappliedEntries, 3);
   await node.run(Promise.all(answers));
+});
+
+test('one patch of any size may wait, and further patches only within the limit of the queue', async () => {
+  const { node, patch } = await nodeWithSlowPatches(5, 1);
+  const outcomes = await node.run(Promise.all(['a', 'b', 'c'].map(patch)));
+  const codes = outcomes.map((outcome) => (outcome instanceof CairnError ? outcome.code : 'ok'));
+  assert.deepEqual(codes, ['ok', 'ok', 'overloaded']);
 });
 
 test('a patch is refused as overloaded while others have waited for four seconds', async () => {

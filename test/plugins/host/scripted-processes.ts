@@ -66,13 +66,14 @@ export interface PluginWorld {
 }
 
 /** The plugin `bank` on a simulated clock. */
-export function pluginWorld(isReady: () => boolean = () => true): PluginWorld {
+export function pluginWorld(isReady: () => boolean = () => true, queueBytes: number = 64 << 20): PluginWorld {
   const scheduler = new Scheduler(new Prng(1));
   const processes: ScriptedProcess[] = [];
   const log = new LogLines();
   const plugins = new Plugins(parsePlugins('bank=./bank.mjs'), {
     processes: { start: (_plugin, _port, events) => processes[processes.push(new ScriptedProcess(events)) - 1]! },
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    queueBytes,
     clock: new SimClock(scheduler),
     logger: log,
   });

@@ -3,6 +3,7 @@ import test from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import type { PluginJson } from '../../../src/base/plugin-json.js';
 import { ABANDONED_MS, MAX_PLUGIN_CALLS } from '../../../src/plugins/host/calls-under-way.js';
+import { MIN_QUEUED_BYTES } from '../../../src/server/node/memory-account.js';
 import { pluginWorld, REQUEST_TIMEOUT_MS, type PluginWorld } from './scripted-processes.js';
 
 const CALL = { method: 'POST', path: '/transfer', query: '', body: null, user: null, token: '' };
@@ -158,6 +159,13 @@ test('the bodies under way have at most 64 MiB', () => {
   process.say({ type: 'answer', id: id!, problem: { status: 422, code: 'refused', message: 'no' } });
   call(world, [], 16 << 20);
   assert.deepEqual(world.counts(), { refused: 1, overloaded: 1 });
+});
+
+test('a small node has room for one body of the largest size', () => {
+  const world = pluginWorld(() => true, MIN_QUEUED_BYTES);
+  world.processes[0]!.ready();
+  call(world, [], 16 << 20);
+  assert.throws(() => call(world, [], 16 << 20), { code: 'overloaded' });
 });
 
 test('a stop lets calls under way end, takes no new ones, and starts no process again', async () => {

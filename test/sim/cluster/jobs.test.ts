@@ -72,6 +72,7 @@ class PickyJob {
       random: machine.random,
       logger: SILENT_LOGGER,
       requestTimeoutMs: 5000,
+      queueBytes: 64 << 20,
     };
     const mustBeAble = (): void => {
       if (!this.able.includes(host.name)) throw new CairnError('unavailable', `${host.name} is not able`);

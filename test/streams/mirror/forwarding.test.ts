@@ -28,7 +28,7 @@ class HeldConnection {
   }
 }
 
-function world({ isConnected = true, divergence = null as string | null } = {}) {
+function world({ isConnected = true, divergence = null as string | null, queueBytes = 64 << 20 } = {}) {
   const held = new HeldConnection();
   const connection = held as unknown as SourceConnection;
   const clock = new ManualClock();
@@ -36,7 +36,7 @@ function world({ isConnected = true, divergence = null as string | null } = {}) 
   const connecting = new Promise<SourceConnection>((resolve) => (connected = () => resolve(connection)));
   const link = { ready: isConnected ? connection : null, connect: () => connecting };
   const role = { state: { history: null, divergence } };
-  const forwarding = new Forwarding({ role, link, clock, requestTimeoutMs: 10_000 });
+  const forwarding = new Forwarding({ role, link, clock, requestTimeoutMs: 10_000, queueBytes });
   const put = (bytes = 1): Promise<Outcome> =>
     new Promise((resolve) =>
       forwarding.write(plainPut(hashKey(Buffer.from('a'), 1), Buffer.alloc(bytes, '1'), null), resolve),
@@ -72,6 +72,12 @@ test('writes beyond the limit of bytes are refused until others have ended', asy
   await first;
   void put();
   assert.equal(held.calls.length, 2);
+});
+
+test('a small node forwards fewer bytes at once, but one write of any size', async () => {
+  const { held, put } = world({ queueBytes: 1000 });
+  void put(2000);
+  assert.deepEqual([await codeOf(put()), held.calls.length], ['overloaded', 1]);
 });
 
 test('a write waits for a permit, and is never sent after its wait has timed out', async () => {

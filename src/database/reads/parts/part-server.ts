@@ -26,7 +26,7 @@ import type { Gate } from '../../transactions/lock-gate.js';
 import { collectPage, pageOf } from './encoded-pages.js';
 import { PinCache } from './pin-cache.js';
 
-export interface PartServerOptions extends Pick<ClusterContext, 'engine' | 'roundTrips' | 'clock'> {
+export interface PartServerOptions extends Pick<ClusterContext, 'engine' | 'roundTrips' | 'clock' | 'queueBytes'> {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
   /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate;
@@ -55,7 +55,7 @@ export class PartServer {
   readonly #pins: PinCache;
 
   constructor(options: PartServerOptions) {
-    this.queue = new AdmissionQueue('replica reads', MAX_CONCURRENT_READS, options.clock);
+    this.queue = new AdmissionQueue('replica reads', MAX_CONCURRENT_READS, options.clock, options.queueBytes);
     this.#options = options;
     this.#pins = new PinCache(options.engine, options.clock);
   }

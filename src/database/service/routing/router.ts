@@ -14,6 +14,7 @@ import type { PartitionLeader, PartitionMap } from '../../../replication/cluster
 import { HotResponseReader } from '../../../encoding/codec/client-hot-codec.js';
 import { decodeResponse, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
 import type { PeerCall } from '../../../replication/peers/rpc.js';
+import { MAX_QUEUED_BYTES } from '../../../ports/admission-queue.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { RemoteGets } from '../../reads/pairs/remote-gets.js';
 import type { LocalService } from '../service.js';
@@ -29,13 +30,12 @@ export interface RouterOptions {
   readonly clock: Clock;
   /** The time from a call to its answer. */
   readonly requestTimeoutMs: number;
-  /** Limits on calls that are at other nodes or wait for a leader. More are `overloaded`. */
+  /** Limits on the calls that are forwarded or wait for a leader. Further calls fail with `overloaded`. */
   readonly maxCalls?: number;
   readonly maxBytes?: number;
 }
 
 const DEFAULT_MAX_CALLS = 16_384;
-const DEFAULT_MAX_BYTES = 64 << 20;
 const FIRST_RETRY_MS = 5;
 const LAST_RETRY_MS = 100;
 /** With a doubling pause, a write could wait twice as long as the transfer of leadership that holds it up. */
@@ -110,7 +110,7 @@ export class Router {
   }
 
   #noRoom(bytes: number): CairnError | null {
-    const { maxCalls = DEFAULT_MAX_CALLS, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
+    const { maxCalls = DEFAULT_MAX_CALLS, maxBytes = MAX_QUEUED_BYTES } = this.#options;
     const isFull = this.stats.heldCalls >= maxCalls || this.stats.heldBytes + bytes > maxBytes;
     if (!isFull || this.stats.heldCalls === 0) return null;
     const held = `${this.stats.heldCalls} calls with ${this.stats.heldBytes} bytes`;

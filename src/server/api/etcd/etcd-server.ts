@@ -36,6 +36,7 @@ export type EtcdServerOptions = AdmissionOptions &
     readonly advertiseHost: string;
     readonly metrics: Metrics;
     readonly memory: MemoryBudget;
+    readonly queueBytes: number;
   };
 
 const TICK_MS = 1000;
@@ -60,7 +61,7 @@ export class EtcdServer implements GatedPort {
       streams: new Set(),
       certifiedUsers: new WeakMap(),
       executing: new OpenRequests(),
-      waiting: new WaitingCalls(options.etcd, options.clock),
+      waiting: new WaitingCalls(options.etcd, options.clock, options.queueBytes),
     };
     const metrics = options.metrics.addProtocol('etcd', statusOfOutcome);
     for (const [path, method] of Object.entries(METHODS)) {
@@ -99,7 +100,7 @@ export class EtcdServer implements GatedPort {
   switchTo(options: EtcdServerOptions): void {
     this.#host.admission.switchTo(options);
     Object.assign(this.#host, options, {
-      waiting: new WaitingCalls(options.etcd, options.clock),
+      waiting: new WaitingCalls(options.etcd, options.clock, options.queueBytes),
       certifiedUsers: new WeakMap(),
     });
   }

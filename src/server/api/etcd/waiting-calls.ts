@@ -13,7 +13,6 @@ import type { Clock } from '../../../ports/clock.js';
 
 /** This is below the limit on a connection's calls, so that the owner's Unlock can always pass a proxy's waiters. */
 export const MAX_WAITING_CALLS = 8000;
-const MAX_WAITING_BYTES = 64 << 20;
 /** How long a stopping node tries to delete the keys of its waiters. */
 const CLEAN_UP_MS = 1000;
 
@@ -25,13 +24,15 @@ interface WaitingRequest {
 export class WaitingCalls {
   readonly #etcd: Etcd;
   readonly #clock: Clock;
+  readonly #maxBytes: number;
   /** A cancelled call counts until it has deleted its key. */
   readonly #running = new Map<Promise<void>, { readonly isOpen: boolean }>();
   #bytes = 0;
 
-  constructor(etcd: Etcd, clock: Clock) {
+  constructor(etcd: Etcd, clock: Clock, maxBytes: number) {
     this.#etcd = etcd;
     this.#clock = clock;
+    this.#maxBytes = maxBytes;
   }
 
   /** Passes the first request to `run`, and ends the stream with the result. */
@@ -72,9 +73,9 @@ export class WaitingCalls {
   }
 
   async #admit(stream: { readonly isOpen: boolean }, bytes: number, work: () => Promise<void>): Promise<void> {
-    if (this.#running.size >= MAX_WAITING_CALLS || this.#bytes + bytes > MAX_WAITING_BYTES) {
+    if (this.#running.size >= MAX_WAITING_CALLS || this.#bytes + bytes > this.#maxBytes) {
       const expected =
-        `this node allows at most ${MAX_WAITING_CALLS} waiting calls with ${MAX_WAITING_BYTES} bytes in total ` +
+        `this node allows at most ${MAX_WAITING_CALLS} waiting calls with ${this.#maxBytes} bytes in total ` +
         '(Lock, Campaign and Observe)';
       throw new CairnError('overloaded', `${expected}; retry`);
     }

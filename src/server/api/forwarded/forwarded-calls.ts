@@ -23,6 +23,7 @@ import {
   type ResponseFields,
 } from '../../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
+import { MAX_QUEUED_BYTES } from '../../../ports/admission-queue.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { MemoryBudget, MemoryShare } from '../../../ports/memory-budget.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
@@ -45,11 +46,10 @@ export interface ForwardedCallsOptions extends NeverForwardsOptions {
   readonly limits?: Partial<CommandChecks['limits']>;
 }
 
-/** Calls that are being executed, and their bytes, of all nodes together. */
+/** The limit for the calls in progress, from all nodes together. */
 const DEFAULT_MAX_CALLS = 16_384;
 const MAX_SENDERS = 10_000;
-const DEFAULT_MAX_BYTES = 64 << 20;
-/** Values were checked where they came in, and frames between nodes have checksums. */
+/** The first node has validated the JSON, and frames between nodes have checksums. */
 const checkedBefore = (): null => null;
 
 export class ForwardedCalls {
@@ -65,7 +65,7 @@ export class ForwardedCalls {
   constructor(options: ForwardedCallsOptions) {
     this.#options = options;
     this.#maxCalls = options.maxCalls ?? DEFAULT_MAX_CALLS;
-    this.#maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES;
+    this.#maxBytes = options.maxBytes ?? MAX_QUEUED_BYTES;
   }
 
   /** Executes an encoded Request, and resolves with the encoded Response. A rejection means that nothing was done. */

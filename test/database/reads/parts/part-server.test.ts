@@ -28,6 +28,7 @@ class World {
       engine: at.node.engine,
       clock: at.machine.clock,
       roundTrips: NO_ROUND_TRIPS,
+      queueBytes: 64 << 20,
     });
   }
 

@@ -1,0 +1,59 @@
+// Each cache, buffer and queue of a node has a limit, but the node runs out of memory if these limits together exceed
+// its machine or container. This file adds up the worst case, in which all of them are full at once. The queues of
+// requests share what the other parts leave.
+//
+// A queue must hold the largest legal request, so it has a minimum size. Below about 3.2 GiB, the worst case therefore
+// exceeds the memory. From 512 MiB on, the caches, the budget and any one full queue still fit.
+//
+// The account assumes the default sizes, three nodes and one plugin. It omits what grows with the number of keys
+// (the indexes and filters of tables, and the objects of a sort) or of clients (connections and watches).
+
+import { MAX_RANGE_RESPONSE_BYTES, maxRangeMemoryBytes } from '../../database/etcd/range-output.js';
+import { MAX_CHECKED_BYTES } from '../../database/schemas/long-checks.js';
+import { MAX_QUEUED_BYTES } from '../../ports/admission-queue.js';
+import { queuedRequestBytes } from '../../ports/memory-budget.js';
+import { MAX_BACKLOG_BYTES } from '../../replication/groups/group-host.js';
+import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.js';
+import { bufferBytes, defaultSizes, memoryBudgetBytes, neededBytes, type Machine } from '../config/default-sizes.js';
+import { MAX_ENTRY_BYTES, MAX_UNCOMMITTED_BYTES } from './local-node.js';
+
+/** This holds a frame of 17 MiB, even in a queue that reserves an eighth, or as the forwarded parts of a batch. */
+export const MIN_QUEUED_BYTES: number = 20 << 20;
+const PEERS = 2;
+/** The stages of the memory budget other than `response`. Each may exceed the budget by one message. */
+const MESSAGE_STAGES = 5;
+// These queues hold up to `queueBytes` each: the router, forwarded calls, the coordinator, writes that wait for locked
+// keys, check latches, patches, the gate of a split, logins, queries, query steps, replica reads, responses to clients,
+// responses to peers, etcd's waiting calls, plugin calls, and a mirror's writes.
+const QUEUES = 16;
+
+export interface MemoryAccount {
+  readonly budgetBytes: number;
+  readonly queueBytes: number;
+  /** What a busy node uses even if no request waits. */
+  readonly steadyBytes: number;
+  readonly worstCaseBytes: number;
+}
+
+export function memoryAccount(machine: Machine): MemoryAccount {
+  const sizes = defaultSizes(machine);
+  const budgetBytes = memoryBudgetBytes(machine);
+  const steadyBytes = neededBytes(sizes) + bufferBytes(sizes) + budgetBytes;
+  const bounded = {
+    largeCursors: sizes.blockCacheSizeBytes,
+    waitingBodies: queuedRequestBytes(budgetBytes),
+    messageOverdrafts: MESSAGE_STAGES * MAX_ENTRY_BYTES,
+    // The largest response is a sorted etcd Range, which holds its data twice.
+    responseOverdraft: Math.min(maxRangeMemoryBytes(budgetBytes), 2 * MAX_RANGE_RESPONSE_BYTES),
+    overcommittedResponses: Math.max(budgetBytes, MAX_QUEUED_BYTES),
+    // The following limits do not shrink, because patches and index rows can multiply the size of one request.
+    longChecks: MAX_CHECKED_BYTES,
+    uncommittedEntries: MAX_UNCOMMITTED_BYTES,
+    followerBacklog: MAX_BACKLOG_BYTES,
+    outputToPeers: PEERS * DEFAULT_PEER_LIMITS.maxQueuedBytes,
+  };
+  const withoutQueues = Object.values(bounded).reduce((sum, bytes) => sum + bytes, steadyBytes);
+  const shareBytes = Math.floor((machine.memoryBytes - withoutQueues) / QUEUES / 2 ** 20) * 2 ** 20;
+  const queueBytes = Math.max(MIN_QUEUED_BYTES, Math.min(shareBytes, MAX_QUEUED_BYTES));
+  return { budgetBytes, queueBytes, steadyBytes, worstCaseBytes: withoutQueues + QUEUES * queueBytes };
+}
