@@ -1,14 +1,16 @@
-// The calls of `cairn import`, `export` and `sql`, which pass bytes between a file and a connection
-// without making objects of them. They are no part of the published client.
+// The calls of the `cairn` command that pass bytes between a file and a connection without making objects of them.
+// They are no part of the published client.
 
 import type { PutSpans } from '../encoding/codec/client-hot-codec.js';
 import { sendPuts } from './batch.js';
 import { CALLS_OF } from './calls.js';
 import type { BinaryClient } from './client.js';
 import { rangeItem } from './fields.js';
-import type { CountOptions } from './options.js';
+import type { CountOptions, RangePageOptions } from './options.js';
+import { queryPage, rangePage } from './pages.js';
+import type { QueryPageOptions } from './query-types.js';
 import { pagesOf } from './range.js';
-import type { BatchResult, RawRangeItem } from './results.js';
+import type { BatchResult, Page, RawRangeItem } from './results.js';
 
 /** Has either lines or items. Nodes of older releases send items, and such a node may take over at any page. */
 export interface ExportPage {
@@ -23,6 +25,16 @@ export async function* exportPages(client: BinaryClient, keys: CountOptions): As
   for await (const { lines, lineCount, items } of pagesOf(CALLS_OF.get(client)!, keys, { lines: true })) {
     yield { lines, items: items.map(rangeItem), count: lineCount + items.length };
   }
+}
+
+/** Works like `rangePage`, but returns the stored bytes. */
+export function rawRangePage(client: BinaryClient, options: RangePageOptions, keysOnly: boolean): Promise<Page<RawRangeItem>> {
+  return rangePage(CALLS_OF.get(client)!, options, keysOnly);
+}
+
+/** Works like `queryPage`, but returns the stored bytes. */
+export function rawQueryPage(client: BinaryClient, options: QueryPageOptions): Promise<Page<RawRangeItem>> {
+  return queryPage(CALLS_OF.get(client)!, options);
 }
 
 /** Returns a revision for `at` that includes every acknowledged write. The user must be able to read `prefix`. */

@@ -11,10 +11,12 @@ import type {
   Key,
   ListOptions,
   LockOptions,
+  PageOptions,
   PatchOptions,
   PutOptions,
   PutRawOptions,
   RangeOptions,
+  RangePageOptions,
   ReadOptions,
   TlsFiles,
   TouchOptions,
@@ -29,6 +31,7 @@ import type {
   FilteredWatchOptions,
   PatchManyOptions,
   QueryOptions,
+  QueryPageOptions,
   SelectionOptions,
 } from './query-types.js';
 import type { TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
@@ -170,6 +173,16 @@ const SELECTION: Rules<SelectionOptions> = {
   timeout: numberRule('seconds above 0', (value) => value > 0 && value < Infinity),
   onWarning: FUNCTION,
 };
+const QUERY: Rules<Omit<QueryOptions, 'limit' | 'pageItems'>> = {
+  ...SELECTION,
+  sort: { expected: 'an array of paths, such as ["-createdAt"]', isType: isListOfText, isUsable: any },
+  keysOnly: FLAG,
+  fields: { expected: 'an array of paths, such as ["name", "address.city"]', isType: isListOfText, isUsable: any },
+};
+const PAGE: Rules<PageOptions> = {
+  limit: wholeNumber(1, 10_000),
+  after: { expected: 'the cursor of a page, or null', isType: (value) => value === null || isText(value), isUsable: any },
+};
 const DELETE_MANY: Rules<DeleteManyOptions> = {
   ...CALL,
   prefix: TEXT,
@@ -202,14 +215,9 @@ export const OPTIONS = {
   } satisfies Rules<ListOptions>,
   deleteRange: { ...CALL, ...KEYS, revision: wholeNumber(1), onProgress: FUNCTION } satisfies Rules<DeleteRangeOptions>,
   count: { ...READ, ...KEYS } satisfies Rules<CountOptions>,
-  query: {
-    ...SELECTION,
-    sort: { expected: 'an array of paths, such as ["-createdAt"]', isType: isListOfText, isUsable: any },
-    limit: wholeNumber(0),
-    pageItems: wholeNumber(1, 10_000),
-    keysOnly: FLAG,
-    fields: { expected: 'an array of paths, such as ["name", "address.city"]', isType: isListOfText, isUsable: any },
-  } satisfies Rules<QueryOptions>,
+  query: { ...QUERY, limit: wholeNumber(0), pageItems: wholeNumber(1, 10_000) } satisfies Rules<QueryOptions>,
+  rangePage: { ...READ, ...KEYS, reverse: FLAG, ...PAGE } satisfies Rules<RangePageOptions>,
+  queryPage: { ...QUERY, ...PAGE } satisfies Rules<QueryPageOptions>,
   aggregate: {
     ...SELECTION,
     groupBy: LIST,

@@ -48,6 +48,7 @@ import type {
   PutOptions,
   PutRawOptions,
   RangeOptions,
+  RangePageOptions,
   ReadOptions,
   Token,
   TouchOptions,
@@ -66,11 +67,13 @@ import type {
   KeyItem,
   PatchManyOptions,
   QueryOptions,
+  QueryPageOptions,
   FilteredWatchOptions,
 } from './query-types.js';
 import type { Projected } from './typed-query.js';
 import { filterText } from './filter-text.js';
-import { aggregateAnswer, explanationOf, queryItems } from './query.js';
+import { queryPage, rangePage } from './pages.js';
+import { aggregateAnswer, explanationOf, parsedMatch, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
 import { listEntries, pagesOf, rangeItems } from './range.js';
 import type {
@@ -80,6 +83,7 @@ import type {
   KeyVersion,
   Leader,
   ListEntry,
+  Page,
   RangeItem,
   RawEntry,
   RawKeyVersion,
@@ -362,6 +366,18 @@ export class BinaryClient {
   }
 
   /**
+   * Returns one page of a range. The next page continues after the last item, and shows the data of that later time.
+   *
+   * @throws InvalidRequestError with the code `invalid_cursor` if `after` is no cursor of this range.
+   * @example
+   * const { items, cursor } = await cairn.rangePage({ prefix: 'user:', limit: 20, after: url.searchParams.get('after') });
+   */
+  async rangePage<T = unknown>(options: RangePageOptions = NO_OPTIONS): Promise<Page<RangeItem<T>>> {
+    const page = await rangePage(this.#calls, options);
+    return { ...page, items: page.items.map(namedItem<T>) };
+  }
+
+  /**
    * Lists keys as a directory lists files and subdirectories. Keys that are equal up to the first delimiter after the
    * prefix appear once, as a group. Nodes skip the other keys of a group.
    */
@@ -399,10 +415,23 @@ export class BinaryClient {
    */
   query<T = unknown>(options: QueryOptions): AsyncGenerator<RangeItem<T>, void, undefined>;
   async *query<T>(options: QueryOptions): AsyncGenerator<RangeItem<T> | KeyItem, void, undefined> {
-    for await (const item of queryItems(this.#calls, options)) {
-      const { bytes: _bytes, contentType: _type, ...rest } = item;
-      yield options.keysOnly === true ? { key: Buffer.from(item.keyBytes).toString(), ...rest } : namedItem<T>(item);
-    }
+    for await (const item of queryItems(this.#calls, options)) yield parsedMatch<T>(item, options);
+  }
+
+  /** With `keysOnly` the items have no values. */
+  queryPage(options: QueryPageOptions & { readonly keysOnly: true }): Promise<Page<KeyItem>>;
+  /** With `fields` the values have only the listed members. */
+  queryPage<T = unknown>(
+    options: QueryPageOptions & { readonly fields: readonly string[] },
+  ): Promise<Page<RangeItem<Projected<T>>>>;
+  /**
+   * Works like `rangePage`, for a query. All pages need the same `prefix`, `filter` and `sort`. A full page always has a
+   * cursor, so the last page may be empty.
+   */
+  queryPage<T = unknown>(options: QueryPageOptions): Promise<Page<RangeItem<T>>>;
+  async queryPage<T>(options: QueryPageOptions): Promise<Page<RangeItem<T> | KeyItem>> {
+    const page = await queryPage(this.#calls, options);
+    return { ...page, items: page.items.map((item) => parsedMatch<T>(item, options)) };
   }
 
   /** Works like `query`, but yields the stored bytes. With `keysOnly` they are empty. */

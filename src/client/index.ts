@@ -57,6 +57,7 @@ export type {
   KeyVersion,
   Leader,
   ListEntry,
+  Page,
   RangeItem,
   RawEntry,
   RawKeyVersion,
@@ -89,6 +90,7 @@ export type {
   KeyItem,
   PatchManyOptions,
   QueryOptions,
+  QueryPageOptions,
 } from './query-types.js';
 export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.js';
 export type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
@@ -108,6 +110,7 @@ export type {
   PutOptions,
   PutRawOptions,
   RangeOptions,
+  RangePageOptions,
   ReadOptions,
   TlsFiles,
   Token,

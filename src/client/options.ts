@@ -161,6 +161,17 @@ export interface RangeOptions extends CountOptions {
   readonly pageItems?: number;
 }
 
+export interface PageOptions {
+  /** The maximum number of items in the page, at most 10,000. It may change from page to page. Default: 100. */
+  readonly limit?: number;
+  /** The `cursor` of the previous page, which may come from a URL. Null or an empty string requests the first page. */
+  readonly after?: string | null | undefined;
+}
+
+export interface RangePageOptions extends CountOptions, PageOptions {
+  readonly reverse?: boolean;
+}
+
 export interface ListOptions extends ReadOptions {
   readonly prefix?: Key;
   /** The first occurrence of this delimiter after the prefix ends the name of a group. Default: `/`. */

@@ -1,6 +1,6 @@
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ComputeJson, Filter as JsonFilter, GroupByJson } from '../base/query-json.js';
-import type { CallOptions, ConsistencyOptions, WatchOptions } from './options.js';
+import type { CallOptions, ConsistencyOptions, PageOptions, WatchOptions } from './options.js';
 import type { RangeItem } from './results.js';
 
 /**
@@ -46,6 +46,9 @@ export interface QueryOptions extends SelectionOptions {
    */
   readonly fields?: readonly string[];
 }
+
+/** Without `sort`, the items are in key order. */
+export interface QueryPageOptions extends Omit<QueryOptions, 'limit' | 'pageItems'>, PageOptions {}
 
 export interface AggregateOptions extends SelectionOptions {
   /** Up to 4 paths. Without it all values form one group. */

@@ -9,12 +9,13 @@ import type { Calls } from './calls.js';
 import type { Channel } from './channel.js';
 import { checkMembers, MAX_DELAY_MS, OPTIONS, type RuleSet } from './check-options.js';
 import { ClientError } from './errors.js';
-import { bytesOf, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
+import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
 import { exactJson, filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
 import type { CallOptions } from './options.js';
-import type { AggregateOptions, QueryOptions, SelectionOptions } from './query-types.js';
-import type { RawRangeItem } from './results.js';
+import type { AggregateOptions, KeyItem, QueryOptions, SelectionOptions } from './query-types.js';
+import { requireProtocol } from './require-protocol.js';
+import type { RangeItem, RawRangeItem } from './results.js';
 
 /** The first page is small, because the caller may leave its loop after a few items. */
 const FIRST_PAGE_ITEMS = 1000;
@@ -46,6 +47,12 @@ export async function* queryItems(calls: Calls, options: QueryOptions): AsyncGen
   }
 }
 
+export function parsedMatch<T>(item: RawRangeItem, { keysOnly }: QueryOptions): RangeItem<T> | KeyItem {
+  if (keysOnly !== true) return namedItem<T>(item);
+  const { bytes: _bytes, contentType: _type, ...rest } = item;
+  return { key: Buffer.from(item.keyBytes).toString(), ...rest };
+}
+
 export async function aggregateAnswer(calls: Calls, options: AggregateOptions): Promise<QueryAnswer> {
   return ask(calls, 'AGGREGATE', aggregateMembers(options), options);
 }
@@ -59,8 +66,8 @@ export async function explanationOf(calls: Calls, options: QueryOptions & Aggreg
   return parseJson((await ask(calls, isAggregate ? 'AGGREGATE' : 'FIND', all, options)).json) as ExplanationJson;
 }
 
-function queryMembers(options: QueryOptions): Members {
-  const members = selectionMembers(options, OPTIONS.query);
+export function queryMembers(options: QueryOptions, rules: RuleSet = OPTIONS.query): Members {
+  const members = selectionMembers(options, rules);
   return [...members, ...givenMembers({ sort: options.sort, keysOnly: options.keysOnly, fields: options.fields })];
 }
 
@@ -92,13 +99,13 @@ export function callOptionsOf(calls: Calls, options: SelectionOptions): CallOpti
   return { deadlineMs, ...(signal && { signal }) };
 }
 
-function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptions): Promise<QueryAnswer> {
+export function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptions, check = requireQueries): Promise<QueryAnswer> {
   const json = Buffer.from(`{${members.join()}}`, 'utf8');
   const query = { kind: wire.QueryKind[kind], json, ...calls.consistency.fieldsOf(options) };
   const answered: Promise<QueryAnswer> = calls.unary(callOptionsOf(calls, options), calls.pool, {
     isRead: true,
     isStoppable: true,
-    check: requireQueries,
+    check,
     encode: (id) => encodeRequestFrame({ id, query }),
     decode: (response) => {
       const answer = wanted(response.query, response);
@@ -120,29 +127,24 @@ function warningsOf(json: Uint8Array): readonly string[] {
 }
 
 /** An earlier node would ignore the filter of a watch, and send every change. */
-export function requireQueries({ endpoint, server }: Channel): void {
-  if ((server.versionMinor ?? 0) >= MINOR_WITH_QUERIES) return;
-  const found = `it speaks protocol ${server.versionMajor}.${server.versionMinor ?? 0}`;
-  const remedy = 'start every node with this release, then run `cairn cluster upgrade`';
-  throw new ClientError(
-    'not_implemented',
-    `${endpoint}: this node is too old for queries and filters (${found}); ${remedy}`,
-    'refused',
-  );
+export function requireQueries(channel: Channel): void {
+  requireProtocol(channel, MINOR_WITH_QUERIES, 'queries and filters');
 }
 
-interface QueryPage {
+export interface QueryPage {
   /** With `keysOnly` their `bytes` are empty. */
   readonly items: readonly RawRangeItem[];
+  readonly revision: number;
   /** Null on the last page. */
   readonly cursor: string | null;
 }
 
 /** Reads the JSON of a page without JSON.parse, which would round the numbers in values. Throws `protocol_error`. */
-function readQueryPage(json: Uint8Array): QueryPage {
+export function readQueryPage(json: Uint8Array): QueryPage {
   const scanner = new JsonScanner();
   let items: RawRangeItem[] | null = null;
   let cursor: string | null = null;
+  let revision = 0;
   try {
     scanner.reset(json, 0, json.length);
     for (scanner.enterObject(); scanner.nextMember();) {
@@ -151,14 +153,17 @@ function readQueryPage(json: Uint8Array): QueryPage {
         items = [];
         for (scanner.enterArray(); scanner.nextElement();) items.push(readItem(scanner, json));
       } else if (name === 'cursor') cursor = readString(scanner);
-      else scanner.value();
+      else {
+        scanner.value();
+        if (name === 'revision') revision = Number(scanner.valueText());
+      }
     }
     scanner.finish();
   } catch (error) {
     throw error instanceof CairnError ? noPage(error.message) : error;
   }
   if (items === null) throw noPage('no items');
-  return { items, cursor };
+  return { items, revision, cursor };
 }
 
 function readItem(scanner: JsonScanner, json: Uint8Array): RawRangeItem {

@@ -1,12 +1,12 @@
 import { GroupedKeys, type KeyGroups } from '../base/key-groups.js';
-import { keyBehind, withinPrefix } from '../base/key-ranges.js';
+import { keyBehind, withinPrefix, type KeyRange } from '../base/key-ranges.js';
 import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
 import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, UnavailableError, isWorthFailover, retryAfterMs, atCaller } from './errors.js';
 import { NO_BYTES, bytesOf, rangeItem, type WireItem } from './fields.js';
-import type { ListOptions, RangeOptions } from './options.js';
+import type { CountOptions, ListOptions, RangeOptions } from './options.js';
 import type { ListEntry, RawRangeItem } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
 import { TOLERANCES } from './tolerated-options.js';
@@ -83,12 +83,8 @@ export async function* listEntries(calls: Calls, options: ListOptions): AsyncGen
   }
 }
 
-export async function* pagesOf(
-  calls: Calls,
-  options: RangeOptions,
-  fields: Partial<Pick<RangeRequest, 'keysOnly' | 'countOnly' | 'lines' | 'groups' | 'everywhere'>>,
-): AsyncGenerator<RangePart, void, undefined> {
-  if (calls.isClosed) throw closedError();
+/** The keys that the options select. */
+export function boundsOf(calls: Calls, options: CountOptions): KeyRange {
   const given: [Uint8Array, Uint8Array | null] = [
     options.startKey === undefined ? NO_BYTES : bytesOf(options.startKey, 'options.startKey', calls.isStrict),
     options.endKey === undefined ? null : bytesOf(options.endKey, 'options.endKey', calls.isStrict),
@@ -97,6 +93,16 @@ export async function* pagesOf(
     options.prefix === undefined
       ? given
       : withinPrefix(bytesOf(options.prefix, 'options.prefix', calls.isStrict), ...given);
+  return { startKey, endKey };
+}
+
+export async function* pagesOf(
+  calls: Calls,
+  options: RangeOptions,
+  fields: Partial<Pick<RangeRequest, 'keysOnly' | 'countOnly' | 'lines' | 'groups' | 'everywhere'>>,
+): AsyncGenerator<RangePart, void, undefined> {
+  if (calls.isClosed) throw closedError();
+  const { startKey, endKey } = boundsOf(calls, options);
   const request = {
     startKey,
     endKey,

@@ -43,6 +43,17 @@ export interface RawRangeItem extends RawEntry {
   readonly keyBytes: Uint8Array;
 }
 
+/** One page of a range or a query. */
+export interface Page<Item> {
+  readonly items: readonly Item[];
+  /** The read timestamp. Pass it as `at` to read the next page from the same snapshot. */
+  readonly revision: number;
+  /** Pass it as `after` for the next page. It needs no escapes in a URL, and never expires. Null on the last page. */
+  readonly cursor: string | null;
+  /** For a stale read: an upper bound on how outdated the page is. */
+  readonly stalenessMs?: number;
+}
+
 /** A key, or a group of keys. */
 export interface ListEntry {
   /** The key, or the prefix that all keys of the group have, the delimiter included. */

@@ -5,6 +5,9 @@
 // the JSON of a `sort` (only if the request has none), length of the fields u32, fields, key. The
 // checksum covers the request too. It finds mistakes and is no signature: a cursor that a client
 // makes itself only chooses a timestamp, an order and a rank among the keys of its request.
+//
+// A cursor in `after` may come from a stranger, through a URL. It chooses only the rank: a timestamp would show deleted
+// values, and an order would put a member that `fields` omits into the next cursor.
 
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -17,7 +20,7 @@ import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
 import type { Order, Rank } from './rank.js';
 
 export interface QueryCursor {
-  /** The read timestamp of all pages. */
+  /** The read timestamp of all pages, or 0 if each page takes its own. */
   readonly revision: Revision;
   readonly order: Order;
   /** The last rank of the previous page. */
@@ -58,12 +61,16 @@ export function decodeQueryCursor(text: string, request: QueryRequest): QueryCur
   if (keyLength < 1 || keyLength > MAX_USER_KEY_BYTES) throw notACursor();
   const order = request.sort.length > 0 ? request.sort : orderOf(token.toString('utf8', ORDER_AT, fieldsAt - 4));
   if (keyAt - fieldsAt > order.length * MAX_ORDER_KEY_BYTES) throw notACursor();
+  const after = { fields: new Uint8Array(token.subarray(fieldsAt, keyAt)), key: new Uint8Array(token.subarray(keyAt)) };
+  if (request.usesAfter) {
+    if (order.length === request.sort.length) return { revision: 0, order, after };
+    throw invalidCursor('the previous page was not in key order; request the first page with "after": null');
+  }
   if (request.at !== null && request.at !== revision) {
     throw invalidCursor(
       `"at" is ${request.at}, but the previous page was read at revision ${revision}; omit "at" when you pass a cursor`,
     );
   }
-  const after = { fields: new Uint8Array(token.subarray(fieldsAt, keyAt)), key: new Uint8Array(token.subarray(keyAt)) };
   return { revision, order, after };
 }
 

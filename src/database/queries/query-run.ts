@@ -70,7 +70,7 @@ export class QueryRun implements PageReader {
    * A whole burst thus shares a few round trips to the leaders.
    */
   answer(admitted: Promise<unknown> | null): Promise<Uint8Array> {
-    const at = this.#cursor?.revision ?? this.#request.at ?? this.#client.readTimestamp ?? 0;
+    const at = this.#cursor?.revision || (this.#request.at ?? this.#client.readTimestamp ?? 0);
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       readAt(this.#options, at, this.#partitions, async (timestamp) => {
@@ -204,7 +204,7 @@ export class QueryRun implements PageReader {
   #order(): Order | null {
     const request = this.#request;
     if (request.kind === 'aggregate' || this.#client.keyOrder !== undefined) return [];
-    return this.#cursor?.order ?? (request.sort.length > 0 ? request.sort : null);
+    return this.#cursor?.order ?? (request.sort.length > 0 || request.usesAfter ? request.sort : null);
   }
 
   /** The rank after which the page begins. */

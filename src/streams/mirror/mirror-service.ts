@@ -204,7 +204,7 @@ export class MirrorService implements Service {
 
   async #query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
     const cursor = request.kind === 'query' && request.cursor !== null && decodeQueryCursor(request.cursor, request);
-    const at = cursor ? cursor.revision : (request.at ?? 0);
+    const at = (cursor && cursor.revision) || (request.at ?? 0);
     return this.#read(
       () => this.#rangeRefusal([prefixRange(request.prefix)]),
       at,

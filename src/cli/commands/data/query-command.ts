@@ -1,15 +1,17 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { rawQueryPage } from '../../../client/bulk.js';
 import { addConnectionOptions, addOutputOption } from '../../connect/connection-options.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { JSON_INSTEAD_OF_PATH, warnOfOddPaths } from '../../input/path-warnings.js';
 import { repeated } from '../../input/repeated-flags.js';
 import type { Terminal } from '../../terminal/output.js';
 import { addSelectionOptions, printExplanation, withSelection, type SelectionFlags } from './query-options.js';
-import { printItems } from './range-command.js';
+import { AFTER_HELP, printItems, printPage } from './range-command.js';
 
 type Options = SelectionFlags & {
   readonly sort?: readonly string[];
   readonly limit?: number;
+  readonly after?: string;
   readonly fields?: readonly string[];
   readonly keysOnly?: true;
 };
@@ -22,6 +24,7 @@ export function defineQuery(query: Command, terminal: Terminal): void {
       repeated(String),
     )
     .option('--limit <count>', 'print at most this many items', wholeNumber(1))
+    .addOption(new Option('--after <cursor>', AFTER_HELP).conflicts('explain'))
     .addOption(
       new Option(
         '--fields <paths>',
@@ -61,7 +64,7 @@ function addFields(list: string, before: readonly string[] = []): string[] {
 }
 
 function run(terminal: Terminal, prefix: string, filter: string | undefined, options: Options): Promise<void> {
-  const { sort, limit, fields, keysOnly = false, output } = options;
+  const { sort, limit, after, fields, keysOnly = false, output } = options;
   warnOfOddPaths(terminal, [...(sort ?? []), ...(fields ?? [])]);
   return withSelection(terminal, prefix, filter, options, async (client, selection) => {
     const request = {
@@ -72,6 +75,7 @@ function run(terminal: Terminal, prefix: string, filter: string | undefined, opt
       ...(fields && { fields }),
     };
     if (options.explain === true) await printExplanation(terminal, output, await client.explain(request));
-    else await printItems(terminal, client.queryRaw(request), output, keysOnly);
+    else if (after === undefined) await printItems(terminal, client.queryRaw(request), output, keysOnly);
+    else await printPage(terminal, await rawQueryPage(client, { ...request, after }), output, keysOnly);
   });
 }

@@ -1,7 +1,9 @@
+import { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import { groupOf } from '../../../base/key-groups.js';
 import { keyBehind, successorOfPrefix } from '../../../base/key-ranges.js';
-import type { CairnClient, CountOptions, ListEntry, RangeOptions, RawRangeItem } from '../../../client/index.js';
+import { rawRangePage } from '../../../client/bulk.js';
+import type { CairnClient, CountOptions, ListEntry, Page, RangeOptions, RawRangeItem } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import {
   addConnectionOptions,
@@ -19,6 +21,7 @@ import {
   jsonObject,
   keyCell,
   keyMembers,
+  say,
   textOf,
   warn,
   writeRecord,
@@ -39,6 +42,7 @@ export type KeysOptions = ConnectionOptions & {
 type Options = KeysOptions &
   OutputOptions & {
     readonly limit?: number;
+    readonly after?: string;
     readonly reverse?: true;
     readonly keysOnly?: true;
   };
@@ -51,9 +55,13 @@ type ListCommandOptions = Pick<Options, 'endpoints' | 'token' | 'timeoutMs' | 'o
 /** The number of keys that one request reads. The rest of a larger group is not read. */
 const PAGE_KEYS = 256;
 
+export const AFTER_HELP =
+  "print one page (100 items, or --limit) after this cursor, or the first page for ''; the next cursor goes to standard error";
+
 export function defineRange(range: Command, terminal: Terminal): void {
   addKeysOptions(range)
     .option('--limit <count>', 'print at most this many items', wholeNumber(1))
+    .option('--after <cursor>', AFTER_HELP)
     .option('--reverse', 'print the keys in descending order')
     .option('--keys-only', 'print only the keys, without their values')
     .addHelpText(
@@ -203,15 +211,18 @@ async function runCount(
 }
 
 async function runRange(terminal: Terminal, prefix: string | undefined, options: Options): Promise<void> {
-  const { limit, reverse, keysOnly, output } = options;
+  const { limit, after, reverse, keysOnly = false, output } = options;
   await withClient(options, async (client) => {
     const range: RangeOptions = {
       ...(await keysOf(terminal, client, prefix, options)),
       ...(limit === undefined ? {} : { limit }),
       reverse: reverse ?? false,
     };
+    if (after !== undefined) {
+      return printPage(terminal, await rawRangePage(client, { ...range, after }, keysOnly), output, keysOnly);
+    }
     const items = keysOnly ? withoutValues(client.rangeKeys(range)) : client.rangeRaw(range);
-    await printItems(terminal, items, output, keysOnly ?? false);
+    await printItems(terminal, items, output, keysOnly);
   });
 }
 
@@ -241,6 +252,16 @@ export function printItems(
   if (output !== 'table') return printLines(terminal, items, (item) => line(terminal, item, output, keysOnly));
   if (!keysOnly) return printValueTable(terminal, items);
   return printTable(terminal, ['KEY', 'REVISION'], items, (item) => [keyCell(item.keyBytes), String(item.revision)]);
+}
+
+export async function printPage(
+  terminal: Terminal,
+  { items, cursor }: Page<RawRangeItem>,
+  output: OutputFormat,
+  keysOnly: boolean,
+): Promise<void> {
+  await printItems(terminal, Readable.from(items), output, keysOnly);
+  if (cursor !== null) say(terminal, `next page: --after ${cursor}`);
 }
 
 interface ListOptions {

@@ -16,7 +16,7 @@ const SELECTION = [
 
 export const QUERY_HINTS = hints(
   ...SELECTION,
-  ['skip offset page after', 'To get the next page, send the same request with the "cursor" of the answer'],
+  ['skip offset page', 'To get the next page, send the same request with the "cursor" of the answer'],
   ['projection project $project select field', 'Use "fields", as in ["name","address.city"], or "keysOnly": true'],
   ['orderby order reverse', 'Use "sort", as in ["-createdAt"]'],
   ['groupby compute count pipeline', 'POST /api/v1/aggregate counts, groups and sums'],

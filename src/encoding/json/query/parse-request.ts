@@ -27,7 +27,7 @@ import {
 } from './request.js';
 
 const SELECTION_MEMBERS = ['prefix', 'filter', 'at', 'index', 'explain', 'timeout'];
-const QUERY_MEMBERS = [...SELECTION_MEMBERS, 'sort', 'limit', 'fields', 'keysOnly', 'cursor'];
+const QUERY_MEMBERS = [...SELECTION_MEMBERS, 'sort', 'limit', 'fields', 'keysOnly', 'cursor', 'after'];
 const AGGREGATE_MEMBERS = [...SELECTION_MEMBERS, 'groupBy', 'compute', 'sort', 'limit'];
 
 const OPERATORS = ['$sum', '$avg', '$min', '$max', '$quantile'] as const;
@@ -38,10 +38,10 @@ export function parseQuery(body: Uint8Array): QueryRequest {
 
 /** Members that the request does not allow get their defaults. */
 export function queryOf(members: Members): QueryRequest {
-  const [sort, cursor] = [members.get('sort'), members.get('cursor')];
+  const [sort, after] = [members.get('sort'), members.get('after')];
   // List the fields explicitly, because mixing a spread with other fields takes V8's slow path.
   const { prefix, filter, at, index, explain, timeoutMs } = parseSelection(members);
-  const query: QueryRequest = {
+  let query: QueryRequest = {
     kind: 'query',
     prefix,
     filter,
@@ -52,13 +52,21 @@ export function queryOf(members: Members): QueryRequest {
     sort: sort === undefined ? [] : parseSort(sort),
     limit: members.get('limit')?.wholeNumber(1, MAX_LIMIT) ?? DEFAULT_LIMIT,
     keysOnly: members.get('keysOnly')?.flag() ?? false,
-    // Accept null, because paging loops in many languages start with a null cursor.
-    cursor: cursor === undefined || cursor.isNull ? null : cursor.string('the "cursor" of the previous page'),
+    cursor: parseCursor(members.get('cursor')),
   };
+  if (after !== undefined) {
+    if (query.cursor !== null) throw after.refusal('"cursor" and "after" cannot be combined');
+    query = { ...query, cursor: parseCursor(after) || null, usesAfter: true };
+  }
   const fields = members.get('fields');
   if (fields === undefined) return query;
   if (query.keysOnly) throw fields.refusal('"fields" and "keysOnly" cannot be combined');
   return { ...query, fields: parseFields(fields) };
+}
+
+/** Accepts null, because paging loops in many languages start with a null cursor. */
+function parseCursor(member: Member | undefined): string | null {
+  return member === undefined || member.isNull ? null : member.string('the "cursor" of the previous page');
 }
 
 export function parseAggregate(body: Uint8Array): AggregateRequest {

@@ -34,6 +34,8 @@ export interface QueryRequest extends Selection {
   readonly limit: number;
   readonly keysOnly: boolean;
   readonly cursor: string | null;
+  /** The request has the member `after`: a cursor gives only a position, and neither a read timestamp nor an order. */
+  readonly usesAfter?: true;
   /** The paths of the projection. Absent for whole values. */
   readonly fields?: readonly Path[];
 }

@@ -67,6 +67,13 @@ export const QUERY_BODY = object(
       description: 'to get the next page, the `cursor` of the previous response',
       examples: [null],
     },
+    after: {
+      type: ['string', 'null'],
+      description:
+        'the `cursor` of an earlier page, or null for the first page; continues after that page at the present time, ' +
+        'so it never expires; without `sort`, the items are in key order',
+      examples: [null],
+    },
   },
   ['prefix'],
 );

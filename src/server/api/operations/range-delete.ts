@@ -1,6 +1,7 @@
 import { invalidRequest } from '../../../base/errors.js';
 import { compareBytes } from '../../../base/bytes.js';
 import { ALL_KEYS, keyBehind, successorOfPrefix } from '../../../base/key-ranges.js';
+import { decodeCursor, encodeCursor } from '../../../encoding/codec/range-cursor.js';
 import { pageProblem } from '../../../database/commands/delete-unchanged.js';
 import type { DeleteUnchanged } from '../../../database/commands/command.js';
 import { hashKey } from '../../../database/commands/key.js';
@@ -9,7 +10,6 @@ import { deleteStep, type RangeDeletion } from '../../../database/service/range-
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { readMembers, type JsonMembers } from '../http/request/json-members.js';
-import { decodeCursor, encodeCursor } from '../http/request/pages.js';
 import { boundaryBytes } from '../http/request/range-query.js';
 import { throwIf } from '../problem.js';
 import { commandRequest, rangeNames } from './binary-request.js';
@@ -146,7 +146,7 @@ function parseDeletion(members: JsonMembers): DeletionRequest {
   const given = RANGE_MEMBERS.map((name) => (members.has(name) ? members.source(name) : null));
   const parameters = JSON.stringify([...given, revision]);
   if (!members.has('cursor')) return { deletion: { startKey, endKey, upTo: revision, isDry }, parameters };
-  const position = decodeCursor(members.text('cursor'), parameters);
+  const position = decodeCursor(members.text('cursor'), parameters, { startKey, endKey });
   return {
     deletion: { startKey: keyAfter(position.lastKey), endKey, upTo: position.revision, isDry },
     parameters,

@@ -2,6 +2,7 @@ import { GroupedKeys } from '../../../base/key-groups.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
 import { groupObject } from '../../../encoding/codec/items/list-item.js';
+import { encodeCursor } from '../../../encoding/codec/range-cursor.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { MAX_PAGE_WAIT_MS, reserve, withResponseMemory, type ResponseMemory } from '../../../ports/response-memory.js';
@@ -10,7 +11,7 @@ import { countItems } from '../../../database/reads/scan-items.js';
 import type { Scan } from '../../../database/reads/scan.js';
 import { RangeStream } from '../binary/range-stream.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
-import { MAX_PAGE_BYTES, nextPageHeader, encodeCursor } from '../http/request/pages.js';
+import { MAX_PAGE_BYTES, nextPageHeader } from '../http/request/pages.js';
 import { stalenessHeader, type Query } from '../http/request/query.js';
 import { readRangeQuery, type RangeRequest } from '../http/request/range-query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
@@ -73,13 +74,19 @@ export const RANGE: Operation<'range'> = {
         parameter('prefix', 'only keys with this prefix', string),
         LIMIT,
         CURSOR,
+        parameter(
+          'after',
+          'the cursor of an earlier page, or empty for the first page; continues after that page at the present time, ' +
+            'so it never expires, and `limit` may change',
+          string,
+        ),
         parameter('reverse', 'return the keys in descending order', boolean),
         parameter('keysOnly', 'return the keys without their values', boolean),
         AT,
         CONSISTENCY,
         MIN_REVISION,
         parameter('download', 'stream NDJSON as an attachment, which a browser saves as a file', boolean),
-        parameter('count', 'only count the keys; not with limit, cursor, reverse, keysOnly, delimiter and download', {
+        parameter('count', 'only count the keys; not with the parameters that shape pages, such as limit and reverse', {
           ...boolean,
           default: false,
         }),

@@ -1,5 +1,7 @@
 import { compareBytes, copyBytes } from '../../../base/bytes.js';
 import { invalidRequest, CairnError } from '../../../base/errors.js';
+import { ALL_KEYS } from '../../../base/key-ranges.js';
+import { decodeCursor, encodeCursor } from '../../../encoding/codec/range-cursor.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writePastVersion } from '../../../encoding/codec/items/list-item.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
@@ -12,8 +14,6 @@ import {
   MAX_PAGE_BYTES,
   nextPageHeader,
   PageParameters,
-  decodeCursor,
-  encodeCursor,
 } from '../http/request/pages.js';
 import { booleanParameter, consistencyOf, LINEARIZABLE, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
@@ -96,7 +96,7 @@ function readVersionsQuery({ context }: Exchange, query: Query): VersionsRequest
   const key = context.key.hashed(context.partitionCount);
   const parameters = new PageParameters(query);
   const cursor = query.get('cursor');
-  const position = cursor === undefined ? null : decodeCursor(cursor, parameters.text);
+  const position = cursor === undefined ? null : decodeCursor(cursor, parameters.text, ALL_KEYS);
   if (position !== null && compareBytes(position.lastKey, key.bytes) !== 0) {
     throw new CairnError('invalid_cursor', 'cursor: this cursor belongs to another key');
   }

@@ -10,7 +10,8 @@ import { MergePatch } from '../../../../encoding/json/merge-patch.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
 import { readRequest, type Member, type Members } from '../../../../encoding/json/query/request-object.js';
 import { elementNameWarning, findUpdateSyntax } from '../../../../encoding/json/update-syntax.js';
-import { decodeCursor, encodeCursor } from './pages.js';
+import { decodeCursor, encodeCursor } from '../../../../encoding/codec/range-cursor.js';
+import { ALL_KEYS } from '../../../../base/key-ranges.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
 
 export type ChangeKind = FilteredWrite['change']['kind'];
@@ -68,7 +69,8 @@ export function encodePosition({ unfinished, ...position }: RunPosition, paramet
 
 function decodePosition(text: string, parameters: string): RunPosition {
   const [cursor, ...parts] = text.split('.');
-  const position = decodeCursor(cursor!, [parameters, ...parts].join('.'));
+  // A query never leaves its prefix, wherever it is told to begin.
+  const position = decodeCursor(cursor!, [parameters, ...parts].join('.'), ALL_KEYS);
   const [afterKey, ...digests] = parts;
   if (afterKey === undefined) return position;
   return {

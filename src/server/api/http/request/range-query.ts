@@ -1,11 +1,12 @@
 import { invalidRequest } from '../../../../base/errors.js';
 import { compareBytes } from '../../../../base/bytes.js';
 import { withinPrefix } from '../../../../base/key-ranges.js';
+import { decodeAfter, decodeCursor } from '../../../../encoding/codec/range-cursor.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import type { ScanOptions } from '../../../../database/reads/scan.js';
 import { rangeBehind, shortBound } from '../../../../database/reads/user-keys.js';
 import { keyBytes } from './key.js';
-import { limitParameter, decodeCursor, PageParameters } from './pages.js';
+import { limitParameter, PageParameters } from './pages.js';
 import {
   booleanParameter,
   consistencyOf,
@@ -16,7 +17,7 @@ import {
 } from './query.js';
 
 /** These parameters have no meaning for a count. */
-const NOT_WITH_COUNT = ['limit', 'cursor', 'reverse', 'keysOnly', 'delimiter', 'download'];
+const NOT_WITH_COUNT = ['limit', 'cursor', 'after', 'reverse', 'keysOnly', 'delimiter', 'download'];
 const EMPTY = new Uint8Array(0);
 
 export interface RangeRequest {
@@ -48,13 +49,14 @@ export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
   const consistency = consistencyOf(query);
   let at = timestampParameter(query, store);
   const cursor = query.get('cursor');
+  const after = query.get('after') ?? '';
+  let lastKey: Uint8Array | null = null;
   if (cursor !== undefined) {
-    const position = decodeCursor(cursor, parameters.text);
-    at = position.revision;
-    ({ startKey, endKey } = rangeBehind(
-      { startKey, endKey, reverse, keysOnly, ...(groups && { groups }) },
-      position.lastKey,
-    ));
+    if (query.has('after')) throw invalidRequest('the parameters cursor and after cannot be combined');
+    ({ revision: at, lastKey } = decodeCursor(cursor, parameters.text, { startKey, endKey }));
+  } else if (after !== '') lastKey = decodeAfter(after, { startKey, endKey });
+  if (lastKey !== null) {
+    ({ startKey, endKey } = rangeBehind({ startKey, endKey, reverse, keysOnly, ...(groups && { groups }) }, lastKey));
   }
   if (endKey !== null && compareBytes(startKey, endKey) > 0) endKey = startKey;
   return {

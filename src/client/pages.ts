@@ -1,0 +1,60 @@
+// A web application shows one page for each request, and its visitor may ask for the next page an hour later. A page
+// therefore continues after the last item at the present time, and needs no history. The cursor travels in a URL, so it
+// is untrusted: it only chooses a position among the keys that the other options select.
+
+import { errorOrThrow } from '../base/errors.js';
+import { keyBehind } from '../base/key-ranges.js';
+import { MINOR_WITH_AFTER } from '../encoding/codec/client-protocol.js';
+import { decodeAfter, encodeCursor } from '../encoding/codec/range-cursor.js';
+import type { Calls } from './calls.js';
+import { checkMembers, OPTIONS } from './check-options.js';
+import { clientError } from './errors.js';
+import { rangeItem } from './fields.js';
+import type { CountOptions, RangePageOptions } from './options.js';
+import type { QueryPageOptions } from './query-types.js';
+import { ask, givenMembers, queryMembers, readQueryPage } from './query.js';
+import { boundsOf, pagesOf } from './range.js';
+import { requireProtocol } from './require-protocol.js';
+import type { Page, RawRangeItem } from './results.js';
+
+const DEFAULT_PAGE_ITEMS = 100;
+
+export async function rangePage(
+  calls: Calls,
+  options: RangePageOptions,
+  keysOnly = false,
+): Promise<Page<RawRangeItem>> {
+  checkMembers(options, OPTIONS.rangePage, 'options');
+  const { limit = DEFAULT_PAGE_ITEMS } = options;
+  // The further item tells whether another page follows.
+  const range = { ...options, ...remainingKeys(calls, options), limit: limit + 1 };
+  const found: RawRangeItem[] = [];
+  let [revision, stalenessMs] = [0, 0];
+  for await (const part of pagesOf(calls, range, { keysOnly })) {
+    ({ revision, stalenessMs } = part);
+    found.push(...part.items.map(rangeItem));
+  }
+  const items = found.slice(0, limit);
+  const cursor = found.length > limit ? encodeCursor({ revision, lastKey: items.at(-1)!.keyBytes }, '') : null;
+  return { items, revision, cursor, ...(stalenessMs > 0 && { stalenessMs }) };
+}
+
+/** The bound that leaves out the earlier pages. Throws `invalid_cursor`. */
+function remainingKeys(calls: Calls, options: RangePageOptions): CountOptions {
+  if (!options.after) return {};
+  try {
+    const lastKey = decodeAfter(options.after, boundsOf(calls, options));
+    return options.reverse === true ? { endKey: lastKey } : { startKey: keyBehind(lastKey) };
+  } catch (error) {
+    throw clientError(errorOrThrow(error));
+  }
+}
+
+export async function queryPage(calls: Calls, options: QueryPageOptions): Promise<Page<RawRangeItem>> {
+  const selection = queryMembers(options, OPTIONS.queryPage);
+  const members = [...selection, ...givenMembers({ limit: options.limit, after: options.after ?? null })];
+  const { json, stalenessMs } = await ask(calls, 'FIND', members, options, (channel) =>
+    requireProtocol(channel, MINOR_WITH_AFTER, 'a page of a query'),
+  );
+  return { ...readQueryPage(json), ...(stalenessMs > 0 && { stalenessMs }) };
+}

@@ -1,0 +1,14 @@
+import type { Channel } from './channel.js';
+import { ClientError } from './errors.js';
+
+/** Throws `not_implemented` if the node speaks a protocol below `minor`. Such a node may ignore what it does not know. */
+export function requireProtocol({ endpoint, server }: Channel, minor: number, what: string): void {
+  if ((server.versionMinor ?? 0) >= minor) return;
+  const found = `it speaks protocol ${server.versionMajor}.${server.versionMinor ?? 0}`;
+  const remedy = 'start every node with this release, then run `cairn cluster upgrade`';
+  throw new ClientError(
+    'not_implemented',
+    `${endpoint}: this node is too old for ${what} (${found}); ${remedy}`,
+    'refused',
+  );
+}

@@ -1,0 +1,68 @@
+// A cursor tells where the next page of a range begins. It is base64url of: version u8, checksum u32, revision u64, last
+// key. The checksum covers the request too. It finds mistakes and is no signature: anybody can make a cursor, so its key
+// must be checked against the range of the request.
+
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { xxHash32 } from '../../base/hash.js';
+import { covers, type KeyRange } from '../../base/key-ranges.js';
+import type { Revision } from '../../base/times.js';
+
+const VERSION = 1;
+const HEADER_BYTES = 1 + 4 + 8;
+const MAX_KEY_BYTES = 4096;
+
+interface CursorPosition {
+  /** The read timestamp of the page. */
+  readonly revision: Revision;
+  /** The last key of the page. */
+  readonly lastKey: Uint8Array;
+}
+
+/** `parameters` is a text that is equal exactly when the parameters of two requests are. */
+export function encodeCursor(position: CursorPosition, parameters: string): string {
+  const token = Buffer.allocUnsafe(HEADER_BYTES + position.lastKey.length);
+  token[0] = VERSION;
+  writeUint53(token, 5, position.revision);
+  token.set(position.lastKey, HEADER_BYTES);
+  writeUint32(token, 1, check(token, parameters));
+  return token.toString('base64url');
+}
+
+/** Throws `invalid_cursor` for a token that was altered, made for other parameters, or has a key outside `range`. */
+export function decodeCursor(text: string, parameters: string, range: KeyRange): CursorPosition {
+  const token = tokenOf(text, 'cursor');
+  if (readUint32(token, 1) !== check(token, parameters)) {
+    throw new CairnError('invalid_cursor', 'cursor: the other parameters must be the same as for the previous page');
+  }
+  return { revision: readUint53(token, 5), lastKey: lastKeyOf(token, range, 'cursor') };
+}
+
+/** Reads `after`, which uses only the key of a cursor. The other parameters may therefore differ. */
+export function decodeAfter(text: string, range: KeyRange): Uint8Array {
+  return lastKeyOf(tokenOf(text, 'after'), range, 'after');
+}
+
+function tokenOf(text: string, name: string): Buffer {
+  const token = Buffer.from(text, 'base64url');
+  const isWhole =
+    token.length > HEADER_BYTES &&
+    token.length <= HEADER_BYTES + MAX_KEY_BYTES &&
+    token[0] === VERSION &&
+    token.toString('base64url') === text;
+  if (isWhole) return token;
+  throw new CairnError('invalid_cursor', `${name}: not a valid cursor; pass the cursor of the previous page unchanged`);
+}
+
+function lastKeyOf(token: Buffer, range: KeyRange, name: string): Uint8Array {
+  const lastKey = new Uint8Array(token.subarray(HEADER_BYTES));
+  if (covers([range], lastKey)) return lastKey;
+  throw new CairnError('invalid_cursor', `${name}: this cursor belongs to other keys; start again at the first page`);
+}
+
+function check(token: Buffer, parameters: string): number {
+  const bytes = Buffer.allocUnsafe(token.length + Buffer.byteLength(parameters));
+  bytes.set(token);
+  bytes.write(parameters, token.length);
+  return xxHash32(bytes, 5, bytes.length - 5);
+}
