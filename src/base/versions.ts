@@ -184,6 +184,8 @@ const VERSIONS = {
     'clock-steps',
     /** The lists of nodes in a health report. An earlier release would seem to reach every node. */
     'broken-links',
+    /** `expiring_increment` in a transaction. An earlier release would reject it as an unknown operation. */
+    'expiring-increments',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -67,9 +67,9 @@ const KEY_COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/data/range-command.js')).defineList,
   },
   {
-    usage: 'count [prefix]',
+    usage: 'count [prefix] [filter]',
     summary: 'print how many keys there are',
-    load: async () => (await import('./commands/data/range-command.js')).defineCount,
+    load: async () => (await import('./commands/data/count-command.js')).defineCount,
   },
   {
     usage: 'batch [file]',

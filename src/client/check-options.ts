@@ -8,6 +8,7 @@ import type {
   CountOptions,
   DeleteRangeOptions,
   ElectionOptions,
+  IncrementOptions,
   Key,
   ListOptions,
   LockOptions,
@@ -34,7 +35,7 @@ import type {
   QueryPageOptions,
   SelectionOptions,
 } from './query-types.js';
-import type { TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
+import type { TransactionIncrementOptions, TransactionPatchOptions, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
 /**
  * The values that an option accepts. A value of the wrong type is a TypeError. A value out of range, such as a ttl of
@@ -146,6 +147,11 @@ const PATCH_TTL: Rule = numberRule(
   '0 for never, or a number from 0.001 to 1000000000',
   (value) => value === 0 || EXPIRY.ttlSeconds.isUsable(value as never),
 );
+const INCREMENT: Rules<TransactionIncrementOptions> = {
+  path: TEXT,
+  by: wholeNumber(-Number.MAX_SAFE_INTEGER),
+  ttlSeconds: EXPIRY.ttlSeconds,
+};
 const KEYS = { prefix: KEY, startKey: KEY, endKey: KEY };
 const RANGE: Rules<TransactionRangeOptions> = {
   ...KEYS,
@@ -204,6 +210,7 @@ export const OPTIONS = {
   put: { ...WRITE, ...EXPIRY } satisfies Rules<PutOptions>,
   patch: { ...WRITE, ttlSeconds: PATCH_TTL } satisfies Rules<PatchOptions>,
   touch: { ...WRITE, ttlSeconds: PATCH_TTL } satisfies Rules<TouchOptions>,
+  increment: { ...CALL, ...INCREMENT } satisfies Rules<IncrementOptions>,
   putRaw: { ...WRITE, ...EXPIRY, contentType: CONTENT_TYPE } satisfies Rules<PutRawOptions>,
   range: { ...READ, ...RANGE } satisfies Rules<RangeOptions>,
   list: {
@@ -214,7 +221,8 @@ export const OPTIONS = {
     limit: wholeNumber(1),
   } satisfies Rules<ListOptions>,
   deleteRange: { ...CALL, ...KEYS, revision: wholeNumber(1), onProgress: FUNCTION } satisfies Rules<DeleteRangeOptions>,
-  count: { ...READ, ...KEYS } satisfies Rules<CountOptions>,
+  count: { ...READ, ...KEYS, filter: FILTER } satisfies Rules<CountOptions & { filter: unknown }>,
+  filteredCount: SELECTION,
   query: { ...QUERY, limit: wholeNumber(0), pageItems: wholeNumber(1, 10_000) } satisfies Rules<QueryOptions>,
   rangePage: { ...READ, ...KEYS, reverse: FLAG, ...PAGE } satisfies Rules<RangePageOptions>,
   queryPage: { ...QUERY, ...PAGE } satisfies Rules<QueryPageOptions>,
@@ -255,6 +263,8 @@ export const OPTIONS = {
     onWait: FUNCTION,
   } satisfies Rules<LockOptions>,
   transactionPut: EXPIRY satisfies Rules<TransactionPutOptions>,
+  transactionPatch: { ttlSeconds: PATCH_TTL } satisfies Rules<TransactionPatchOptions>,
+  transactionIncrement: INCREMENT,
   transactionRange: RANGE,
   client: {
     endpoints: { expected: 'an array of "host:port"', isType: isListOfText, isUsable: any },
@@ -298,7 +308,8 @@ export const OPERATIONS = {
   putBytes: { put: GIVEN, bytes: GIVEN, contentType: CONTENT_TYPE, ...EXPIRY },
   get: { get: GIVEN },
   patch: { patch: GIVEN, changes: GIVEN, ttlSeconds: PATCH_TTL },
-  increment: { increment: GIVEN, path: TEXT, by: wholeNumber(-Number.MAX_SAFE_INTEGER) },
+  touch: { touch: GIVEN, ttlSeconds: { ...PATCH_TTL, isRefusedUndefined: true } },
+  increment: { increment: GIVEN, ...INCREMENT },
 } as const;
 
 const OPERATOR: Rule = {

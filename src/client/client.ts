@@ -11,6 +11,7 @@ import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import { OPTIONS, checkMembers, type RuleSet } from './check-options.js';
 import { readTimeOf } from './clock-steps.js';
 import { LINEARIZABLE, understoodBy, type ConsistencyFields } from './consistency.js';
+import { increment } from './counters.js';
 import { atCaller, withNameOf } from './errors.js';
 import {
   BYTES_TYPE,
@@ -41,6 +42,7 @@ import type {
   CountOptions,
   DeleteRangeOptions,
   ElectionOptions,
+  IncrementOptions,
   Key,
   ListOptions,
   LockOptions,
@@ -64,6 +66,7 @@ import { deleteMany, patchMany } from './filtered-write.js';
 import type {
   AggregateOptions,
   DeleteManyOptions,
+  FilteredCountOptions,
   KeyItem,
   PatchManyOptions,
   QueryOptions,
@@ -73,7 +76,7 @@ import type {
 import type { Projected } from './typed-query.js';
 import { filterText } from './filter-text.js';
 import { queryPage, rangePage } from './pages.js';
-import { aggregateAnswer, explanationOf, parsedMatch, queryItems } from './query.js';
+import { aggregateAnswer, countMatches, explanationOf, parsedMatch, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
 import { listEntries, pagesOf, rangeItems } from './range.js';
 import type {
@@ -258,6 +261,18 @@ export class BinaryClient {
     return this.patch(key, [], options);
   }
 
+  /**
+   * Adds to an integer, and returns the new number. A missing key or member starts at 0, and missing parents are created.
+   * The node computes the sum, so concurrent increments are never lost.
+   *
+   * @throws PatchError if the value at `path` is not an integer.
+   * @example
+   * const isAllowed = (await cairn.increment('calls:ann', { ttlSeconds: 60 })) <= 100;
+   */
+  async increment(key: Key, options: IncrementOptions = NO_OPTIONS): Promise<number> {
+    return increment(this.#calls, key, options);
+  }
+
   /** Deletes a key. `deleted` is false if the key did not exist. */
   async delete(key: Key, options: WriteOptions = NO_OPTIONS): Promise<{ deleted: boolean; revision: number }> {
     options = this.#calls.tolerated(options, TOLERANCES.delete);
@@ -321,7 +336,7 @@ export class BinaryClient {
     } catch (error) {
       throw withNameOf(error, (position) => {
         const write = writes[position]!;
-        return `the key ${found(Buffer.from('delete' in write ? write.delete : write.put).toString())}`;
+        return `the key ${found(Buffer.from(writtenKey(write)).toString())}`;
       });
     }
   }
@@ -386,8 +401,13 @@ export class BinaryClient {
     yield* listEntries(this.#calls, options);
   }
 
-  /** Counts the keys of a range in one snapshot. The nodes do the counting, so no key is sent to the client. */
-  async count(options: CountOptions = NO_OPTIONS): Promise<{ count: number; revision: number; stalenessMs?: number }> {
+  /**
+   * Counts the keys of a range in one snapshot. The nodes do the counting, so no key is sent to the client. A `filter`
+   * can be combined with `prefix`, but not with `startKey` or `endKey`.
+   */
+  async count(options: CountOptions | FilteredCountOptions = NO_OPTIONS): Promise<{ count: number; revision: number; stalenessMs?: number }> {
+    const filtered = options as FilteredCountOptions | null;
+    if (filtered?.filter !== undefined) return countMatches(this.#calls, filtered);
     checkOptions(options, OPTIONS.count);
     let [count, revision, stalenessMs] = [0, 0, 0];
     for await (const page of pagesOf(this.#calls, options, { keysOnly: true, countOnly: true })) {
@@ -741,6 +761,12 @@ export class BinaryClient {
 /** Costs nothing for a call without options. */
 function checkOptions(options: object, rules: RuleSet): void {
   if (options !== NO_OPTIONS) checkMembers(options, rules, 'options');
+}
+
+function writtenKey(write: TransactionChanges['writes'][number]): Key {
+  if ('delete' in write) return write.delete;
+  if ('patch' in write) return write.patch;
+  return 'put' in write ? write.put : write.increment;
 }
 
 function entryOf(response: ResponseFields): RawEntry | null {

@@ -86,6 +86,7 @@ export type {
   AggregateOptions,
   DeleteManyOptions,
   Filter,
+  FilteredCountOptions,
   FilteredWatchOptions,
   KeyItem,
   PatchManyOptions,
@@ -93,7 +94,7 @@ export type {
   QueryPageOptions,
 } from './query-types.js';
 export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.js';
-export type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
+export type { Transaction, TransactionIncrementOptions, TransactionPatchOptions, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 export type {
   BatchOperation,
   BatchOptions,
@@ -103,6 +104,7 @@ export type {
   CountOptions,
   DeleteRangeOptions,
   ElectionOptions,
+  IncrementOptions,
   Key,
   ListOptions,
   LockOptions,

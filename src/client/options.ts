@@ -138,6 +138,15 @@ export interface TouchOptions extends WriteOptions {
   readonly ttlSeconds: number;
 }
 
+export interface IncrementOptions extends CallOptions {
+  /** An integer, which may be negative. Default: 1. */
+  readonly by?: number;
+  /** The member to increment, as `stats.views` or as a JSON pointer. Default: the whole value. */
+  readonly path?: string;
+  /** If the increment creates the key, the key expires after this many seconds. An existing key keeps its expiry. */
+  readonly ttlSeconds?: number;
+}
+
 export interface PutRawOptions extends PutOptions {
   /**
    * `application/octet-stream` by default. With `application/json` the bytes must be JSON text,
@@ -263,8 +272,10 @@ export type TxnOperation =
   | { readonly get: Key }
   /** Changes parts of a value, as `patch` of the client does. */
   | { readonly patch: Key; readonly changes: object; readonly ttlSeconds?: number }
-  /** Adds `by` (default: 1) to an integer. A missing number starts at 0. */
-  | { readonly increment: Key; readonly path?: string; readonly by?: number };
+  /** Sets a new time to live, as `touch` of the client does. */
+  | { readonly touch: Key; readonly ttlSeconds: number }
+  /** Adds to an integer, as `increment` of the client does. `path` is a JSON pointer. */
+  | { readonly increment: Key; readonly path?: string; readonly by?: number; readonly ttlSeconds?: number };
 
 export interface WatchOptions extends CallOptions {
   /** Watches one key. Give exactly one of `key`, `prefix`, or a range with `startKey` and `endKey`. */

@@ -50,6 +50,13 @@ export interface QueryOptions extends SelectionOptions {
 /** Without `sort`, the items are in key order. */
 export interface QueryPageOptions extends Omit<QueryOptions, 'limit' | 'pageItems'>, PageOptions {}
 
+export interface FilteredCountOptions extends Omit<SelectionOptions, 'prefix' | 'filter'> {
+  /** Default: all keys. */
+  readonly prefix?: string;
+  /** Counts only the JSON values that match. */
+  readonly filter: Filter | Uint8Array | undefined;
+}
+
 export interface AggregateOptions extends SelectionOptions {
   /** Up to 4 paths. Without it all values form one group. */
   readonly groupBy?: readonly GroupByJson[];

@@ -2,7 +2,7 @@
 // timestamp and the position, so any node can answer the next page, and a lost page is asked again.
 
 import { CairnError } from '../base/errors.js';
-import type { ExplanationJson } from '../base/query-json.js';
+import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
 import { encodeRequestFrame, MINOR_WITH_QUERIES, wire } from '../encoding/codec/client-protocol.js';
 import { JsonScanner } from '../encoding/codec/json-scan.js';
 import type { Calls } from './calls.js';
@@ -13,7 +13,7 @@ import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
 import { exactJson, filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
 import type { CallOptions } from './options.js';
-import type { AggregateOptions, KeyItem, QueryOptions, SelectionOptions } from './query-types.js';
+import type { AggregateOptions, FilteredCountOptions, KeyItem, QueryOptions, SelectionOptions } from './query-types.js';
 import { requireProtocol } from './require-protocol.js';
 import type { RangeItem, RawRangeItem } from './results.js';
 
@@ -55,6 +55,16 @@ export function parsedMatch<T>(item: RawRangeItem, { keysOnly }: QueryOptions): 
 
 export async function aggregateAnswer(calls: Calls, options: AggregateOptions): Promise<QueryAnswer> {
   return ask(calls, 'AGGREGATE', aggregateMembers(options), options);
+}
+
+export async function countMatches(
+  calls: Calls,
+  options: FilteredCountOptions,
+): Promise<{ count: number; revision: number; stalenessMs?: number }> {
+  checkMembers(options, OPTIONS.filteredCount, 'options');
+  const { json, stalenessMs } = await aggregateAnswer(calls, { ...options, prefix: options.prefix ?? '', filter: options.filter! });
+  const { groups, revision } = parseJson(json) as GroupsJson;
+  return { count: groups[0]?.count ?? 0, revision, ...(stalenessMs > 0 && { stalenessMs }) };
 }
 
 /** The plan of a query is that of its first page. */

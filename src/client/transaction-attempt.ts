@@ -3,13 +3,15 @@ import { nameKey } from '../base/chosen-names.js';
 import type { WantedKeys } from '../base/key-latches.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
+import { updatedEntry, type Update } from './buffered-updates.js';
 import { OPTIONS, checkMembers } from './check-options.js';
+import { counterPointer } from './counters.js';
 import { ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';
-import { BYTES_TYPE, JSON_TYPE, binaryOf, bytesOf, listOf, namedItem, parsed } from './fields.js';
+import { BYTES_TYPE, JSON_TYPE, binaryOf, bytesOf, listOf, namedItem, parsed, patchFields } from './fields.js';
 import { jsonBytes } from './json-value.js';
 import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
-import type { Transaction, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
+import type { Transaction, TransactionIncrementOptions, TransactionPatchOptions, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
 
 /** The client calls that a transaction uses. */
 export interface TransactionCalls {
@@ -24,7 +26,7 @@ export interface TransactionCalls {
 export interface TransactionChanges {
   /** The revision of each key that was read, 0 for an absent one. */
   readonly reads: readonly { readonly key: Uint8Array; readonly revision: number }[];
-  readonly writes: readonly BatchOperation[];
+  readonly writes: readonly (BatchOperation | Update)[];
 }
 
 export interface ReadEntries {
@@ -37,10 +39,19 @@ interface Read {
   readonly entry: RawEntry | null;
 }
 
-interface Write {
+/** A put or a delete. */
+interface Replacement {
   readonly operation: BatchOperation;
   /** What a later read of this transaction finds. */
   readonly entry: RawEntry | null;
+}
+
+/** The writes to one key. */
+interface Write {
+  /** Null if the updates apply to the stored value. */
+  readonly replacement: Replacement | null;
+  /** The patches and increments after the replacement. */
+  readonly updates: Update[];
 }
 
 const NO_OPTIONS = {};
@@ -99,7 +110,9 @@ export class TransactionAttempt implements Transaction {
     if (this.#writes.size === 0) return null;
     return {
       reads: Array.from(this.#reads.values(), ({ key, entry }) => ({ key, revision: revisionOf(entry) })),
-      writes: Array.from(this.#writes.values(), ({ operation }) => operation),
+      writes: [...this.#writes.values()].flatMap<BatchOperation | Update>(({ replacement, updates }) =>
+        replacement === null ? updates : [replacement.operation, ...updates],
+      ),
     };
   }
 
@@ -121,7 +134,8 @@ export class TransactionAttempt implements Transaction {
   }
 
   puts(name: string): boolean {
-    return Boolean(this.#writes.get(name)?.entry);
+    const write = this.#writes.get(name);
+    return write !== undefined && (write.updates.length > 0 || Boolean(write.replacement?.entry));
   }
 
   async get<T>(key: Key): Promise<Entry<T> | null> {
@@ -149,21 +163,44 @@ export class TransactionAttempt implements Transaction {
     const bytes = binary === null ? jsonBytes(value, 'value') : copyBytes(binary);
     const content = { bytes, contentType: binary === null ? JSON_TYPE : BYTES_TYPE };
     const { expiresAt } = options;
-    this.#write(key, (put) => ({
-      operation: { put, ...content, ...options },
-      entry: { ...content, revision: 0, ...(expiresAt === undefined ? {} : { expiresAt }) },
-    }));
+    const put = this.#writableKey(key);
+    const entry = { ...content, revision: 0, ...(expiresAt === undefined ? {} : { expiresAt }) };
+    this.#replace(put, { operation: { put, ...content, ...options }, entry });
+  }
+
+  patch(key: Key, patch: object, options: TransactionPatchOptions = NO_OPTIONS): void {
+    checkMembers(options, OPTIONS.transactionPatch, 'options');
+    const changes = copyBytes(patchFields(patch, undefined, 'patch').patch!);
+    const own = this.#writableKey(key);
+    this.#update(own, { patch: own, changes, ...options });
+  }
+
+  increment(key: Key, options: TransactionIncrementOptions = NO_OPTIONS): void {
+    checkMembers(options, OPTIONS.transactionIncrement, 'options');
+    const own = this.#writableKey(key);
+    this.#update(own, { increment: own, ...options, path: counterPointer(options.path), by: options.by ?? 1 });
   }
 
   delete(key: Key): void {
-    this.#write(key, (own) => ({ operation: { delete: own }, entry: null }));
+    const own = this.#writableKey(key);
+    this.#replace(own, { operation: { delete: own }, entry: null });
   }
 
-  #write(key: Key, writeOf: (key: Uint8Array) => Write): void {
+  #writableKey(key: Key): Uint8Array {
     this.#checkOpen();
     const bytes = copyBytes(bytesOf(key, 'key'));
     if (this.#hasScanned) throw scanAndWrite('a write after tx.range');
-    this.#writes.set(nameOf(bytes), writeOf(bytes));
+    return bytes;
+  }
+
+  #replace(key: Uint8Array, replacement: Replacement): void {
+    this.#writes.set(nameOf(key), { replacement, updates: [] });
+  }
+
+  #update(key: Uint8Array, update: Update): void {
+    const write = this.#writes.get(nameOf(key));
+    if (write === undefined) this.#writes.set(nameOf(key), { replacement: null, updates: [update] });
+    else write.updates.push(update);
   }
 
   #checkOpen(): void {
@@ -178,15 +215,16 @@ export class TransactionAttempt implements Transaction {
     this.#checkOpen();
     const wanted = keys.map((key) => {
       const name = nameOf(key);
-      return { name, key, write: this.#writes.get(name) };
+      const write = this.#writes.get(name);
+      return { name, key, replacement: write?.replacement, updates: write?.updates.slice() ?? [] };
     });
     const unread = new Map<string, Uint8Array>();
-    for (const { name, key, write } of wanted) {
-      if (write === undefined && !this.#reads.has(name)) unread.set(name, copyBytes(key));
+    for (const { name, key, replacement } of wanted) {
+      if (!replacement && !this.#reads.has(name)) unread.set(name, copyBytes(key));
     }
     if (unread.size > 0) await this.#read([...unread.values()]);
-    return wanted.map(({ name, write }) => {
-      const { entry } = write ?? this.#reads.get(name)!;
+    return wanted.map(({ name, replacement, updates }) => {
+      const entry = updates.reduce<RawEntry | null>(updatedEntry, (replacement ?? this.#reads.get(name)!).entry);
       // A copy, as the caller may change the bytes that it gets.
       return entry === null ? null : { ...entry, bytes: copyBytes(entry.bytes) };
     });

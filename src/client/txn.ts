@@ -1,5 +1,6 @@
 import {
   encodeRequestFrame,
+  MINOR_WITH_EXPIRING_INCREMENTS,
   wire,
   type RequestFields,
   type ResponseFields,
@@ -18,6 +19,7 @@ import {
   type TxnOperation,
   type TxnRequest,
 } from './options.js';
+import { requireProtocol } from './require-protocol.js';
 import type { RawTxnResult, TxnAnswer, TxnResult } from './results.js';
 import type { UnaryRequest } from './unary-call.js';
 
@@ -36,7 +38,7 @@ const OPERATORS = {
   '>=': GREATER_OR_EQUAL,
 } as const satisfies Readonly<Record<CompareOperator, number>>;
 
-const KINDS = ['put', 'delete', 'get', 'patch', 'increment'] as const;
+const KINDS = ['put', 'delete', 'get', 'patch', 'touch', 'increment'] as const;
 
 export function sendTxn(
   calls: Calls,
@@ -44,9 +46,13 @@ export function sendTxn(
   options: CallOptions,
   runsWhileClosing = false,
 ): Promise<TxnAnswer<RawTxnResult>> {
+  const operations = [...(txn.success ?? []), ...(txn.failure ?? [])];
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
-    isRead: isReading(txn),
-    check: () => {
+    isRead: operations.every(({ get }) => get),
+    check: (channel) => {
+      if (operations.some(({ expiringIncrement }) => expiringIncrement)) {
+        requireProtocol(channel, MINOR_WITH_EXPIRING_INCREMENTS, 'an increment with a ttl in a transaction');
+      }
       const problem = longListProblem([txn.compare, txn.success, txn.failure].map((list) => list?.length ?? 0));
       if (problem !== null) throw clientError(problem);
     },
@@ -100,23 +106,26 @@ function operationFields(operation: TxnOperation, where: string): OperationField
         patch: { key: bytesOf(patch, `${where}.patch`), ...patchFields(changes, ttlSeconds, `${where}.changes`) },
       };
     }
+    if ('touch' in operation) {
+      // A missing ttl must be refused too, because the empty patch would change nothing.
+      const { touch, ttlSeconds } = operation;
+      checkMembers({ ...operation, ttlSeconds }, OPERATIONS.touch, where);
+      return { patch: { key: bytesOf(touch, `${where}.touch`), ...patchFields([], ttlSeconds, where) } };
+    }
     if ('increment' in operation) {
       checkMembers(operation, OPERATIONS.increment, where);
-      const { increment, path = '', by = 1 } = operation;
-      return { increment: { key: bytesOf(increment, `${where}.increment`), path, by } };
+      const { increment, path = '', by = 1, ttlSeconds } = operation;
+      const fields = { key: bytesOf(increment, `${where}.increment`), path, by };
+      return ttlSeconds === undefined ? { increment: fields } : { expiringIncrement: { ...fields, ttlSeconds } };
     }
   }
   return batchFields(operation, where);
 }
 
-function isReading({ success, failure }: TxnFields): boolean {
-  return [...(success ?? []), ...(failure ?? [])].every(({ get }) => get);
-}
-
 /** The key whose leader takes the transaction. */
 function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
   const operation = success?.[0] ?? failure?.[0] ?? {};
-  const body = operation.put ?? operation.delete ?? operation.get ?? operation.patch ?? operation.increment;
+  const body = operation.put ?? operation.delete ?? operation.get ?? operation.patch ?? operation.increment ?? operation.expiringIncrement;
   return compare?.[0]?.key ?? body?.key ?? NO_BYTES;
 }
 
@@ -141,7 +150,7 @@ function txnAnswer(
 }
 
 function resultOf(operation: OperationFields, { revision, deleted, found }: ResultFields): RawTxnResult | null {
-  if (operation.get || operation.increment) return found ? rawEntry(found) : null;
+  if (operation.get || operation.increment || operation.expiringIncrement) return found ? rawEntry(found) : null;
   return { revision: revision ?? 0, ...(operation.delete ? { deleted: deleted ?? false } : {}) };
 }
 

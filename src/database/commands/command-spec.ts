@@ -32,8 +32,8 @@ export type OperationFields = NonNullable<NonNullable<RequestFields['txn']>['suc
 
 /** What each kind of command defines. `Fields` are those of a Request. */
 export interface CommandSpec<C extends Command, Fields = RequestFields> extends OperationSpec<C, Fields> {
-  /** What the cluster version must allow, if earlier releases do not know the kind. */
-  readonly feature?: Feature;
+  /** What the cluster version must allow, if earlier releases do not know the command. */
+  feature?(command: C): Feature | undefined;
   /** The command may compute new values from stored ones, which takes long for large values. */
   readonly isLong: boolean;
   /** False if the command can only read and delete. A full disk rejects all other commands. */

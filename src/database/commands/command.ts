@@ -115,6 +115,8 @@ export interface Increment {
   readonly path: string;
   /** A whole number, exact as a double. */
   readonly by: number;
+  /** Applies only if the increment creates the key. */
+  readonly ttlSeconds?: number;
 }
 
 /** The operators, in the order of their numbers in proto/client.proto. */

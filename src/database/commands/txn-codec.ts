@@ -52,16 +52,20 @@ function compareOf(key: Key, { operator: number, revision, exists, value, path }
 }
 
 function operationOf(fields: OperationFields, partitionCount: number, list: string, i: number): TxnOperation {
-  const { put, delete: deletion, get, patch, increment } = fields;
+  const { put, delete: deletion, get, patch, increment, expiringIncrement } = fields;
   if (put?.condition || deletion?.condition || patch?.condition) {
     throw invalidRequest(`${list}[${i}]: an operation cannot have a condition; put the condition in compare`);
   }
-  const key = keyOf((put ?? deletion ?? patch ?? increment ?? get)?.key, partitionCount);
+  const key = keyOf((put ?? deletion ?? patch ?? increment ?? expiringIncrement ?? get)?.key, partitionCount);
   // Without a condition, as checked above.
   if (put) return putOf(key, put) as TxnOperation;
   if (patch) return patchOf(key, patch) as TxnOperation;
   if (deletion) return { kind: 'delete', key, condition: null };
   if (increment) return { kind: 'increment', key, path: increment.path ?? '', by: increment.by ?? 0 };
+  if (expiringIncrement) {
+    const { path, by, ttlSeconds } = expiringIncrement;
+    return { kind: 'increment', key, path: path ?? '', by: by ?? 0, ttlSeconds: ttlSeconds ?? 0 };
+  }
   if (get && !get.at && !get.consistency) return { kind: 'get', key };
   const expected = 'expected a put, delete, patch, increment, or a get with a key and no options';
   throw invalidRequest(`${list}[${i}]: ${expected}; found none of them`);

@@ -15,6 +15,8 @@ import { firstProblem } from './write-limits.js';
 const MAX_TXN_BYTES = 4 << 20;
 
 export const TXN: CommandSpec<Txn> = {
+  feature: ({ success, failure }) =>
+    success.some(isExpiringIncrement) || failure.some(isExpiringIncrement) ? 'expiring-increments' : undefined,
   isLong: true,
   addsData: ({ success, failure }) => [...success, ...failure].some(({ kind }) => kind !== 'delete' && kind !== 'get'),
   keys: keysOf,
@@ -99,6 +101,10 @@ export function isWithin({ compares, success, failure }: Txn, partition: number)
   for (const { key } of success) if (key.partition !== partition) return false;
   for (const { key } of failure) if (key.partition !== partition) return false;
   return true;
+}
+
+function isExpiringIncrement(operation: TxnOperation): boolean {
+  return operation.kind === 'increment' && operation.ttlSeconds !== undefined;
 }
 
 export function isGet({ kind }: TxnOperation): boolean {

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { incrementRequest } from '../../../client/counters.js';
 import { ConflictError, PatchError, withNameOf } from '../../../client/errors.js';
 import { JSON_TYPE } from '../../../client/fields.js';
 import type { CairnClient, RawEntry, TxnRequest } from '../../../client/index.js';
@@ -74,12 +75,13 @@ function stepsOf(text: string): readonly PathStep[] {
   return path.steps;
 }
 
-/** A node creates only the last member of a path, so the command creates missing parents with a compare-and-swap. */
+/** Creates missing parents with a compare-and-swap, because nodes of release 0.4.0 create only the last member. */
 async function add(client: CairnClient, counter: Counter): Promise<{ value: number; revision: number }> {
+  const plain = incrementRequest(counter.key, pointerTo(counter.steps.map(String)), counter.by, counter.ttl);
   const needsValue = counter.steps.length > 1 || counter.steps.some((step) => /^\d+$/.test(String(step)));
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const creation = needsValue ? creationOf(counter, await client.getRaw(counter.key)) : null;
-    const { succeeded, results, revision } = await client.txn(creation ?? requestOf(counter));
+    const { succeeded, results, revision } = await client.txn(creation ?? plain);
     if (creation === null) return { value: results[0]!.value as number, revision };
     if (succeeded) return { value: counter.by, revision };
   }
@@ -117,11 +119,4 @@ function checkPositions(steps: readonly PathStep[], isInArray: readonly boolean[
   const parent = jsonPathTo(steps.slice(0, depth));
   const problem = isInArray[depth] ? `an object at ${parent}, found an array` : `an array at ${parent}, found none`;
   throw new PatchError('patch_failed', `expected ${problem}`, 'refused');
-}
-
-function requestOf({ key, steps, by, ttl }: Counter): TxnRequest {
-  const increment = { increment: key, path: pointerTo(steps.map(String)), by };
-  if (ttl === undefined) return { success: [increment] };
-  const setExpiry = { patch: key, changes: [], ttlSeconds: ttl };
-  return { compare: [{ key, exists: true }], success: [increment], failure: [increment, setExpiry] };
 }

@@ -24,7 +24,6 @@ import {
   say,
   textOf,
   warn,
-  writeRecord,
   type OutputFormat,
   type Terminal,
 } from '../../terminal/output.js';
@@ -78,23 +77,6 @@ Examples:
     )
     .action(runRange.bind(null, terminal));
   addOutputOption(addConnectionOptions(range));
-}
-
-export function defineCount(count: Command, terminal: Terminal): void {
-  addKeysOptions(count)
-    .addHelpText(
-      'after',
-      `
-Prints a number. With -o json it comes with the revision at which the keys were counted.
-
-Examples:
-  cairn count user:                              keys that begin with user:
-  cairn count                                    all keys
-  cairn count --start-key log:2026-11 --end-key log:2026-12
-  cairn count user: --at 5m                      how many there were 5 minutes ago`,
-    )
-    .action(runCount.bind(null, terminal));
-  addOutputOption(addConnectionOptions(count), 'raw');
 }
 
 export function defineList(ls: Command, terminal: Terminal): void {
@@ -197,17 +179,6 @@ async function warnOfWildcard(
   for await (const _ of client.rangeKeys({ ...keys, limit: 1 })) return;
   const meant = JSON.stringify(prefix.slice(0, prefix.indexOf('*')));
   warn(terminal, `found no key that begins with ${JSON.stringify(prefix)}. A prefix has no wildcards: try ${meant}`);
-}
-
-async function runCount(
-  terminal: Terminal,
-  prefix: string | undefined,
-  options: KeysOptions & OutputOptions,
-): Promise<void> {
-  const { count, revision } = await withClient(options, async (client) =>
-    client.count(await keysOf(terminal, client, prefix, options)),
-  );
-  await writeRecord(terminal, options.output, { count, revision });
 }
 
 async function runRange(terminal: Terminal, prefix: string | undefined, options: Options): Promise<void> {

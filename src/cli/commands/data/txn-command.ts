@@ -104,8 +104,10 @@ function operationOf(operation: Operation): TxnOperation {
       const { patch: changes, expiry } = operation;
       return expiry === null ? { patch: key, changes } : { patch: key, changes, ttlSeconds: expiry.ttlSeconds };
     }
-    case 'increment':
-      return { increment: key, path: operation.path, by: operation.by };
+    case 'increment': {
+      const { path, by, ttlSeconds } = operation;
+      return { increment: key, path, by, ...(ttlSeconds !== undefined && { ttlSeconds }) };
+    }
   }
 }
 

@@ -142,7 +142,7 @@ export class RoutedService implements Service {
 
   write(command: Command, done: Done): void {
     const spec = specOf(command);
-    const { feature } = spec;
+    const feature = spec.feature?.(command);
     if (feature !== undefined && !this.#options.features.has(feature)) this.#refuse(feature, done);
     else if (command.retry?.by === 'key' && this.#options.claims?.reserveNow(command, command.retry) !== true) {
       this.#reserveAndWrite(ownCommand(command), command.retry, done);

@@ -19,6 +19,7 @@ import { acceptsNdjson, CHUNK_BYTES, streamLines } from '../http/response/line-s
 import { RangePage } from '../http/response/range-page.js';
 import { rangeNames } from './binary-request.js';
 import { connectionOperation } from './connection.js';
+import { answerFilteredCount } from './filtered-count.js';
 import { GET } from './get.js';
 import {
   array,
@@ -90,6 +91,7 @@ export const RANGE: Operation<'range'> = {
           ...boolean,
           default: false,
         }),
+        parameter('filter', 'with count=true and no startKey or endKey: count only the values that match this query filter (JSON)', string),
         parameter(
           'delimiter',
           'group the keys that are identical up to the first delimiter after the prefix, like folders',
@@ -113,7 +115,7 @@ export const RANGE: Operation<'range'> = {
                   'revision',
                 ]),
                 {
-                  ...object({ count: integer, revision }),
+                  ...object({ count: integer, revision, warnings: array(string) }, ['count', 'revision']),
                   description: 'the number of keys in the range, returned with count=true',
                 },
               ],
@@ -121,11 +123,12 @@ export const RANGE: Operation<'range'> = {
             'application/x-ndjson': {},
           },
         },
-        400: problem('invalid_request, invalid_cursor'),
+        400: problem('invalid_request, invalid_cursor; for a filter: invalid_query, invalid_json'),
         410: problem(
           'history_gone: the revision is no longer retained; `minRevision` is the oldest available revision',
         ),
         421: NOT_MIRRORED,
+        422: problem('query_too_slow: the count with a filter exceeded its time limit'),
       },
       fallback: { operation: GET, applies: readsKey },
       handle: handleRange,
@@ -154,6 +157,7 @@ export const RANGE_STOP = connectionOperation<'rangeStop'>(RANGE, (session, _, {
 
 function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): void {
   const range = readRangeQuery(query, target.context);
+  if (query.has('filter')) return answerFilteredCount(target, query, range);
   const isStream = !target.headOnly && (range.isDownload || acceptsNdjson(request.getHeader('accept')));
   const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;
   const isLines = answer === streamRange && !range.hasLimit;

@@ -52,7 +52,11 @@ const txnOperations: Schema = {
       txnOperation('delete'),
       txnOperation('get'),
       txnOperation('patch', { patch: anyPatch }),
-      txnOperation('increment', { path: string, by: { type: 'integer', default: 1 } }, ['path', 'by']),
+      txnOperation('increment', {
+ path: { ...string, description: 'a JSON pointer to the integer; missing parents are created as objects' },
+ by: { type: 'integer', default: 1 },
+ ttl: { ...ttl, description: 'if the increment creates the key, the time until the key expires' },
+}, ['path', 'by', 'ttl']),
       txnOperation('touch', {
         ttl: {
           ...ttl,
@@ -133,6 +137,7 @@ export const TXN: Operation<'txn'> = {
           'patch_failed: a patch cannot be applied at `path`, or a value to increment is not an integer; ' +
             `schema_violation: a value does not fit its schema; ${REUSED}`,
         ),
+        501: problem('not_implemented: the cluster version is too low for an increment with a `ttl`'),
         ...WRITE_PROBLEMS,
       },
       handle: (target) =>

@@ -122,9 +122,10 @@ function operationOf(members: Members): TxnOperation {
       return { kind: op, key: members.key(), format, patch, expiry: null, condition: null };
     }
     case 'increment': {
-      members.check('an increment', ['op', 'key'], ['path', 'by']);
+      members.check('an increment', ['op', 'key'], ['path', 'by', 'ttl']);
       const by = members.has('by') ? members.wholeNumber('by', -Number.MAX_SAFE_INTEGER) : 1;
-      return { kind: op, key: members.key(), path: members.has('path') ? members.text('path') : '', by };
+      const increment = { kind: op, key: members.key(), path: members.has('path') ? members.text('path') : '', by };
+      return members.has('ttl') ? { ...increment, ttlSeconds: parseTtl(members.source('ttl')) } : increment;
     }
     case 'touch': {
       members.check('a touch', ['op', 'key', 'ttl']);

@@ -1,0 +1,37 @@
+import { pointerTo } from '../encoding/json/pointer.js';
+import type { Calls } from './calls.js';
+import { checkMembers, OPTIONS } from './check-options.js';
+import { invalid, withNameOf } from './errors.js';
+import { bytesOf } from './fields.js';
+import { found } from './found.js';
+import type { IncrementOptions, Key, TxnRequest } from './options.js';
+import { parsedAnswer, sendTxn, txnFields } from './txn.js';
+
+/** Excludes `$.scores[0]` and `scores[0]`, which would silently become the names of new members. */
+const DOTTED_PATH = /^(?!\$\.)[^.[\]]+(?:\.[^.[\]]+)*$/;
+
+export async function increment(calls: Calls, key: Key, options: IncrementOptions): Promise<number> {
+  const keyBytes = bytesOf(key, 'key');
+  checkMembers(options, OPTIONS.increment, 'options');
+  const request = incrementRequest(keyBytes, counterPointer(options.path), options.by ?? 1, options.ttlSeconds);
+  try {
+    return parsedAnswer(await sendTxn(calls, txnFields(request), options)).results[0]!.value as number;
+  } catch (error) {
+    throw withNameOf(error, () => `the key ${found(Buffer.from(keyBytes).toString())}`);
+  }
+}
+
+/** A comparison finds out whether the key is new. Unlike an increment with a ttl, this needs no cluster version. */
+export function incrementRequest(key: Uint8Array, pointer: string, by: number, ttlSeconds?: number): TxnRequest {
+  const add = { increment: key, path: pointer, by };
+  if (ttlSeconds === undefined) return { success: [add] };
+  return { compare: [{ key, exists: true }], success: [add], failure: [add, { touch: key, ttlSeconds }] };
+}
+
+/** The JSON pointer for the option `path`. */
+export function counterPointer(path = ''): string {
+  if (path === '' || path.startsWith('/')) return path;
+  if (DOTTED_PATH.test(path)) return pointerTo(path.split('.'));
+  const expected = 'a path such as "stats.views", or a JSON pointer such as "/scores/0"';
+  throw invalid('invalid_request', `options.path: expected ${expected}, found ${found(path)}`);
+}
