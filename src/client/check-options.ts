@@ -19,6 +19,7 @@ import type {
   RangeOptions,
   RangePageOptions,
   ReadOptions,
+  SchemaOptions,
   TlsFiles,
   TouchOptions,
   TransactionOptions,
@@ -239,6 +240,10 @@ export const OPTIONS = {
     patch: { expected: 'an object or an array', isType: (value) => typeof value === 'object', isUsable: any },
     ttlSeconds: PATCH_TTL,
   } satisfies Rules<PatchManyOptions>,
+  schema: {
+    ...CALL,
+    mode: { expected: '"enforce" or "warn"', isType: isText, isUsable: (value: string) => value === 'enforce' || value === 'warn' },
+  } satisfies Rules<SchemaOptions>,
   versions: { ...CALL, limit: wholeNumber(1) } satisfies Rules<VersionsOptions>,
   watch: {
     ...CALL,

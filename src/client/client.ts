@@ -4,10 +4,11 @@
 // idempotent: it has a session slot by which a node recognises it.
 
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
-import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
+import type { ExplanationJson, GroupsJson, IndexDefinitionJson, IndexJson } from '../base/query-json.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { sendBatch } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
+import * as catalog from './catalog.js';
 import { OPTIONS, checkMembers, type RuleSet } from './check-options.js';
 import { readTimeOf } from './clock-steps.js';
 import { LINEARIZABLE, understoodBy, type ConsistencyFields } from './consistency.js';
@@ -52,6 +53,7 @@ import type {
   RangeOptions,
   RangePageOptions,
   ReadOptions,
+  SchemaOptions,
   Token,
   TouchOptions,
   TransactionOptions,
@@ -96,6 +98,8 @@ import type {
   RawWatchEvent,
   FilteredWatchEvent,
   Rights,
+  SchemaChange,
+  SchemaEntry,
   TxnAnswer,
   TxnResult,
   WatchEvent,
@@ -519,6 +523,52 @@ export class BinaryClient {
    */
   async deleteMany(options: DeleteManyOptions): Promise<FilteredWriteResult> {
     return deleteMany(this.#calls, options);
+  }
+
+  /**
+   * Creates an index, which the nodes build in the background. Creating the same index again changes nothing, so a
+   * program can do so at every start. It needs the right `admin`, like all changes of indexes and schemas.
+   *
+   * @throws QueryError with the code `index_refused` if an index of this name has another definition.
+   * @example
+   * await cairn.createIndex('by-status', { prefix: 'order:', fields: ['status', 'createdAt'] });
+   * await cairn.waitForIndex('by-status');
+   */
+  async createIndex(name: string, definition: IndexDefinitionJson, options: CallOptions = NO_OPTIONS): Promise<IndexJson> {
+    return catalog.createIndex(this.#calls, name, definition, options);
+  }
+
+  /** Resolves when queries can use the index. The wait has no time limit, unless you pass `deadlineMs`. */
+  async waitForIndex(name: string, options: CallOptions = NO_OPTIONS): Promise<IndexJson> {
+    return catalog.waitForIndex(this.#calls, name, options);
+  }
+
+  /** Returns the indexes over keys that the user may read, sorted by name. */
+  async listIndexes(options: CallOptions = NO_OPTIONS): Promise<IndexJson[]> {
+    return catalog.listIndexes(this.#calls, options);
+  }
+
+  /** `deleted` is false if the index did not exist. The call is not retried after a lost response. */
+  async deleteIndex(name: string, options: CallOptions = NO_OPTIONS): Promise<{ deleted: boolean }> {
+    return catalog.deleteIndex(this.#calls, name, options);
+  }
+
+  /**
+   * Sets the JSON Schema that values under a prefix must fit from now on. Setting the same schema again changes nothing.
+   * A Uint8Array holds the schema as JSON text.
+   */
+  async setSchema(prefix: string, schema: object | boolean, options: SchemaOptions = NO_OPTIONS): Promise<SchemaChange> {
+    return catalog.setSchema(this.#calls, prefix, schema, options);
+  }
+
+  /** Returns the schemas of the prefixes under which the user may read or write, sorted by prefix. */
+  async listSchemas(options: CallOptions = NO_OPTIONS): Promise<SchemaEntry[]> {
+    return catalog.listSchemas(this.#calls, options);
+  }
+
+  /** `deleted` is false if the prefix had no schema. The call is not retried after a lost response. */
+  async deleteSchema(prefix: string, options: CallOptions = NO_OPTIONS): Promise<SchemaChange & { deleted: boolean }> {
+    return catalog.deleteSchema(this.#calls, prefix, options);
   }
 
   /** Returns the user's current rights. With nodes of protocol 1.7 or earlier, the result always has all rights. */

@@ -67,6 +67,8 @@ export type {
   FilteredWatchEvent,
   RawFilteredWatchEvent,
   Rights,
+  SchemaChange,
+  SchemaEntry,
   TxnAnswer,
   TxnResult,
   WatchEvent,
@@ -79,6 +81,7 @@ export type {
   GroupJson as Group,
   GroupsJson as AggregateResult,
   IndexDefinitionJson as IndexDefinition,
+  IndexJson as Index,
   PlanJson as Plan,
 } from '../base/query-json.js';
 export type { FilteredWriteResult, KeyFailure } from '../base/filtered-write-json.js';
@@ -114,6 +117,7 @@ export type {
   RangeOptions,
   RangePageOptions,
   ReadOptions,
+  SchemaOptions,
   TlsFiles,
   Token,
   TouchOptions,

@@ -203,6 +203,11 @@ export interface DeleteRangeOptions extends CallOptions {
   readonly onProgress?: (deleted: number) => void;
 }
 
+export interface SchemaOptions extends CallOptions {
+  /** With `warn`, nodes store values that violate the schema, and count them in a metric. Default: `enforce`. */
+  readonly mode?: 'enforce' | 'warn';
+}
+
 export interface VersionsOptions extends CallOptions {
   readonly limit?: number;
 }

@@ -164,3 +164,22 @@ export interface Rights {
   readonly write: readonly { readonly startKey: Uint8Array; readonly endKey: Uint8Array | null }[];
   readonly isAdmin: boolean;
 }
+
+/** The JSON Schema of a prefix. */
+export interface SchemaEntry {
+  readonly prefix: string;
+  readonly version: number;
+  readonly mode: 'enforce' | 'warn';
+  readonly schema: unknown;
+}
+
+/** The result of setting or deleting a schema. It has either `revision` or `pending`. */
+export interface SchemaChange {
+  readonly version: number;
+  /** The change applies to every write with a higher revision. */
+  readonly revision?: number;
+  /** The partitions that have not confirmed the change yet. They adopt it when they accept writes again. */
+  readonly pending?: readonly number[];
+  /** The keywords of the schema that Cairn does not check, such as misspelled keywords. */
+  readonly unchecked?: readonly string[];
+}

@@ -19,6 +19,8 @@ export const MINOR_WITH_FILTERED_WRITES = 11;
 export const MINOR_WITH_AFTER = 12;
 /** The first minor version with `expiring_increment` in a transaction. */
 export const MINOR_WITH_EXPIRING_INCREMENTS = 12;
+/** The first minor version with requests about indexes and schemas. */
+export const MINOR_WITH_CATALOG = 12;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
 /** A batch of 10,000 puts has up to 80,000 fields. */

@@ -272,6 +272,7 @@ function clientPortOptions(
       ),
     checkJson: jsonProblem,
     source: mirror.source,
+    catalog: { schemas: shared.schemas, indexes: shared.indexes },
     limits: { maxValueBytes: options.maxValueBytes },
   };
 }

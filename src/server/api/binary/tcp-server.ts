@@ -10,6 +10,7 @@ import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Source } from '../../../streams/mirror/source.js';
 import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
+import type { CatalogCalls } from '../operations/data-calls.js';
 import { operationOf } from '../operations/table.js';
 import { statusOfOutcome } from '../problem.js';
 import { RequestGate, type GatedPort } from '../request-gate.js';
@@ -41,6 +42,8 @@ export interface TcpServerOptions extends AdmissionOptions {
   /** Without it no mirror can follow. */
   readonly source?: Source;
   readonly etcdKeyspace?: EtcdKeyspace;
+  /** Without it, requests about indexes and schemas are rejected. */
+  readonly catalog?: CatalogCalls;
 }
 
 /** Time between the notice of a shutdown and the end of idle connections. */
@@ -56,6 +59,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
   readonly logger: Logger;
   source: Source | null = null;
   etcdKeyspace: EtcdKeyspace | null = null;
+  catalog: CatalogCalls | null = null;
   requests!: UnaryRequests;
   readonly getSeries: RequestSeries;
   readonly putSeries: RequestSeries;
@@ -113,6 +117,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
     this.clusterMap = options.clusterMap ?? (() => ({}));
     this.source = options.source ?? null;
     this.etcdKeyspace = options.etcdKeyspace ?? null;
+    this.catalog = options.catalog ?? null;
     this.requests = this.requestsOf(this.service, '');
     for (const connection of this.#connections) connection.useCurrentNode();
   }

@@ -18,6 +18,7 @@ import type { RangeOwner } from '../binary/range-stream.js';
 import type { CheckedCommand, CommandChecks, Body, FieldsOf } from '../binary/requests.js';
 import type { AnswerSink } from '../binary/unary-requests.js';
 import type { WatchOwner } from '../binary/watch-stream.js';
+import type { CatalogCalls } from './data-calls.js';
 
 interface Accounting<B extends Body> {
   /** The name in metrics and logs, if it differs from that of HTTP. */
@@ -47,6 +48,7 @@ export interface SessionHost {
   /** Serves the mirrors of this cluster. */
   readonly source: Source | null;
   readonly etcdKeyspace: Pick<EtcdKeyspace, 'enable'> | null;
+  readonly catalog: CatalogCalls | null;
   clusterMap(): ClusterMapFields;
 }
 

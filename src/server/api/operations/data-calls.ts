@@ -44,10 +44,13 @@ export interface PluginCalls extends Pick<PluginStatus, 'status'> {
 
 export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'remove' | 'trial'>;
 
-/** The parts of a node that the data routes use, beside the service of their request. */
-export interface DataCalls {
+export interface CatalogCalls {
   readonly schemas: SchemaCalls;
   readonly indexes: IndexCalls;
+}
+
+/** The parts of a node that the data routes use, beside the service of their request. */
+export interface DataCalls extends CatalogCalls {
   readonly logins: LoginCalls;
   /** Absent or null on a node without plugins. */
   readonly plugins?: PluginCalls | null;

@@ -4,18 +4,21 @@ import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
 import { readRequest } from '../../../encoding/json/query/request-object.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { indexNotFound } from '../../../database/index-catalog/index-definitions.js';
+import { NO_BYTES } from '../binary/requests.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { decodePercent } from '../http/request/key.js';
+import { catalogRequest } from './catalog-request.js';
+import type { IndexCalls } from './data-calls.js';
 import { array, boolean, inPath, jsonBody, LIST_HEADERS, object, ok, problem, string } from './openapi-parts.js';
-import type { HttpOperation } from './operation.js';
+import type { Operation } from './operation.js';
 import { INDEX, INDEX_DEFINITION } from './query-schemas.js';
 
 const PATH = '/api/v1/indexes';
 const UNAVAILABLE = problem('unavailable, overloaded; see Retry-After');
 
 /** Lists, creates and removes secondary indexes. */
-export const INDEXES: HttpOperation = {
+export const INDEXES: Operation<'indexes'> = {
   label: 'indexes',
   traffic: 'other',
   routes: [
@@ -35,10 +38,7 @@ export const INDEXES: HttpOperation = {
         503: UNAVAILABLE,
       },
       handle: (target, _request, _query, { indexes }) =>
-        answerLater(target, async (exchange) => {
-          const items = (await indexes.list()).filter((index) => maySee(exchange.identity, index));
-          answerJson(exchange, { items, ...(!indexes.isAvailable && { needsUpgrade: true }) });
-        }),
+        answerLater(target, async (exchange) => answerJson(exchange, await listIndexes(indexes, exchange.identity))),
     },
     {
       method: 'get',
@@ -53,12 +53,7 @@ export const INDEXES: HttpOperation = {
       },
       pathParameter: inPath('name', { ...string, pattern: '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$' }),
       handle: (target, request, _query, { indexes }) =>
-        answerLater(target, async (exchange) => {
-          const name = nameOf(request);
-          const index = await indexes.get(name);
-          if (!maySee(exchange.identity, index)) throw indexNotFound(name);
-          answerJson(exchange, index);
-        }),
+        answerLater(target, async (exchange) => answerJson(exchange, await getIndex(indexes, exchange.identity, nameOf(request)))),
     },
     {
       method: 'put',
@@ -102,7 +97,34 @@ export const INDEXES: HttpOperation = {
         answerLater(target, async (exchange) => answerJson(exchange, await indexes.remove(nameOf(request)))),
     },
   ],
+  request: catalogRequest({
+    nameOf: ({ name }) => name ?? '',
+    async run(action, fields, { indexes }, identity) {
+      const name = fields.name ?? '';
+      switch (action) {
+        case 'list':
+          return JSON.stringify(await listIndexes(indexes, identity));
+        case 'get':
+          return JSON.stringify(await getIndex(indexes, identity, name));
+        case 'set':
+          return JSON.stringify(await indexes.create(name, definitionOf(fields.json ?? NO_BYTES)));
+        case 'delete':
+          return JSON.stringify(await indexes.remove(name));
+      }
+    },
+  }),
 };
+
+async function listIndexes(indexes: IndexCalls, identity: Identity | null): Promise<object> {
+  const items = (await indexes.list()).filter((index) => maySee(identity, index));
+  return { items, ...(!indexes.isAvailable && { needsUpgrade: true }) };
+}
+
+async function getIndex(indexes: IndexCalls, identity: Identity | null, name: string): Promise<IndexJson> {
+  const index = await indexes.get(name);
+  if (!maySee(identity, index)) throw indexNotFound(name);
+  return index;
+}
 
 /** A definition reveals a prefix and the members of its values, so only users with a right there may see it. */
 function maySee(identity: Identity | null, { prefix }: IndexJson): boolean {

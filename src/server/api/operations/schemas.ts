@@ -1,5 +1,7 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { successorOfPrefix } from '../../../base/key-ranges.js';
+import type { Identity } from '../../../database/access/identity.js';
+import { validateJson } from '../../../encoding/codec/json-scan.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import {
@@ -8,7 +10,9 @@ import {
   type PrefixSchema,
   type SchemaMode,
 } from '../../../database/schemas/schema-set.js';
+import type { SchemaChange } from '../../../database/schemas/schemas.js';
 import type { Misfit } from '../../../database/schemas/trial.js';
+import { NO_BYTES } from '../binary/requests.js';
 import { answerLater, Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
 import { mediaTypeOf, requireJson } from '../http/request/content-type.js';
@@ -17,6 +21,7 @@ import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { acceptsNdjson, streamLines } from '../http/response/line-stream.js';
 import { throwIf } from '../problem.js';
+import { catalogRequest } from './catalog-request.js';
 import type { SchemaCalls, DataCalls } from './data-calls.js';
 import {
   array,
@@ -30,7 +35,7 @@ import {
   revision,
   string,
 } from './openapi-parts.js';
-import type { HttpOperation } from './operation.js';
+import type { Operation } from './operation.js';
 
 const PATH = '/api/v1/schemas';
 /** A schema has at most 64 KiB, and there may be white space around it. */
@@ -62,7 +67,7 @@ const dryRun = object({
 });
 
 /** Lists, sets and removes the JSON Schemas that the values under a prefix must fit. */
-export const SCHEMAS: HttpOperation = {
+export const SCHEMAS: Operation<'schemas'> = {
   label: 'schemas',
   traffic: 'other',
   routes: [
@@ -75,10 +80,7 @@ export const SCHEMAS: HttpOperation = {
       description: 'The schemas of all prefixes under which the caller may read or write a key. An admin gets all.',
       responses: { 200: ok('the schemas, sorted by prefix', object({ items: array(prefixSchema) }), LIST_HEADERS) },
       handle: (target, _request, _query, { schemas }) =>
-        answerLater(target, async (exchange) => {
-          const items = (await visibleSchemas(exchange, schemas)).map(schemaText);
-          answerJson(exchange, 200, `{"items":[${items.join()}]}`);
-        }),
+        answerLater(target, async (exchange) => answerJson(exchange, 200, await listText(schemas, exchange.identity))),
     },
     {
       method: 'get',
@@ -93,14 +95,7 @@ export const SCHEMAS: HttpOperation = {
         'the schema applies to all keys with this prefix, unless a longer prefix has its own schema',
       ),
       handle: (target, request, _query, { schemas }) =>
-        answerLater(target, async (exchange) => {
-          const prefix = prefixOf(request);
-          const found = (await visibleSchemas(exchange, schemas))
-            .filter((each) => prefix.startsWith(each.prefix))
-            .at(-1);
-          if (found?.prefix !== prefix) throw noSchema(prefix, found);
-          answerJson(exchange, 200, schemaText(found));
-        }),
+        answerLater(target, async (exchange) => answerJson(exchange, 200, await getText(schemas, exchange.identity, prefixOf(request)))),
     },
     {
       method: 'put',
@@ -164,17 +159,34 @@ export const SCHEMAS: HttpOperation = {
         503: problem('unavailable, overloaded; see Retry-After'),
       },
       handle: (target, request, _query, { schemas }) =>
-        answerLater(target, async (exchange) => {
-          const prefix = prefixOf(request);
-          const change = await schemas.remove(prefix);
-          answerChange(exchange, { prefix, deleted: change.removed, version: change.version }, change);
-        }),
+        answerLater(target, async (exchange) => answerChange(exchange, await remove(schemas, prefixOf(request)))),
     },
   ],
+  request: catalogRequest({
+    nameOf: ({ prefix }) => prefix ?? '',
+    async run(action, fields, { schemas }, identity) {
+      if (action === 'list') return listText(schemas, identity);
+      const prefix = checkedPrefix(fields.prefix ?? '');
+      if (action === 'get') return getText(schemas, identity, prefix);
+      if (action === 'delete') return JSON.stringify(await remove(schemas, prefix));
+      const wanted = { prefix, mode: modeOf(fields.mode || undefined), schema: schemaOf(fields.json ?? NO_BYTES) };
+      return JSON.stringify(await set(schemas, wanted));
+    },
+  }),
 };
 
+async function listText(schemas: SchemaCalls, identity: Identity | null): Promise<string> {
+  return `{"items":[${(await visibleSchemas(schemas, identity)).map(schemaText).join()}]}`;
+}
+
+async function getText(schemas: SchemaCalls, identity: Identity | null, prefix: string): Promise<string> {
+  const found = (await visibleSchemas(schemas, identity)).filter((each) => prefix.startsWith(each.prefix)).at(-1);
+  if (found?.prefix !== prefix) throw noSchema(prefix, found);
+  return schemaText(found);
+}
+
 /** A schema reveals a prefix and the members of its values, so it is absent for users without a right there. */
-async function visibleSchemas({ identity }: Exchange, schemas: SchemaCalls): Promise<PrefixSchema[]> {
+async function visibleSchemas(schemas: SchemaCalls, identity: Identity | null): Promise<PrefixSchema[]> {
   const all = await schemas.list();
   // A token that has ended meanwhile must get its error, and not an empty list.
   throwIf(identity?.refusal() ?? null);
@@ -183,47 +195,52 @@ async function visibleSchemas({ identity }: Exchange, schemas: SchemaCalls): Pro
 
 function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, calls: DataCalls): void {
   const prefix = prefixOf(request);
-  const mode = modeOf(query);
+  const mode = modeOf(query.get('mode'));
   const isDry = booleanParameter(query, 'dryRun');
   const isStream = acceptsNdjson(request.getHeader('accept'));
-  const { headers, scanner } = target.context;
+  const { headers } = target.context;
   if (mediaTypeOf(headers.contentType) !== 'application/schema+json') requireJson(headers.contentType);
   const exchange = new Exchange(target);
   readBody(exchange, MAX_BODY_BYTES, (body) => {
-    scanner.reset(body, 0, body.length);
-    scanner.value();
-    const [start, end] = [scanner.valueStart, scanner.valueEnd];
-    scanner.finish();
-    scanner.release();
-    refuseWrapped(body.subarray(start, end));
-    const wanted = { prefix, mode, schema: Buffer.from(body.subarray(start, end)).toString('utf8') };
+    const wanted = { prefix, mode, schema: schemaOf(body) };
     const { schemas } = calls;
-    exchange.failOn(isDry ? tryOut(exchange, schemas, wanted, isStream) : set(exchange, schemas, wanted));
+    if (isDry) exchange.failOn(tryOut(exchange, schemas, wanted, isStream));
+    else exchange.failOn(set(schemas, wanted).then((change) => answerChange(exchange, change)));
   });
 }
 
-/** Values are written as {"value": ...}, and a schema in there would check nothing. */
-function refuseWrapped(schema: Uint8Array): void {
-  const text = new JsonText(schema);
+/** The text of a schema without the white space around it. */
+function schemaOf(body: Uint8Array): string {
+  if (body.length > MAX_BODY_BYTES) {
+    throw new CairnError('too_large', `the schema: expected at most ${MAX_BODY_BYTES} bytes, found ${body.length}`);
+  }
+  validateJson(body, 0, body.length);
+  const text = new JsonText(body);
+  // Values are written as {"value": ...}, and a schema in there would check nothing.
   const isWrapped = text.isObject(0) && text.children(0).length === 1 && text.string(1) === 'value';
   if (isWrapped) throw new CairnError('invalid_schema', 'send the JSON Schema itself, not wrapped in {"value": ...}');
+  return text.source(0);
 }
 
-async function set(exchange: Exchange, schemas: SchemaCalls, wanted: Omit<PrefixSchema, 'version'>): Promise<void> {
+async function set(schemas: SchemaCalls, wanted: Omit<PrefixSchema, 'version'>): Promise<object> {
   const change = await schemas.set(wanted);
   const { prefix, mode } = wanted;
   const { version, unchecked } = change;
-  answerChange(exchange, { prefix, version, mode, ...(unchecked.length === 0 ? {} : { unchecked }) }, change);
+  return { prefix, version, mode, ...(unchecked.length === 0 ? {} : { unchecked }), ...progressOf(change) };
+}
+
+async function remove(schemas: SchemaCalls, prefix: string): Promise<object> {
+  const change = await schemas.remove(prefix);
+  return { prefix, deleted: change.removed, version: change.version, ...progressOf(change) };
+}
+
+function progressOf({ revision, pending }: SchemaChange): object {
+  return pending.length === 0 ? { revision } : { pending };
 }
 
 /** 202 while some partitions don't know the change. */
-function answerChange(
-  exchange: Exchange,
-  fields: object,
-  { revision, pending }: { readonly revision: number; readonly pending: readonly number[] },
-): void {
-  if (pending.length === 0) answerJson(exchange, 200, JSON.stringify({ ...fields, revision }));
-  else answerJson(exchange, 202, JSON.stringify({ ...fields, pending }));
+function answerChange(exchange: Exchange, change: object): void {
+  answerJson(exchange, 'pending' in change ? 202 : 200, JSON.stringify(change));
 }
 
 /** Counts the stored values that do not fit, and names their keys. Changes nothing. */
@@ -296,14 +313,16 @@ function answerJson(exchange: Exchange, status: number, body: string): void {
 }
 
 function prefixOf(request: HttpRequest): string {
-  const prefix = decodePercent(request.getUrl().slice(PATH.length + 1), 'the prefix', 'invalid_key');
+  return checkedPrefix(decodePercent(request.getUrl().slice(PATH.length + 1), 'the prefix', 'invalid_key'));
+}
+
+function checkedPrefix(prefix: string): string {
   const length = prefix === '' ? 0 : checkedKeyLength(prefix, 'the prefix');
   if (length > 0 && length <= MAX_PREFIX_BYTES) return prefix;
   throw new CairnError('invalid_key', `the prefix: expected 1 to ${MAX_PREFIX_BYTES} bytes, found ${length}`);
 }
 
-function modeOf(query: Query): SchemaMode {
-  const text = query.get('mode') ?? 'enforce';
+function modeOf(text = 'enforce'): SchemaMode {
   const mode = SCHEMA_MODES.find((each) => each === text);
   if (mode !== undefined) return mode;
   throw invalidRequest(`mode: expected ${SCHEMA_MODES.join(' or ')}, found "${text}"`);

@@ -1,0 +1,90 @@
+// Indexes and schemas. A request carries the JSON of the HTTP API, and so does its response.
+
+import type { IndexDefinitionJson, IndexJson } from '../base/query-json.js';
+import { encodeRequestFrame, MINOR_WITH_CATALOG, wire, type RequestFields } from '../encoding/codec/client-protocol.js';
+import { sleep } from '../ports/backoff.js';
+import type { Calls } from './calls.js';
+import { checkMembers, OPTIONS } from './check-options.js';
+import { DeadlineError } from './errors.js';
+import { binaryOf, bytesOf, NO_BYTES, wanted } from './fields.js';
+import { found } from './found.js';
+import { jsonBytes, parseJson } from './json-value.js';
+import type { CallOptions, SchemaOptions } from './options.js';
+import { requireProtocol } from './require-protocol.js';
+import type { SchemaChange, SchemaEntry } from './results.js';
+
+const { CATALOG_LIST, CATALOG_GET, CATALOG_SET, CATALOG_DELETE } = wire.CatalogAction;
+const FIRST_POLL_MS = 10;
+const LONGEST_POLL_MS = 250;
+
+export function createIndex(calls: Calls, name: string, definition: IndexDefinitionJson, options: CallOptions): Promise<IndexJson> {
+  const json = jsonBytes(definition, 'definition');
+  return send(calls, { indexes: { action: CATALOG_SET, name: checkedText(name, 'name'), json } }, options);
+}
+
+/** A build may take hours, so the client's default deadline applies only to each poll. */
+export async function waitForIndex(calls: Calls, name: string, options: CallOptions): Promise<IndexJson> {
+  const request = { indexes: { action: CATALOG_GET, name: checkedText(name, 'name') } };
+  const { clock } = calls.ports;
+  const startMs = clock.monotonicMs();
+  let poll = options;
+  for (let pauseMs = FIRST_POLL_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_POLL_MS)) {
+    const index = await send<IndexJson>(calls, request, poll);
+    if (index.state === 'ready') return index;
+    if (options.deadlineMs !== undefined) {
+      const deadlineMs = Math.floor(startMs + options.deadlineMs - clock.monotonicMs() - pauseMs);
+      if (deadlineMs <= 0) throw notReady(index, options.deadlineMs);
+      poll = { ...options, deadlineMs };
+    }
+    await sleep(clock, pauseMs);
+  }
+}
+
+function notReady({ name, readyPartitions, partitions }: IndexJson, deadlineMs: number): DeadlineError {
+  const progress = `${readyPartitions} of ${partitions} partitions are done, and the build continues`;
+  const message = `the index ${found(name)} is not ready within ${deadlineMs} ms; ${progress}`;
+  return new DeadlineError('deadline_exceeded', message, 'not_executed');
+}
+
+export async function listIndexes(calls: Calls, options: CallOptions): Promise<IndexJson[]> {
+  return (await send<{ items: IndexJson[] }>(calls, { indexes: { action: CATALOG_LIST } }, options)).items;
+}
+
+export function deleteIndex(calls: Calls, name: string, options: CallOptions): Promise<{ deleted: boolean }> {
+  return send(calls, { indexes: { action: CATALOG_DELETE, name: checkedText(name, 'name') } }, options);
+}
+
+export function setSchema(calls: Calls, prefix: string, schema: object | boolean, options: SchemaOptions): Promise<SchemaChange> {
+  checkMembers(options, OPTIONS.schema, 'options');
+  const { mode = 'enforce', ...call } = options;
+  const json = binaryOf(schema) ?? jsonBytes(schema, 'schema');
+  return send(calls, { schemas: { action: CATALOG_SET, prefix: checkedText(prefix, 'prefix'), json, mode } }, call);
+}
+
+export async function listSchemas(calls: Calls, options: CallOptions): Promise<SchemaEntry[]> {
+  return (await send<{ items: SchemaEntry[] }>(calls, { schemas: { action: CATALOG_LIST } }, options)).items;
+}
+
+export function deleteSchema(calls: Calls, prefix: string, options: CallOptions): Promise<SchemaChange & { deleted: boolean }> {
+  return send(calls, { schemas: { action: CATALOG_DELETE, prefix: checkedText(prefix, 'prefix') } }, options);
+}
+
+function checkedText(text: string, where: string): string {
+  if (typeof text !== 'string') throw new TypeError(`${where}: expected a string, found ${found(text)}`);
+  // Rejects half of a surrogate pair.
+  bytesOf(text, where);
+  return text;
+}
+
+function send<T>(calls: Calls, request: Pick<RequestFields, 'indexes' | 'schemas'>, options: CallOptions): Promise<T> {
+  checkMembers(options, OPTIONS.call, 'options');
+  const { action } = (request.indexes ?? request.schemas)!;
+  return calls.unary(options, calls.pool, {
+    isRead: action === CATALOG_LIST || action === CATALOG_GET,
+    // Setting the same definition again is harmless, but a repeated deletion could remove a newer definition.
+    isUnrepeatable: action === CATALOG_DELETE,
+    check: (channel) => requireProtocol(channel, MINOR_WITH_CATALOG, 'indexes and schemas in the client'),
+    encode: (id) => encodeRequestFrame({ id, ...request }),
+    decode: (response) => parseJson(wanted(response.query, response).json ?? NO_BYTES) as T,
+  });
+}
