@@ -54,6 +54,15 @@ export function covers(ranges: readonly KeyRange[], key: Uint8Array): boolean {
   return false;
 }
 
+/** Returns a hint if the bounds of a range are swapped, or null. Some other stores swap them for a reverse range. */
+export function swappedBoundsHint(startKey: Uint8Array, endKey: Uint8Array | null): string | null {
+  if (endKey === null || compareBytes(startKey, endKey) <= 0) return null;
+  return (
+    'the range is empty, because its start key is above its end key in byte order. ' +
+    'The start key is the lower bound, even in a reverse range'
+  );
+}
+
 /** The least key above `key`. */
 export function keyBehind(key: Uint8Array): Uint8Array {
   const behind = new Uint8Array(key.length + 1);

@@ -50,6 +50,10 @@ export function demandRevision(client: BinaryClient, revision: number): void {
   CALLS_OF.get(client)!.consistency.demand(revision);
 }
 
+export function turnHintsOff(client: BinaryClient): void {
+  CALLS_OF.get(client)!.givesHints = false;
+}
+
 /** Works like `batch`. The values must be JSON, and the keys must differ. */
 export async function putSpans(client: BinaryClient, puts: readonly PutSpans[]): Promise<BatchResult[]> {
   return sendPuts(CALLS_OF.get(client)!, puts);

@@ -11,6 +11,7 @@ import { type Channels, EndpointPool } from './pool.js';
 import { tolerated, type Tolerance } from './tolerated-options.js';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
 import { SessionSlots } from './session-slots.js';
+import { hintOnce, type HintCode } from './warnings.js';
 
 /** The deadline is longer than a node's --request-timeout (10 s), so that its answer arrives. */
 const DEFAULT_DEADLINE_MS = 15_000;
@@ -39,6 +40,8 @@ export class Calls {
   readonly #names: SessionSlots;
   readonly #underWay = new Set<Promise<unknown>>();
   isClosed = false;
+  /** The `cairn` command turns the hints off, because it prints its own warnings. */
+  givesHints = true;
 
   constructor(options: ClientOptions<Token>, ports: ClientPorts) {
     const {
@@ -99,6 +102,10 @@ export class Calls {
   /** Costs nothing for a call without options. */
   tolerated<T extends object>(options: T, tolerance: Tolerance): T {
     return options === NO_OPTIONS ? options : tolerated(options, tolerance, 'options', this.isStrict);
+  }
+
+  hint(code: HintCode, find: () => string | null): void {
+    if (this.givesHints) hintOnce(code, find);
   }
 
   limitsOf(options: CallOptions): CallLimits {

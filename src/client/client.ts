@@ -6,6 +6,7 @@
 import type { FilteredWriteResult } from '../base/filtered-write-json.js';
 import type { ExplanationJson, GroupsJson, IndexDefinitionJson, IndexJson } from '../base/query-json.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
+import { mergePatchHint } from '../encoding/json/update-syntax.js';
 import { sendBatch } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import * as catalog from './catalog.js';
@@ -244,6 +245,7 @@ export class BinaryClient {
     const keyBytes = bytesOf(key, 'key');
     checkOptions(options, OPTIONS.patch);
     const change = patchFields(patch, options.ttlSeconds, 'patch');
+    this.#calls.hint('CAIRN_UPDATE_SYNTAX', () => mergePatchHint(change.patch!));
     const fields = { key: keyBytes, ...change, ...conditionFields(options) };
     return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
       isRead: false,

@@ -1,5 +1,5 @@
 import { GroupedKeys, type KeyGroups } from '../base/key-groups.js';
-import { keyBehind, withinPrefix, type KeyRange } from '../base/key-ranges.js';
+import { keyBehind, swappedBoundsHint, withinPrefix, type KeyRange } from '../base/key-ranges.js';
 import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
@@ -89,6 +89,7 @@ export function boundsOf(calls: Calls, options: CountOptions): KeyRange {
     options.startKey === undefined ? NO_BYTES : bytesOf(options.startKey, 'options.startKey', calls.isStrict),
     options.endKey === undefined ? null : bytesOf(options.endKey, 'options.endKey', calls.isStrict),
   ];
+  calls.hint('CAIRN_SWAPPED_BOUNDS', () => swappedBoundsHint(...given));
   const [startKey, endKey] =
     options.prefix === undefined
       ? given

@@ -6,6 +6,7 @@ import {
   type ResponseFields,
 } from '../encoding/codec/client-protocol.js';
 import { longListProblem } from '../base/txn-lengths.js';
+import { mergePatchHint } from '../encoding/json/update-syntax.js';
 import type { Calls } from './calls.js';
 import { COMPARES, OPERATIONS, OPTIONS, checkMembers } from './check-options.js';
 import { ClientError, clientError } from './errors.js';
@@ -47,6 +48,7 @@ export function sendTxn(
   runsWhileClosing = false,
 ): Promise<TxnAnswer<RawTxnResult>> {
   const operations = [...(txn.success ?? []), ...(txn.failure ?? [])];
+  for (const { patch } of operations) if (patch) calls.hint('CAIRN_UPDATE_SYNTAX', () => mergePatchHint(patch.patch!));
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
     isRead: operations.every(({ get }) => get),
     check: (channel) => {

@@ -1,7 +1,7 @@
 import { setTimeout as after } from 'node:timers/promises';
 import { clockStepsOf } from '../../client/clock-steps.js';
 import { useClockSteps } from '../terminal/cluster-times.js';
-import { demandRevision } from '../../client/bulk.js';
+import { demandRevision, turnHintsOff } from '../../client/bulk.js';
 import { CairnClient, UnavailableError } from '../../client/index.js';
 import { clientTls } from './client-tls.js';
 import { fetchNode, tlsOptionsOf, type TlsOptions } from './fetch-node.js';
@@ -38,6 +38,7 @@ export async function withClient<T>(options: ClientOptions, work: (client: Cairn
     connectTimeoutMs: Math.min(options.timeoutMs, CONNECT_TIMEOUT_MS),
     ...(options.isBulk === true ? { routing: options.isMapped !== true } : { maxAttempts: 3, routing: false }),
   });
+  turnHintsOff(client);
   if (options.minRevision !== undefined) demandRevision(client, options.minRevision);
   try {
     await connect(client, endpoints, options);

@@ -1,9 +1,7 @@
 import { errorOrThrow } from '../../base/errors.js';
 import { parsePath, type Path } from '../../encoding/json/filter/path.js';
 import { positionWarnings, wildcardWarning } from '../../encoding/json/filter/position-warnings.js';
-import { JsonText } from '../../encoding/json/json-text.js';
-import { shortened } from '../../encoding/json/pointer.js';
-import { elementNameWarning, findUpdateSyntax } from '../../encoding/json/update-syntax.js';
+import { mergePatchHint } from '../../encoding/json/update-syntax.js';
 import { printable, warn, type Terminal } from '../terminal/output.js';
 
 /** Matches an object or a list in the position of a path, such as `{total: -1}` or `["total"]`. */
@@ -58,20 +56,9 @@ export function warnOfFilterPositions(terminal: Terminal, filter: string): void 
   if (wildcard !== null) warn(terminal, printable(wildcard));
 }
 
-/** `patch` must be valid JSON. */
-export function warnOfUpdateSyntax(terminal: Terminal, patch: Buffer): void {
-  const text = new JsonText(patch);
-  const warning = elementNameWarning(text);
-  if (warning !== null) warn(terminal, printable(warning));
-  const mistake = findUpdateSyntax(text);
-  if (mistake === null) return;
-  const { where, found, remedy } = mistake;
-  warn(
-    terminal,
-    printable(
-      `${shortened(where)} looks like ${found}, but a merge patch takes it as a literal member name. ${remedy}`,
-    ),
-  );
+export function warnOfUpdateSyntax(terminal: Terminal, patch: Uint8Array): void {
+  const hint = mergePatchHint(patch);
+  if (hint !== null) warn(terminal, printable(hint));
 }
 
 function memberNames(json: unknown): string[] {

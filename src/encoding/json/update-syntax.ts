@@ -1,8 +1,9 @@
 // A merge patch takes names literally. MongoDB's {"$set":{...}} and {"a.b":1} add a member with that name, and
 // {"n":{"$inc":1}} overwrites `n` with an object. This file finds such mistakes.
 
+import { jsonProblem } from '../codec/json-scan.js';
 import { hasBracketedSelector } from './filter/position-warnings.js';
-import type { JsonText } from './json-text.js';
+import { JsonText } from './json-text.js';
 import { pointerTo, shortened } from './pointer.js';
 
 export interface UpdateSyntax {
@@ -23,6 +24,22 @@ const DOTTED_PATH = {
   remedy:
     'Write {"address":{"city":"Rome"}} for a member of an object. For an element of an array or a name with a dot, use a JSON patch',
 };
+
+/** Mistakes are typed by hand. A larger patch gets no hint, because the check would parse it a second time. */
+const MAX_HINTED_BYTES = 64 << 10;
+/** Every mistake has `$`, `.` or `[` in a name. */
+const SUSPECT_BYTES = [0x24, 0x2e, 0x5b];
+
+/** Returns a hint if a merge patch probably does not do what its author meant, or null. `patch` may be any bytes. */
+export function mergePatchHint(patch: Uint8Array): string | null {
+  if (patch.length > MAX_HINTED_BYTES || !SUSPECT_BYTES.some((byte) => patch.includes(byte))) return null;
+  if (jsonProblem(patch, 0, patch.length) !== null) return null;
+  const text = new JsonText(patch);
+  const mistake = findUpdateSyntax(text);
+  if (mistake === null) return elementNameWarning(text);
+  const { where, found, remedy } = mistake;
+  return `${shortened(where)} looks like ${found}, but a merge patch takes it as a literal member name. ${remedy}`;
+}
 
 /** Returns the first member of a merge patch that looks like a MongoDB update, or null. */
 export function findUpdateSyntax(text: JsonText, patch = 0, isTopLevel = true): UpdateSyntax | null {

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import { groupOf } from '../../../base/key-groups.js';
-import { keyBehind, successorOfPrefix } from '../../../base/key-ranges.js';
+import { keyBehind, successorOfPrefix, swappedBoundsHint } from '../../../base/key-ranges.js';
 import { rawRangePage } from '../../../client/bulk.js';
 import type { CairnClient, CountOptions, ListEntry, Page, RangeOptions, RawRangeItem } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
@@ -161,6 +161,8 @@ export async function keysOf(
     ...(startKey === undefined ? {} : { startKey }),
     ...(endKey === undefined ? {} : { endKey }),
   };
+  const hint = swappedBoundsHint(Buffer.from(startKey ?? ''), endKey === undefined ? null : Buffer.from(endKey));
+  if (hint !== null) warn(terminal, hint);
   const probe = async (at: number): Promise<void> => {
     for await (const _ of client.rangeKeys({ ...keys, at, limit: 1 })) return;
   };

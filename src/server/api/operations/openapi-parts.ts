@@ -170,8 +170,8 @@ export const written = object(
     hint: {
       ...string,
       description:
-        'a warning that the request probably had the wrong Content-Type: either a body of the form {"value": ' +
-        '...} was stored as raw bytes, or a JSON patch was taken for a merge patch and replaced the whole value',
+        'a warning about a probable mistake: a body of the form {"value": ...} was stored as raw bytes, a JSON patch ' +
+        'was taken for a merge patch and replaced the whole value, or a merge patch has a name such as "$set"',
     },
   },
   ['key', 'revision'],

@@ -2,6 +2,7 @@ import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { parseDuration } from '../../../base/times.js';
 import { wire } from '../../../encoding/codec/client-protocol.js';
 import { skipSpace } from '../../../encoding/json/filter/skip.js';
+import { mergePatchHint } from '../../../encoding/json/update-syntax.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry, type Patch } from '../../../database/commands/command.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { patchOf } from '../../../database/commands/patch.js';
@@ -108,14 +109,18 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
     const expiry = expiryParameter(query);
     readBody(exchange, limits.maxValueBytes, (patch) => {
       const hashed = exchange.placed(early, partitionCount);
-      const replacesValue = format === 'merge' && patch[skipSpace(patch, 0, patch.length)] === OPEN_BRACKET;
+      const hint = format === 'merge' ? hintOf(patch) : null;
       exchange.write({ kind: 'patch', key: hashed, format, patch, expiry, condition }, (outcome) =>
-        answerWritten(exchange, replacesValue ? { key: hashed, hint: ARRAY_HINT } : { key: hashed }, outcome),
+        answerWritten(exchange, hint === null ? { key: hashed } : { key: hashed, hint }, outcome),
       );
     });
   } catch (error) {
     exchange.fail(error);
   }
+}
+
+function hintOf(patch: Uint8Array): string | null {
+  return patch[skipSpace(patch, 0, patch.length)] === OPEN_BRACKET ? ARRAY_HINT : mergePatchHint(patch);
 }
 
 function formatOf(contentType: string): Patch['format'] {

@@ -47,6 +47,8 @@ const CHUNK_ITEMS = 1000;
 
 const RANGE_PATH = '/api/v1/kv/range';
 
+const hint: Schema = { ...string, description: 'a warning that `startKey` is above `endKey`, so the range is empty' };
+
 const groupPrefixes: Schema = {
   ...array({ oneOf: [string, object({ prefixBase64: string })] }),
   description:
@@ -110,12 +112,12 @@ export const RANGE: Operation<'range'> = {
           content: {
             ...json({
               oneOf: [
-                object({ items: array(item), prefixes: groupPrefixes, revision, cursor: string }, [
+                object({ items: array(item), prefixes: groupPrefixes, revision, cursor: string, hint }, [
                   'items',
                   'revision',
                 ]),
                 {
-                  ...object({ count: integer, revision, warnings: array(string) }, ['count', 'revision']),
+                  ...object({ count: integer, revision, warnings: array(string), hint }, ['count', 'revision']),
                   description: 'the number of keys in the range, returned with count=true',
                 },
               ],
@@ -210,7 +212,7 @@ async function answerPage(
     writer.ascii(`,"cursor":"${cursor}"`);
     headers += nextPageHeader(RANGE_PATH, range.parameters, cursor);
   }
-  writer.ascii('}');
+  writer.ascii(`${range.hintMember}}`);
   exchange.answer(200, headers, writer.view());
 }
 
@@ -221,7 +223,7 @@ async function answerCount(exchange: Exchange, range: RangeRequest, scan: Scan):
     if (!exchange.isOpen) return;
   }
   const headers = `application/json${exchange.context.dataHeaders(-1)}${stalenessHeader(range.isStale, scan.stalenessMs)}`;
-  exchange.answer(200, headers, `{"count":${keys},"revision":${scan.revision}}`);
+  exchange.answer(200, headers, `{"count":${keys},"revision":${scan.revision}${range.hintMember}}`);
 }
 
 /** Sends a whole range. The last line is {"done":true,"count","revision"}. */
@@ -262,6 +264,6 @@ function streamRange(
       await reserve(exchange, share, chunkBytes, MAX_PAGE_WAIT_MS);
       await scan.read(Math.min(CHUNK_ITEMS, limit - count), CHUNK_BYTES, take);
     }
-    writer.ascii(`{"done":true,"count":${count},"revision":${scan.revision}}\n`);
+    writer.ascii(`{"done":true,"count":${count},"revision":${scan.revision}${range.hintMember}}\n`);
   });
 }

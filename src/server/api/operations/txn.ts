@@ -2,6 +2,7 @@ import { CairnError } from '../../../base/errors.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeVersionMembers } from '../../../encoding/codec/items/list-item.js';
 import { viewOf } from '../../../encoding/codec/versions.js';
+import { mergePatchHint } from '../../../encoding/json/update-syntax.js';
 import type { Answer, Outcome, Txn } from '../../../database/commands/command.js';
 import { inList } from '../../../database/commands/evaluate-txn.js';
 import { txnOf } from '../../../database/commands/txn-codec.js';
@@ -127,7 +128,10 @@ export const TXN: Operation<'txn'> = {
         200: ok(
           'the transaction ran either its `success` or its `failure` operations; ' +
             '`results` has one item for each operation that ran',
-          object({ succeeded: boolean, revision, results: array({ oneOf: [txnResult, { type: 'null' }] }) }),
+          object({
+succeeded: boolean, revision, results: array({ oneOf: [txnResult, { type: 'null' }] }),
+hint: { ...string, description: 'a warning that a merge patch has a name such as "$set"' },
+}, ['succeeded', 'revision', 'results']),
         ),
         404: problem(
           'key_not_found: the transaction applies a JSON patch or a "touch" (a change of expiry) to a ' +
@@ -146,7 +150,8 @@ export const TXN: Operation<'txn'> = {
           const txn = parseTxn(scanner, body, partitionCount);
           exchange.partition = onlyPartitionOf(txn);
           exchange.allowance?.charge(keysOf(txn).length);
-          const send = (outcome: Outcome): void => answer(exchange, outcome);
+          const hint = hintOf(txn);
+          const send = (outcome: Outcome): void => answer(exchange, outcome, hint);
           if (exchange.idempotencyKey !== '' || !isReadOnly(txn)) exchange.write(txn, send);
           else exchange.failOn(sendReadOnlyTxn(exchange, txn, (own, done) => exchange.write(own, done), send));
         }),
@@ -166,7 +171,15 @@ function onlyPartitionOf(txn: Txn): number {
   return others.length === 0 ? first : -1;
 }
 
-function answer(exchange: Exchange, outcome: Outcome): void {
+function hintOf({ success, failure }: Txn): string | null {
+  for (const operation of [...success, ...failure]) {
+    const hint = operation.kind === 'patch' && operation.format === 'merge' ? mergePatchHint(operation.patch) : null;
+    if (hint !== null) return hint;
+  }
+  return null;
+}
+
+function answer(exchange: Exchange, outcome: Outcome, hint: string | null): void {
   if (outcome instanceof CairnError) {
     exchange.fail(outcome);
     return;
@@ -181,7 +194,8 @@ function answer(exchange: Exchange, outcome: Outcome): void {
     // Only a batch has errors among its results.
     writeResult(writer, result as Answer);
   }
-  writer.ascii(']}');
+  if (hint === null) writer.ascii(']}');
+  else writer.utf8(`],"hint":${JSON.stringify(hint)}}`);
   exchange.answerValues(`${context.jsonHead(partition)}${revision}"`, writer.view());
 }
 

@@ -1,6 +1,6 @@
 import { invalidRequest } from '../../../../base/errors.js';
 import { compareBytes } from '../../../../base/bytes.js';
-import { withinPrefix } from '../../../../base/key-ranges.js';
+import { swappedBoundsHint, withinPrefix } from '../../../../base/key-ranges.js';
 import { decodeAfter, decodeCursor } from '../../../../encoding/codec/range-cursor.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import type { ScanOptions } from '../../../../database/reads/scan.js';
@@ -30,6 +30,8 @@ export interface RangeRequest {
   readonly isDownload: boolean;
   /** The parameters that a cursor is bound to. */
   readonly parameters: PageParameters;
+  /** The member `hint` of the response with its comma, or ''. */
+  readonly hintMember: string;
 }
 
 /** Reads and checks the parameters of a range. Throws `invalid_request`, `invalid_cursor`. */
@@ -43,6 +45,7 @@ export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
   let startKey = boundOf(query, 'startKey');
   // An empty `endKey` means the same as a missing one: to the end.
   let endKey = nonEmpty(boundOf(query, 'endKey'));
+  const hint = swappedBoundsHint(startKey, endKey);
   if (prefix.length > 0) [startKey, endKey] = withinPrefix(prefix, startKey, endKey);
   const groups = query.has('delimiter') ? { from: prefix.length, delimiter: delimiterOf(query) } : undefined;
   const parameters = new PageParameters(query);
@@ -76,6 +79,7 @@ export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
     hasLimit: query.has('limit'),
     isDownload: booleanParameter(query, 'download'),
     parameters,
+    hintMember: hint === null ? '' : `,"hint":${JSON.stringify(hint)}`,
   };
 }
 
