@@ -175,6 +175,8 @@ const NO_TXN_OPERATIONS = {
   'patch with a ttl of text': { patch: 'a', changes: {}, ttlSeconds: '5' },
   'increment by 0.5': { increment: 'a', by: 0.5 },
   'increment by text': { increment: 'a', by: '1' },
+  'touch without a ttl': { touch: 'a' },
+  'increment with a ttl of 0': { increment: 'a', ttlSeconds: 0 },
   'increment, no pointer': { increment: 'a', path: 'n' },
 };
 
@@ -264,6 +266,17 @@ async function main(port: string): Promise<void> {
     each<object>('tx.range', 'options', { ...OF_NO_TYPE, 'a revision': { at: 1 } }, (options) =>
       within((tx) => next(tx.range(options))),
     );
+    const increments = { ...NO_OPTIONS, ...NO_EXPIRIES, 'by 0.5': { by: 0.5 }, position: { path: 'a[0]' } };
+    each<string>('increment', 'key', NO_KEYS, (key) => client.increment(key));
+    each<object>('increment', 'options', increments, (options) => client.increment('a', options));
+    each<object>('tx.increment', 'options', increments, (options) => within((tx) => tx.increment('a', options)));
+    each<object>('tx.patch', 'options', NO_WRITE_OPTIONS, (options) => within((tx) => tx.patch('a', {}, options)));
+    const pages = { ...NO_RANGE_OPTIONS, 'limit 0': { limit: 0 }, 'after 1': { after: 1 }, cursor: { cursor: 'a' } };
+    each<object>('rangePage', 'options', pages, (options) => client.rangePage(options));
+    each<{ prefix: string }>('queryPage', 'options', pages, (options) => client.queryPage(options));
+    each<string>('waitForIndex', 'name', OF_NO_TYPE, (name) => client.waitForIndex(name));
+    each<object>('waitForIndex', 'options', NO_OPTIONS, (options) => client.waitForIndex('a', options));
+    each<object>('setSchema', 'options', { ...NO_OPTIONS, mode: { mode: 'x' } }, (options) => client.setSchema('a', {}, options));
     const lockOptions = {
       ...OF_NO_TYPE,
       'ttlSeconds 0.1': { ttlSeconds: 0.1 },

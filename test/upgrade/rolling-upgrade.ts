@@ -14,6 +14,7 @@ import { nodesOf, type Nodes } from './nodes.js';
 import { checkQueryOptionsInMixedCluster, checkReleaseRejectsQueryOptions } from './query-options.js';
 import { splitUnderLoad } from './partition-counts.js';
 import { LATER, newestRevision, readState } from './stored-state.js';
+import { checkWebCallsBeforeUpgrade } from './web-calls.js';
 import type { Written } from './write-data.js';
 
 /**
@@ -31,6 +32,8 @@ export async function rollUnderLoad(
   await nodes.start(old, names);
   const lacksQueryOptions = !hasFeature(old, 'projections');
   if (lacksQueryOptions) await checkReleaseRejectsQueryOptions(nodes);
+  const lacksWebCalls = hasFeature(old, 'queries') && !hasFeature(old, 'expiring-increments');
+  if (lacksWebCalls) await checkWebCallsBeforeUpgrade(nodes, false);
   await feeds?.create();
   const backup = join(nodes.folder, 'backup');
   await startBackup(nodes, backup, hasFeature(old, 'encrypted-backups') ? FIXTURE_KEY_NAME : undefined);
@@ -43,6 +46,7 @@ export async function rollUnderLoad(
       await load.goesOn();
       await feeds?.write();
       if (build === TODAY && lacksQueryOptions && name === names[0]) await checkQueryOptionsInMixedCluster(nodes);
+      if (build === TODAY && lacksWebCalls && name === names[0]) await checkWebCallsBeforeUpgrade(nodes, true);
       if (build === TODAY && !hasFeature(old, 'indexes')) await checkQueriesBeforeUpgrade(nodes, name);
       if (build === TODAY && !hasFeature(old, 'zones')) await checkFeedsAndZonesBeforeUpgrade(nodes, name);
     }

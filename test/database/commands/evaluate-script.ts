@@ -183,7 +183,10 @@ function single([kind, name, ...rest]: readonly string[]): Put | Delete | Patch 
   const condition = conditionOf(options['if']);
   if (kind === 'delete') return { kind, key, condition };
   if (kind === 'get') return { kind, key };
-  if (kind === 'increment') return { kind, key, path: rest.find((word) => word.startsWith('/')) ?? '', by: Number(by) };
+  if (kind === 'increment') {
+    const path = rest.find((word) => word.startsWith('/')) ?? '';
+    return { kind, key, path, by: Number(by), ...(ttl !== undefined && { ttlSeconds: Number(ttl) }) };
+  }
   const expiry = { ttlSeconds: Number(ttl ?? 0), expiresAtMs: 0 };
   if (kind === 'merge' || kind === 'patch') {
     const patch = Buffer.from(unquoted(rest[0]!));

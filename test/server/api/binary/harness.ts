@@ -57,7 +57,7 @@ export async function startServer(
   t: TestContext,
   limits: Partial<TcpLimits> = {},
   clock: Clock = new NodeClock(),
-  more: Pick<TcpServerOptions, 'logger' | 'slowRequests' | 'access' | 'audit' | 'rateLimits' | 'memory'> = {},
+  more: Pick<TcpServerOptions, 'logger' | 'slowRequests' | 'access' | 'audit' | 'rateLimits' | 'memory' | 'catalog'> = {},
 ): Promise<Running> {
   const service = new MemoryService();
   const metrics = new Metrics();

@@ -11,7 +11,7 @@ test('count=true answers how many keys there are at one instant, and closes its 
     ['prefix=a:', 2],
     ['prefix=', 3],
     ['startKey=a:2&endKey=b', 1],
-    ['startKey=b&endKey=a', 0],
+    ['startKey=b&endKey=b', 0],
     ['prefix=c', 0],
   ] as const) {
     const response = await fetch(`/api/v1/kv/range?${query}&count=true`);

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CairnClient } from '../../src/client/index.js';
+import { NodeClock } from '../../src/platform/node-clock.js';
+import { peopledAccess } from '../database/access/memory-access.js';
+import { afterwards } from '../integration/data-directory.js';
+import { startServer } from '../server/api/binary/harness.js';
+import { memoryIndexes } from '../server/api/http/memory-indexes.js';
+import { memorySchemas } from '../server/api/http/memory-schemas.js';
+import { WatchedNode } from '../server/node/watched-node.js';
+
+const node = await WatchedNode.shared();
+const definition = { prefix: 'orders/', fields: ['status'] };
+
+test('a program creates an index at every start, waits for it, lists it and deletes it', async (t) => {
+  const cairn = node.client(t);
+  await cairn.put('orders/1', { status: 'open' });
+  await Promise.all([cairn.createIndex('by-status', definition), cairn.createIndex('by-status', definition)]);
+  const ready = { name: 'by-status', ...definition, state: 'ready', readyPartitions: 4, partitions: 4 };
+  assert.deepEqual(await cairn.waitForIndex('by-status'), ready);
+  assert.deepEqual([await cairn.createIndex('by-status', definition), await cairn.listIndexes()], [ready, [ready]]);
+  assert.equal((await cairn.count({ prefix: 'orders/', filter: { status: 'open' }, index: 'by-status' })).count, 1);
+  await assert.rejects(cairn.createIndex('by-status', { ...definition, fields: ['n'] }), { code: 'index_refused' });
+  await assert.rejects(cairn.createIndex('a', { ...definition, unique: true } as never), { code: 'invalid_query' });
+  for (const deleted of [true, false]) assert.equal((await cairn.deleteIndex('by-status')).deleted, deleted);
+  await assert.rejects(cairn.waitForIndex('by-status'), { code: 'index_not_found' });
+});
+
+test('a program sets, lists and deletes a schema', async (t) => {
+  const cairn = node.client(t);
+  const schema = { type: 'object', requried: ['name'] };
+  const { version, unchecked } = await cairn.setSchema('user:', schema);
+  assert.match(unchecked!.join(), /requried/);
+  assert.equal((await cairn.setSchema('user:', schema)).version, version);
+  assert.deepEqual(await cairn.listSchemas(), [{ prefix: 'user:', version, mode: 'enforce', schema }]);
+  await assert.rejects(cairn.put('user:1', 1), { name: 'SchemaError' });
+  await cairn.setSchema('user:', Buffer.from(' false '), { mode: 'warn' });
+  await cairn.put('user:1', 1);
+  await assert.rejects(cairn.setSchema('', schema), { code: 'invalid_key' });
+  await assert.rejects(cairn.setSchema('user:', Buffer.from('{')), { code: 'invalid_json' });
+  for (const wrong of [{ type: 5 }, { value: schema }]) await assert.rejects(cairn.setSchema('user:', wrong), { code: 'invalid_schema' });
+  for (const deleted of [true, false]) assert.equal((await cairn.deleteSchema('user:')).deleted, deleted);
+});
+
+test('only an administrator changes indexes and schemas, and others see those of their keys', async (t) => {
+  const access = peopledAccess();
+  const catalog = { indexes: memoryIndexes(), schemas: memorySchemas() };
+  const { server } = await startServer(t, {}, new NodeClock(), { access: access.known, catalog });
+  const [root, ann] = ['root', 'ann'].map(
+    (user) => new CairnClient({ endpoints: [`127.0.0.1:${server.port}`], token: access.tokenOf(user) }),
+  ) as [CairnClient, CairnClient];
+  afterwards(t, () => Promise.all([root.close(), ann.close()]));
+  for (const name of ['orders', 'secret']) {
+    await root.createIndex(name, { ...definition, prefix: `${name}/` });
+    await root.setSchema(`${name}/`, true);
+  }
+  const changes = [ann.createIndex('a', definition), ann.deleteIndex('orders'), ann.setSchema('orders/', false), ann.deleteSchema('orders/')];
+  await Promise.all(changes.map((change) => assert.rejects(change, { code: 'forbidden' })));
+  assert.deepEqual([...(await ann.listIndexes()), ...(await ann.listSchemas())].map(({ prefix }) => prefix), ['orders/', 'orders/']);
+  await assert.rejects(ann.waitForIndex('secret'), { code: 'index_not_found' });
+});
+
+test('the wait for an index outlasts the deadline of the client, and ends by its own deadline or signal', async (t) => {
+  let polls = 0;
+  const building = { name: 'a', ...definition, state: 'building', readyPartitions: 1, partitions: 4 } as const;
+  const indexes = { ...memoryIndexes(), get: async () => ({ ...building, ...(++polls === 9 && { state: 'ready' as const }) }) };
+  const { server } = await startServer(t, {}, new NodeClock(), { catalog: { indexes, schemas: memorySchemas() } });
+  const cairn = node.client(t, { endpoints: [`127.0.0.1:${server.port}`], deadlineMs: 1000 });
+  assert.equal((await cairn.waitForIndex('a')).state, 'ready');
+  await assert.rejects(cairn.waitForIndex('a', { deadlineMs: 100 }), { name: 'DeadlineError' });
+  await assert.rejects(cairn.waitForIndex('a', { signal: AbortSignal.timeout(30) }), { name: 'TimeoutError' });
+});
