@@ -39,7 +39,10 @@ function patchedEntry(entry: RawEntry | null, changes: Uint8Array, ttlSeconds: n
   }
   if (isTouch) return { bytes: entry.bytes, contentType: entry.contentType, revision: 0 };
   if (entry.contentType !== JSON_TYPE) {
-    throw new CairnError('patch_failed', `only JSON values can be patched, but this value has the type ${entry.contentType}`);
+    throw new CairnError(
+      'patch_failed',
+      `only JSON values can be patched, but this value has the type ${entry.contentType}`,
+    );
   }
   // A new ttl begins only at the commit, so its end is not known yet.
   return withBytes(ttlSeconds === undefined ? entry : null, patch.apply(entry.bytes, MAX_VALUE_BYTES));

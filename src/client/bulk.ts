@@ -28,7 +28,11 @@ export async function* exportPages(client: BinaryClient, keys: CountOptions): As
 }
 
 /** Works like `rangePage`, but returns the stored bytes. */
-export function rawRangePage(client: BinaryClient, options: RangePageOptions, keysOnly: boolean): Promise<Page<RawRangeItem>> {
+export function rawRangePage(
+  client: BinaryClient,
+  options: RangePageOptions,
+  keysOnly: boolean,
+): Promise<Page<RawRangeItem>> {
   return rangePage(CALLS_OF.get(client)!, options, keysOnly);
 }
 

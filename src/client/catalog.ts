@@ -17,7 +17,12 @@ const { CATALOG_LIST, CATALOG_GET, CATALOG_SET, CATALOG_DELETE } = wire.CatalogA
 const FIRST_POLL_MS = 10;
 const LONGEST_POLL_MS = 250;
 
-export function createIndex(calls: Calls, name: string, definition: IndexDefinitionJson, options: CallOptions): Promise<IndexJson> {
+export function createIndex(
+  calls: Calls,
+  name: string,
+  definition: IndexDefinitionJson,
+  options: CallOptions,
+): Promise<IndexJson> {
   const json = jsonBytes(definition, 'definition');
   return send(calls, { indexes: { action: CATALOG_SET, name: checkedText(name, 'name'), json } }, options);
 }
@@ -54,7 +59,12 @@ export function deleteIndex(calls: Calls, name: string, options: CallOptions): P
   return send(calls, { indexes: { action: CATALOG_DELETE, name: checkedText(name, 'name') } }, options);
 }
 
-export function setSchema(calls: Calls, prefix: string, schema: object | boolean, options: SchemaOptions): Promise<SchemaChange> {
+export function setSchema(
+  calls: Calls,
+  prefix: string,
+  schema: object | boolean,
+  options: SchemaOptions,
+): Promise<SchemaChange> {
   checkMembers(options, OPTIONS.schema, 'options');
   const { mode = 'enforce', ...call } = options;
   const json = binaryOf(schema) ?? jsonBytes(schema, 'schema');
@@ -65,7 +75,11 @@ export async function listSchemas(calls: Calls, options: CallOptions): Promise<S
   return (await send<{ items: SchemaEntry[] }>(calls, { schemas: { action: CATALOG_LIST } }, options)).items;
 }
 
-export function deleteSchema(calls: Calls, prefix: string, options: CallOptions): Promise<SchemaChange & { deleted: boolean }> {
+export function deleteSchema(
+  calls: Calls,
+  prefix: string,
+  options: CallOptions,
+): Promise<SchemaChange & { deleted: boolean }> {
   return send(calls, { schemas: { action: CATALOG_DELETE, prefix: checkedText(prefix, 'prefix') } }, options);
 }
 

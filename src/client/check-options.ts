@@ -36,7 +36,12 @@ import type {
   QueryPageOptions,
   SelectionOptions,
 } from './query-types.js';
-import type { TransactionIncrementOptions, TransactionPatchOptions, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
+import type {
+  TransactionIncrementOptions,
+  TransactionPatchOptions,
+  TransactionPutOptions,
+  TransactionRangeOptions,
+} from './transaction.js';
 
 /**
  * The values that an option accepts. A value of the wrong type is a TypeError. A value out of range, such as a ttl of
@@ -188,7 +193,11 @@ const QUERY: Rules<Omit<QueryOptions, 'limit' | 'pageItems'>> = {
 };
 const PAGE: Rules<PageOptions> = {
   limit: wholeNumber(1, 10_000),
-  after: { expected: 'the cursor of a page, or null', isType: (value) => value === null || isText(value), isUsable: any },
+  after: {
+    expected: 'the cursor of a page, or null',
+    isType: (value) => value === null || isText(value),
+    isUsable: any,
+  },
 };
 const DELETE_MANY: Rules<DeleteManyOptions> = {
   ...CALL,
@@ -242,7 +251,11 @@ export const OPTIONS = {
   } satisfies Rules<PatchManyOptions>,
   schema: {
     ...CALL,
-    mode: { expected: '"enforce" or "warn"', isType: isText, isUsable: (value: string) => value === 'enforce' || value === 'warn' },
+    mode: {
+      expected: '"enforce" or "warn"',
+      isType: isText,
+      isUsable: (value: string) => value === 'enforce' || value === 'warn',
+    },
   } satisfies Rules<SchemaOptions>,
   versions: { ...CALL, limit: wholeNumber(1) } satisfies Rules<VersionsOptions>,
   watch: {

@@ -411,7 +411,9 @@ export class BinaryClient {
    * Counts the keys of a range in one snapshot. The nodes do the counting, so no key is sent to the client. A `filter`
    * can be combined with `prefix`, but not with `startKey` or `endKey`.
    */
-  async count(options: CountOptions | FilteredCountOptions = NO_OPTIONS): Promise<{ count: number; revision: number; stalenessMs?: number }> {
+  async count(
+    options: CountOptions | FilteredCountOptions = NO_OPTIONS,
+  ): Promise<{ count: number; revision: number; stalenessMs?: number }> {
     const filtered = options as FilteredCountOptions | null;
     if (filtered?.filter !== undefined) return countMatches(this.#calls, filtered);
     checkOptions(options, OPTIONS.count);
@@ -536,7 +538,11 @@ export class BinaryClient {
    * await cairn.createIndex('by-status', { prefix: 'order:', fields: ['status', 'createdAt'] });
    * await cairn.waitForIndex('by-status');
    */
-  async createIndex(name: string, definition: IndexDefinitionJson, options: CallOptions = NO_OPTIONS): Promise<IndexJson> {
+  async createIndex(
+    name: string,
+    definition: IndexDefinitionJson,
+    options: CallOptions = NO_OPTIONS,
+  ): Promise<IndexJson> {
     return catalog.createIndex(this.#calls, name, definition, options);
   }
 
@@ -559,7 +565,11 @@ export class BinaryClient {
    * Sets the JSON Schema that values under a prefix must fit from now on. Setting the same schema again changes nothing.
    * A Uint8Array holds the schema as JSON text.
    */
-  async setSchema(prefix: string, schema: object | boolean, options: SchemaOptions = NO_OPTIONS): Promise<SchemaChange> {
+  async setSchema(
+    prefix: string,
+    schema: object | boolean,
+    options: SchemaOptions = NO_OPTIONS,
+  ): Promise<SchemaChange> {
     return catalog.setSchema(this.#calls, prefix, schema, options);
   }
 

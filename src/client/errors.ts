@@ -226,7 +226,9 @@ export function asUncertain<T>(error: T): T | ClientError {
 /** Replaces the node's name for an operation of a transaction, such as `success[3]`, by the caller's name for it. */
 export function withNameOf(error: unknown, nameOf: (position: number) => string): unknown {
   if (!(error instanceof ClientError)) return error;
-  const message = error.message.replace(/^(?:success|failure)\[(\d+)\]/, (_, position: string) => nameOf(Number(position)));
+  const message = error.message.replace(/^(?:success|failure)\[(\d+)\]/, (_, position: string) =>
+    nameOf(Number(position)),
+  );
   return withMessage(error, message);
 }
 

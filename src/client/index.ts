@@ -97,7 +97,13 @@ export type {
   QueryPageOptions,
 } from './query-types.js';
 export type { FilterOf, PathOf, Projected, QueryOf, SortOf } from './typed-query.js';
-export type { Transaction, TransactionIncrementOptions, TransactionPatchOptions, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
+export type {
+  Transaction,
+  TransactionIncrementOptions,
+  TransactionPatchOptions,
+  TransactionPutOptions,
+  TransactionRangeOptions,
+} from './transaction.js';
 export type {
   BatchOperation,
   BatchOptions,

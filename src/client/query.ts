@@ -62,7 +62,11 @@ export async function countMatches(
   options: FilteredCountOptions,
 ): Promise<{ count: number; revision: number; stalenessMs?: number }> {
   checkMembers(options, OPTIONS.filteredCount, 'options');
-  const { json, stalenessMs } = await aggregateAnswer(calls, { ...options, prefix: options.prefix ?? '', filter: options.filter! });
+  const { json, stalenessMs } = await aggregateAnswer(calls, {
+    ...options,
+    prefix: options.prefix ?? '',
+    filter: options.filter!,
+  });
   const { groups, revision } = parseJson(json) as GroupsJson;
   return { count: groups[0]?.count ?? 0, revision, ...(stalenessMs > 0 && { stalenessMs }) };
 }
@@ -109,7 +113,13 @@ export function callOptionsOf(calls: Calls, options: SelectionOptions): CallOpti
   return { deadlineMs, ...(signal && { signal }) };
 }
 
-export function ask(calls: Calls, kind: Kind, members: Members, options: SelectionOptions, check = requireQueries): Promise<QueryAnswer> {
+export function ask(
+  calls: Calls,
+  kind: Kind,
+  members: Members,
+  options: SelectionOptions,
+  check = requireQueries,
+): Promise<QueryAnswer> {
   const json = Buffer.from(`{${members.join()}}`, 'utf8');
   const query = { kind: wire.QueryKind[kind], json, ...calls.consistency.fieldsOf(options) };
   const answered: Promise<QueryAnswer> = calls.unary(callOptionsOf(calls, options), calls.pool, {

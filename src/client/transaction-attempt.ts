@@ -11,7 +11,13 @@ import { BYTES_TYPE, JSON_TYPE, binaryOf, bytesOf, listOf, namedItem, parsed, pa
 import { jsonBytes } from './json-value.js';
 import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
-import type { Transaction, TransactionIncrementOptions, TransactionPatchOptions, TransactionPutOptions, TransactionRangeOptions } from './transaction.js';
+import type {
+  Transaction,
+  TransactionIncrementOptions,
+  TransactionPatchOptions,
+  TransactionPutOptions,
+  TransactionRangeOptions,
+} from './transaction.js';
 
 /** The client calls that a transaction uses. */
 export interface TransactionCalls {

@@ -127,7 +127,13 @@ function operationFields(operation: TxnOperation, where: string): OperationField
 /** The key whose leader takes the transaction. */
 function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
   const operation = success?.[0] ?? failure?.[0] ?? {};
-  const body = operation.put ?? operation.delete ?? operation.get ?? operation.patch ?? operation.increment ?? operation.expiringIncrement;
+  const body =
+    operation.put ??
+    operation.delete ??
+    operation.get ??
+    operation.patch ??
+    operation.increment ??
+    operation.expiringIncrement;
   return compare?.[0]?.key ?? body?.key ?? NO_BYTES;
 }
 

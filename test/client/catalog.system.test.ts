@@ -38,7 +38,8 @@ test('a program sets, lists and deletes a schema', async (t) => {
   await cairn.put('user:1', 1);
   await assert.rejects(cairn.setSchema('', schema), { code: 'invalid_key' });
   await assert.rejects(cairn.setSchema('user:', Buffer.from('{')), { code: 'invalid_json' });
-  for (const wrong of [{ type: 5 }, { value: schema }]) await assert.rejects(cairn.setSchema('user:', wrong), { code: 'invalid_schema' });
+  for (const wrong of [{ type: 5 }, { value: schema }])
+    await assert.rejects(cairn.setSchema('user:', wrong), { code: 'invalid_schema' });
   for (const deleted of [true, false]) assert.equal((await cairn.deleteSchema('user:')).deleted, deleted);
 });
 
@@ -54,16 +55,27 @@ test('only an administrator changes indexes and schemas, and others see those of
     await root.createIndex(name, { ...definition, prefix: `${name}/` });
     await root.setSchema(`${name}/`, true);
   }
-  const changes = [ann.createIndex('a', definition), ann.deleteIndex('orders'), ann.setSchema('orders/', false), ann.deleteSchema('orders/')];
+  const changes = [
+    ann.createIndex('a', definition),
+    ann.deleteIndex('orders'),
+    ann.setSchema('orders/', false),
+    ann.deleteSchema('orders/'),
+  ];
   await Promise.all(changes.map((change) => assert.rejects(change, { code: 'forbidden' })));
-  assert.deepEqual([...(await ann.listIndexes()), ...(await ann.listSchemas())].map(({ prefix }) => prefix), ['orders/', 'orders/']);
+  assert.deepEqual(
+    [...(await ann.listIndexes()), ...(await ann.listSchemas())].map(({ prefix }) => prefix),
+    ['orders/', 'orders/'],
+  );
   await assert.rejects(ann.waitForIndex('secret'), { code: 'index_not_found' });
 });
 
 test('the wait for an index outlasts the deadline of the client, and ends by its own deadline or signal', async (t) => {
   let polls = 0;
   const building = { name: 'a', ...definition, state: 'building', readyPartitions: 1, partitions: 4 } as const;
-  const indexes = { ...memoryIndexes(), get: async () => ({ ...building, ...(++polls === 9 && { state: 'ready' as const }) }) };
+  const indexes = {
+    ...memoryIndexes(),
+    get: async () => ({ ...building, ...(++polls === 9 && { state: 'ready' as const }) }),
+  };
   const { server } = await startServer(t, {}, new NodeClock(), { catalog: { indexes, schemas: memorySchemas() } });
   const cairn = node.client(t, { endpoints: [`127.0.0.1:${server.port}`], deadlineMs: 1000 });
   assert.equal((await cairn.waitForIndex('a')).state, 'ready');

@@ -9,7 +9,9 @@ const node = await WatchedNode.shared();
 
 test('increment returns each number once, and creates missing parents', async (t) => {
   const cairn = node.client(t);
-  const numbers = await Promise.all([1, 2, 3, 4].map(() => cairn.increment('page', { path: 'stats.views', ttlSeconds: 3600 })));
+  const numbers = await Promise.all(
+    [1, 2, 3, 4].map(() => cairn.increment('page', { path: 'stats.views', ttlSeconds: 3600 })),
+  );
   assert.deepEqual(new Set(numbers), new Set([1, 2, 3, 4]));
   assert.equal(await cairn.increment('page', { path: '/stats/a.b', by: -2 }), -2);
   assert.deepEqual((await cairn.get('page'))!.value, { stats: { views: 4, 'a.b': -2 } });
@@ -20,7 +22,13 @@ test('the ttl of an increment applies only to a new key, in every way to send it
   const cairn = node.client(t);
   const ways: Record<string, (key: string, ttlSeconds: number) => Promise<unknown>> = {
     increment: (key, ttlSeconds) => cairn.increment(key, { ttlSeconds }),
-    txn: (key, ttlSeconds) => cairn.txn({ success: [{ put: 'other', value: 1 }, { increment: key, ttlSeconds }] }),
+    txn: (key, ttlSeconds) =>
+      cairn.txn({
+        success: [
+          { put: 'other', value: 1 },
+          { increment: key, ttlSeconds },
+        ],
+      }),
     transaction: (key, ttlSeconds) => cairn.transaction((tx) => tx.increment(key, { ttlSeconds })),
     http: (key, ttl) =>
       fetch(`http://127.0.0.1:${node.running.httpPort}/api/v1/kv/txn`, {
@@ -46,14 +54,19 @@ test('an increment whose response is lost runs once', async (t) => {
   let losses = 0;
   const relay = net.createServer((socket) => {
     const upstream = net.connect(node.running.clientPort, '127.0.0.1');
-    socket.on('error', () => undefined).on('close', () => upstream.destroy()).pipe(upstream);
-    upstream.on('error', () => undefined).on('data', (chunk) => {
-      if (losses === 0) socket.write(chunk);
-      else {
-        losses--;
-        socket.destroy();
-      }
-    });
+    socket
+      .on('error', () => undefined)
+      .on('close', () => upstream.destroy())
+      .pipe(upstream);
+    upstream
+      .on('error', () => undefined)
+      .on('data', (chunk) => {
+        if (losses === 0) socket.write(chunk);
+        else {
+          losses--;
+          socket.destroy();
+        }
+      });
   });
   await once(relay.listen(0, '127.0.0.1'), 'listening');
   afterwards(t, () => relay.close());
@@ -96,13 +109,23 @@ test('a transaction reads its own patches and increments, and commits what it ha
     return entries.map((entry) => entry!.value);
   });
   assert.deepEqual([runs, seen], [2, [{ n: 3, list: [1] }, { n: 6, list: [0, 1] }, { n: 1 }, 0]]);
-  assert.deepEqual((await cairn.getMany(keys)).map((entry) => entry!.value), seen);
+  assert.deepEqual(
+    (await cairn.getMany(keys)).map((entry) => entry!.value),
+    seen,
+  );
 });
 
 test('an update that cannot be applied fails the transaction in the same way, with or without a read', async (t) => {
   const cairn = node.client(t);
-  await cairn.batch([{ put: 'text', value: 'a' }, { put: 'bytes', value: Uint8Array.of(1) }]);
-  for (const [key, code] of [['text', 'patch_failed'], ['bytes', 'patch_failed'], ['absent', 'key_not_found']] as const) {
+  await cairn.batch([
+    { put: 'text', value: 'a' },
+    { put: 'bytes', value: Uint8Array.of(1) },
+  ]);
+  for (const [key, code] of [
+    ['text', 'patch_failed'],
+    ['bytes', 'patch_failed'],
+    ['absent', 'key_not_found'],
+  ] as const) {
     for (const reads of [false, true]) {
       const failing = cairn.transaction(async (tx) => {
         tx.put('never', 1);

@@ -34,7 +34,10 @@ test('a strict client applies a patch with an update operator, and warns once', 
   await cairn.patch('new', { $set: { a: 1 } });
   await cairn.txn({ success: [{ patch: 'new', changes: { $inc: 1 } }] });
   assert.deepEqual((await cairn.get('new'))!.value, { $set: { a: 1 }, $inc: 1 });
-  assert.deepEqual(warnings().map((warning) => OPERATOR.test(warning)), [true]);
+  assert.deepEqual(
+    warnings().map((warning) => OPERATOR.test(warning)),
+    [true],
+  );
 });
 
 test('a range with swapped bounds is empty with a warning, and another empty range has none', async (t) => {
@@ -57,5 +60,8 @@ test('HTTP responses have a hint for both mistakes', async (t) => {
   const patch = { method: 'PATCH', headers: { 'content-type': 'application/merge-patch+json' }, body: '{"$set":1}' };
   assert.match(await hintOf('k', patch), OPERATOR);
   const body = '{"success":[{"op":"patch","key":"k","patch":{"$set":1}}]}';
-  assert.match(await hintOf('txn', { method: 'POST', headers: { 'content-type': 'application/json' }, body }), OPERATOR);
+  assert.match(
+    await hintOf('txn', { method: 'POST', headers: { 'content-type': 'application/json' }, body }),
+    OPERATOR,
+  );
 });

@@ -276,7 +276,9 @@ async function main(port: string): Promise<void> {
     each<{ prefix: string }>('queryPage', 'options', pages, (options) => client.queryPage(options));
     each<string>('waitForIndex', 'name', OF_NO_TYPE, (name) => client.waitForIndex(name));
     each<object>('waitForIndex', 'options', NO_OPTIONS, (options) => client.waitForIndex('a', options));
-    each<object>('setSchema', 'options', { ...NO_OPTIONS, mode: { mode: 'x' } }, (options) => client.setSchema('a', {}, options));
+    each<object>('setSchema', 'options', { ...NO_OPTIONS, mode: { mode: 'x' } }, (options) =>
+      client.setSchema('a', {}, options),
+    );
     const lockOptions = {
       ...OF_NO_TYPE,
       'ttlSeconds 0.1': { ttlSeconds: 0.1 },

@@ -37,7 +37,10 @@ test('after continues at the present time with another limit, when the snapshot 
   const cairn = forgetful.client(t);
   await fill(cairn, 'a:');
   const query = { prefix: 'a:', sort: ['-n'] };
-  const [ofRange, ofQuery] = [await cairn.rangePage({ prefix: 'a:', limit: 2 }), await cairn.queryPage({ ...query, limit: 2 })];
+  const [ofRange, ofQuery] = [
+    await cairn.rangePage({ prefix: 'a:', limit: 2 }),
+    await cairn.queryPage({ ...query, limit: 2 }),
+  ];
   const { cursor } = await http(forgetful, 'kv/range?prefix=a:&limit=2');
   await cairn.batch([{ delete: 'a:2' }, { delete: 'a:3' }]);
   await until('the history is gone', async () => {
@@ -50,7 +53,10 @@ test('after continues at the present time with another limit, when the snapshot 
   assert.deepEqual([ids(ofRange), ids(rest), rest.cursor], ['12', '456', null]);
   assert.equal(ids(await cairn.queryPage({ ...query, after: ofQuery.cursor })), '456');
   const next = await http(forgetful, `kv/range?prefix=a:&limit=1&after=${cursor}`);
-  assert.deepEqual([ids(next), next.link], ['4', `</api/v1/kv/range?limit=1&prefix=a%3A&after=${next.cursor}>; rel="next"`]);
+  assert.deepEqual(
+    [ids(next), next.link],
+    ['4', `</api/v1/kv/range?limit=1&prefix=a%3A&after=${next.cursor}>; rel="next"`],
+  );
   assert.equal(ids(await http(forgetful, `kv/range?prefix=a:&after=${ofRange.cursor}`)), '456');
 });
 
@@ -59,7 +65,10 @@ test('pages go backwards, and keep their snapshot with at', async (t) => {
   await fill(cairn, 'b:');
   const range = { prefix: 'b:', reverse: true, limit: 3 };
   const query = { prefix: 'b:', sort: ['n'], limit: 3, keysOnly: true } as const;
-  const [ofRange, ofQuery] = [await cairn.rangePage({ ...range, after: '' }), await cairn.queryPage({ ...query, after: '' })];
+  const [ofRange, ofQuery] = [
+    await cairn.rangePage({ ...range, after: '' }),
+    await cairn.queryPage({ ...query, after: '' }),
+  ];
   await cairn.delete('b:2');
   assert.deepEqual([ids(ofRange), ids(ofQuery)], ['654', '654']);
   assert.equal(ids(await cairn.rangePage({ ...range, after: ofRange.cursor })), '31');
@@ -71,12 +80,19 @@ test('a forged cursor does not move a range or a deletion outside its keys', asy
   const cairn = node.client(t);
   for (const prefix of ['c:', 'd:', 'e:']) await fill(cairn, prefix);
   const { revision } = await cairn.count();
-  const forged = (key: string, parameters = ''): string => encodeCursor({ revision, lastKey: Buffer.from(key) }, parameters);
-  for (const [key, reverse] of [['c:1', false], ['e:5', true]] as const) {
+  const forged = (key: string, parameters = ''): string =>
+    encodeCursor({ revision, lastKey: Buffer.from(key) }, parameters);
+  for (const [key, reverse] of [
+    ['c:1', false],
+    ['e:5', true],
+  ] as const) {
     await assert.rejects(cairn.rangePage({ prefix: 'd:', reverse, after: forged(key) }), { code: 'invalid_cursor' });
     const cursor = forged(key, `["prefix","d:"],["reverse","${reverse}"]`);
     for (const name of ['after', 'cursor']) {
-      assert.equal((await http(node, `kv/range?prefix=d:&reverse=${reverse}&${name}=${cursor}`)).code, 'invalid_cursor');
+      assert.equal(
+        (await http(node, `kv/range?prefix=d:&reverse=${reverse}&${name}=${cursor}`)).code,
+        'invalid_cursor',
+      );
     }
   }
   await assert.rejects(cairn.rangePage({ prefix: 'd:', after: '<script>' }), { name: 'InvalidRequestError' });
@@ -94,7 +110,10 @@ test('a forged cursor of a query chooses neither other keys, nor the past, nor a
   await cairn.delete('g:1');
   const request = parseQuery(Buffer.from('{"prefix":"g:"}'));
   const after = { fields: new Uint8Array(0), key: Buffer.from('f:1') };
-  const page = await cairn.queryPage({ prefix: 'g:', after: encodeQueryCursor({ revision, order: [], after }, request) });
+  const page = await cairn.queryPage({
+    prefix: 'g:',
+    after: encodeQueryCursor({ revision, order: [], after }, request),
+  });
   assert.equal(ids(page), '23456');
   const order = parseQuery(Buffer.from('{"prefix":"","sort":["n"]}')).sort;
   const sorting = encodeQueryCursor({ revision, order, after }, request);
@@ -132,7 +151,8 @@ test('a count takes a filter in the client, over HTTP and in the command, but no
   const url = `kv/range?prefix=j:&filter=${encodeURIComponent(JSON.stringify(filter))}`;
   assert.equal((await http(node, `${url}&count=true`)).count, 3);
   assert.equal((await http(node, `${url}&count=true&at=${revision}`)).count, 4);
-  for (const wrong of ['', '&count=true&startKey=j:3']) assert.equal((await http(node, url + wrong)).code, 'invalid_request');
+  for (const wrong of ['', '&count=true&startKey=j:3'])
+    assert.equal((await http(node, url + wrong)).code, 'invalid_request');
   assert.equal((await http(node, `${url},"explain":true&count=true`)).code, 'invalid_json');
   const command = ['count', 'j:', '{n: {$gt: 5}}', '--endpoints', `127.0.0.1:${node.running.clientPort}`];
   assert.deepEqual([(await runCli(command)).out, (await runCli([...command, '--end-key', 'k'])).code], ['3\n', 2]);

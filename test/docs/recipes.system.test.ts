@@ -27,7 +27,9 @@ interface Recipes {
 /** Runs the examples as a program with its own client. */
 async function start(t: TestContext, source = CODE): Promise<{ cairn: CairnClient; recipes: Recipes }> {
   const names = Array.from(source.matchAll(/^(?:async function|const) (\w+)/gm), ([, name]) => name);
-  const { code } = await transform(`export default async (cairn) => {${source}; return {${names.join()}};}`, { loader: 'ts' });
+  const { code } = await transform(`export default async (cairn) => {${source}; return {${names.join()}};}`, {
+    loader: 'ts',
+  });
   const program = (await import(`data:text/javascript,${encodeURIComponent(code)}`)) as {
     default: (cairn: CairnClient) => Promise<Recipes>;
   };
@@ -43,7 +45,7 @@ test('the links of the pages lead through all products', async (t) => {
   const { cairn, recipes } = await start(t);
   await cairn.batch(upTo(45).map((i) => ({ put: `product:${100 + i} &?é`, value: i })));
   const seen: number[] = [];
-  for (let link: string | null = '/products'; link !== null; ) {
+  for (let link: string | null = '/products'; link !== null;) {
     const { items, next } = await recipes.products(new URL(link, 'http://shop.example'));
     seen.push(...items.map(({ value }) => value));
     link = next;
@@ -76,14 +78,20 @@ test('only one of several users gets an e-mail address', async (t) => {
 test('the leaderboard has the ten highest scores, and the rank of a score', async (t) => {
   const { recipes } = await start(t);
   await Promise.all(upTo(24).map((i) => recipes.addPoints(`p${i % 12}`, i % 12)));
-  assert.deepEqual((await recipes.topTen()).items.map(({ value }) => value), upTo(10).map((i) => ({ score: 22 - 2 * i })));
+  assert.deepEqual(
+    (await recipes.topTen()).items.map(({ value }) => value),
+    upTo(10).map((i) => ({ score: 22 - 2 * i })),
+  );
   assert.equal(await recipes.rankOf(18), 3);
 });
 
 test('the latest events come newest first', async (t) => {
   const { recipes } = await start(t, CODE.replace('new Date()', 'new Date(event.at)'));
   for (const at of [999, 1000, 5, 86_400_000]) await recipes.record({ at });
-  assert.deepEqual((await recipes.latest(3)).items.map(({ value }) => value), [{ at: 86_400_000 }, { at: 1000 }, { at: 999 }]);
+  assert.deepEqual(
+    (await recipes.latest(3)).items.map(({ value }) => value),
+    [{ at: 86_400_000 }, { at: 1000 }, { at: 999 }],
+  );
 });
 
 /** Four workers empty a queue. Checks that each job runs once. */
@@ -97,12 +105,18 @@ async function conflictsPerJob(t: TestContext, source: string, jobs: number): Pr
       while (await recipes.work(async (task) => void done.push(task as number))) claims++;
     }),
   );
-  assert.deepEqual(done.sort((a, b) => a - b), upTo(jobs));
+  assert.deepEqual(
+    done.sort((a, b) => a - b),
+    upTo(jobs),
+  );
   return (claims - jobs) / jobs;
 }
 
 test('four workers run each job once, with few conflicts', async (t) => {
-  const [spread, oldest] = [await conflictsPerJob(t, CODE, 200), await conflictsPerJob(t, CODE.replace('limit: 32', 'limit: 1'), 50)];
+  const [spread, oldest] = [
+    await conflictsPerJob(t, CODE, 200),
+    await conflictsPerJob(t, CODE.replace('limit: 32', 'limit: 1'), 50),
+  ];
   t.diagnostic(`conflicts for each job: ${spread}, and ${oldest} if all workers take the oldest job`);
   assert.ok(spread < 0.3, `${spread} conflicts for each job`);
 });
@@ -110,7 +124,10 @@ test('four workers run each job once, with few conflicts', async (t) => {
 test('the job of a crashed worker is due again in a minute', async (t) => {
   const { recipes } = await start(t);
   await recipes.enqueue('crash');
-  await assert.rejects(recipes.work(() => Promise.reject(new Error('crashed'))), /crashed/);
+  await assert.rejects(
+    recipes.work(() => Promise.reject(new Error('crashed'))),
+    /crashed/,
+  );
   assert.equal(await recipes.work(async () => assert.fail('the job is claimed')), false);
   const later = await start(t, CODE.replace('$lte: Date.now()', '$lte: Date.now() + 60_000'));
   assert.equal(await later.recipes.work(async (task) => assert.equal(task, 'crash')), true);

@@ -17,10 +17,16 @@ export async function checkWebCallsBeforeUpgrade(nodes: Nodes, isMixed: boolean)
   await client.transaction((tx) => tx.increment(keys[0]!, { path: 'n' }));
   assert.equal((await client.count({ prefix, filter: { n: 1 } })).count, 3);
   const { cursor } = await client.rangePage({ prefix, limit: 3 });
-  assert.deepEqual((await client.rangePage({ prefix, after: cursor })).items.map(({ key }) => key), keys.slice(3));
+  assert.deepEqual(
+    (await client.rangePage({ prefix, after: cursor })).items.map(({ key }) => key),
+    keys.slice(3),
+  );
   if (isMixed) {
     const first = await client.queryPage({ prefix, limit: 3 });
-    assert.deepEqual((await client.queryPage({ prefix, after: first.cursor })).items.map(({ key }) => key), keys.slice(3));
+    assert.deepEqual(
+      (await client.queryPage({ prefix, after: first.cursor })).items.map(({ key }) => key),
+      keys.slice(3),
+    );
     await client.listIndexes();
   } else {
     await assert.rejects(client.queryPage({ prefix }), TOO_OLD);

@@ -10,7 +10,8 @@ export const INCREMENT: OperationSpec<Increment, OperationFields> = {
   rights: needsReadAndWrite,
   bytes: ({ key }) => key.bytes.length,
   own: (increment) => ({ ...increment, key: copyKey(increment.key) }),
-  validate: ({ key, path, by, ttlSeconds }) => keyProblem(key) ?? amountProblem(by) ?? pathProblem(path) ?? ttlProblem(ttlSeconds),
+  validate: ({ key, path, by, ttlSeconds }) =>
+    keyProblem(key) ?? amountProblem(by) ?? pathProblem(path) ?? ttlProblem(ttlSeconds),
   readsValue: () => true,
   encode: ({ key, path, by, ttlSeconds }) =>
     ttlSeconds === undefined

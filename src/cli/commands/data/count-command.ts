@@ -35,7 +35,9 @@ async function runCount(
   const print = ({ count, revision }: { count: number; revision: number }): Promise<void> =>
     writeRecord(terminal, options.output, { count, revision });
   if (filter === undefined) {
-    return print(await withClient(options, async (client) => client.count(await keysOf(terminal, client, prefix, options))));
+    return print(
+      await withClient(options, async (client) => client.count(await keysOf(terminal, client, prefix, options))),
+    );
   }
   if (options.startKey !== undefined || options.endKey !== undefined) {
     throw new UsageError('a filter cannot be combined with --start-key or --end-key; select the keys by their prefix');

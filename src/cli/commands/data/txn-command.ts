@@ -63,7 +63,8 @@ async function runTxn(terminal: Terminal, file: string, options: Options): Promi
   const text = await readText(file, terminal);
   // The client finds the partitions of the keys.
   const txn = asUsage(() => parseTxn(new JsonScanner(), text, 1));
-  for (const each of [...txn.success, ...txn.failure]) if (each.kind === 'patch') warnOfUpdateSyntax(terminal, each.patch);
+  for (const each of [...txn.success, ...txn.failure])
+    if (each.kind === 'patch') warnOfUpdateSyntax(terminal, each.patch);
   const answer = await withClient(options, (client) => client.txnRaw(requestOf(txn)));
   const operations = answer.succeeded ? txn.success : txn.failure;
   if (options.output === 'json') await write(terminal, `${answerJson(answer)}\n`);

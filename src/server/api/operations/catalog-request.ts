@@ -39,7 +39,8 @@ export function catalogRequest<B extends 'indexes' | 'schemas'>(spec: CatalogSpe
       if (action === undefined || host.catalog === null) {
         throw new CairnError('not_implemented', 'this node does not support this request about indexes or schemas');
       }
-      if (idempotencyKey) throw invalidRequest('a request about indexes or schemas does not support an idempotency key');
+      if (idempotencyKey)
+        throw invalidRequest('a request about indexes or schemas does not support an idempotency key');
       if (action === 'set' || action === 'delete') throwIf(host.admission.refusal(identity, { right: 'admin' }));
       // It counts as a read, because a connection may have far fewer reads in flight, and a list can be large.
       session.began('read', -1);

@@ -10,7 +10,9 @@ import type { AnswerTarget } from '../http/response/answer.js';
 /** Answers `GET /kv/range?count=true&filter=`, by an aggregate with one group. */
 export function answerFilteredCount(target: AnswerTarget, query: Query, { scan, isStale }: RangeRequest): void {
   if (!scan.countOnly || query.has('startKey') || query.has('endKey')) {
-    throw invalidRequest('filter needs count=true, and allows no startKey or endKey; POST /api/v1/query finds the values');
+    throw invalidRequest(
+      'filter needs count=true, and allows no startKey or endKey; POST /api/v1/query finds the values',
+    );
   }
   const filter = Buffer.from(query.get('filter')!);
   // Text that is more than one value could add members to the request.

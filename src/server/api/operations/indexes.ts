@@ -53,7 +53,9 @@ export const INDEXES: Operation<'indexes'> = {
       },
       pathParameter: inPath('name', { ...string, pattern: '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$' }),
       handle: (target, request, _query, { indexes }) =>
-        answerLater(target, async (exchange) => answerJson(exchange, await getIndex(indexes, exchange.identity, nameOf(request)))),
+        answerLater(target, async (exchange) =>
+          answerJson(exchange, await getIndex(indexes, exchange.identity, nameOf(request))),
+        ),
     },
     {
       method: 'put',

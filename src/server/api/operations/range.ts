@@ -93,7 +93,11 @@ export const RANGE: Operation<'range'> = {
           ...boolean,
           default: false,
         }),
-        parameter('filter', 'with count=true and no startKey or endKey: count only the values that match this query filter (JSON)', string),
+        parameter(
+          'filter',
+          'with count=true and no startKey or endKey: count only the values that match this query filter (JSON)',
+          string,
+        ),
         parameter(
           'delimiter',
           'group the keys that are identical up to the first delimiter after the prefix, like folders',

@@ -95,7 +95,9 @@ export const SCHEMAS: Operation<'schemas'> = {
         'the schema applies to all keys with this prefix, unless a longer prefix has its own schema',
       ),
       handle: (target, request, _query, { schemas }) =>
-        answerLater(target, async (exchange) => answerJson(exchange, 200, await getText(schemas, exchange.identity, prefixOf(request)))),
+        answerLater(target, async (exchange) =>
+          answerJson(exchange, 200, await getText(schemas, exchange.identity, prefixOf(request))),
+        ),
     },
     {
       method: 'put',

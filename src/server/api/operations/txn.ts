@@ -53,11 +53,15 @@ const txnOperations: Schema = {
       txnOperation('delete'),
       txnOperation('get'),
       txnOperation('patch', { patch: anyPatch }),
-      txnOperation('increment', {
- path: { ...string, description: 'a JSON pointer to the integer; missing parents are created as objects' },
- by: { type: 'integer', default: 1 },
- ttl: { ...ttl, description: 'if the increment creates the key, the time until the key expires' },
-}, ['path', 'by', 'ttl']),
+      txnOperation(
+        'increment',
+        {
+          path: { ...string, description: 'a JSON pointer to the integer; missing parents are created as objects' },
+          by: { type: 'integer', default: 1 },
+          ttl: { ...ttl, description: 'if the increment creates the key, the time until the key expires' },
+        },
+        ['path', 'by', 'ttl'],
+      ),
       txnOperation('touch', {
         ttl: {
           ...ttl,
@@ -128,10 +132,15 @@ export const TXN: Operation<'txn'> = {
         200: ok(
           'the transaction ran either its `success` or its `failure` operations; ' +
             '`results` has one item for each operation that ran',
-          object({
-succeeded: boolean, revision, results: array({ oneOf: [txnResult, { type: 'null' }] }),
-hint: { ...string, description: 'a warning that a merge patch has a name such as "$set"' },
-}, ['succeeded', 'revision', 'results']),
+          object(
+            {
+              succeeded: boolean,
+              revision,
+              results: array({ oneOf: [txnResult, { type: 'null' }] }),
+              hint: { ...string, description: 'a warning that a merge patch has a name such as "$set"' },
+            },
+            ['succeeded', 'revision', 'results'],
+          ),
         ),
         404: problem(
           'key_not_found: the transaction applies a JSON patch or a "touch" (a change of expiry) to a ' +

@@ -9,12 +9,7 @@ import { keyLengthProblem } from '../../../database/commands/write-limits.js';
 import type { VersionsPage } from '../../../database/reads/scan.js';
 import { trackRead } from '../binary/unary-requests.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
-import {
-  limitParameter,
-  MAX_PAGE_BYTES,
-  nextPageHeader,
-  PageParameters,
-} from '../http/request/pages.js';
+import { limitParameter, MAX_PAGE_BYTES, nextPageHeader, PageParameters } from '../http/request/pages.js';
 import { booleanParameter, consistencyOf, LINEARIZABLE, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { throwIf } from '../problem.js';

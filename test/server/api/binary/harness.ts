@@ -57,7 +57,10 @@ export async function startServer(
   t: TestContext,
   limits: Partial<TcpLimits> = {},
   clock: Clock = new NodeClock(),
-  more: Pick<TcpServerOptions, 'logger' | 'slowRequests' | 'access' | 'audit' | 'rateLimits' | 'memory' | 'catalog'> = {},
+  more: Pick<
+    TcpServerOptions,
+    'logger' | 'slowRequests' | 'access' | 'audit' | 'rateLimits' | 'memory' | 'catalog'
+  > = {},
 ): Promise<Running> {
   const service = new MemoryService();
   const metrics = new Metrics();
