@@ -116,7 +116,9 @@ export class ClockMonitor {
    * behind the others by its downtime.
    */
   #followLogs(): void {
-    const { host } = this.#options;
+    const { host, revisionClock } = this.#options;
+    // After a correction, the revisions must catch up before the sample, so that the step covers their jump.
+    revisionClock.now();
     for (const { lastRevision } of host.allGroups)
       if (offsetMsAt(this.#recorded, lastRevision) > 0) host.raiseClock(lastRevision);
   }

@@ -62,6 +62,9 @@ for (const [nodes, groups] of [
   });
 }
 
+test('the downtime of a node whose clock was behind does not shift the times before the correction', () =>
+  runClockSteps({ seed: 314, nodes: 1, groups: 4 }));
+
 test('the checker notices a node that takes revisions for times', async () => {
   const run = runClockSteps({ seed: 111, nodes: 1, groups: 1, convertsTimes: false });
   await assert.rejects(run, /times-mean-the-wall-clock/);
