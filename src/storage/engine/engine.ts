@@ -818,7 +818,7 @@ export class Engine {
     return this.#compactor.collectGarbage();
   }
 
-  /** Call this periodically, because unused stretches slow down writes. Also frees the spans of removed tables. */
+  /** Call this periodically, because unused stretches slow down writes. Also frees the row cache of removed tables. */
   forgetUnusedStretches(): void {
     this.#stretches.forgetUnused();
     this.#scanSources.orders.keepOnly(this.#versions.current);

@@ -14,7 +14,7 @@ import { BlockArena, type Extent } from './block-arena.js';
 import { CachedBlock, EvictionOrder } from './eviction-order.js';
 import { RecentMisses } from './recent-misses.js';
 
-/** The arena cannot shrink, so it leaves the rest of the capacity to spans and to blocks outside the arena. */
+/** The arena cannot shrink, so it leaves the rest of the capacity to the row cache and to large blocks. */
 const ARENA_SHARE = 7 / 8;
 /** Scans may grow the arena up to this share even if that evicts blocks outside the arena. */
 const MIN_ARENA_SHARE = 1 / 4;

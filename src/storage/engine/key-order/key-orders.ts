@@ -4,8 +4,8 @@
 //
 // - A memtable gets a sorted list of its rows (`KeyOrder`), which scans bring up to date. A scan of one partition
 //   needs no list, and reads the memtable's own tree in the same way (`SpaceOrder`).
-// - Tables get a cache of *spans*: short runs of their merged rows. A span is a function of one
-//   version of the tree, which never changes. All spans are dropped with their version.
+// - Tables get the *row cache*. It holds *row batches*: short runs of their merged rows. A batch is a function of one
+//   version of the tree, which never changes. All batches are dropped with their version.
 //
 // Where neither applies, a scan merges the partitions (rule key-orders-hide-nothing).
 
@@ -22,25 +22,25 @@ import { RangeFrequencies } from '../pages/range-frequencies.js';
 import { mergeSpaces, openTables, type ScanRange } from '../range-cursors.js';
 import type { TreeView } from '../tree/version-set.js';
 import { PrefixFilters } from './prefix-filters.js';
-import { SpanCache } from './span-cache.js';
-import { SpanCursor } from './span-cursor.js';
-import { SpanList } from './span-list.js';
+import { RowCache } from './row-cache.js';
+import { RowBatchCursor } from './row-batch-cursor.js';
+import { RowBatchList } from './row-batch-list.js';
 
-/** Spans may take this share of the block cache's memory. */
-const SPAN_SHARE = 1 / 4;
+/** The row cache may take this share of the block cache's memory. */
+const ROW_CACHE_SHARE = 1 / 4;
 /** A node scans its own partitions, and those that each other node lacks. */
 const MAX_SPACE_SETS = 16;
 /** Inserting this many rows into a `KeyOrder` takes about half a millisecond. */
 const MAX_CATCH_UP_ROWS = 512;
-/** If at most this many spaces may have an index prefix, a scan seeks in each of them and builds no span. */
-const MAX_SPACES_WITHOUT_SPANS = 16;
+/** If at most this many spaces may have an index prefix, a scan seeks in each of them and builds no batch. */
+const MAX_SPACES_WITHOUT_BATCHES = 16;
 
 /** What scans of the same spaces share. */
 interface SpaceSet {
   readonly spaces: readonly number[];
   readonly memtables: WeakMap<Memtable, MemtableOrder>;
-  /** Of the current `TableSpans`. */
-  spans: SpanList;
+  /** Of the current `TableBatches`. */
+  batches: RowBatchList;
 }
 
 interface MemtableOrder {
@@ -49,11 +49,11 @@ interface MemtableOrder {
   credit: number;
 }
 
-interface TableSpans {
+interface TableBatches {
   readonly view: TreeView;
   /** The highest revision in its tables; -1 without tables. */
   readonly newest: Revision;
-  readonly cache: SpanCache;
+  readonly cache: RowCache;
   readonly filters: WeakMap<SpaceSet, PrefixFilters>;
 }
 
@@ -61,19 +61,19 @@ interface TableSpans {
 export class KeyOrders {
   readonly #blockCache: BlockCache;
   readonly #pages: PagePool | null;
-  /** Admits ranges of one space to the spans. */
+  /** Admits ranges of one space to the row cache. */
   readonly #frequencies: RangeFrequencies;
   /** Most recently used first. */
   readonly #sets: SpaceSet[] = [];
-  /** By space, for the current `TableSpans`. Ranges within hash tags would otherwise displace all of `#sets`. */
+  /** By space, for the current `TableBatches`. Ranges within hash tags would otherwise displace all of `#sets`. */
   readonly #singleSets = new Map<number, SpaceSet>();
-  #tables: TableSpans | null = null;
+  #tables: TableBatches | null = null;
 
   constructor(blockCache: BlockCache, pages: PagePool | null) {
     this.#pages = pages;
     this.#blockCache = blockCache;
     // Counts are noisy. With the full capacity, many random ranges in a somewhat larger store would count as hot.
-    this.#frequencies = new RangeFrequencies((blockCache.capacityBytes * SPAN_SHARE) / 2);
+    this.#frequencies = new RangeFrequencies((blockCache.capacityBytes * ROW_CACHE_SHARE) / 2);
   }
 
   /** Adds a cursor unless the memtable is known to have no row of the spaces. */
@@ -87,7 +87,7 @@ export class KeyOrders {
 
   /** Adds a cursor unless no table can have rows of the range. The caller has pinned the current `view`. */
   openTables(view: TreeView, range: ScanRange, cursors: Cursor[]): void {
-    const { newest, cache } = this.#spansOf(view);
+    const { newest, cache } = this.#batchesOf(view);
     if (newest < 0) return;
     const fewSpaces = this.#fewSpacesOf(view, range);
     if (fewSpaces !== null) {
@@ -100,29 +100,29 @@ export class KeyOrders {
       cursors.push(pages);
       return;
     }
-    // Spans lack the older versions that a read at an earlier timestamp may need.
+    // Batches lack the older versions that a read at an earlier timestamp may need.
     const isInPast = range.at < newest && !bugPlanted('engine-spans-used-in-the-past');
-    if (isInPast || !this.#isWorthSpans(view, range)) cursors.push(merge());
+    if (isInPast || !this.#isWorthBatches(view, range)) cursors.push(merge());
     else {
       const { spaces, startKey, endKey } = range;
-      const list = this.#setOf(spaces).spans;
+      const list = this.#setOf(spaces).batches;
       cursors.push(
-        new SpanCursor({ cache, list, isCacheFull: this.#blockCache.isFull, startKey, endKey, openTables: merge }),
+        new RowBatchCursor({ cache, list, isCacheFull: this.#blockCache.isFull, startKey, endKey, openTables: merge }),
       );
     }
   }
 
-  /** Drops the spans unless they are of this view. */
+  /** Drops the batches unless they are of this view. */
   keepOnly(view: TreeView): void {
     if (this.#tables === null || this.#tables.view === view || bugPlanted('engine-spans-outlive-tables')) return;
     this.#tables.cache.close();
     this.#tables = null;
     this.#singleSets.clear();
-    for (const set of this.#sets) set.spans = new SpanList();
+    for (const set of this.#sets) set.batches = new RowBatchList();
   }
 
-  /** One space needs few seeks, so copying its rows doubles the cost of a scan. Only spans that stay cached pay off. */
-  #isWorthSpans(view: TreeView, range: ScanRange): boolean {
+  /** One space needs few seeks, so copying its rows doubles a scan's cost. Only batches that stay cached pay off. */
+  #isWorthBatches(view: TreeView, range: ScanRange): boolean {
     const { spaces, firstPage } = range;
     return spaces.length > 1 || (firstPage !== undefined && this.#frequencies.admits(view, range, firstPage));
   }
@@ -130,22 +130,22 @@ export class KeyOrders {
   /** The spaces whose tables may have the range's index prefix. Null without a prefix, or if many spaces may. */
   #fewSpacesOf(view: TreeView, { spaces, indexPrefix }: ScanRange): number[] | null {
     if (indexPrefix === undefined) return null;
-    const { filters } = this.#spansOf(view);
+    const { filters } = this.#batchesOf(view);
     const set = this.#setOf(spaces);
     if (!filters.has(set)) filters.set(set, new PrefixFilters(view, spaces));
-    return filters.get(set)!.spacesWith(indexPrefix, MAX_SPACES_WITHOUT_SPANS);
+    return filters.get(set)!.spacesWith(indexPrefix, MAX_SPACES_WITHOUT_BATCHES);
   }
 
-  #spansOf(view: TreeView): TableSpans {
+  #batchesOf(view: TreeView): TableBatches {
     this.keepOnly(view);
     const blockCache = this.#blockCache;
     return (this.#tables ??= {
       view,
       filters: new WeakMap(),
       newest: view.levels.flat().reduce((newest, { file }) => Math.max(newest, file.largestRevision), -1),
-      cache: new SpanCache(
+      cache: new RowCache(
         // Blocks that are too large for the arena need the other half.
-        () => Math.min(blockCache.capacityBytes * SPAN_SHARE, blockCache.lendableBytes / 2),
+        () => Math.min(blockCache.capacityBytes * ROW_CACHE_SHARE, blockCache.lendableBytes / 2),
         (bytes) => blockCache.lend(bytes),
       ),
     });
@@ -185,7 +185,7 @@ export class KeyOrders {
 }
 
 function newSet(spaces: readonly number[]): SpaceSet {
-  return { spaces: [...spaces], memtables: new WeakMap(), spans: new SpanList() };
+  return { spaces: [...spaces], memtables: new WeakMap(), batches: new RowBatchList() };
 }
 
 function mergeTables({ levels }: TreeView, range: ScanRange): Cursor {

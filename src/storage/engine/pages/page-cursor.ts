@@ -4,7 +4,7 @@ import { keyBehind } from '../../../base/key-ranges.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { LATEST } from '../../lsm/row-key.js';
-import { compareBounds, Span } from '../key-order/span.js';
+import { compareBounds, RowBatch } from '../key-order/row-batch.js';
 import type { PageHint, ScanRange } from '../range-cursors.js';
 import type { Page, PageRequest } from './page-protocol.js';
 
@@ -36,11 +36,11 @@ export class PageCursor implements Cursor {
   readonly #fullBytes: number;
   #pageRows: number;
   #pagesRead = 0;
-  #lastRead: Span | null = null;
+  #lastRead: RowBatch | null = null;
   /** The page that the last move lacked. */
   #wanted: PageRequest | null = null;
   /** The page of the position. Null if `#tables` has the position. */
-  #page: Span | null = null;
+  #page: RowBatch | null = null;
   #row = 0;
   #tables: Cursor | null = null;
 
@@ -111,7 +111,7 @@ export class PageCursor implements Cursor {
     if (this.#wanted !== request) return;
     this.#wanted = null;
     this.#pageRows *= PAGE_GROWTH;
-    this.#lastRead = page === null ? null : spanOf(request, page);
+    this.#lastRead = page === null ? null : batchOf(request, page);
     if (page === null) this.#tables = this.#openTables();
   }
 
@@ -122,7 +122,7 @@ export class PageCursor implements Cursor {
   }
 
   /** Moves to the last row before a target. No key from `from` on is before that target. */
-  #seekBack(from: Uint8Array | null, countBefore: (page: Span) => number): boolean {
+  #seekBack(from: Uint8Array | null, countBefore: (page: RowBatch) => number): boolean {
     const { startKey } = this.#range;
     let bound = from;
     while (compareBounds(startKey, bound) < 0) {
@@ -152,7 +152,7 @@ export class PageCursor implements Cursor {
     return false;
   }
 
-  #show(page: Span, row: number): boolean {
+  #show(page: RowBatch, row: number): boolean {
     const { bytes, offsets, revisions } = page;
     this.#page = page;
     this.#row = row;
@@ -185,9 +185,9 @@ export class PageCursor implements Cursor {
 }
 
 /** Adds the bounds within which the page has all rows. */
-function spanOf({ startKey, endKey, isForward }: PageRequest, { buffer, count, isLast }: Page): Span {
-  const whole = new Span(startKey, endKey, count, buffer);
+function batchOf({ startKey, endKey, isForward }: PageRequest, { buffer, count, isLast }: Page): RowBatch {
+  const whole = new RowBatch(startKey, endKey, count, buffer);
   if (isLast) return whole;
-  if (isForward) return new Span(startKey, keyBehind(whole.keyAt(count - 1)), count, buffer);
-  return new Span(whole.keyAt(0), endKey, count, buffer);
+  if (isForward) return new RowBatch(startKey, keyBehind(whole.keyAt(count - 1)), count, buffer);
+  return new RowBatch(whole.keyAt(0), endKey, count, buffer);
 }

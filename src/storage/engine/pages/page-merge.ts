@@ -2,7 +2,7 @@ import { compareRanges } from '../../../base/bytes.js';
 import { isAbsentAt } from '../../lsm/record.js';
 import { makeRowKey, writeSpace } from '../../lsm/row-key.js';
 import { RangePrefix } from '../../lsm/table/key-prefixes.js';
-import { SpanBuilder } from '../key-order/span.js';
+import { RowBatchBuilder } from '../key-order/row-batch.js';
 import { PageDeclined, type AttachedTable, type PageBlocks } from './page-blocks.js';
 import type { Page, PageRequest } from './page-protocol.js';
 import { RunCursor } from './run-cursor.js';
@@ -22,7 +22,7 @@ export type SortedRuns = readonly (readonly AttachedTable[])[];
 /** Merges the sorted runs of many spaces into a page. All pages reuse the same cursors and the same heap. */
 export class PageMerge {
   readonly #blocks: PageBlocks;
-  readonly #builder = new SpanBuilder(MAX_PAGE_ROWS, FULL_PAGE_BYTES);
+  readonly #builder = new RowBatchBuilder(MAX_PAGE_ROWS, FULL_PAGE_BYTES);
   readonly #cursors: RunCursor[] = [];
   /** heap[i] precedes heap[2i + 1] and heap[2i + 2]. */
   readonly #heap: RunCursor[] = [];

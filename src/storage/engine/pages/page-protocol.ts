@@ -22,7 +22,7 @@ export interface PageRequest {
 
 /** The newest version at or below `at` of each key, including tombstones and expired versions. */
 export interface Page {
-  /** The rows in ascending order, in the layout of a `Span`. */
+  /** The rows in ascending order, in the layout of a `RowBatch`. */
   readonly buffer: ArrayBuffer;
   readonly count: number;
   /** True if the range has no further rows. Otherwise the page has at least one row. */

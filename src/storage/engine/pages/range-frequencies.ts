@@ -31,7 +31,7 @@ interface TableCounts {
 /**
  * The admission policy for ranges, after TinyLFU. A cached range is faster than a page, but loading its blocks costs
  * several pages. So a range is admitted only if it is read often enough to stay in the cache. The same holds for the
- * spans of a single space. Keys are spread evenly, so the blocks of one space stand for those of all spaces.
+ * row batches of a single space. Keys are spread evenly, so the blocks of one space stand for those of all spaces.
  */
 export class RangeFrequencies {
   readonly #cacheBytes: number;

@@ -129,7 +129,7 @@ test('a range within one that was read before looks up no block, also after writ
   await engine.close();
 });
 
-test('ranges in each of 64 partitions keep their spans, and those of all partitions', async () => {
+test('ranges in each of 64 partitions keep their batches, and those of all partitions', async () => {
   const { engine } = await openHarness(newDisk(), { blockCacheSizeBytes: 16 << 20 });
   const all = await engine.createReplicas(Array.from({ length: 64 }, (_, i) => i + 1));
   for (let index = 0; index < KEYS; index++) write(engine, all[index % 64]!, bytesOf(nameOf(index)), 1, putRecord('v'));
@@ -144,7 +144,7 @@ test('ranges in each of 64 partitions keep their spans, and those of all partiti
   await engine.close();
 });
 
-test('a range of one space in a store that is larger than the spans gets spans only when it is repeated', async () => {
+test('a range of one space in a store that is larger than the batches gets batches only when it is repeated', async () => {
   const { engine } = await openHarness(newDisk(), { blockCacheSizeBytes: 1 << 20, memtableSizeBytes: 4 << 20 });
   const replicas = await engine.createReplicas([1]);
   for (let i = 0; i < 1000; i++) write(engine, replicas[0]!, bytesOf(nameOf(i)), 1, putRecord('x'.repeat(500)));

@@ -5,46 +5,46 @@ import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { VisibleCursor } from '../../lsm/cursors/visible-cursor.js';
 import { LATEST } from '../../lsm/row-key.js';
-import { compareBounds, FULL_SPAN_BYTES, MAX_SPAN_ROWS, SpanBuilder, type Span } from './span.js';
-import type { SpanCache } from './span-cache.js';
-import type { SpanList } from './span-list.js';
+import { compareBounds, FULL_BATCH_BYTES, MAX_BATCH_ROWS, RowBatchBuilder, type RowBatch } from './row-batch.js';
+import type { RowCache } from './row-cache.js';
+import type { RowBatchList } from './row-batch-list.js';
 
 const EMPTY = new Uint8Array(0);
 /**
- * A scan may need only one key, so its first span is short. Each following span is longer by a constant factor, so that
- * three spans cover a page of 100 rows.
+ * A scan may need only one key, so its first batch is short. Each following batch is longer by a constant factor, so that
+ * three batches cover a page of 100 rows.
  */
-const FIRST_SPAN_ROWS = 8;
-const SPAN_GROWTH = 4;
-/** A scan caches only its first spans, so that a long scan does not evict everything else. */
-const MAX_SPANS_CACHED_BY_A_SCAN = 32;
+const FIRST_BATCH_ROWS = 8;
+const BATCH_GROWTH = 4;
+/** A scan caches only its first batches, so that a long scan does not evict everything else. */
+const MAX_BATCHES_CACHED_BY_A_SCAN = 32;
 /** Seeks are a small part of the cost of large rows, so these are not cached twice. */
-const MAX_CACHED_SPAN_BYTES = 2 * FULL_SPAN_BYTES;
+const MAX_CACHED_BATCH_BYTES = 2 * FULL_BATCH_BYTES;
 
 /** Scratch, used within one call. */
-const builder = new SpanBuilder();
+const builder = new RowBatchBuilder();
 
-export interface SpanCursorOptions {
-  readonly cache: SpanCache;
-  readonly list: SpanList;
+export interface RowBatchCursorOptions {
+  readonly cache: RowCache;
+  readonly list: RowBatchList;
   readonly startKey: Uint8Array;
   readonly endKey: Uint8Array | null;
   /** Opens a cursor over all versions in [startKey, endKey). Called at the first miss. */
   readonly openTables: () => Cursor;
   /** Whether the block cache is evicting blocks. */
   readonly isCacheFull?: boolean;
-  /** A fixed length for spans, at most MAX_SPAN_ROWS. */
-  readonly spanRows?: number;
-  /** Default: MAX_SPANS_CACHED_BY_A_SCAN. */
-  readonly maxCachedSpans?: number;
+  /** A fixed length for batches, at most MAX_BATCH_ROWS. */
+  readonly batchRows?: number;
+  /** Default: MAX_BATCHES_CACHED_BY_A_SCAN. */
+  readonly maxCachedBatches?: number;
 }
 
 /**
- * Returns the newest version of each key in [startKey, endKey), including tombstones. Reads cached spans, and builds
- * missing spans from the tables. After a span that is not worth caching, the cursor stops copying rows and reads the
+ * Returns the newest version of each key in [startKey, endKey), including tombstones. Reads cached batches, and builds
+ * missing batches from the tables. After a batch that is not worth caching, the cursor stops copying rows and reads the
  * tables directly.
  */
-export class SpanCursor implements Cursor {
+export class RowBatchCursor implements Cursor {
   valid = false;
   key: Uint8Array = EMPTY;
   keyStart = 0;
@@ -54,23 +54,23 @@ export class SpanCursor implements Cursor {
   valueStart = 0;
   valueLength = 0;
 
-  readonly #options: SpanCursorOptions;
-  #span: Span | null = null;
+  readonly #options: RowBatchCursorOptions;
+  #batch: RowBatch | null = null;
   #row = 0;
-  /** The rows of `#span` that are within the bounds. */
+  /** The rows of `#batch` that are within the bounds. */
   #firstRow = 0;
   #endRow = 0;
   #tables: Cursor | null = null;
-  /** The span that was read last. A repeated call finds it even if the cache does not have it. */
-  #lastRead: Span | null = null;
+  /** The batch that was read last. A repeated call finds it even if the cache does not have it. */
+  #lastRead: RowBatch | null = null;
   /** The direction in which a step of `#tables` gives the row next to `#lastRead`. */
   #tablesGoOn: 'forward' | 'backward' | null = null;
-  #spansRead = 0;
-  /** Set to `#tables` once the cursor has stopped using spans. */
+  #batchesRead = 0;
+  /** Set to `#tables` once the cursor has stopped using batches. */
   #direct: Cursor | null = null;
-  #spanRows = FIRST_SPAN_ROWS;
+  #batchRows = FIRST_BATCH_ROWS;
 
-  constructor(options: SpanCursorOptions) {
+  constructor(options: RowBatchCursorOptions) {
     this.#options = options;
   }
 
@@ -80,11 +80,11 @@ export class SpanCursor implements Cursor {
     if (compareBytes(key, startKey) < 0) return this.seekToFirst();
     let bound: Uint8Array | null = key;
     while (bound !== null && compareBounds(bound, endKey) < 0) {
-      const span = this.#spanFrom(bound);
-      if (span === null) return false;
-      const row = revision === LATEST && compareBytes(key, span.low) <= 0 ? 0 : span.countBefore(key, revision);
-      if (row < span.count) return this.#enter(span, row);
-      bound = span.high;
+      const batch = this.#batchFrom(bound);
+      if (batch === null) return false;
+      const row = revision === LATEST && compareBytes(key, batch.low) <= 0 ? 0 : batch.countBefore(key, revision);
+      if (row < batch.count) return this.#enter(batch, row);
+      bound = batch.high;
     }
     return this.#leave();
   }
@@ -109,21 +109,21 @@ export class SpanCursor implements Cursor {
   next(): boolean {
     assert(this.valid, 'next of a cursor without a position');
     if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.next());
-    const span = this.#span!;
-    if (this.#row + 1 < this.#endRow) return this.#show(span, this.#row + 1);
-    if (this.#leaveSpans(span, 'forward')) return this.next();
+    const batch = this.#batch!;
+    if (this.#row + 1 < this.#endRow) return this.#show(batch, this.#row + 1);
+    if (this.#leaveBatches(batch, 'forward')) return this.next();
     this.#readFurtherAhead();
-    return span.high === null ? this.#leave() : this.seek(span.high, LATEST);
+    return batch.high === null ? this.#leave() : this.seek(batch.high, LATEST);
   }
 
   previous(): boolean {
     assert(this.valid, 'previous of a cursor without a position');
     if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.previous());
-    const span = this.#span!;
-    if (this.#row > this.#firstRow) return this.#show(span, this.#row - 1);
-    if (this.#leaveSpans(span, 'backward')) return this.previous();
+    const batch = this.#batch!;
+    if (this.#row > this.#firstRow) return this.#show(batch, this.#row - 1);
+    if (this.#leaveBatches(batch, 'backward')) return this.previous();
     this.#readFurtherAhead();
-    return this.seekBefore(span.low, LATEST);
+    return this.seekBefore(batch.low, LATEST);
   }
 
   load(): Promise<void> {
@@ -135,38 +135,38 @@ export class SpanCursor implements Cursor {
     this.#leave();
   }
 
-  /** Switches to reading the tables directly. Their cursor is already at the last row of a newly built span. */
-  #leaveSpans(span: Span, direction: 'forward' | 'backward'): boolean {
-    if (span !== this.#lastRead || this.#tablesGoOn !== direction || this.#isWorthCaching(span)) return false;
+  /** Switches to reading the tables directly. Their cursor is already at the last row of a newly built batch. */
+  #leaveBatches(batch: RowBatch, direction: 'forward' | 'backward'): boolean {
+    if (batch !== this.#lastRead || this.#tablesGoOn !== direction || this.#isWorthCaching(batch)) return false;
     this.#direct = this.#tables;
     return true;
   }
 
-  /** `span` is the one that was read last. */
-  #isWorthCaching(span: Span): boolean {
-    const { maxCachedSpans = MAX_SPANS_CACHED_BY_A_SCAN } = this.#options;
-    return this.#spansRead <= maxCachedSpans && span.bytes.length <= MAX_CACHED_SPAN_BYTES;
+  /** `batch` is the one that was read last. */
+  #isWorthCaching(batch: RowBatch): boolean {
+    const { maxCachedBatches = MAX_BATCHES_CACHED_BY_A_SCAN } = this.#options;
+    return this.#batchesRead <= maxCachedBatches && batch.bytes.length <= MAX_CACHED_BATCH_BYTES;
   }
 
   #readFurtherAhead(): void {
-    this.#spanRows = Math.min(MAX_SPAN_ROWS, SPAN_GROWTH * this.#spanRows);
+    this.#batchRows = Math.min(MAX_BATCH_ROWS, BATCH_GROWTH * this.#batchRows);
   }
 
   /** Moves to the last row before (key, revision), which is before `from`. Null is the end. */
   #seekBack(from: Uint8Array | null, key: Uint8Array | null, revision: Revision): boolean {
     let bound = from;
     while (compareBounds(this.#options.startKey, bound) < 0) {
-      const span = this.#spanBefore(bound);
-      if (span === null) return false;
-      const rows = key === null ? span.count : span.countBefore(key, revision);
-      if (rows > 0) return this.#enter(span, rows - 1);
-      bound = span.low;
+      const batch = this.#batchBefore(bound);
+      if (batch === null) return false;
+      const rows = key === null ? batch.count : batch.countBefore(key, revision);
+      if (rows > 0) return this.#enter(batch, rows - 1);
+      bound = batch.low;
     }
     return this.#leave();
   }
 
-  /** A span that has `key`. Null if the tables lack a block. */
-  #spanFrom(key: Uint8Array): Span | null {
+  /** A batch that has `key`. Null if the tables lack a block. */
+  #batchFrom(key: Uint8Array): RowBatch | null {
     const cached = this.#options.list.from(key);
     if (cached !== undefined) return markUsed(cached);
     const last = this.#lastRead;
@@ -179,8 +179,8 @@ export class SpanCursor implements Cursor {
     return this.#keep(builder.finish(copyBytes(key), high, true), tables.valid ? 'forward' : null);
   }
 
-  /** A span that has the keys just before `bound`. Null if the tables lack a block. */
-  #spanBefore(bound: Uint8Array | null): Span | null {
+  /** A batch that has the keys just before `bound`. Null if the tables lack a block. */
+  #batchBefore(bound: Uint8Array | null): RowBatch | null {
     const cached = this.#options.list.before(bound);
     if (cached !== undefined) return markUsed(cached);
     const last = this.#lastRead;
@@ -196,11 +196,11 @@ export class SpanCursor implements Cursor {
   }
 
   /**
-   * If a scan begins with a miss in a full block cache, its range has not been read recently. Spans of that range would
-   * probably be evicted unused, so the scan builds none. A repeated scan finds the blocks, and builds the spans.
+   * If a scan begins with a miss in a full block cache, its range has not been read recently. Batches of that range would
+   * probably be evicted unused, so the scan builds none. A repeated scan finds the blocks, and builds the batches.
    */
   #blocked(): null {
-    if (this.#options.isCacheFull === true && !this.valid && this.#spansRead === 0) this.#direct = this.#tables;
+    if (this.#options.isCacheFull === true && !this.valid && this.#batchesRead === 0) this.#direct = this.#tables;
     return null;
   }
 
@@ -208,38 +208,38 @@ export class SpanCursor implements Cursor {
     return (this.#tables ??= new VisibleCursor(this.#options.openTables(), { atRevision: LATEST, showsAbsent: true }));
   }
 
-  /** A missing block ends the span, so that no scan waits for rows that it may not need. */
+  /** A missing block ends the batch, so that no scan waits for rows that it may not need. */
   #collect(tables: Cursor, isForward: boolean): void {
-    const spanRows = this.#options.spanRows ?? this.#spanRows;
+    const batchRows = this.#options.batchRows ?? this.#batchRows;
     builder.clear();
     while (tables.valid) {
       builder.add(tables);
-      if (builder.isFull(spanRows) || !(isForward ? tables.next() : tables.previous())) return;
+      if (builder.isFull(batchRows) || !(isForward ? tables.next() : tables.previous())) return;
     }
   }
 
-  #keep(span: Span, tablesGoOn: 'forward' | 'backward' | null): Span {
+  #keep(batch: RowBatch, tablesGoOn: 'forward' | 'backward' | null): RowBatch {
     const { cache, list } = this.#options;
-    this.#lastRead = span;
+    this.#lastRead = batch;
     this.#tablesGoOn = tablesGoOn;
-    this.#spansRead++;
-    if (this.#isWorthCaching(span)) cache.add(list, span);
-    return span;
+    this.#batchesRead++;
+    if (this.#isWorthCaching(batch)) cache.add(list, batch);
+    return batch;
   }
 
-  #enter(span: Span, row: number): boolean {
+  #enter(batch: RowBatch, row: number): boolean {
     const { startKey, endKey } = this.#options;
-    this.#firstRow = compareBytes(span.low, startKey) >= 0 ? 0 : span.countBefore(startKey, LATEST);
-    this.#endRow = compareBounds(span.high, endKey) <= 0 ? span.count : span.countBefore(endKey!, LATEST);
+    this.#firstRow = compareBytes(batch.low, startKey) >= 0 ? 0 : batch.countBefore(startKey, LATEST);
+    this.#endRow = compareBounds(batch.high, endKey) <= 0 ? batch.count : batch.countBefore(endKey!, LATEST);
     if (row < this.#firstRow || row >= this.#endRow) return this.#leave();
-    this.#span = span;
-    this.key = span.bytes;
-    this.value = span.bytes;
+    this.#batch = batch;
+    this.key = batch.bytes;
+    this.value = batch.bytes;
     this.valid = true;
-    return this.#show(span, row);
+    return this.#show(batch, row);
   }
 
-  #show({ offsets, revisions }: Span, row: number): boolean {
+  #show({ offsets, revisions }: RowBatch, row: number): boolean {
     this.#row = row;
     this.keyStart = offsets[2 * row]!;
     this.valueStart = offsets[2 * row + 1]!;
@@ -268,9 +268,9 @@ export class SpanCursor implements Cursor {
   }
 }
 
-function markUsed(span: Span): Span {
-  span.used = true;
-  return span;
+function markUsed(batch: RowBatch): RowBatch {
+  batch.used = true;
+  return batch;
 }
 
 function copyBound(bound: Uint8Array | null): Uint8Array | null {

@@ -4,14 +4,14 @@ import type { Cursor } from '../../lsm/cursor.js';
 import { MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
 
 /** Limits how many unneeded rows a range copies. */
-export const MAX_SPAN_ROWS = 64;
-/** A span ends with the first row that makes it exceed this size. */
-export const FULL_SPAN_BYTES: number = 32 * 1024;
-/** About the size of the objects of a span. */
+export const MAX_BATCH_ROWS = 64;
+/** A batch ends with the first row that makes it exceed this size. */
+export const FULL_BATCH_BYTES: number = 32 * 1024;
+/** About the size of the objects of a batch. */
 const OVERHEAD_BYTES = 768;
 
 /** A copy of the newest version of each key in [low, high), from the tables of some spaces. */
-export class Span {
+export class RowBatch {
   readonly low: Uint8Array;
   /** Null: to the end. */
   readonly high: Uint8Array | null;
@@ -22,7 +22,7 @@ export class Span {
   /** Row i has its key from `offsets[2i]` on, and its record from `offsets[2i + 1]` to the next. */
   readonly offsets: Int32Array;
   readonly revisions: Float64Array;
-  /** Set by a hit, cleared when an eviction spares the span. */
+  /** Set by a hit, cleared when an eviction spares the batch. */
   used = false;
 
   constructor(low: Uint8Array, high: Uint8Array | null, count: number, buffer: ArrayBuffer) {
@@ -43,7 +43,7 @@ export class Span {
     return compareBytes(this.low, key) <= 0 && (this.high === null || compareBytes(key, this.high) < 0);
   }
 
-  /** Whether the span has the keys just before `bound`. Null is the end. */
+  /** Whether the batch has the keys just before `bound`. Null is the end. */
   hasKeysBefore(bound: Uint8Array | null): boolean {
     return compareBounds(this.low, bound) < 0 && compareBounds(bound, this.high) <= 0;
   }
@@ -70,8 +70,8 @@ export class Span {
 
 type Row = Pick<Cursor, 'key' | 'keyStart' | 'keyLength' | 'revision' | 'value' | 'valueStart' | 'valueLength'>;
 
-/** Collects the rows of a span. Records stay in their blocks until `finish`, which copies them. */
-export class SpanBuilder {
+/** Collects the rows of a batch. Records stay in their blocks until `finish`, which copies them. */
+export class RowBatchBuilder {
   #count = 0;
   #rowBytes = 0;
   readonly #fullBytes: number;
@@ -81,7 +81,7 @@ export class SpanBuilder {
   readonly #revisions: Float64Array;
   readonly #records: Uint8Array[] = [];
 
-  constructor(maxRows: number = MAX_SPAN_ROWS, fullBytes: number = FULL_SPAN_BYTES) {
+  constructor(maxRows: number = MAX_BATCH_ROWS, fullBytes: number = FULL_BATCH_BYTES) {
     this.#fullBytes = fullBytes;
     this.#keys = new Uint8Array(fullBytes + MAX_USER_KEY_BYTES);
     this.#keyStarts = new Int32Array(maxRows + 1);
@@ -131,10 +131,10 @@ export class SpanBuilder {
   }
 
   /** `isForward`: whether the rows were added in ascending order. */
-  finish(low: Uint8Array, high: Uint8Array | null, isForward: boolean): Span {
+  finish(low: Uint8Array, high: Uint8Array | null, isForward: boolean): RowBatch {
     const count = this.#count;
-    const span = new Span(low, high, count, new ArrayBuffer(16 * count + 4 + this.#rowBytes));
-    const { bytes, offsets, revisions } = span;
+    const batch = new RowBatch(low, high, count, new ArrayBuffer(16 * count + 4 + this.#rowBytes));
+    const { bytes, offsets, revisions } = batch;
     const keys = this.#keys;
     let at = 0;
     for (let row = 0; row < count; row++) {
@@ -149,7 +149,7 @@ export class SpanBuilder {
       revisions[row] = this.#revisions[added]!;
     }
     this.clear();
-    return span;
+    return batch;
   }
 }
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
-import { SpanCache } from '../../../../src/storage/engine/key-order/span-cache.js';
-import { SpanList } from '../../../../src/storage/engine/key-order/span-list.js';
-import { SpanCursor } from '../../../../src/storage/engine/key-order/span-cursor.js';
+import { RowCache } from '../../../../src/storage/engine/key-order/row-cache.js';
+import { RowBatchList } from '../../../../src/storage/engine/key-order/row-batch-list.js';
+import { RowBatchCursor } from '../../../../src/storage/engine/key-order/row-batch-cursor.js';
 import { LevelCursor } from '../../../../src/storage/lsm/cursors/level-cursor.js';
 import { UserKeyMerge } from '../../../../src/storage/lsm/cursors/user-key-merge.js';
 import { makeRowKey } from '../../../../src/storage/lsm/row-key.js';
@@ -16,8 +16,8 @@ const scans = fc.array(
   fc.record({
     range: bounds,
     script: calls(userKeys),
-    spanRows: fc.constantFrom(1, 2, 5, 64),
-    maxCachedSpans: fc.constantFrom(0, 1, 32, 32),
+    batchRows: fc.constantFrom(1, 2, 5, 64),
+    maxCachedBatches: fc.constantFrom(0, 1, 32, 32),
     isCacheFull: fc.boolean(),
     readyOdds: fc.constantFrom(0, 0.5, 1),
     abandonOdds: fc.constantFrom(0, 0, 0.4),
@@ -25,7 +25,7 @@ const scans = fc.array(
   { minLength: 1, maxLength: 6 },
 );
 
-test('Rule key-orders-hide-nothing: span cursors that share a cache show the newest version of each key, whatever is evicted or blocked', async () => {
+test('Rule key-orders-hide-nothing: batch cursors that share a cache show the newest version of each key, whatever is evicted or blocked', async () => {
   await fc.assert(
     fc.asyncProperty(
       userVersions,
@@ -37,25 +37,25 @@ test('Rule key-orders-hide-nothing: span cursors that share a cache show the new
         const table = rows.length === 0 ? null : buildTable(rows, { blockSizeBytes: 64, compress: false }).bytes;
         const newest = sorted.filter(({ key }, i) => i === 0 || compareBytes(sorted[i - 1]!.key, key) !== 0);
         let cachedBytes = 0;
-        const cache = new SpanCache(
+        const cache = new RowCache(
           () => capacityBytes,
           (bytes) => {
             cachedBytes += bytes;
             assert.ok(cachedBytes <= capacityBytes);
           },
         );
-        const list = new SpanList();
+        const list = new RowBatchList();
         const check = ({ range, script, readyOdds, abandonOdds, ...limits }: (typeof scanList)[0]): Promise<void> => {
           const openTables = (): UserKeyMerge => {
             const tables = table === null ? [] : [readTable(table, 7, new FlakySource(table, coins(seed, readyOdds)))];
             const children = SPACES.map(() => new LevelCursor(tables));
             return new UserKeyMerge(children, SPACES, range.startKey, range.endKey);
           };
-          const cursor = new SpanCursor({ cache, list, ...range, openTables, ...limits });
+          const cursor = new RowBatchCursor({ cache, list, ...range, openTables, ...limits });
           const expected = newest.filter(({ key }) => isWithin(key, range));
           return checkCursor(cursor, expected, script, coins(seed + 1, abandonOdds));
         };
-        // At the same time, so that each finds other spans when it repeats a call.
+        // At the same time, so that each finds other batches when it repeats a call.
         await Promise.all(scanList.map(check));
         cache.close();
         assert.equal(cachedBytes, 0);
@@ -80,17 +80,17 @@ for (const [rows, recordBytes, mostCopied] of [
     for (const isForward of [true, false]) {
       const startKey = new Uint8Array(0);
       const tables = new UserKeyMerge([new LevelCursor([table])], [space], startKey, null);
-      const cache = new SpanCache(
+      const cache = new RowCache(
         () => 1e7,
         () => {},
       );
-      const cursor = new SpanCursor({ cache, list: new SpanList(), startKey, endKey: null, openTables: () => tables });
+      const cursor = new RowBatchCursor({ cache, list: new RowBatchList(), startKey, endKey: null, openTables: () => tables });
       const revisions: number[] = [];
       let copied = 0;
       assert.ok(isForward ? cursor.seekToFirst() : cursor.seekToLast());
       while (cursor.valid) {
         revisions.push(cursor.revision);
-        // Only a span has keys and records in the same array.
+        // Only a batch has keys and records in the same array.
         if (cursor.key === cursor.value) copied++;
         assert.ok(isForward ? cursor.next() : cursor.previous());
       }
