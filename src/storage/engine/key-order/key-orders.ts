@@ -12,10 +12,12 @@
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
+import { VisibleCursor } from '../../lsm/cursors/visible-cursor.js';
 import { KeyOrder } from '../../lsm/memtable/key-order.js';
 import { KeyOrderCursor } from '../../lsm/memtable/key-order-cursor.js';
 import type { Memtable } from '../../lsm/memtable/memtable.js';
 import { SpaceOrder } from '../../lsm/memtable/space-order.js';
+import { LATEST } from '../../lsm/row-key.js';
 import type { BlockCache } from '../cache/block-cache.js';
 import type { PagePool } from '../pages/page-pool.js';
 import { RangeFrequencies } from '../pages/range-frequencies.js';
@@ -34,6 +36,7 @@ const MAX_SPACE_SETS = 16;
 const MAX_CATCH_UP_ROWS = 512;
 /** If at most this many spaces may have an index prefix, a scan seeks in each of them and builds no batch. */
 const MAX_SPACES_WITHOUT_BATCHES = 16;
+const NEWEST_VERSIONS = { atRevision: LATEST, showsAbsent: true };
 
 /** What scans of the same spaces share. */
 interface SpaceSet {
@@ -95,20 +98,15 @@ export class KeyOrders {
       return;
     }
     const merge = (): Cursor => mergeTables(view, range);
-    const pages = this.#pages?.open(view, range, merge) ?? null;
-    if (pages !== null) {
-      cursors.push(pages);
-      return;
-    }
-    // Batches lack the older versions that a read at an earlier timestamp may need.
+    const readOnThread = this.#pages?.open(view, range) ?? null;
+    // Cached batches lack the older versions that a read at an earlier timestamp may need.
     const isInPast = range.at < newest && !bugPlanted('engine-spans-used-in-the-past');
-    if (isInPast || !this.#isWorthBatches(view, range)) cursors.push(merge());
+    if (readOnThread === null && (isInPast || !this.#isWorthBatches(view, range))) cursors.push(merge());
     else {
-      const { spaces, startKey, endKey } = range;
-      const list = this.#setOf(spaces).batches;
-      cursors.push(
-        new RowBatchCursor({ cache, list, isCacheFull: this.#blockCache.isFull, startKey, endKey, openTables: merge }),
-      );
+      const list = isInPast ? new RowBatchList() : this.#setOf(range.spaces).batches;
+      const open = readOnThread === null ? () => new VisibleCursor(merge(), NEWEST_VERSIONS) : merge;
+      const isBlockCacheFull = this.#blockCache.isFull;
+      cursors.push(new RowBatchCursor({ range, cache, list, openTables: open, readOnThread, isBlockCacheFull }));
     }
   }
 

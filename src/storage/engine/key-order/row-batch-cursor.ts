@@ -1,49 +1,50 @@
+// A scan of the tables walks over row batches. It looks for each batch in the row cache. On a miss, a page thread reads
+// the batch, or the cursor copies the batch from the tables and caches it. When batches do not pay, the cursor shows
+// the rows of the tables *directly* for the rest of the scan.
+
 import { assert } from '../../../base/assert.js';
 import { compareBytes, copyBytes } from '../../../base/bytes.js';
 import { keyBehind } from '../../../base/key-ranges.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
-import { VisibleCursor } from '../../lsm/cursors/visible-cursor.js';
 import { LATEST } from '../../lsm/row-key.js';
-import { compareBounds, FULL_BATCH_BYTES, MAX_BATCH_ROWS, RowBatchBuilder, type RowBatch } from './row-batch.js';
-import type { RowCache } from './row-cache.js';
+import type { ScanRange } from '../range-cursors.js';
+import { compareBounds, RowBatch, RowBatchBuilder, SPARE_ROWS, type BatchBounds } from './row-batch.js';
 import type { RowBatchList } from './row-batch-list.js';
+import type { RowCache } from './row-cache.js';
 
 const EMPTY = new Uint8Array(0);
-/**
- * A scan may need only one key, so its first batch is short. Each following batch is longer by a constant factor, so that
- * three batches cover a page of 100 rows.
- */
-const FIRST_BATCH_ROWS = 8;
+/** A scan without a page size, or a scan that jumps, may need only one key. Its batches grow while it steps on. */
+const MIN_BATCH_ROWS = 8;
 const BATCH_GROWTH = 4;
+/** Limits how many unneeded rows a scan copies. */
+const MAX_BATCH_ROWS = 128;
+const FULL_BATCH_BYTES = 32 * 1024;
 /** A scan caches only its first batches, so that a long scan does not evict everything else. */
-const MAX_BATCHES_CACHED_BY_A_SCAN = 32;
+const MAX_CACHED_BATCHES = 32;
 /** Seeks are a small part of the cost of large rows, so these are not cached twice. */
 const MAX_CACHED_BATCH_BYTES = 2 * FULL_BATCH_BYTES;
 
 /** Scratch, used within one call. */
-const builder = new RowBatchBuilder();
+const builder = new RowBatchBuilder(MAX_BATCH_ROWS, FULL_BATCH_BYTES);
+
+/** Reads a batch on another thread. Resolves with null if the scan must read the tables directly. */
+export type ReadRowBatch = (bounds: BatchBounds) => Promise<RowBatch | null>;
 
 export interface RowBatchCursorOptions {
+  readonly range: ScanRange;
   readonly cache: RowCache;
   readonly list: RowBatchList;
-  readonly startKey: Uint8Array;
-  readonly endKey: Uint8Array | null;
-  /** Opens a cursor over all versions in [startKey, endKey). Called at the first miss. */
+  /** Opens a cursor over the range, at most once. Without a thread, it must show only the newest version of each key. */
   readonly openTables: () => Cursor;
-  /** Whether the block cache is evicting blocks. */
-  readonly isCacheFull?: boolean;
-  /** A fixed length for batches, at most MAX_BATCH_ROWS. */
-  readonly batchRows?: number;
-  /** Default: MAX_BATCHES_CACHED_BY_A_SCAN. */
+  readonly readOnThread: ReadRowBatch | null;
+  readonly isBlockCacheFull: boolean;
+  /** Tests lower these limits. */
+  readonly maxBatchRows?: number;
   readonly maxCachedBatches?: number;
 }
 
-/**
- * Returns the newest version of each key in [startKey, endKey), including tombstones. Reads cached batches, and builds
- * missing batches from the tables. After a batch that is not worth caching, the cursor stops copying rows and reads the
- * tables directly.
- */
+/** Shows at least the version that the range reads of each key in the tables, including tombstones. */
 export class RowBatchCursor implements Cursor {
   valid = false;
   key: Uint8Array = EMPTY;
@@ -55,182 +56,147 @@ export class RowBatchCursor implements Cursor {
   valueLength = 0;
 
   readonly #options: RowBatchCursorOptions;
+  /** The batch of the position. Null if `#tables` has the position. */
   #batch: RowBatch | null = null;
   #row = 0;
-  /** The rows of `#batch` that are within the bounds. */
+  /** The rows of `#batch` that are within the range. */
   #firstRow = 0;
   #endRow = 0;
-  #tables: Cursor | null = null;
-  /** The batch that was read last. A repeated call finds it even if the cache does not have it. */
+  /** A repeated call finds this batch even if the cache does not have it. */
   #lastRead: RowBatch | null = null;
-  /** The direction in which a step of `#tables` gives the row next to `#lastRead`. */
-  #tablesGoOn: 'forward' | 'backward' | null = null;
-  #batchesRead = 0;
-  /** Set to `#tables` once the cursor has stopped using batches. */
-  #direct: Cursor | null = null;
-  #batchRows = FIRST_BATCH_ROWS;
+  /** The batch that the last move lacked, and that `load` requests from a thread. */
+  #wanted: BatchBounds | null = null;
+  #tables: Cursor | null = null;
+  /** The bound of `#lastRead` that `#tables` crosses with one step, which saves a seek in every partition. */
+  #adjacentBound: Uint8Array | null = null;
+  #isDirect = false;
+  #batchRows: number;
+  #copiedBatches = 0;
 
   constructor(options: RowBatchCursorOptions) {
+    const { firstPage } = options.range;
     this.#options = options;
+    this.#batchRows = firstPage === undefined ? MIN_BATCH_ROWS : firstPage.rows + SPARE_ROWS;
   }
 
   seek(key: Uint8Array, revision: Revision): boolean {
-    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.seek(key, revision));
-    const { startKey, endKey } = this.#options;
-    if (compareBytes(key, startKey) < 0) return this.seekToFirst();
-    let bound: Uint8Array | null = key;
-    while (bound !== null && compareBounds(bound, endKey) < 0) {
-      const batch = this.#batchFrom(bound);
-      if (batch === null) return false;
-      const row = revision === LATEST && compareBytes(key, batch.low) <= 0 ? 0 : batch.countBefore(key, revision);
-      if (row < batch.count) return this.#enter(batch, row);
-      bound = batch.high;
-    }
-    return this.#leave();
+    if (this.valid) this.#batchRows = MIN_BATCH_ROWS;
+    return compareBytes(key, this.#options.range.startKey) < 0 ? this.seekToFirst() : this.#move(key, revision, true);
   }
 
   seekBefore(key: Uint8Array, revision: Revision): boolean {
-    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.seekBefore(key, revision));
-    if (compareBounds(key, this.#options.endKey) >= 0) return this.seekToLast();
-    // The key's own version is before the target if it is newer than `revision`.
-    return this.#seekBack(revision === LATEST ? key : keyBehind(key), key, revision);
+    if (this.valid) this.#batchRows = MIN_BATCH_ROWS;
+    return compareBounds(key, this.#options.range.endKey) >= 0 ? this.seekToLast() : this.#move(key, revision, false);
   }
 
   seekToFirst(): boolean {
-    return this.seek(this.#options.startKey, LATEST);
+    return this.#move(this.#options.range.startKey, LATEST, true);
   }
 
   seekToLast(): boolean {
-    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.seekToLast());
-    const { endKey } = this.#options;
-    return this.#seekBack(endKey, endKey, LATEST);
+    return this.#move(this.#options.range.endKey, LATEST, false);
   }
 
   next(): boolean {
     assert(this.valid, 'next of a cursor without a position');
-    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.next());
-    const batch = this.#batch!;
+    const batch = this.#batch;
+    if (batch === null) return this.#mirror(this.#tables!.next());
     if (this.#row + 1 < this.#endRow) return this.#show(batch, this.#row + 1);
-    if (this.#leaveBatches(batch, 'forward')) return this.next();
-    this.#readFurtherAhead();
-    return batch.high === null ? this.#leave() : this.seek(batch.high, LATEST);
+    this.#batchRows *= BATCH_GROWTH;
+    return this.#move(batch.high, LATEST, true);
   }
 
   previous(): boolean {
     assert(this.valid, 'previous of a cursor without a position');
-    if (this.#direct !== null) return this.#mirror(this.#direct, this.#direct.previous());
-    const batch = this.#batch!;
+    const batch = this.#batch;
+    if (batch === null) return this.#mirror(this.#tables!.previous());
     if (this.#row > this.#firstRow) return this.#show(batch, this.#row - 1);
-    if (this.#leaveBatches(batch, 'backward')) return this.previous();
-    this.#readFurtherAhead();
-    return this.seekBefore(batch.low, LATEST);
+    this.#batchRows *= BATCH_GROWTH;
+    return this.#move(batch.low, LATEST, false);
   }
 
-  load(): Promise<void> {
-    return this.#tables?.load() ?? Promise.resolve();
+  async load(): Promise<void> {
+    const wanted = this.#wanted;
+    if (wanted === null) return this.#tables?.load();
+    const batch = await this.#options.readOnThread!(wanted);
+    // The cursor may have been closed meanwhile, or may want another batch.
+    if (this.#wanted !== wanted) return;
+    this.#wanted = null;
+    this.#lastRead = batch;
+    this.#isDirect = batch === null;
   }
 
   close(): void {
     this.#tables?.close();
+    this.#wanted = null;
     this.#leave();
   }
 
-  /** Switches to reading the tables directly. Their cursor is already at the last row of a newly built batch. */
-  #leaveBatches(batch: RowBatch, direction: 'forward' | 'backward'): boolean {
-    if (batch !== this.#lastRead || this.#tablesGoOn !== direction || this.#isWorthCaching(batch)) return false;
-    this.#direct = this.#tables;
-    return true;
-  }
-
-  /** `batch` is the one that was read last. */
-  #isWorthCaching(batch: RowBatch): boolean {
-    const { maxCachedBatches = MAX_BATCHES_CACHED_BY_A_SCAN } = this.#options;
-    return this.#batchesRead <= maxCachedBatches && batch.bytes.length <= MAX_CACHED_BATCH_BYTES;
-  }
-
-  #readFurtherAhead(): void {
-    this.#batchRows = Math.min(MAX_BATCH_ROWS, BATCH_GROWTH * this.#batchRows);
-  }
-
-  /** Moves to the last row before (key, revision), which is before `from`. Null is the end. */
-  #seekBack(from: Uint8Array | null, key: Uint8Array | null, revision: Revision): boolean {
-    let bound = from;
-    while (compareBounds(this.#options.startKey, bound) < 0) {
-      const batch = this.#batchBefore(bound);
+  /** Moves to the first row at or after (key, revision), or to the last row before that target. Null is the end. */
+  #move(key: Uint8Array | null, revision: Revision, isForward: boolean): boolean {
+    const { startKey, endKey } = this.#options.range;
+    // The key's own version is before the target if it is newer than `revision`.
+    let bound = isForward || revision === LATEST ? key : keyBehind(key!);
+    while (isForward ? compareBounds(bound, endKey) < 0 : compareBounds(startKey, bound) < 0) {
+      if (this.#isDirect) return this.#mirror(this.#moveTables(key, revision, isForward));
+      const batch = this.#find(bound, isForward) ?? this.#read(bound, isForward);
       if (batch === null) return false;
-      const rows = key === null ? batch.count : batch.countBefore(key, revision);
-      if (rows > 0) return this.#enter(batch, rows - 1);
-      bound = batch.low;
+      const row = batch.countBefore(key, revision) - (isForward ? 0 : 1);
+      if (row >= 0 && row < batch.count) return this.#enter(batch, row);
+      bound = isForward ? batch.high : batch.low;
     }
     return this.#leave();
   }
 
-  /** A batch that has `key`. Null if the tables lack a block. */
-  #batchFrom(key: Uint8Array): RowBatch | null {
-    const cached = this.#options.list.from(key);
-    if (cached !== undefined) return markUsed(cached);
-    const last = this.#lastRead;
-    if (last?.has(key) === true) return last;
-    const tables = this.#openTables();
-    if (this.#tablesGoOn !== 'forward' || compareBounds(last!.high, key) !== 0) this.#tablesGoOn = null;
-    if (!(this.#tablesGoOn === null ? tables.seek(key, LATEST) : tables.next())) return this.#blocked();
-    this.#collect(tables, true);
-    const high = tables.valid ? keyBehind(builder.lastKey()) : copyBound(this.#options.endKey);
-    return this.#keep(builder.finish(copyBytes(key), high, true), tables.valid ? 'forward' : null);
+  /** A batch that has the keys from `bound` on, or those just before `bound`. */
+  #find(bound: Uint8Array | null, isForward: boolean): RowBatch | null {
+    const { list } = this.#options;
+    const cached = isForward ? list.from(bound!) : list.before(bound);
+    if (cached !== undefined) cached.used = true;
+    return cached ?? (this.#lastRead?.covers(bound, isForward) === true ? this.#lastRead : null);
   }
 
-  /** A batch that has the keys just before `bound`. Null if the tables lack a block. */
-  #batchBefore(bound: Uint8Array | null): RowBatch | null {
-    const cached = this.#options.list.before(bound);
-    if (cached !== undefined) return markUsed(cached);
-    const last = this.#lastRead;
-    if (last?.hasKeysBefore(bound) === true) return last;
-    const tables = this.#openTables();
-    if (this.#tablesGoOn !== 'backward' || compareBounds(last!.low, bound) !== 0) this.#tablesGoOn = null;
-    if (this.#tablesGoOn !== null) {
-      if (!tables.previous()) return null;
-    } else if (!(bound === null ? tables.seekToLast() : tables.seekBefore(bound, LATEST))) return this.#blocked();
-    this.#collect(tables, false);
-    const low = tables.valid ? builder.lastKey() : copyBytes(this.#options.startKey);
-    return this.#keep(builder.finish(low, copyBound(bound), false), tables.valid ? 'backward' : null);
-  }
-
-  /**
-   * If a scan begins with a miss in a full block cache, its range has not been read recently. Batches of that range would
-   * probably be evicted unused, so the scan builds none. A repeated scan finds the blocks, and builds the batches.
-   */
-  #blocked(): null {
-    if (this.#options.isCacheFull === true && !this.valid && this.#batchesRead === 0) this.#direct = this.#tables;
+  /** Reads the batch that `#find` lacks. Null if the caller must `load` first. */
+  #read(bound: Uint8Array | null, isForward: boolean): RowBatch | null {
+    const { range, readOnThread, isBlockCacheFull } = this.#options;
+    // A batch outlives the caller's keys, and a message would include the whole buffer of a view.
+    const [low, high] = isForward ? [bound!, range.endKey] : [range.startKey, bound];
+    const bounds = { startKey: copyBytes(low), endKey: high === null ? null : copyBytes(high), isForward };
+    if (readOnThread !== null) this.#wanted = bounds;
+    else if (this.#moveTables(bound, LATEST, isForward)) return this.#copy(bounds);
+    // If a scan begins with a miss in a full block cache, its range has not been read recently, and its batches would
+    // probably be evicted unused. A repeated scan finds the blocks, and builds the batches.
+    else this.#isDirect = isBlockCacheFull && !this.valid && this.#lastRead === null;
     return null;
   }
 
-  #openTables(): Cursor {
-    return (this.#tables ??= new VisibleCursor(this.#options.openTables(), { atRevision: LATEST, showsAbsent: true }));
-  }
-
-  /** A missing block ends the batch, so that no scan waits for rows that it may not need. */
-  #collect(tables: Cursor, isForward: boolean): void {
-    const batchRows = this.#options.batchRows ?? this.#batchRows;
-    builder.clear();
-    while (tables.valid) {
-      builder.add(tables);
-      if (builder.isFull(batchRows) || !(isForward ? tables.next() : tables.previous())) return;
-    }
-  }
-
-  #keep(batch: RowBatch, tablesGoOn: 'forward' | 'backward' | null): RowBatch {
-    const { cache, list } = this.#options;
+  /** Copies a batch from the position of `#tables`, and caches the batch or turns to direct reading. */
+  #copy(bounds: BatchBounds): RowBatch {
+    const { cache, list, range, maxBatchRows = MAX_BATCH_ROWS, maxCachedBatches = MAX_CACHED_BATCHES } = this.#options;
+    const { isForward } = bounds;
+    const tables = this.#tables!;
+    const limits = { isForward, at: range.at, rows: Math.min(maxBatchRows, this.#batchRows), fullBytes: Infinity };
+    const packed = builder.copy(tables, () => (isForward ? tables.next() : tables.previous()), limits);
+    const batch = new RowBatch(bounds, packed);
     this.#lastRead = batch;
-    this.#tablesGoOn = tablesGoOn;
-    this.#batchesRead++;
-    if (this.#isWorthCaching(batch)) cache.add(list, batch);
+    this.#adjacentBound = isForward ? batch.high : batch.low;
+    this.#isDirect = ++this.#copiedBatches > maxCachedBatches || batch.bytes.length > MAX_CACHED_BATCH_BYTES;
+    if (!this.#isDirect) cache.add(list, batch);
     return batch;
   }
 
+  #moveTables(key: Uint8Array | null, revision: Revision, isForward: boolean): boolean {
+    const tables = (this.#tables ??= this.#options.openTables());
+    if (key !== null && key === this.#adjacentBound) return isForward ? tables.next() : tables.previous();
+    this.#adjacentBound = null;
+    if (key === null) return tables.seekToLast();
+    return isForward ? tables.seek(key, revision) : tables.seekBefore(key, revision);
+  }
+
   #enter(batch: RowBatch, row: number): boolean {
-    const { startKey, endKey } = this.#options;
-    this.#firstRow = compareBytes(batch.low, startKey) >= 0 ? 0 : batch.countBefore(startKey, LATEST);
-    this.#endRow = compareBounds(batch.high, endKey) <= 0 ? batch.count : batch.countBefore(endKey!, LATEST);
+    const { startKey, endKey } = this.#options.range;
+    this.#firstRow = batch.countBefore(startKey, LATEST);
+    this.#endRow = batch.countBefore(endKey, LATEST);
     if (row < this.#firstRow || row >= this.#endRow) return this.#leave();
     this.#batch = batch;
     this.key = batch.bytes;
@@ -249,8 +215,11 @@ export class RowBatchCursor implements Cursor {
     return true;
   }
 
-  /** Also after a blocked move, because the record of the position may have been copied. */
-  #mirror(tables: Cursor, hasMoved: boolean): boolean {
+  /** A blocked move keeps the position. If `#tables` has that position, it may have copied the record elsewhere. */
+  #mirror(hasMoved: boolean): boolean {
+    if (!hasMoved && (this.#batch !== null || !this.valid)) return false;
+    const tables = this.#tables!;
+    this.#batch = null;
     this.valid = tables.valid;
     this.key = tables.key;
     this.keyStart = tables.keyStart;
@@ -266,13 +235,4 @@ export class RowBatchCursor implements Cursor {
     this.valid = false;
     return true;
   }
-}
-
-function markUsed(batch: RowBatch): RowBatch {
-  batch.used = true;
-  return batch;
-}
-
-function copyBound(bound: Uint8Array | null): Uint8Array | null {
-  return bound === null ? null : copyBytes(bound);
 }

@@ -17,7 +17,7 @@ export class RowBatchList {
 
   /** A batch that has `key`. */
   from(key: Uint8Array): RowBatch | undefined {
-    if (this.#current()?.has(key) === true) this.#index++;
+    if (this.#current()?.covers(key, true) === true) this.#index++;
     else this.#seek(beginsBy, key);
     const batch = this.#index === 0 ? undefined : this.#pages[this.#page]![this.#index - 1];
     return batch !== undefined && compareBounds(key, batch.high) < 0 ? batch : undefined;

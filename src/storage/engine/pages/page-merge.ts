@@ -1,31 +1,35 @@
 import { compareRanges } from '../../../base/bytes.js';
-import { isAbsentAt } from '../../lsm/record.js';
-import { makeRowKey, writeSpace } from '../../lsm/row-key.js';
+import { makeRowKey, MAX_USER_KEY_BYTES, writeSpace } from '../../lsm/row-key.js';
 import { RangePrefix } from '../../lsm/table/key-prefixes.js';
 import { RowBatchBuilder } from '../key-order/row-batch.js';
 import { PageDeclined, type AttachedTable, type PageBlocks } from './page-blocks.js';
 import type { Page, PageRequest } from './page-protocol.js';
 import { RunCursor } from './run-cursor.js';
 
-const EMPTY = new Uint8Array(0);
+const EMPTY: Uint8Array = new Uint8Array(0);
+const NO_ROW = { valid: false, keyStart: 0, keyLength: 0, revision: 0, value: EMPTY, valueStart: 0, valueLength: 0 };
 const MAX_PAGE_ROWS = 4096;
 /** A page ends with the first row that makes it exceed this size. */
 const FULL_PAGE_BYTES = 1024 * 1024;
-/** Ends a page early among tombstones, because the main thread may know where they end (stretches/). */
-const MAX_ROWS_PER_LIVE_ROW = 4;
 /** The merge steps over each version that the reader does not see. Cursors seek over many such versions faster. */
 const MAX_STEPS = 16_384;
 
 /** The sorted runs that have rows of a space, newest first. */
 export type SortedRuns = readonly (readonly AttachedTable[])[];
 
-/** Merges the sorted runs of many spaces into a page. All pages reuse the same cursors and the same heap. */
+/**
+ * Merges the sorted runs of many spaces into a page. All pages reuse the same cursors and the same heap. The common
+ * `Merge` is measurably slower here: it needs new cursors for each page, and compares more keys in full for each row.
+ */
 export class PageMerge {
   readonly #blocks: PageBlocks;
   readonly #builder = new RowBatchBuilder(MAX_PAGE_ROWS, FULL_PAGE_BYTES);
   readonly #cursors: RunCursor[] = [];
   /** heap[i] precedes heap[2i + 1] and heap[2i + 2]. */
   readonly #heap: RunCursor[] = [];
+  /** The visible version of the key that the merge has passed last. */
+  readonly #row = { ...NO_ROW, key: new Uint8Array(MAX_USER_KEY_BYTES) };
+  #steps = 0;
 
   constructor(blocks: PageBlocks) {
     this.#blocks = blocks;
@@ -33,11 +37,10 @@ export class PageMerge {
 
   read(request: PageRequest, runsOf: (space: number) => SortedRuns): Page {
     this.#blocks.beginPage();
-    this.#builder.clear();
+    this.#steps = 0;
     this.#seek(request, runsOf);
-    this.#collect(request);
-    const { buffer, count } = this.#builder.finish(EMPTY, null, request.isForward);
-    return { buffer, count, isLast: this.#heap.length === 0, blocksRead: this.#blocks.count };
+    this.#passKey(request);
+    return { ...this.#builder.copy(this.#row, () => this.#passKey(request), request), blocksRead: this.#blocks.count };
   }
 
   #seek(request: PageRequest, runsOf: (space: number) => SortedRuns): void {
@@ -57,30 +60,23 @@ export class PageMerge {
     for (let i = (heap.length >>> 1) - 1; i >= 0; i--) this.#sink(i);
   }
 
-  /** The versions of a key arrive together, but in no particular order. A page ends only between two keys. */
-  #collect(request: PageRequest): void {
-    const { at, rows, fullBytes } = request;
-    const builder = this.#builder;
-    const maxRows = Math.min(MAX_PAGE_ROWS, MAX_ROWS_PER_LIVE_ROW * rows);
-    let liveRows = 0;
-    let lastRevision = 0;
-    let isLastLive = false;
-    for (let steps = 0; this.#heap.length > 0; steps++) {
-      if (steps === MAX_STEPS) throw new PageDeclined('the range has too many invisible versions');
+  /** Moves `#row` to the next key that has a visible version. Versions of a key arrive together, but in any order. */
+  #passKey(request: PageRequest): true {
+    const row = this.#row;
+    for (row.valid = false; this.#heap.length > 0; this.#step(request)) {
       const { key, keyStart, keyLength, entry, isAtBoundary } = this.#heap[0]!;
-      const isSameKey = builder.endsWith(key, keyStart, keyLength);
-      if (!isSameKey && (liveRows >= rows || builder.rowBytes > fullBytes || builder.isFull(maxRows))) return;
-      const { revision, value, valueStart, valueLength } = entry;
-      if (!isAtBoundary && revision <= at && (!isSameKey || revision > lastRevision)) {
-        if (isSameKey) builder.removeLast();
-        if (isSameKey && isLastLive) liveRows--;
-        builder.add({ key, keyStart, keyLength, revision, value, valueStart, valueLength });
-        lastRevision = revision;
-        isLastLive = !isAbsentAt(value, valueStart, at);
-        if (isLastLive) liveRows++;
-      }
-      this.#step(request);
+      if (row.valid && compareRanges(row.key, 0, row.keyLength, key, keyStart, keyLength) !== 0) break;
+      if (++this.#steps > MAX_STEPS) throw new PageDeclined('the range has too many invisible versions');
+      if (isAtBoundary || entry.revision > request.at || (row.valid && entry.revision <= row.revision)) continue;
+      for (let i = 0; i < keyLength; i++) row.key[i] = key[keyStart + i]!;
+      row.keyLength = keyLength;
+      row.revision = entry.revision;
+      row.value = entry.value;
+      row.valueStart = entry.valueStart;
+      row.valueLength = entry.valueLength;
+      row.valid = true;
     }
+    return true;
   }
 
   #step(request: PageRequest): void {

@@ -7,15 +7,18 @@
 
 import { detour } from '../../../base/failpoints.js';
 import type { Logger } from '../../../base/logger.js';
-import type { Cursor } from '../../lsm/cursor.js';
 import type { BlockCache } from '../cache/block-cache.js';
+import { RowBatch, SPARE_ROWS } from '../key-order/row-batch.js';
+import type { ReadRowBatch } from '../key-order/row-batch-cursor.js';
 import type { ScanRange } from '../range-cursors.js';
 import type { TreeView } from '../tree/version-set.js';
-import { PageCursor } from './page-cursor.js';
-import type { Page, PageRequest } from './page-protocol.js';
+import type { PageRequest } from './page-protocol.js';
 import { PageThread, type PageThreadOptions } from './page-thread.js';
 import { RangeFrequencies } from './range-frequencies.js';
 
+/** Each page seeks in all partitions again. A longer scan continues with cursors, which seek once and read ahead. */
+const MAX_PAGES = 3;
+const PAGE_GROWTH = 4;
 /** For each thread. Further pages are declined. */
 const MAX_QUEUED_PAGES = 256;
 /** Another thread starts when each thread has this many pages. */
@@ -50,16 +53,23 @@ export class PagePool {
     this.#frequencies = new RangeFrequencies(options.cache.capacityBytes);
   }
 
-  /** A cursor over the tables of the pinned `view`. Null if the range should be read through the block cache. */
-  open(view: TreeView, range: ScanRange, openTables: () => Cursor): Cursor | null {
-    const { firstPage } = range;
+  /** Reads one scan's pages from the pinned `view`. Null if the range should be read through the block cache. */
+  open(view: TreeView, range: ScanRange): ReadRowBatch | null {
+    const { spaces, at, firstPage } = range;
     if (firstPage === undefined) return null;
     if (this.#frequencies.admits(view, range, firstPage) && !detour('engine-range-as-page')) return null;
     if (this.#scansToSkip > 0) {
       this.#scansToSkip--;
       return null;
     }
-    return new PageCursor(range, firstPage, (request) => this.#read(view, request), openTables);
+    // The size bounds the memory that a slow reader holds. Twice the caller's limit leaves room for spare rows.
+    const fullBytes = 2 * (firstPage.maxBytes ?? Infinity);
+    let pages = 0;
+    return ({ startKey, endKey, isForward }) => {
+      if (pages === MAX_PAGES) return Promise.resolve(null);
+      const rows = (firstPage.rows + SPARE_ROWS) * PAGE_GROWTH ** pages++;
+      return this.#read(view, { spaces, startKey, endKey, at, isForward, rows, fullBytes });
+    };
   }
 
   /** Makes the threads close a file, so that its disk space can be freed. */
@@ -75,12 +85,12 @@ export class PagePool {
     await Promise.all([...this.#threads].map((thread) => thread.stop()));
   }
 
-  async #read(view: TreeView, request: PageRequest): Promise<Page | null> {
+  async #read(view: TreeView, request: PageRequest): Promise<RowBatch | null> {
     const page = (await this.#chooseThread()?.read(view, request)) ?? null;
     this.#options.cache.misses += page?.blocksRead ?? 0;
     this.#scansToSkip = page === null ? this.#backoffScans : 0;
     this.#backoffScans = page === null ? Math.min(MAX_SKIPPED_SCANS, 2 * this.#backoffScans + 1) : 0;
-    return page;
+    return page === null ? null : new RowBatch(request, page);
   }
 
   #chooseThread(): PageThread | null {

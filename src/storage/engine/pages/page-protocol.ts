@@ -1,32 +1,18 @@
 // The messages between the main thread and a page reader's thread. The thread handles them in order.
 
 import type { KeyId } from '../../../base/key-id.js';
-import type { Revision } from '../../../base/times.js';
 import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
 import type { StartThread } from '../../../ports/message-thread.js';
 import type { PrefixFilter } from '../../lsm/table/key-prefixes.js';
 import type { IndexArrays } from '../../lsm/table/table-index.js';
+import type { BatchBounds, BatchLimits, PackedRows } from '../key-order/row-batch.js';
 
-/** Asks for the first rows in [startKey, endKey), or for the last rows. */
-export interface PageRequest {
+export interface PageRequest extends BatchBounds, BatchLimits {
   readonly spaces: readonly number[];
-  readonly startKey: Uint8Array;
-  readonly endKey: Uint8Array | null;
-  readonly at: Revision;
-  readonly isForward: boolean;
-  /** The number of live rows after which the page ends. */
-  readonly rows: number;
-  /** The page also ends with the first row that makes it exceed this size. */
-  readonly fullBytes: number;
 }
 
 /** The newest version at or below `at` of each key, including tombstones and expired versions. */
-export interface Page {
-  /** The rows in ascending order, in the layout of a `RowBatch`. */
-  readonly buffer: ArrayBuffer;
-  readonly count: number;
-  /** True if the range has no further rows. Otherwise the page has at least one row. */
-  readonly isLast: boolean;
+export interface Page extends PackedRows {
   readonly blocksRead: number;
 }
 

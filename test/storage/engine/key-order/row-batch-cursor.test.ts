@@ -2,12 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareBytes } from '../../../../src/base/bytes.js';
+import type { KeyRange } from '../../../../src/base/key-ranges.js';
+import { RowBatch, RowBatchBuilder } from '../../../../src/storage/engine/key-order/row-batch.js';
 import { RowCache } from '../../../../src/storage/engine/key-order/row-cache.js';
 import { RowBatchList } from '../../../../src/storage/engine/key-order/row-batch-list.js';
-import { RowBatchCursor } from '../../../../src/storage/engine/key-order/row-batch-cursor.js';
+import { RowBatchCursor, type ReadRowBatch } from '../../../../src/storage/engine/key-order/row-batch-cursor.js';
+import type { Cursor } from '../../../../src/storage/lsm/cursor.js';
 import { LevelCursor } from '../../../../src/storage/lsm/cursors/level-cursor.js';
 import { UserKeyMerge } from '../../../../src/storage/lsm/cursors/user-key-merge.js';
-import { makeRowKey } from '../../../../src/storage/lsm/row-key.js';
+import { VisibleCursor } from '../../../../src/storage/lsm/cursors/visible-cursor.js';
+import { LATEST, makeRowKey } from '../../../../src/storage/lsm/row-key.js';
 import { checkCursor } from '../../lsm/cursor-check.js';
 import { bounds, isWithin, spaceOfKey, SPACES, userKeys, userVersions } from '../../lsm/user-key-fixtures.js';
 import { buildTable, calls, coins, FlakySource, readTable, RUNS, sortEntries } from '../../lsm/table-fixtures.js';
@@ -16,14 +20,28 @@ const scans = fc.array(
   fc.record({
     range: bounds,
     script: calls(userKeys),
-    batchRows: fc.constantFrom(1, 2, 5, 64),
+    maxBatchRows: fc.constantFrom(1, 2, 5, 64),
     maxCachedBatches: fc.constantFrom(0, 1, 32, 32),
-    isCacheFull: fc.boolean(),
+    isBlockCacheFull: fc.boolean(),
+    /** The batches that a thread reads before it declines. Null for a scan without a thread. */
+    threadBatches: fc.constantFrom(null, null, null, 0, 1, 3, 100),
     readyOdds: fc.constantFrom(0, 0.5, 1),
     abandonOdds: fc.constantFrom(0, 0, 0.4),
   }),
   { minLength: 1, maxLength: 6 },
 );
+
+function fakeThread(open: (range: KeyRange, readyOdds: number) => Cursor, batches: number, rows: number): ReadRowBatch {
+  let left = batches;
+  return (wanted) => {
+    if (left-- === 0) return Promise.resolve(null);
+    const cursor = open(wanted, 1);
+    assert.ok(wanted.isForward ? cursor.seekToFirst() : cursor.seekToLast());
+    const step = (): boolean => (wanted.isForward ? cursor.next() : cursor.previous());
+    const packed = new RowBatchBuilder(64, 1024).copy(cursor, step, { ...wanted, rows, at: LATEST, fullBytes: 1024 });
+    return Promise.resolve(new RowBatch(wanted, packed));
+  };
+}
 
 test('Rule key-orders-hide-nothing: batch cursors that share a cache show the newest version of each key, whatever is evicted or blocked', async () => {
   await fc.assert(
@@ -45,13 +63,22 @@ test('Rule key-orders-hide-nothing: batch cursors that share a cache show the ne
           },
         );
         const list = new RowBatchList();
-        const check = ({ range, script, readyOdds, abandonOdds, ...limits }: (typeof scanList)[0]): Promise<void> => {
-          const openTables = (): UserKeyMerge => {
-            const tables = table === null ? [] : [readTable(table, 7, new FlakySource(table, coins(seed, readyOdds)))];
-            const children = SPACES.map(() => new LevelCursor(tables));
-            return new UserKeyMerge(children, SPACES, range.startKey, range.endKey);
-          };
-          const cursor = new RowBatchCursor({ cache, list, ...range, openTables, ...limits });
+        const open = ({ startKey, endKey }: KeyRange, readyOdds: number): UserKeyMerge => {
+          const tables = table === null ? [] : [readTable(table, 7, new FlakySource(table, coins(seed, readyOdds)))];
+          const children = SPACES.map(() => new LevelCursor(tables));
+          return new UserKeyMerge(children, SPACES, startKey, endKey);
+        };
+        const openNewest = (range: KeyRange, readyOdds: number): Cursor =>
+          new VisibleCursor(open(range, readyOdds), { atRevision: LATEST, showsAbsent: true });
+        const check = ({ range, script, readyOdds, abandonOdds, threadBatches, ...limits }: (typeof scanList)[0]) => {
+          const cursor = new RowBatchCursor({
+            ...limits,
+            range: { ...range, spaces: SPACES, at: LATEST },
+            cache,
+            list,
+            openTables: () => openNewest(range, readyOdds),
+            readOnThread: threadBatches === null ? null : fakeThread(openNewest, threadBatches, limits.maxBatchRows),
+          });
           const expected = newest.filter(({ key }) => isWithin(key, range));
           return checkCursor(cursor, expected, script, coins(seed + 1, abandonOdds));
         };
@@ -66,7 +93,7 @@ test('Rule key-orders-hide-nothing: batch cursors that share a cache show the ne
 });
 
 for (const [rows, recordBytes, mostCopied] of [
-  [5000, 10, 2100],
+  [5000, 10, 4100],
   [10, 100_000, 1],
 ] as const) {
   test(`a scan of ${rows} records of ${recordBytes} bytes copies only its first ones, in both directions`, () => {
@@ -84,7 +111,14 @@ for (const [rows, recordBytes, mostCopied] of [
         () => 1e7,
         () => {},
       );
-      const cursor = new RowBatchCursor({ cache, list: new RowBatchList(), startKey, endKey: null, openTables: () => tables });
+      const cursor = new RowBatchCursor({
+        range: { spaces: [space], startKey, endKey: null, at: LATEST },
+        cache,
+        list: new RowBatchList(),
+        openTables: () => new VisibleCursor(tables, { atRevision: LATEST, showsAbsent: true }),
+        readOnThread: null,
+        isBlockCacheFull: false,
+      });
       const revisions: number[] = [];
       let copied = 0;
       assert.ok(isForward ? cursor.seekToFirst() : cursor.seekToLast());

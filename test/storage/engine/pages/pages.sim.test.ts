@@ -169,6 +169,35 @@ test('a scan reads its pinned tables after a compaction, and the thread closes t
   assert.deepEqual(threads.openPaths, []);
 });
 
+test('Rule pages-equal-cursors: a thread reads only what the row cache lacks, and all that a scan of the past needs', async () => {
+  const { engine, threads } = await open({ blockCacheSizeBytes: 256 << 10, memtableSizeBytes: 4 << 20, table: {} });
+  for (const revision of [1, 2]) await fill(engine, revision, 'x'.repeat(500), 1000);
+  const cached = { ...ALL, endKey: bytesOf('key:1020') };
+  // A scan without a page size uses no thread, and fills the row cache.
+  await drain(engine.scan(cached));
+  for (const [range, rows, revision, pages] of [
+    [cached, 20, 2, 0],
+    [{ ...cached, endKey: bytesOf('key:1050') }, 50, 2, 1],
+    [{ ...cached, at: 1 }, 20, 1, 2],
+  ] as const) {
+    const revisions = (await drain(paged(engine, range))).map((entry) => entry.revision);
+    assert.deepEqual([revisions, threads.pages], [Array.from({ length: rows }, () => revision), pages]);
+  }
+  await engine.close();
+});
+
+test('a scan that is closed while a thread reads its page opens no table', async () => {
+  const { engine, threads } = await openFilled();
+  threads.readMs = 1;
+  const cursor = paged(engine);
+  assert.equal(cursor.seekToFirst(), false);
+  const loading = cursor.load();
+  cursor.close();
+  await loading;
+  assert.deepEqual([cursor.valid, threads.declined, engine.stats().blockCacheMisses], [false, 1, 0]);
+  await engine.close();
+});
+
 test('a page merges tables under the old and the new encryption key', async () => {
   const first = await openFilled({ keys: directoryKeys(testKey(1)) });
   await first.engine.close();
