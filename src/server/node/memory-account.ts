@@ -2,7 +2,7 @@
 // its machine or container. This file adds up the worst case, in which all of them are full at once. The queues of
 // requests share what the other parts leave.
 //
-// A queue must hold the largest legal request, so it has a minimum size. Below about 3.2 GiB, the worst case therefore
+// A queue must hold the largest legal request, so it has a minimum size. Below about 3.3 GiB, the worst case therefore
 // exceeds the memory. From 512 MiB on, the caches, the budget and any one full queue still fit.
 //
 // The account assumes the default sizes, three nodes and one plugin. It omits what grows with the number of keys
@@ -24,8 +24,8 @@ const PEERS = 2;
 const MESSAGE_STAGES = 5;
 // These queues hold up to `queueBytes` each: the router, forwarded calls, the coordinator, writes that wait for locked
 // keys, check latches, patches, the gate of a split, logins, queries, query steps, replica reads, responses to clients,
-// responses to peers, etcd's waiting calls, plugin calls, and a mirror's writes.
-const QUEUES = 16;
+// responses to peers, etcd's waiting calls, and plugin calls. A mirror's writes replace the coordinator.
+const QUEUES = 15;
 
 export interface MemoryAccount {
   readonly budgetBytes: number;
@@ -40,7 +40,7 @@ export function memoryAccount(machine: Machine): MemoryAccount {
   const budgetBytes = memoryBudgetBytes(machine);
   const steadyBytes = neededBytes(sizes) + bufferBytes(sizes) + budgetBytes;
   const bounded = {
-    largeCursors: sizes.blockCacheSizeBytes,
+    largeCursors: 1.5 * sizes.blockCacheSizeBytes,
     waitingBodies: queuedRequestBytes(budgetBytes),
     messageOverdrafts: MESSAGE_STAGES * MAX_ENTRY_BYTES,
     // The largest response is a sorted etcd Range, which holds its data twice.

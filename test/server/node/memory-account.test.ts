@@ -21,8 +21,8 @@ test('from 4 GiB on, the queues have their full size', () => {
   for (const memoryMb of [...sizes(4096), Infinity]) assert.equal(accountOf(memoryMb).queueBytes, MAX_QUEUED_BYTES);
 });
 
-test('from 3.2 GiB on, the worst case fits into the memory', () => {
-  for (const memoryMb of sizes(3277)) assert.ok(accountOf(memoryMb).worstCaseBytes <= memoryMb * MIB, `${memoryMb}`);
+test('from 3.3 GiB on, the worst case fits into the memory', () => {
+  for (const memoryMb of sizes(3380)) assert.ok(accountOf(memoryMb).worstCaseBytes <= memoryMb * MIB, `${memoryMb}`);
 });
 
 test('up to 3 GiB, the worst case does not fit, although the queues have their minimum size', () => {
@@ -61,6 +61,6 @@ test('tune.md has the figures of the account', () => {
   for (const row of rows.slice(first, first + 5)) {
     const [memoryMb, ...documented] = row.map(mebibytesOf);
     const { steadyBytes, queueBytes, worstCaseBytes } = accountOf(memoryMb!);
-    assert.deepEqual(documented, [steadyBytes / MIB, queueBytes / MIB, worstCaseBytes / MIB]);
+    assert.deepEqual(documented, [steadyBytes / MIB, queueBytes / MIB, Math.ceil(worstCaseBytes / MIB)]);
   }
 });
