@@ -128,6 +128,17 @@ test('requests to an edge', async (t) => {
     }
   });
 
+  await t.test('counters reach the source, later pages show them, and indexes change only there', async () => {
+    const prefix = 'a/counter/';
+    for (const name of ['1', '2']) await client.txn({ success: [{ increment: prefix + name, ttlSeconds: 3600 }] });
+    const { cursor } = await client.queryPage({ prefix, limit: 1 });
+    assert.equal(await client.increment(`${prefix}2`), 2);
+    const [item] = (await client.queryPage({ prefix, after: cursor })).items;
+    assert.deepEqual([item?.value, item?.expiresAt instanceof Date], [2, true]);
+    await assert.rejects(client.createIndex('by-n', { prefix, fields: ['n'] }), { code: 'read_only' });
+    await assert.rejects(client.setSchema(prefix, true), { code: 'read_only' });
+  });
+
   await t.test('locks and transactions of a stale client exclude each other', async () => {
     const add = (): Promise<void> =>
       client.transaction(async (tx) => tx.put('a/sum', ((await tx.get<number>('a/sum'))?.value ?? 0) + 1));
