@@ -13,6 +13,8 @@ export interface ReadOptions {
   readonly format?: string;
   /** Makes the keys of plain records (key-template.ts). */
   readonly key?: string;
+  /** The path to a list of records inside an object (record-lists.ts). */
+  readonly records?: string;
   readonly partial?: true;
   readonly leased?: 'keep' | 'skip';
   /** What happens to MongoDB's type wrappers (extended-json.ts). */

@@ -9,7 +9,7 @@ const TABLE_OPTIONS = ['key', 'decimal', 'text', 'json', 'number', 'columns', 'l
 /** What `--format` takes. recognise.ts chooses without it. */
 export const FORMATS = {
   lines: { title: 'JSON lines', options: ['key'], read: readJsonLines },
-  array: { title: 'a JSON array', options: ['key'], read: readArray },
+  array: { title: 'a JSON array', options: ['key', 'records'], read: readArray },
   object: { title: 'a JSON object whose member names are the keys', options: [], read: readObject },
   etcd: { title: 'the output of `etcdctl get -w json`', options: ['leased'], read: readEtcd },
   consul: { title: 'the output of `consul kv export`', options: [], read: readConsul },

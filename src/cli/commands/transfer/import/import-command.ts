@@ -1,4 +1,5 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { shellWord } from '../../../../base/shell-word.js';
 import { valueProblem } from '../../../../database/commands/write-limits.js';
 import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
@@ -37,6 +38,10 @@ export function defineImport(command: Command, terminal: Terminal): void {
       '--key <template>',
       "store each JSON object or table row under a key built from its fields, as in 'user:{id}'; " +
         '{#row} is the row number',
+    )
+    .option(
+      '--records <path>',
+      'for a JSON object around a list: the path to the list, such as data, or on into its elements, such as rows.doc',
     )
     .addOption(
       new Option(
@@ -118,6 +123,7 @@ Examples:
   cairn import users.csv --key 'user:{id}' --json active,tags
   cairn import birds.csv --key 'bird:{#row}'
   mongoexport -d shop -c orders | cairn import --key 'order:{_id}' --extended-json unwrap
+  cairn import all_docs.json --records rows.doc --key 'doc:{_id}'
   consul kv export app/ | cairn import
   cairn import all.ndjson.gz --from-line 120001  continue where an import has stopped
   head -100 all.ndjson | cairn import --partial`,
@@ -156,8 +162,7 @@ function readingFlags(command: Command): string[] {
     const name = option.attributeName();
     if (!names.has(name) || command.getOptionValueSource(name) !== 'cli') return [];
     if (!option.required) return [option.long!];
-    const text = String(command.getOptionValue(name));
-    return [option.long!, /^[\w.:/-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`];
+    return [option.long!, shellWord(String(command.getOptionValue(name)))];
   });
 }
 

@@ -7,15 +7,15 @@ import { UsageError } from '../../../exit-code.js';
 import type { Item, ReadOptions, Source } from './format.js';
 import { itemOf, itemParser, jsonPut } from './json-items.js';
 import { checked, inPiece, JsonStream, mistakeIn } from './json-stream.js';
+import { listsAt, recordIn } from './record-lists.js';
 
-/** Several arrays may follow each other, as the pages of an API do. */
 export async function* readArray(source: Source, options: ReadOptions): AsyncGenerator<Item> {
   const json = new JsonStream(source);
   const parse = itemParser(source, options);
-  do {
+  for await (const innerPath of listsAt(json, options.records ?? '')) {
     let count = 0;
     for await (const ordinal of json.elements()) {
-      const piece = await json.piece(ordinal);
+      const piece = recordIn(await json.piece(ordinal), innerPath);
       const parsed = parse(piece);
       if ('operation' in parsed) {
         count++;
@@ -31,7 +31,7 @@ export async function* readArray(source: Source, options: ReadOptions): AsyncGen
       }
       count = 0;
     }
-  } while ((await json.peek()) !== END);
+  }
 }
 
 export async function* readObject(source: Source, { format }: ReadOptions): AsyncGenerator<Item> {

@@ -12,7 +12,12 @@ import { positionOf, type Item, type ReadOptions, type Source } from './format.j
 import { mistakeIn, withoutLayout, type Piece } from './json-stream.js';
 import { recordKeys } from './record-key.js';
 
-export type ParseItem = (piece: Piece) => OperationLine | ExportEnd;
+export interface RecordPiece extends Piece {
+  /** The member `_id` beside the record. Elasticsearch keeps the id of a document outside of its `_source`. */
+  readonly outerId?: Buffer | undefined;
+}
+
+export type ParseItem = (piece: RecordPiece) => OperationLine | ExportEnd;
 
 const OTHER_MEMBERS =
   ". To store each object whole, name its key: --key 'user:{id}'. For an object of keys, use --format object";
@@ -57,8 +62,8 @@ function looseParser({ warn }: Source): ParseItem {
 function recordParser(template: string, source: Source): ParseItem {
   const keyOf = recordKeys(template, source);
   let records = 0;
-  return ({ text }) => {
-    const operation = jsonPut(keyOf(text, records + 1), text);
+  return ({ text, outerId }) => {
+    const operation = jsonPut(keyOf(text, records + 1, outerId), text);
     // A failed attempt does not count, because the caller may parse the same text again.
     records++;
     return { operation, revision: 0 };

@@ -1,5 +1,7 @@
 import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 
+export const MAX_NAMED_MEMBERS = 20;
+
 const scanner = new JsonScanner();
 
 /** The members of an object as JSON text. Throws a CairnError if `json` is no valid object. */
@@ -27,4 +29,11 @@ export function excerpt(json: Buffer | undefined): string {
   if (json === undefined) return 'none';
   const text = json.toString('utf8', 0, 240).replaceAll(/\s+/g, ' ');
   return text.length > 60 ? `${text.slice(0, 60)}...` : text;
+}
+
+/** Says which members an object has, for a message about a missing member. */
+export function onlyFields(names: readonly string[]): string {
+  if (names.length === 0) return 'no fields';
+  const shown = names.slice(0, MAX_NAMED_MEMBERS).map((name) => JSON.stringify(name.slice(0, 40)));
+  return `only ${shown.join(', ')}${names.length > shown.length ? ', ...' : ''}`;
 }

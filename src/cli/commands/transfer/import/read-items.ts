@@ -14,6 +14,7 @@ import { FORMATS, type FormatName } from './formats.js';
 import type { ImportProgress } from './import-progress.js';
 import { HEAD_BYTES, isPlainlyLines, recognise } from './recognise.js';
 import { MAX_SEEN_KEYS, SeenKeys } from './seen-keys.js';
+import { wrappedListWarning } from './wrapped-list.js';
 
 export interface ItemOptions extends ReadOptions {
   readonly format?: FormatName;
@@ -60,6 +61,8 @@ export async function* readItems(
         warn(terminal, message);
       },
     };
+    const wrapped = options.format === undefined ? wrappedListWarning(head, formatName, options) : null;
+    if (wrapped !== null) source.warn('wrapped list', wrapped);
     const { duplicates = options.key === undefined ? 'last' : 'error' } = options;
     const seen = duplicates === 'error' ? new SeenKeys() : null;
     const convert = extendedJsonStep(options, source);

@@ -11,7 +11,8 @@ import { severalObjects } from './json-collections.js';
 /** Holds a record of the default maximum size, and the beginning of the next record. */
 export const HEAD_BYTES = 2 << 20;
 
-const OPERATION_MEMBERS = ['key', 'keyBase64', 'delete', 'deleteBase64', 'done'];
+export const KEY_MEMBERS = ['key', 'keyBase64', 'delete', 'deleteBase64'];
+const OPERATION_MEMBERS = [...KEY_MEMBERS, 'done'];
 /**
  * Matches any case, and one of the two members alone: a misspelt item must not pass as an object of
  * keys.
@@ -30,6 +31,7 @@ export function isPlainlyLines(head: Buffer): boolean {
 
 /** `head`: the first HEAD_BYTES of the text, or all of it. */
 export function recognise(head: Buffer, options: ReadOptions): FormatName {
+  if (options.records !== undefined) return 'array';
   const text = head.toString();
   const start = text.search(/\S/);
   if (start === -1 || isPlainlyLines(head)) return 'lines';
@@ -64,9 +66,8 @@ function formatOfObject(json: Buffer, text: string): FormatName {
   if (names.every((name) => ETCD_MEMBERS.has(name)) && /"(?:cluster_id|create_revision)"\s*:/.test(text)) return 'etcd';
   if (RANGE_ANSWER.test(text)) {
     throw new UsageError(
-      'the file wraps its keys in a list named "items". To import these keys, ' +
-        'pipe the output of `jq .items` into `cairn import`. To store the whole list under the key "items", ' +
-        'use --format object',
+      'the file wraps its keys in a list named "items". To import these keys, pass --records items. ' +
+        'To store the whole list under the key "items", use --format object',
     );
   }
   // The object is longer than the head, or it is a damaged first line.
@@ -81,7 +82,7 @@ function formatOfObject(json: Buffer, text: string): FormatName {
  * The names of its members as far as they can be read. `rest` follows it, and is null if it has no
  * proper end.
  */
-function firstObject(json: Buffer): { names: string[]; rest: Buffer | null } {
+export function firstObject(json: Buffer): { names: string[]; rest: Buffer | null } {
   const scanner = new JsonScanner();
   const names: string[] = [];
   try {

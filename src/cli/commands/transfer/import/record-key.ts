@@ -3,32 +3,34 @@ import { OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/import/json-split
 import { UsageError } from '../../../exit-code.js';
 import { dottedNameWarning } from './column-paths.js';
 import type { Source } from './format.js';
-import { excerpt, membersOf, stringOf } from './json-members.js';
+import { excerpt, membersOf, onlyFields, stringOf } from './json-members.js';
 import { KeyTemplate, ROW_NUMBER, rowNumberHint, type KeyMember } from './key-template.js';
 
 /** MongoDB's Extended JSON wraps these types in an object of one string. */
 const WRAPPED_TEXTS = ['$oid', '$numberLong', '$numberInt', '$numberDecimal', '$uuid'];
 const UUID_SUBTYPE = '04';
-const MAX_NAMED_MEMBERS = 20;
+
+type KeyOfRecord = (record: Buffer, rowNumber: number, outerId?: Buffer) => string;
 
 /** The function checks the record too. It throws a UsageError or a CairnError without a line. */
-export function recordKeys(text: string, { warn }: Source): (record: Buffer, rowNumber: number) => string {
+export function recordKeys(text: string, { warn }: Source): KeyOfRecord {
   const template = new KeyTemplate(text);
-  return (record, rowNumber) => {
+  return (record, rowNumber, outerId) => {
     const members = membersOf(record);
+    if (outerId !== undefined && !members.has('_id')) members.set('_id', outerId);
     for (const { name, path } of template.members) {
       if (path.length > 1 && members.has(name)) warn(`dotted ${name}`, dottedNameWarning(name));
     }
     return template.keyOf((member) =>
       member.name === ROW_NUMBER && !members.has(ROW_NUMBER)
         ? String(rowNumber)
-        : textOf(member, find(members, member)),
+        : textOf(member, fieldOf(members, member, '--key')),
     );
   };
 }
 
 /** A member whose name contains dots takes precedence over a nested path. */
-function find(record: ReadonlyMap<string, Buffer>, { name, path }: KeyMember): Buffer {
+export function fieldOf(record: ReadonlyMap<string, Buffer>, { name, path }: KeyMember, flag: string): Buffer {
   let value = record.get(name);
   if (value !== undefined) return value;
   let members = record;
@@ -38,11 +40,9 @@ function find(record: ReadonlyMap<string, Buffer>, { name, path }: KeyMember): B
     members = value[0] === OPEN_BRACE ? membersOf(value) : new Map();
   }
   if (value !== undefined) return value;
-  const names = [...members.keys()].slice(0, MAX_NAMED_MEMBERS).map((other) => JSON.stringify(other.slice(0, 40)));
-  const found =
-    names.length === 0 ? 'no fields' : `only ${names.join(', ')}${members.size > names.length ? ', ...' : ''}`;
+  const found = onlyFields([...members.keys()]);
   throw new UsageError(
-    `--key needs the field ${JSON.stringify(name)}, but the record has ${found}${rowNumberHint([name])}`,
+    `${flag} needs the field ${JSON.stringify(name)}, but the record has ${found}${rowNumberHint([name])}`,
   );
 }
 

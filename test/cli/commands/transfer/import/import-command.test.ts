@@ -93,7 +93,7 @@ test('a mistake is named with its place and its remedy', async () => {
     ['{"id":1}\n{"id":2}\n', [], /line 2: .* --key 'user:\{id\}'.* --format object/],
     ['[{"id":1}]', [], /line 1, item 1: unknown member "id".* --key/],
     ['{"key":"k","name":"Ann"}', [], /line 1: unknown member "name".* --format object/],
-    [`{"items":[${one}],"revision":7}`, [], /`jq .items`.* --format object/],
+    [`{"items":[${one}],"revision":7}`, [], /--records items.* --format object/],
     ['{"Key":"a","Value":1}', [], /line 1: unknown member "Key"/],
     ['{"kye":"a","value":1}', [], /line 1: unknown member "kye"/],
     ['{"id":1.0}\n{"id":{"$numberDouble":"1.0"}}', key, /"u:1" already appears in line 1/],
