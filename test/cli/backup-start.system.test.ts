@@ -51,10 +51,12 @@ test('when the nodes have no keys for S3, start says that it is not this shell t
 
 test("a profile's addressing style goes only to a cluster whose version has it", async (t) => {
   let clusterVersion: number | undefined;
+  let maySeeStatus = true;
   let sent: Promise<unknown> | undefined;
   const management = createServer((request, response) => {
     if (request.method === 'PUT') sent = json(request);
-    response.end(JSON.stringify({ clusterVersion, address: PLACE, state: 'starting' }));
+    if (request.method === 'GET' && !maySeeStatus) response.writeHead(403).end('{"code":"forbidden","detail":"no"}');
+    else response.end(JSON.stringify({ clusterVersion, address: PLACE, state: 'starting' }));
   });
   await once(management.listen(0, '127.0.0.1'), 'listening');
   t.after(() => management.close());
@@ -68,6 +70,10 @@ test("a profile's addressing style goes only to a cluster whose version has it",
     assert.equal(((await sent) as { addressing?: string }).addressing, clusterVersion === 6 ? 'virtual' : undefined);
     assert.equal(err.includes('addressing_style = virtual is ignored'), clusterVersion !== 6);
   }
+  maySeeStatus = false;
+  const { code, err } = await runCli(words, '', { HOME: '/nonexistent', AWS_CONFIG_FILE: config });
+  assert.equal(code, 0, `the right "backup" suffices: ${err}`);
+  assert.equal(((await sent) as { addressing?: string }).addressing, 'virtual');
 });
 
 test('the store of the shell does not matter for a folder', async (t) => {

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { FeedListJson } from '../../base/feed-json.js';
+import { AuthError } from '../../client/errors.js';
 import { getHistoryWindow, listFeeds, type Call } from '../../client/management/calls.js';
 import { NotFoundError, UsageError } from '../exit-code.js';
 import { callHttp, type NodePort } from './call-http.js';
@@ -90,6 +91,22 @@ export function requireRoute<T>(response: Promise<T>, message: string): Promise<
   return response.catch((error: unknown) => {
     throw error instanceof NotFoundError ? new UnsupportedError(message, { cause: error }) : error;
   });
+}
+
+/**
+ * Wraps a read of the status that precedes a change. The read needs only the right `metrics`, so the node's refusal
+ * would name a right that does not suffice for the change.
+ */
+export function requireAdmin<T>(status: Promise<T>, change: string): Promise<T> {
+  return status.catch((error: unknown) => {
+    if (!isForbidden(error)) throw error;
+    const reason = `${change} needs the right "admin", which this token lacks: log in as an administrator`;
+    throw new AuthError('forbidden', reason, 'refused');
+  });
+}
+
+export function isForbidden(error: unknown): boolean {
+  return error instanceof AuthError && error.code === 'forbidden';
 }
 
 /** Lists, creates or deletes indexes. */

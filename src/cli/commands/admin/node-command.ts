@@ -3,7 +3,12 @@ import { setTimeout as after } from 'node:timers/promises';
 import type { MemberEntry } from '../../../base/cluster-json.js';
 import type { NodeChange } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
+import {
+  addManagementOptions,
+  callManagement,
+  requireAdmin,
+  type ManagementOptions,
+} from '../../connect/call-management.js';
 import { NotServingError, UsageError } from '../../exit-code.js';
 import { wholeValue } from '../../input/numbers.js';
 import { say, writeRows, type Terminal } from '../../terminal/output.js';
@@ -80,7 +85,7 @@ async function lead(terminal: Terminal, options: Options, node: string, partitio
 }
 
 async function remove(terminal: Terminal, options: Options, given: readonly string[]): Promise<void> {
-  const { nodeId, members } = await callManagement(options, calls.getCluster);
+  const { nodeId, members } = await requireAdmin(callManagement(options, calls.getCluster), 'removing a node');
   let nodes: readonly MemberEntry[] = members?.nodes ?? [];
   const isMember = (id: string): boolean => nodes.some((node) => node.id === id);
   // A misspelled name comes first, so that it fails before any node begins to leave.

@@ -7,7 +7,12 @@ import type { Backup } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import { DEFAULT_KEEP } from '../../../streams/backup/write/retention.js';
 import { MissingS3CredentialsError } from '../../connect/call-http.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
+import {
+  addManagementOptions,
+  callManagement,
+  isForbidden,
+  type ManagementOptions,
+} from '../../connect/call-management.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { printable, say, warn, write, type Terminal } from '../../terminal/output.js';
 import { readToken } from '../../connect/token-option.js';
@@ -120,8 +125,14 @@ async function styleOfProfile(
   style?: string,
 ): Promise<string | undefined> {
   if (style === undefined) return undefined;
-  const { clusterVersion } = await callManagement(call, calls.getCluster);
-  if (featuresOf(clusterVersion ?? LOWEST_VERSION).has('backup-profiles')) return style;
+  try {
+    const { clusterVersion } = await callManagement(call, calls.getCluster);
+    if (featuresOf(clusterVersion ?? LOWEST_VERSION).has('backup-profiles')) return style;
+  } catch (error) {
+    // The status needs the right `metrics`, which a user who starts a backup need not have.
+    if (isForbidden(error)) return style;
+    throw error;
+  }
   if (style !== 'path')
     warn(terminal, `the AWS setting addressing_style = ${style} is ignored until you run \`cairn cluster upgrade\``);
   return undefined;

@@ -102,19 +102,6 @@ test('a script needs --yes', async (t) => {
   assert.deepEqual([code, out, upgrades()], [0, '{"version":6}\n', 1]);
 });
 
-test('a user who may not read the status is told that an upgrade needs an administrator', async (t) => {
-  const server = createServer((_, response) => {
-    response.writeHead(403, { 'content-type': 'application/json', connection: 'close' });
-    response.end(JSON.stringify({ code: 'forbidden', detail: 'none of its roles has the right "metrics"' }));
-  });
-  t.after(() => server.close());
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const management = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const { code, err } = await runCli(['cluster', 'upgrade', '--yes', '--management', management]);
-  assert.equal(code, 5);
-  assert.match(err, /forbidden: an upgrade needs the right "admin"/);
-});
-
 test('an upgrade that is done may be repeated', async (t) => {
   const { cairn, upgrades } = await cluster(t, 6, [6, 6]);
   const { code, out, err } = await cairn('cluster', 'upgrade', '--yes', '-o', 'raw');

@@ -2,7 +2,12 @@ import type { Command } from 'commander';
 import type { ZoneStatus } from '../../../../base/cluster-json.js';
 import { FEATURE_VERSIONS } from '../../../../base/versions.js';
 import * as calls from '../../../../client/management/calls.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
+import {
+  addManagementOptions,
+  callManagement,
+  requireAdmin,
+  type ManagementOptions,
+} from '../../../connect/call-management.js';
 import { UsageError } from '../../../exit-code.js';
 import { say, writeRows, type Terminal } from '../../../terminal/output.js';
 
@@ -34,8 +39,9 @@ Examples:
 
 async function runLeaderZone(terminal: Terminal, wanted: string | undefined, options: Options): Promise<void> {
   if (wanted !== undefined && options.unset === true) throw new UsageError('pass either a zone or --unset, not both');
-  const zones = await fetchZones(options);
   const isChange = wanted !== undefined || options.unset === true;
+  const status = fetchZones(options);
+  const zones = await (isChange ? requireAdmin(status, 'changing the leader zone') : status);
   const zone = isChange ? (wanted ?? null) : (zones?.leaderZone ?? null);
   if (isChange) await callManagement(options, calls.setLeaderZone(zone));
   await writeRows(

@@ -8,6 +8,7 @@ import { copiedPercent, describeSplit, partitionCount } from '../../../../client
 import {
   addManagementOptions,
   callManagement,
+  requireAdmin,
   UnsupportedError,
   UPGRADE_REMEDY,
   type ManagementOptions,
@@ -89,7 +90,9 @@ async function runSplit(terminal: Terminal, options: Options): Promise<void> {
 async function execute(terminal: Terminal, options: Options): Promise<SplitProgress> {
   const { partitions, cancel, automatic, wait } = options;
   if (!wait && partitions === undefined) throw new UsageError('--no-wait needs --partitions');
-  const { nodeId, clusterVersion = 0, splits } = await callManagement(options, calls.getCluster);
+  const isChange = partitions !== undefined || cancel === true || automatic !== undefined;
+  const status = callManagement(options, calls.getCluster);
+  const { nodeId, clusterVersion = 0, splits } = await (isChange ? requireAdmin(status, 'managing splits') : status);
   if (splits === undefined)
     throw new UnsupportedError(`node ${nodeId} runs a release without splits; ${UPGRADE_REMEDY}`);
   if (cancel === true) return callManagement(options, calls.cancelSplit);

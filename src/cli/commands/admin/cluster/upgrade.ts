@@ -1,9 +1,14 @@
 import type { Command } from 'commander';
-import { AuthError, ConflictError } from '../../../../client/errors.js';
+import { ConflictError } from '../../../../client/errors.js';
 import * as calls from '../../../../client/management/calls.js';
 import { say, writeRows, type Terminal } from '../../../terminal/output.js';
 import { confirm, requireYesOrTerminal } from '../../../terminal/questions.js';
-import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
+import {
+  addManagementOptions,
+  callManagement,
+  requireAdmin,
+  type ManagementOptions,
+} from '../../../connect/call-management.js';
 import { fetchOverview } from './fetch-status.js';
 import { upgradeState } from './overview.js';
 
@@ -35,7 +40,7 @@ Examples:
 
 async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
   requireYesOrTerminal(terminal, options);
-  const overview = await fetchOverview(options).catch(askForAdministrator);
+  const overview = await requireAdmin(fetchOverview(options), 'an upgrade');
   const state = upgradeState(overview);
   if (state === null) throw refusal('the nodes run an earlier release; first restart them one by one with the new one');
   // A script must not take a half-done upgrade for a success.
@@ -58,13 +63,6 @@ async function runUpgrade(terminal: Terminal, options: Options): Promise<void> {
     throw refusal(`expected cluster version ${state.version} after the upgrade, ${found}`);
   }
   await print(version);
-}
-
-/** Reading the status needs only the right `metrics`. Its error would not say that an upgrade needs `admin`. */
-function askForAdministrator(error: unknown): never {
-  if (!(error instanceof AuthError) || error.code !== 'forbidden') throw error;
-  const reason = 'an upgrade needs the right "admin", which this token lacks: log in as an administrator';
-  throw new AuthError(error.code, reason, 'refused');
 }
 
 function refusal(reason: string): ConflictError {
