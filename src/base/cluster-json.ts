@@ -33,6 +33,8 @@ export interface NodeEntry {
   readonly state: 'serving' | 'not_ready' | 'connected' | 'not_reached';
   readonly partitionsLed: number;
   readonly roundTripMs?: number;
+  /** Present only while the node is not reached, and if the responding node has reached it before. */
+  readonly lastSeenAt?: string;
   /** The highest cluster version that the node can run. Absent while it is not reached. */
   readonly highestVersion?: number;
   /** Absent if the node runs a release without encryption, or has not told its state. */

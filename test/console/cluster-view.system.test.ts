@@ -4,7 +4,7 @@ import type { NodeStatuses } from '../../src/base/cluster-json.js';
 import { temporaryDirectory, until } from '../integration/data-directory.js';
 import { NO_BROWSER, openConsole, openSharedConsole, tooWide } from './console-page.js';
 
-test('a killed node is seen, and so is its return', { skip: NO_BROWSER }, async (t) => {
+test('killed nodes are seen, and so is their return', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, expected, accessibilityFindings } = await openConsole(t, { nodes: 3, view: '#/cluster' });
   const health = page.getByRole('heading', { level: 1 });
   await health.filter({ hasText: 'All 16 partitions have 3 replicas' }).waitFor();
@@ -14,11 +14,21 @@ test('a killed node is seen, and so is its return', { skip: NO_BROWSER }, async 
   await cluster.stopNode('n3', 'SIGKILL');
   await health.filter({ hasText: 'n3 does not answer; all 16 partitions still serve' }).waitFor();
   await page.getByRole('row', { name: /^n3/ }).getByText('no answer').waitFor();
-  assert.match(await page.locator('main').innerText(), /n3\s+no answer[^]*n1[^]*The last hour of n1/, 'it comes first');
+  assert.match(
+    await page.locator('main').innerText(),
+    /n3\s+[\d.]+:\d+\s+no answer[^]*n1[^]*The last hour of n1/,
+    'it comes first, with its address',
+  );
+  await page
+    .getByRole('row', { name: /^n3/ })
+    .getByText(/^since .*\d\d:\d\d:\d\d, /)
+    .waitFor();
   await page.getByLabel('Whose plots to show').selectOption('Whole cluster');
   await page.getByText(/^n3 is left out of the plots: /).waitFor();
   assert.deepEqual(await accessibilityFindings(), [], 'a cluster without a node');
-  await cluster.startNode('n3');
+  await cluster.stopNode('n2', 'SIGKILL');
+  await page.getByText(/^Start n2 or n3: /).waitFor();
+  await Promise.all([cluster.startNode('n2'), cluster.startNode('n3')]);
   await health.filter({ hasText: 'All 16 partitions have 3 replicas' }).waitFor();
 });
 
@@ -51,7 +61,7 @@ test('a partition gets another leader', { skip: NO_BROWSER }, async (t) => {
   const action = page.getByRole('button', { name: /^Make n\d the leader/ });
   const [node] = /n\d/.exec((await action.textContent()) ?? '')!;
   await action.click();
-  await page.getByRole('button', { name: `Partition 11 , leader ${node}` }).waitFor();
+  await page.getByRole('button', { name: `Partition 11, leader ${node}` }).waitFor();
 });
 
 test('on a phone nothing is too wide, and dark colors have no findings', { skip: NO_BROWSER }, async (t) => {
@@ -102,6 +112,31 @@ test('on a phone nothing is too wide, and dark colors have no findings', { skip:
   await page.getByRole('link', { name: 'Back to the tree' }).click();
   await page.getByRole('tree').getByText('xxxxxxxx').waitFor();
   await fits('the tree');
+});
+
+test('the longest node names and the most partitions fit a laptop and a phone', { skip: NO_BROWSER }, async (t) => {
+  const { page, expected } = await openSharedConsole(t, { nodes: 3 });
+  expected.push(/ 503 /);
+  await page.route('**/api/v1/cluster/nodes', async (route) => {
+    const text = (await (await route.fetch()).text()).replaceAll(/"n(\d)"/g, `"${'n'.repeat(62)}$1"`);
+    const { items, ...rest } = JSON.parse(text) as NodeStatuses;
+    const split = items.map((item) => ({
+      ...item,
+      partitions: Array.from({ length: 256 }, (_, partition) => ({ ...item.partitions[partition % 16], partition })),
+    }));
+    await route.fulfill({ json: { ...rest, items: split } });
+  });
+  await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+  const last = page.getByRole('button', { name: /^Partition 255\b/ });
+  await last.waitFor();
+  const scrolling = `[...document.querySelectorAll('.scroll-x, .partition')].filter((box) => box.scrollWidth > box.clientWidth).length`;
+  assert.equal(await page.evaluate(scrolling), 0, 'on a laptop, no table scrolls and no partition is cut');
+  await page.setViewportSize({ width: 390, height: 844 });
+  await until('the page fits', async () => (await tooWide(page)).length === 0);
+  await last.click();
+  await page.getByRole('dialog').waitFor();
+  assert.deepEqual(await tooWide(page), []);
+  await page.unrouteAll({ behavior: 'wait' });
 });
 
 test('the plots show this node, another one or the whole cluster, and say which', { skip: NO_BROWSER }, async (t) => {

@@ -4,6 +4,7 @@ import { Card } from '../parts/card.js';
 import { Table } from '../parts/table.js';
 import { bytes } from '../parts/text.js';
 import type { NodeState } from './health.js';
+import { NodeName } from './node-name.js';
 
 const COLUMNS = {
   Node: 'text',
@@ -26,7 +27,9 @@ export function EncryptionTable({ progress, nodes }: EncryptionTableProps): JSX.
       <Table columns={COLUMNS} aria-labelledby="encryption-title">
         {nodes.map((node) => (
           <tr key={node.id}>
-            <th scope="row">{node.id}</th>
+            <th scope="row">
+              <NodeName state={{ nodes }} id={node.id} />
+            </th>
             <td>
               <DataLabel node={node} />
             </td>

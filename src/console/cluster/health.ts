@@ -1,4 +1,11 @@
-import type { EncryptionProgress, MemberEntry, NodeMoves, NodeStatuses, ZoneStatus } from '../../base/cluster-json.js';
+import type {
+  ClusterStatus,
+  EncryptionProgress,
+  MemberEntry,
+  NodeMoves,
+  NodeStatuses,
+  ZoneStatus,
+} from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { IntegrityJson } from '../../base/integrity-json.js';
 import type { SplitJson } from '../../base/split-json.js';
@@ -8,6 +15,8 @@ import { capitalized, count } from '../parts/text.js';
 
 /** The cluster version of release 0.1.1, whose nodes report none. */
 const UNREPORTED_VERSION = 5;
+/** The health sentence is a heading, so it counts the nodes if their names are longer than this. */
+const MAX_NAMES_LENGTH = 40;
 
 /** The state of a node, combined from the responses of all nodes. */
 export interface NodeState {
@@ -16,6 +25,8 @@ export interface NodeState {
   readonly state: 'serving' | 'not ready' | 'no answer';
   /** Why it does not answer. */
   readonly reason: string | null;
+  /** Null if any node that answers is connected to it. */
+  readonly downSince: DownSince | null;
   readonly leads: number;
   readonly replicas: number;
   /** Entries that it does not have on disk yet, in the partition where it is furthest behind. */
@@ -35,11 +46,19 @@ export interface NodeState {
   readonly member: (MemberEntry & NodeMoves) | null;
 }
 
+export interface DownSince {
+  readonly timeMs: number;
+  /** False if the node was down already when the node that serves the console started, at `timeMs`. */
+  readonly isExact: boolean;
+}
+
 export interface PartitionState {
   readonly partition: number;
   readonly leader: string | null;
   readonly term: number;
   readonly replicas: readonly string[];
+  /** All replicas while the members change. Empty if no node that answers knows the replicas. */
+  readonly voters: readonly string[];
   /** Maps each follower to the number of entries of the leader's log that are not on its disk. */
   readonly lags: ReadonlyMap<string, number>;
 }
@@ -79,6 +98,7 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
       leader,
       term: led.term,
       replicas: led.replicas,
+      voters: led.voters.length > 0 ? led.voters : led.replicas,
       lags: new Map((led.followers ?? []).map(({ id, lag }) => [id, lag])),
     };
   });
@@ -94,6 +114,7 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
         zone: zones?.items.find((zone) => zone.nodes.includes(id))?.name ?? null,
         state: itself === undefined ? 'no answer' : itself.state === 'serving' ? 'serving' : 'not ready',
         reason: unreachable.find((node) => node.id === id)?.reason ?? null,
+        downSince: itself === undefined ? downSince(id, items) : null,
         leads: partitions.filter(({ leader }) => leader === id).length,
         replicas: partitions.filter(({ replicas }) => replicas.includes(id)).length,
         lag: Math.max(0, ...partitions.map(({ lags }) => lags.get(id) ?? 0)),
@@ -122,13 +143,22 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
   };
 }
 
+function downSince(id: string, statuses: readonly ClusterStatus[]): DownSince | null {
+  const entries = statuses.flatMap(({ nodes }) => nodes.filter((node) => node.id === id));
+  if (entries.some(({ state }) => state === 'connected')) return null;
+  const times = entries.flatMap(({ lastSeenAt }) => (lastSeenAt === undefined ? [] : Date.parse(lastSeenAt)));
+  if (times.length > 0) return { timeMs: Math.max(...times), isExact: true };
+  const startedAt = statuses[0]!.nodes[0]?.startedAt;
+  return startedAt === undefined ? null : { timeMs: Date.parse(startedAt), isExact: false };
+}
+
 /** Summarizes the health in one sentence, which names the worst problem. */
-export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterState): Health {
+export function healthOf({ asked, nodes, partitions, waiting, moving, zones }: ClusterState): Health {
   const silent = nodes.filter(({ state }) => state === 'no answer').map(({ id }) => id);
   const leaderless = partitions.filter(({ leader }) => leader === null).length;
   const all = `${partitions.length} partitions`;
   const isSingle = partitions.length === 1;
-  const names = listed(silent);
+  const names = namedOrCounted(silent);
   const verb = silent.length === 1 ? 'does' : 'do';
   const problems = nodes.flatMap((node) => node.problems);
   const damage = problems.find(({ kind }) => kind === 'damaged');
@@ -141,14 +171,16 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
     return {
       level: 'bad',
       sentence: `${state}${silent.length === 0 ? '' : `; ${names} ${verb} not answer`}`,
-      advice: `${leaderless === 1 ? 'Its' : 'Their'} keys are unavailable until a leader is elected. This takes one or two seconds if a majority of the replicas is running.`,
+      advice:
+        majorityAdvice(partitions, silent, asked) ??
+        `${leaderless === 1 ? 'Its' : 'Their'} keys are unavailable until a leader is elected. This takes one or two seconds if a majority of the replicas is running.`,
     };
   }
   if (silent.length > 0) {
     return {
       level: 'warning',
       sentence: `${names} ${verb} not answer; ${isSingle ? 'the cluster still serves' : `all ${all} still serve`}`,
-      advice: `Start ${silent.length === 1 ? 'it' : 'them'} again. Until then, the loss of another node can make some data unavailable.`,
+      advice: `Start ${listed(silent)} again. Until then, the loss of another node can make some data unavailable.`,
     };
   }
   if (problems[0] !== undefined) return { level: 'warning', sentence: problems[0].summary, advice: problems[0].advice };
@@ -165,7 +197,7 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
   if (unready.length > 0) {
     return {
       level: 'warning',
-      sentence: `${listed(unready)} ${unready.length === 1 ? 'is' : 'are'} not ready`,
+      sentence: `${namedOrCounted(unready)} ${unready.length === 1 ? 'is' : 'are'} not ready`,
       advice: 'GET /readyz?verbose on that node says why.',
     };
   }
@@ -184,6 +216,28 @@ export function healthOf({ nodes, partitions, waiting, moving, zones }: ClusterS
   if (zones === null) return { level: 'good', sentence, advice };
   const isSafe = zones.state === 'active' && zones.items.every(({ mayFail }) => mayFail);
   return { level: isSafe ? 'good' : 'warning', sentence, advice: quotingCommands(zones.summary) };
+}
+
+/** Says which nodes to start. Null if each partition without a leader has a majority, and so will elect a leader. */
+function majorityAdvice(
+  partitions: readonly PartitionState[],
+  silent: readonly string[],
+  asked: string,
+): string | null {
+  const lacksMajority = ({ voters }: PartitionState, down: readonly string[]): boolean =>
+    voters.length === 0 ? down.length > 0 : 2 * voters.filter((id) => down.includes(id)).length >= voters.length;
+  const stopped = partitions.filter((partition) => partition.leader === null && lacksMajority(partition, silent));
+  if (stopped.length === 0) return null;
+  const involved = silent.filter((id) => stopped.some(({ voters }) => voters.length === 0 || voters.includes(id)));
+  const sufficient = involved.filter((id) => {
+    const others = silent.filter((other) => other !== id);
+    return !stopped.some((partition) => lacksMajority(partition, others));
+  });
+  const toStart = sufficient.length > 0 ? listed(sufficient, 'or') : listed(involved);
+  return (
+    `Start ${toStart}: keys are unavailable while a majority of their replicas is down. ` +
+    `If the nodes are running, check their network to ${asked}. If they are lost, restore a backup or use “cairn salvage”.`
+  );
 }
 
 /** A node sets commands in backticks, and the console in quotes. */
@@ -208,6 +262,11 @@ export function upgradeAdvice({ clusterVersion, nodes }: ClusterState): string |
   return `${current} All nodes can run ${lowest}: ${command} raises the version. After that, you cannot roll back.`;
 }
 
-function listed(ids: readonly string[]): string {
-  return ids.length < 2 ? (ids[0] ?? '') : `${ids.slice(0, -1).join(', ')} and ${ids.at(-1)}`;
+function listed(ids: readonly string[], conjunction = 'and'): string {
+  return ids.length < 2 ? (ids[0] ?? '') : `${ids.slice(0, -1).join(', ')} ${conjunction} ${ids.at(-1)}`;
+}
+
+function namedOrCounted(ids: readonly string[]): string {
+  const names = listed(ids);
+  return names.length > MAX_NAMES_LENGTH ? count(ids.length, 'node') : names;
 }

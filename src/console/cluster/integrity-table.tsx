@@ -12,6 +12,7 @@ import { useBlocked } from '../state/session.js';
 import { useNow } from '../state/use-now.js';
 import { readClusterAgain } from './current-cluster.js';
 import { quotingCommands, type NodeState } from './health.js';
+import { NodeName } from './node-name.js';
 
 const COLUMNS = {
   Node: 'text',
@@ -40,7 +41,9 @@ export function IntegrityTable({ nodes }: { readonly nodes: readonly NodeState[]
       <Table columns={COLUMNS} aria-labelledby="integrity-title">
         {nodes.map((node) => (
           <tr key={node.id}>
-            <th scope="row">{node.id}</th>
+            <th scope="row">
+              <NodeName state={{ nodes }} id={node.id} />
+            </th>
             <td class="number" title={node.integrity?.damagedTables.map(({ message }) => message).join('\n')}>
               {node.integrity?.damagedTables.length ?? '–'}
             </td>

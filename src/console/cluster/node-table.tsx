@@ -7,12 +7,12 @@ import { Button } from '../parts/button.js';
 import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { TableHead } from '../parts/table.js';
-import { bytes, count, roughly } from '../parts/text.js';
+import { ago, bytes, clockTime, count, roughly } from '../parts/text.js';
 import { useBlocked } from '../state/session.js';
 import { useNow } from '../state/use-now.js';
 import { readClusterAgain } from './current-cluster.js';
-import { colorOf } from './node-colors.js';
-import type { ClusterState, NodeState } from './health.js';
+import type { ClusterState, DownSince, NodeState } from './health.js';
+import { NodeName } from './node-name.js';
 
 type Planned = { readonly what: 'drain' | 'undrain' | 'remove'; readonly node: NodeState };
 
@@ -55,9 +55,10 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
               {nodes.map((node) => (
                 <tr key={node.id}>
                   <th scope="row">
-                    <span class={`node-dot ${colorOf(state, node.id)}`} aria-hidden="true" />
-                    {node.id}
-                    {node.id === state.asked && <small>this node</small>}
+                    <NodeName state={state} id={node.id}>
+                      {node.id === state.asked && <small>this node</small>}
+                      {node.state === 'no answer' && <small class="detail">{node.member?.address}</small>}
+                    </NodeName>
                   </th>
                   <td title={node.reason ?? undefined}>
                     <StateLabel node={node} />
@@ -67,6 +68,7 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
                         <span class={kind === 'damaged' ? 'label bad' : 'label warning'}>{kind}</span>
                       </span>
                     ))}
+                    {node.downSince !== null && <small class="detail">{downText(node.downSince, now)}</small>}
                   </td>
                   <td class="number">{node.leads}</td>
                   <td class="number">{node.replicas}</td>
@@ -112,6 +114,10 @@ function byZone(nodes: readonly NodeState[]): [zone: string | null, nodes: NodeS
   const names = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].toSorted((a, b) => (a < b ? -1 : 1));
   const zones = nodes.some(({ zone }) => zone === null) ? [...names, null] : names;
   return zones.map((name) => [name, nodes.filter(({ zone }) => zone === name)]);
+}
+
+function downText({ timeMs, isExact }: DownSince, nowMs: number): string {
+  return isExact ? `since ${clockTime(timeMs)}, ${ago(timeMs, nowMs)}` : `since ${clockTime(timeMs)} or earlier`;
 }
 
 function drainActionOf({ member }: NodeState): Planned['what'] {

@@ -10,42 +10,50 @@ import { TableHead } from '../parts/table.js';
 import { count } from '../parts/text.js';
 import { useBlocked } from '../state/session.js';
 import { readClusterAgain } from './current-cluster.js';
-import { colorOf } from './node-colors.js';
 import type { ClusterState, PartitionState } from './health.js';
+import { colorOf, NodeName } from './node-name.js';
 
 /** Under load, followers are always some entries behind, and further if fewer partitions share the writes. */
 const BEHIND_ENTRIES = 3200;
 const MIN_BEHIND_ENTRIES = 50;
 
-/** All partitions, in the colors of their leaders. */
+/** All partitions, grouped by their leader, so that a long name appears once. Those without a leader come first. */
 export function PartitionMap({ state }: { readonly state: ClusterState }): JSX.Element {
   const [open, setOpen] = useState<number | null>(null);
   const chosen = state.partitions.find(({ partition }) => partition === open);
   const behindEntries = Math.max(MIN_BEHIND_ENTRIES, BEHIND_ENTRIES / state.partitions.length);
+  const groups = [
+    ...new Set([null, ...state.nodes.map(({ id }) => id), ...state.partitions.map(({ leader }) => leader)]),
+  ]
+    .map((id) => ({ id, led: state.partitions.filter(({ leader }) => leader === id) }))
+    .filter(({ led }) => led.length > 0);
   return (
     <Card name="partitions" title="Partitions and their leaders">
-      <div class="partitions">
-        {state.partitions.map((partition) => {
-          const lag = Math.max(0, ...partition.lags.values());
-          const behind = lag < behindEntries ? 0 : lag;
-          return (
-            <button
-              type="button"
-              key={partition.partition}
-              class={`partition ${colorOf(state, partition.leader)}${behind > 0 ? ' behind' : ''}`}
-              title={behind > 0 ? `A replica is ${behind} log entries behind the leader` : undefined}
-              onClick={() => setOpen(partition.partition)}
-            >
-              <span>
-                <span class="hidden">Partition </span>
-                {partition.partition}
-                <span class="hidden">, leader </span>
-              </span>
-              <small key={partition.leader}>{partition.leader ?? 'none'}</small>
-            </button>
-          );
-        })}
-      </div>
+      {groups.map(({ id, led }) => (
+        <div key={id ?? ''} class="led-partitions">
+          <NodeName state={state} id={id}>
+            <small>{count(led.length, 'partition')}</small>
+          </NodeName>
+          <div class={`partitions ${colorOf(state, id)}`}>
+            {led.map(({ partition, lags }) => {
+              const lag = Math.max(0, ...lags.values());
+              const isBehind = lag >= behindEntries;
+              return (
+                <button
+                  type="button"
+                  key={partition}
+                  class={isBehind ? 'partition behind' : 'partition'}
+                  aria-label={`Partition ${partition}, leader ${id ?? 'none'}`}
+                  title={isBehind ? `A replica is ${lag} log entries behind the leader` : undefined}
+                  onClick={() => setOpen(partition)}
+                >
+                  {partition}
+                </button>
+              );
+            })}
+          </div>
+        </div>
+      ))}
       {chosen !== undefined && <PartitionDialog partition={chosen} state={state} onClose={() => setOpen(null)} />}
     </Card>
   );
@@ -85,8 +93,7 @@ function PartitionDialog({
           {replicas.map((id) => (
             <tr key={id}>
               <th scope="row">
-                <span class={`node-dot ${colorOf(state, id)}`} aria-hidden="true" />
-                {id}
+                <NodeName state={state} id={id} />
               </th>
               <td>{id === leader ? `leader of term ${term}` : 'follower'}</td>
               <td class="number">{id === leader ? '–' : count(lags.get(id) ?? 0, 'entry', 'entries')}</td>

@@ -166,6 +166,8 @@ export interface NodeStatus {
   readonly peers: readonly {
     readonly nodeId: string;
     readonly isUp: boolean;
+    /** Present only after the connection to the node was lost. */
+    readonly lastSeenAtMs?: number;
     /** What the node reported last. Absent if it was healthy. */
     readonly slow?: Slowness;
     readonly brokenLinks?: readonly string[];

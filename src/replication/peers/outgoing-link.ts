@@ -48,6 +48,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
   /** Failures since the last long-lived connection. Determines the backoff. */
   #failures = 0;
   #isClosed = false;
+  #lastSeenAtMs: number | null = null;
   /** Stays true, because the cluster version never falls once Raft has sent a message. */
   #packsAppends = false;
   /** This and the fields below belong to the current connection. */
@@ -87,6 +88,11 @@ export class OutgoingLink implements SocketOwner, Flushable {
 
   get isUp(): boolean {
     return this.#socket !== null;
+  }
+
+  /** The wall time of the last sign of life on a lost connection. Null while connected, and before the first loss. */
+  get lastSeenAtMs(): number | null {
+    return this.isUp ? null : this.#lastSeenAtMs;
   }
 
   get isSuspected(): boolean {
@@ -199,6 +205,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
   closed(reason: string): void {
     const { clock, counters, limits } = this.#host;
     const peer = this.#peer!;
+    this.#lastSeenAtMs = clock.wallMs() - this.#socket!.silentMs;
     this.#socket = null;
     this.#peer = null;
     this.#frame.clear();

@@ -315,6 +315,11 @@ export class PeerTransport implements IncomingHost {
     return this.#outgoing.get(nodeId)?.roundTripMs ?? null;
   }
 
+  /** Null while the node is connected, and if it never was. */
+  lastSeenAtMs(nodeId: string): number | null {
+    return this.#outgoing.get(nodeId)?.lastSeenAtMs ?? null;
+  }
+
   stats(): PeerStats {
     return {
       ...this.counters,

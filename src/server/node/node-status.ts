@@ -65,10 +65,12 @@ export function nodeStatus(options: StatusSources): NodeStatus {
 
 export function peerStatus(peers: PeerTransport, health: ClusterHealth, nodeId: string): NodeStatus['peers'][number] {
   const highestVersion = peers.highestVersionOf(nodeId);
+  const lastSeenAtMs = peers.lastSeenAtMs(nodeId);
   return {
     nodeId,
     isUp: peers.isUp(nodeId),
     roundTripMs: peers.roundTripMs(nodeId),
+    ...(lastSeenAtMs !== null && { lastSeenAtMs }),
     ...healthMembers(health, nodeId),
     ...(highestVersion !== null && { highestVersion }),
     ...(reportsEncryption(highestVersion) && !peers.hasKeys(nodeId) && { encryption: WITHOUT_KEYS }),

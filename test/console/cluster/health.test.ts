@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import type { ClusterStatus, NodeStatuses } from '../../../src/base/cluster-json.js';
+import type { ClusterStatus, NodeEntry, NodeStatuses } from '../../../src/base/cluster-json.js';
 import { clusterState, healthOf, upgradeAdvice } from '../../../src/console/cluster/health.js';
 
 const IDS = ['n1', 'n2', 'n3'];
@@ -74,6 +74,44 @@ test('the sentences of a cluster with one partition count no partitions', () => 
 
 test('a partition whose leader does not answer has none', () => {
   assert.equal(sentence({ silent: ['n2'] }), '1 of 2 partitions has no leader; n2 does not answer');
+});
+
+test('with a majority down, the advice names the nodes to start', () => {
+  const advice = (silent: string[], ...voters: string[][]): string => {
+    const state = clusterState(views({ ids: [...IDS, 'n4', 'n5'], silent, leaders: voters.map(() => null) }));
+    const partitions = state.partitions.map((partition, i) => ({ ...partition, voters: voters[i]! }));
+    return /^Start (.*?):/.exec(healthOf({ ...state, partitions }).advice)?.[1] ?? 'no node';
+  };
+  assert.equal(advice(['n2', 'n3'], IDS), 'n2 or n3');
+  assert.equal(advice(['n2', 'n3', 'n5'], IDS), 'n2 or n3');
+  assert.equal(advice(['n2'], ['n1', 'n2']), 'n2');
+  assert.equal(advice(['n2', 'n3', 'n4'], IDS, ['n1', 'n3', 'n4']), 'n3');
+  assert.equal(advice(['n2', 'n3', 'n4', 'n5'], IDS, ['n1', 'n4', 'n5']), 'n2, n3, n4 and n5');
+  assert.equal(advice(['n2', 'n3'], []), 'n2 and n3', 'the replicas are unknown');
+  assert.equal(advice(['n2'], IDS), 'no node', 'an election is under way');
+});
+
+test('the sentence counts nodes with long names, and the advice names them', () => {
+  const long = 'n'.repeat(63);
+  const health = healthOf(clusterState(views({ ids: ['n1', 'n2', long], silent: [long] })));
+  assert.equal(health.sentence, '1 node does not answer; all 2 partitions still serve');
+  assert.ok(health.advice.includes(long));
+});
+
+test('a node is down since any node last heard from it, or since before this node started', () => {
+  const at = (minute: number): string => new Date(minute * 60_000).toISOString();
+  const downSince = (...seen: Partial<NodeEntry>[]): unknown => {
+    const { items, unreachable } = views({ silent: ['n3'] });
+    const changed = items.map((item, i): ClusterStatus => {
+      const [own, other, n3] = item.nodes;
+      return { ...item, nodes: [{ ...own!, startedAt: at(9) }, other!, { ...n3!, state: 'not_reached', ...seen[i] }] };
+    });
+    return clusterState({ items: changed, unreachable }).nodes[2]!.downSince;
+  };
+  assert.deepEqual(downSince({ lastSeenAt: at(10) }, { lastSeenAt: at(12) }), { timeMs: 720_000, isExact: true });
+  assert.deepEqual(downSince({}, { lastSeenAt: at(2) }), { timeMs: 120_000, isExact: true });
+  assert.deepEqual(downSince({}, {}), { timeMs: 540_000, isExact: false });
+  assert.equal(downSince({ lastSeenAt: at(10) }, { state: 'connected' }), null);
 });
 
 test('the lag of a node is what the leaders say about it', () => {

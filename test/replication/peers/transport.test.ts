@@ -128,6 +128,15 @@ both('a request that a closing node has not taken was not executed', async (worl
   assert.deepEqual(seen, ['taken']);
 });
 
+both('only a lost peer has a time at which it was last seen', async (world) => {
+  const { a, b } = await pair(world);
+  assert.equal(a.transport.lastSeenAtMs('b'), null);
+  await world.settle(b.transport.close());
+  await world.until(() => !a.transport.isUp('b'));
+  assert.ok(a.transport.lastSeenAtMs('b')! <= a.transport.clock.wallMs());
+  assert.notEqual(a.transport.lastSeenAtMs('b'), null);
+});
+
 both('round trips are measured', async (world) => {
   const { a } = await pair(world);
   await world.until(() => a.transport.roundTripMs('b') !== null);

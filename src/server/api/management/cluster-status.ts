@@ -81,6 +81,7 @@ export function clusterStatus(
         ...(peer.slow && { slow: peer.slow }),
         ...(peer.brokenLinks && { brokenLinks: peer.brokenLinks }),
         ...(peer.roundTripMs === null ? {} : { roundTripMs: peer.roundTripMs }),
+        ...(peer.lastSeenAtMs !== undefined && { lastSeenAt: new Date(peer.lastSeenAtMs).toISOString() }),
       })),
     ],
     partitions: status.partitions.map((group) => ({

@@ -82,6 +82,12 @@ const clusterNode = object(
         'the round-trip time in milliseconds between the listed node and the node that sent this response, ' +
         'as the median of recent pings',
     },
+    lastSeenAt: {
+      ...time,
+      description:
+        'when the responding node last heard from the listed node; present only while the listed node is not reached, ' +
+        'and if the responding node has reached it since its own start',
+    },
     version: {
       ...string,
       description:
