@@ -125,7 +125,11 @@ const ENTRIES = [
   /^src\/console\/main\.tsx$/,
 ];
 const BENCH_ENTRIES = [/^bench\/main\.ts$/, /^bench\/micro\/[^/]+\.ts$/];
-const TEST_ENTRIES = [/^test\/.*\.test\.ts$/, /^test\/(?:install|kubernetes|overload|upgrade)\/main\.ts$/];
+const TEST_ENTRIES = [
+  /^test\/.*\.test\.ts$/,
+  /^test\/(?:install|kubernetes|overload|upgrade)\/main\.ts$/,
+  /^test\/docs\/pictures\.ts$/,
+];
 
 /**
  * Modules that nobody reaches. What ships must be reached from what ships: a test or a benchmark
