@@ -2,7 +2,6 @@ import { CairnError } from '../../base/errors.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
-import { CursorPermits } from './cursor-permits.js';
 import type { PointQueryOptions } from './index-reads/point-query.js';
 import type { PageReadOptions } from './page-read.js';
 import type { QueryOptions, QueryStats } from './query-options.js';
@@ -12,7 +11,7 @@ import { StepServer, type StepLimits } from './step-server.js';
 
 export interface QueriesOptions
   extends
-    Omit<PageReadOptions, 'stats' | 'permits' | 'host' | 'gate'>,
+    Omit<PageReadOptions, 'stats' | 'host' | 'gate'>,
     Pick<PointQueryOptions, 'indexes' | 'gate'>,
     TimestampPinsOptions {
   readonly tuning?: { readonly queries?: Partial<StepLimits> };
@@ -37,7 +36,6 @@ export class Queries {
       ...options,
       stats: this.stats,
       timestamps: new TimestampPins(options),
-      permits: new CursorPermits(),
       slices: new QuerySlices(options.clock),
       allPartitions: options.host.groups.map(({ partition }) => partition),
     };

@@ -11,6 +11,7 @@ import { pathsOfRequest } from '../../encoding/json/query/request-paths.js';
 import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
 import { DiskError } from '../../ports/disk.js';
 import type { TimeSlice } from '../../ports/slice.js';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { readAt, type TimestampPins } from '../reads/timestamp-pins.js';
 import type { PinnedTimestamp } from '../reads/timestamps/read-timestamps.js';
 import type { BestItems } from './best-items.js';
@@ -121,22 +122,23 @@ export class QueryRun implements PageReader {
 
   /**
    * Pins its own timestamp, as the query's pin is released meanwhile. Many queries may time out at once, so
-   * the cursors of its sample need a permit.
+   * the cursors of its sample need a reservation.
    */
   async #suggestion(): Promise<IndexDefinitionJson | null> {
-    const { engine, planner, permits } = this.#options;
+    const { engine, planner } = this.#options;
     const planning = this.#planning;
     if (planning === null || planning.revision < engine.historyFloor) return null;
     const pin = engine.pinRevision(planning.revision);
-    const permit = permits.forScan();
+    const spaces = planning.groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
+    const reservation = engine.seekMemory.reserve({ ...this.#range, spaces, reverse: false }, 'query', SUGGESTION_MS);
     try {
-      await permit.acquire();
+      await reservation?.granted;
       return await planner.suggest(planning);
     } catch (error) {
       if (error instanceof CairnError || error instanceof DiskError) return null;
       throw error;
     } finally {
-      permit.release();
+      reservation?.release();
       pin.release();
     }
   }

@@ -7,7 +7,6 @@ import { PooledScan } from '../reads/pool/pooled-scan.js';
 import type { PieceJob, ScanPool } from '../reads/pool/scan-pool.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { mergePartial, type Collector, type Task } from './collector.js';
-import type { CursorPermits } from './cursor-permits.js';
 import type { QueryJobs } from './piece-job.js';
 import type { Candidates, PlanRead } from './plan.js';
 
@@ -15,7 +14,6 @@ export interface ScanCandidatesOptions {
   readonly clock: Clock;
   readonly scanPool: ScanPool;
   readonly executor: Executor<QueryJobs>;
-  readonly permits: CursorPermits;
 }
 
 export interface ScanRead extends PlanRead {
@@ -40,7 +38,7 @@ export class ScanCandidates implements Candidates {
   readonly #partials: Uint8Array[] = [];
   #offered = 0;
 
-  constructor({ clock, scanPool, executor, permits }: ScanCandidatesOptions, read: ScanRead) {
+  constructor({ clock, scanPool, executor }: ScanCandidatesOptions, read: ScanRead) {
     const { engine, groups, indexes, revision, gate, slice, sink, task, isLaterStep } = read;
     this.#collector = sink;
     this.#slice = slice;
@@ -53,19 +51,8 @@ export class ScanCandidates implements Candidates {
       kind: 'job',
       run: (piece, dropped) => executor.run('queryPiece', { scan: piece, task, bound: sink.bound, dropped }, 'scan'),
     };
-    const options = {
-      engine,
-      clock,
-      groups,
-      indexes,
-      revision,
-      gate,
-      slice,
-      permit: permits.forScan(),
-      scan,
-      isLaterPage: isLaterStep,
-    };
-    this.#scan = new PooledScan(scanPool, options, job);
+    const options = { engine, clock, groups, indexes, revision, gate, slice, scan };
+    this.#scan = new PooledScan(scanPool, { ...options, kind: 'query', isLaterPage: isLaterStep }, job);
   }
 
   get position(): Uint8Array {

@@ -1,12 +1,18 @@
 import { copyBytes } from '../../base/bytes.js';
 import { groupOf } from '../../base/key-groups.js';
-import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
+import { successorOfPrefix } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { PartRange } from '../../encoding/codec/part-protocol.js';
+import { MAX_TIMEOUT_SECONDS } from '../../encoding/json/query/request.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import type { SeekReservation } from '../../storage/engine/seek-memory.js';
+import {
+  LARGE_BLOCK_BYTES,
+  type ScanKind,
+  type SeekRange,
+  type SeekReservation,
+} from '../../storage/engine/seek-memory.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
-import { LATEST } from '../../storage/lsm/row-key.js';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { MAX_MEMORY_WAIT_MS } from '../../ports/memory-budget.js';
 import { MAX_PAGE_WAIT_MS } from '../../ports/response-memory.js';
@@ -20,19 +26,10 @@ import { keyAfter, rangeBehind } from './user-keys.js';
 /** A cursor is closed when its reader has been idle for this long. */
 const IDLE_MS = 1_000;
 const OLDEST_CURSOR_MS = 5_000;
-/** A whole page of larger values may have too few steps for a slice to read the clock. */
-const LARGE_VALUE_BYTES = 32 << 10;
-
-/** Limits how many scans have a cursor open. */
-export interface CursorPermit {
-  /** True until the cursor has returned enough items to be worth opening. Its age limit does not apply yet. */
-  readonly isCursorNew: boolean;
-  /** Call it before a cursor is opened, with the range of a scan. Null if there is no need to wait. */
-  acquire(range?: KeyRange): Promise<void> | null;
-  /** Reports the size of a read. Returns false if the scan must close its cursor. */
-  renew(items: number, bytes: number): boolean;
-  release(): void;
-}
+/** A new cursor reads a block of each partition again, which must not outweigh the items that a query gets from it. */
+const MIN_ITEMS_PER_CURSOR = 256;
+/** A query that waits for memory ends by its own timeout. */
+const MAX_QUERY_WAIT_MS = MAX_TIMEOUT_SECONDS * 1000;
 
 export interface NodeScanOptions extends ReadReplicas {
   readonly engine: Pick<Engine, 'scan' | 'keptFrom'> & Partial<Pick<Engine, 'clockSteps' | 'seekMemory'>>;
@@ -43,7 +40,8 @@ export interface NodeScanOptions extends ReadReplicas {
    * invisible keys, a read may end without an item.
    */
   readonly slice?: TimeSlice;
-  readonly permit?: CursorPermit;
+  /** Default: `pages`. */
+  readonly kind?: ScanKind;
 }
 
 /**
@@ -72,9 +70,9 @@ export class NodeScan implements Scan {
   #slice: TimeSlice | null;
   #idle: Timer | null = null;
   #closed = false;
-  /** Held from the opening of a cursor until the end of that read. */
+  /** The memory of a cursor over large values, and the items that this cursor has returned. */
   #reservation: SeekReservation | null = null;
-  #maxSeekWaitMs = MAX_MEMORY_WAIT_MS;
+  #cursorItems = 0;
 
   constructor(options: NodeScanOptions) {
     this.revision = options.revision;
@@ -94,68 +92,55 @@ export class NodeScan implements Scan {
     return range.reverse ? { ...range, endKey: keyAfter(key) } : { ...range, startKey: key };
   }
 
-  read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
-    if (this.#options.engine.seekMemory?.hasLargeBlocks !== true) return this.#read(limit, maxBytes, take, false);
-    return this.#read(limit, maxBytes, take, true).finally(() => this.#releaseSeek());
-  }
-
-  async #read(limit: number, maxBytes: number, take: TakeItem, reservesSeeks: boolean): Promise<void> {
+  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     this.#idle?.cancel();
     if (this.#slice?.isOver === true) await this.#slice.turn();
     const slice = (this.#slice ??= new Slice(this.#clock));
-    const { permit } = this.#options;
     const item = this.#item;
     let count = 0;
     let bytes = 0;
-    while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
-      // On a busy node or a slow disk, a single read can outlast many memtables.
-      this.#closeOldCursor(slice.startedMs - this.#positionedMs);
-      if (this.#cursor === null) {
-        this.#releaseSeek();
-        const acquiring = permit?.acquire(this.#range) ?? null;
-        if (acquiring !== null) await acquiring;
-        const reserving = reservesSeeks && !this.#closed ? this.#reserveSeek() : null;
-        if (reserving !== null) await reserving;
-        const passing = this.#closed ? null : passLocks(this.#options, this.#range);
-        // Other scans must not wait for these intents.
-        if (passing !== null || this.#closed) permit?.release();
-        if (passing !== null) {
-          this.#releaseSeek();
-          await passing;
+    try {
+      while (!this.done && !this.#closed && count < limit && (count === 0 || bytes < maxBytes)) {
+        // On a busy node or a slow disk, a single read can outlast many memtables.
+        if (slice.startedMs - this.#positionedMs > OLDEST_CURSOR_MS && !this.#isQueryCursorNew) this.#closeCursor();
+        if (this.#cursor === null) {
+          const preparing = this.#prepareCursor();
+          if (preparing !== null) await preparing;
+          if (this.#closed) return this.#releaseSeek();
+          this.#cursor = this.#openCursor(limit - count, maxBytes);
+        } else {
+          this.#give(this.#cursor, take);
+          count++;
+          bytes += item.keyLength + item.length;
         }
-        if (this.#closed) return;
-        this.#cursor = this.#openCursor(limit - count, maxBytes);
-      } else {
-        this.#group = this.#groupAt(this.#cursor);
-        item.show(this.#cursor, this.#range.keysOnly || this.#group !== null, this.#options.engine.clockSteps);
-        if (this.#range.stored) item.showRecord(this.#cursor);
-        take(item);
-        this.#isGiven = true;
-        count++;
-        bytes += item.keyLength + item.length;
-      }
-      const cursor = this.#cursor;
-      let run: InvisibleRun | undefined;
-      // False: the cursor needs a block, or has passed many invisible entries.
-      while (!this.#step(cursor)) {
-        if (this.#options.slice !== undefined) {
-          const passed = (run ??= new InvisibleRun()).stopsBehind(cursor, slice.startedMs);
-          if (passed !== null) return this.#stopBehind(passed);
+        const cursor = this.#cursor;
+        let run: InvisibleRun | undefined;
+        // False: the cursor needs a block, or has passed many invisible entries.
+        while (!this.#step(cursor)) {
+          if (this.#options.slice !== undefined) {
+            const passed = (run ??= new InvisibleRun()).stopsBehind(cursor, slice.startedMs);
+            if (passed !== null) return this.#stopBehind(passed);
+          }
+          await cursor.load();
+          if (slice.isOver) await slice.turn();
+          if (this.#closed) return;
         }
-        await cursor.load();
-        if (slice.isOver) await slice.turn();
-        if (this.#closed) return;
+        if (!this.#isGiven) this.#positionedMs = slice.startedMs;
+        this.#isGiven = false;
+        this.done = !cursor.valid;
+        // A whole page of large values may have too few steps for a slice to read the clock.
+        const isSliceOver = item.length > LARGE_BLOCK_BYTES ? slice.isOver : slice.step();
+        if (!isSliceOver) continue;
+        if (count > 0 && this.#options.slice !== undefined) break;
+        await slice.turn();
       }
-      if (!this.#isGiven) this.#positionedMs = slice.startedMs;
-      this.#isGiven = false;
-      this.done = !cursor.valid;
-      const isSliceOver = item.length > LARGE_VALUE_BYTES ? slice.isOver : slice.step();
-      if (!isSliceOver) continue;
-      if (count > 0 && this.#options.slice !== undefined) break;
-      await slice.turn();
+      if (this.done || !this.#keepsCursor()) this.#closeCursor();
+      else this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#closeCursor());
+    } catch (error) {
+      this.#closeCursor();
+      this.#releaseSeek();
+      throw error;
     }
-    if (this.done || (!this.#closed && permit?.renew(count, bytes) === false)) this.#closeCursor();
-    else if (!this.#closed) this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#closeCursor());
   }
 
   close(): void {
@@ -165,12 +150,47 @@ export class NodeScan implements Scan {
     this.#closeCursor();
   }
 
+  /** Waits for intents, and only then for memory, because other scans must not wait for these intents. */
+  #prepareCursor(): Promise<void> | null {
+    const passing = passLocks(this.#options, this.#range);
+    if (this.#options.engine.seekMemory?.hasLargeBlocks !== true) return passing;
+    return passing === null ? this.#reserveSeek() : passing.then(() => this.#reserveSeek() ?? undefined);
+  }
+
   #reserveSeek(): Promise<void> | null {
-    const { startKey, endKey, reverse } = this.#range;
-    const range = { spaces: readableSpaces(this.#options), startKey, endKey };
-    this.#reservation = this.#options.engine.seekMemory!.reserve(range, reverse, this.#maxSeekWaitMs);
-    this.#maxSeekWaitMs = MAX_PAGE_WAIT_MS;
-    return this.#reservation?.granted ?? null;
+    if (this.#closed) return null;
+    const { engine, scan, kind = 'pages' } = this.#options;
+    const range = { ...this.#range, spaces: readableSpaces(this.#options) };
+    const pageWaitMs = this.#range === scan ? MAX_MEMORY_WAIT_MS : MAX_PAGE_WAIT_MS;
+    this.#reservation = engine.seekMemory!.reserve(range, kind, kind === 'query' ? MAX_QUERY_WAIT_MS : pageWaitMs);
+    this.#cursorItems = 0;
+    return this.#reservation?.granted?.then(() => this.#prepareAgainIfReplaced(range) ?? undefined) ?? null;
+  }
+
+  /** A replica that has arrived during the wait may have other intents. */
+  #prepareAgainIfReplaced({ spaces }: SeekRange): Promise<void> | null {
+    if (this.#closed || readableSpaces(this.#options).join() === spaces.join()) return null;
+    this.#releaseSeek();
+    return this.#prepareCursor();
+  }
+
+  /** Neither its age nor a waiting scan closes such a cursor, so that a query of large values makes progress. */
+  get #isQueryCursorNew(): boolean {
+    return this.#options.kind === 'query' && this.#reservation !== null && this.#cursorItems < MIN_ITEMS_PER_CURSOR;
+  }
+
+  /** Whether the cursor stays open until the next read. */
+  #keepsCursor(): boolean {
+    if (this.#cursor === null) return false;
+    const { engine, groups, kind } = this.#options;
+    const reservation = this.#reservation;
+    if (reservation !== null) {
+      return kind === 'query' ? this.#isQueryCursorNew || !reservation.hasWaiters : reservation.tryPause();
+    }
+    // A cursor that was opened among small values may have reached large values.
+    if (this.#cursor.valueLength < LARGE_BLOCK_BYTES) return true;
+    const spaces = groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
+    return engine.seekMemory?.needsReservation({ ...this.rest, spaces }) !== true;
   }
 
   #releaseSeek(): void {
@@ -183,6 +203,16 @@ export class NodeScan implements Scan {
     const { startKey, endKey, reverse } = this.#range;
     const firstPage = { rows, maxBytes, isForward: !reverse };
     return engine.scan({ spaces: readableSpaces(this.#options), startKey, endKey, at: revision, firstPage });
+  }
+
+  #give(cursor: Cursor, take: TakeItem): void {
+    const item = this.#item;
+    this.#group = this.#groupAt(cursor);
+    item.show(cursor, this.#range.keysOnly || this.#group !== null, this.#options.engine.clockSteps);
+    if (this.#range.stored) item.showRecord(cursor);
+    take(item);
+    this.#isGiven = true;
+    this.#cursorItems++;
   }
 
   #groupAt({ key, keyStart, keyLength }: Cursor): Uint8Array | null {
@@ -206,13 +236,10 @@ export class NodeScan implements Scan {
     this.#range = rangeBehind(this.#range, key);
   }
 
-  #closeOldCursor(ageMs: number): void {
-    if (ageMs > OLDEST_CURSOR_MS && this.#options.permit?.isCursorNew !== true) this.#closeCursor();
-  }
-
+  /** A reservation without a cursor is still waiting, and `read` releases it. */
   #closeCursor(): void {
-    this.#options.permit?.release();
     if (this.#cursor === null) return;
+    this.#releaseSeek();
     this.#range = this.rest;
     this.#cursor.close();
     this.#cursor = null;

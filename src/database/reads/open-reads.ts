@@ -19,8 +19,7 @@ import { CommitFences } from './timestamps/commit-fences.js';
 import { ReadTimestamps } from './timestamps/read-timestamps.js';
 import { TIMESTAMP } from './timestamps/timestamp-round.js';
 
-export interface ReadsOptions
-  extends ClusterContext, RemoteGetsOptions, Pick<PartReadsOptions, 'memory'>, Pick<ScanPoolOptions, 'workers'> {
+export interface ReadsOptions extends ClusterContext, RemoteGetsOptions, Pick<ScanPoolOptions, 'workers'> {
   readonly executor: Executor<RunJobs & ScanJobs>;
   readonly directory: LeaderCache;
   readonly peers: Pick<PeerTransport, 'isResponding'>;

@@ -1,6 +1,7 @@
-// A scan merges its partitions, so its first seek loads a block of each. With values of 1 MiB that is 64 MiB, however
-// few items the scan returns. So a scan estimates these blocks from the tables' indexes, and waits until they fit into
-// a limit. The limit is separate from the node's memory budget, because a waiting scan may hold a share of that budget.
+// A scan merges its partitions, so its cursor holds a block of each. With values of 1 MiB that is 64 MiB, however few
+// items the scan returns. So a scan estimates these blocks from the tables' indexes, waits until they fit into a limit,
+// and holds that reservation until it closes its cursor (rule cursors-are-budgeted). The limit is separate from the
+// node's memory budget, because a waiting scan may hold a share of that budget.
 //
 // Concurrent loads of a block share their memory. So scans that wait for the same seek are admitted together.
 
@@ -8,51 +9,82 @@ import type { Clock } from '../../ports/clock.js';
 import { MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
 import { LATEST, makeRowKey, writeSpace } from '../lsm/row-key.js';
 import { RangePrefix } from '../lsm/table/key-prefixes.js';
+import type { TableMeta } from '../lsm/table/table-meta.js';
 import { firstBehind, mayHaveRows, type ScanRange } from './range-cursors.js';
 import type { OpenTable } from './tree/table-store.js';
 import type { TreeView } from './tree/version-set.js';
 
-/** Tables with smaller blocks on average are not counted. */
-const LARGE_BLOCK_BYTES = 32 << 10;
+/** Smaller values make blocks that are not counted. */
+export const LARGE_BLOCK_BYTES: number = 16 << 10;
 /** A seek often reads the block before its target too, which takes memory until the next garbage collection. */
 const BLOCKS_PER_SEEK = 2;
 /** Smaller seeks never wait. */
-const MIN_SEEK_BYTES = 4 << 20;
+const MIN_SEEK_BYTES = 1 << 20;
+/** Keys are hashed to partitions. If this many partitions have no large block at a key, the others are not examined. */
+const SAMPLED_SPACES = 16;
+/** The cursors of queries stay open and drift apart, so only a few may share a reservation. */
+const MAX_SHARING_QUERIES = 4;
+const QUERY_SHARE = 1 / 4;
 
 /** The tables of a run are sorted, and do not overlap. */
 type Runs = readonly (readonly OpenTable[])[];
-type SeekRange = Pick<ScanRange, 'spaces' | 'startKey' | 'endKey'>;
+export type SeekRange = Pick<ScanRange, 'spaces' | 'startKey' | 'endKey'> & { readonly reverse: boolean };
 
-export interface SeekReservation {
+/**
+ * A scan of `pages` pauses while its client reads. A `query` waits for no client, but may read for minutes. Each kind
+ * has its own share of the limit, so that a page never waits for a query.
+ */
+export type ScanKind = 'pages' | 'query';
+
+export class SeekReservation {
   /** Null if there is no need to wait. Rejects with `overloaded`. */
   readonly granted: Promise<void> | null;
-  /** Call it once, after the wait has ended in either way. */
-  release(): void;
-}
-
-class SharedReservation implements SeekReservation {
-  granted: Promise<void> | null = null;
   holders = 1;
-  readonly share: MemoryShare;
+  readonly #budget: MemoryBudget;
+  readonly #share: MemoryShare;
+  readonly #pausedBytes: number;
 
-  constructor(share: MemoryShare) {
-    this.share = share;
+  constructor(budget: MemoryBudget, seekBytes: number, maxWaitMs: number) {
+    this.#budget = budget;
+    this.#share = budget.share('response');
+    // One cursor of any size may pause. Otherwise a lone export would repeat its seek for each page.
+    this.#pausedBytes = Math.ceil(Math.min(seekBytes / BLOCKS_PER_SEEK, budget.maxBytes / 2));
+    this.granted = this.#share.grow(seekBytes, { maxWaitMs });
   }
 
+  get hasWaiters(): boolean {
+    return this.#budget.isScarce;
+  }
+
+  /**
+   * Returns false if the cursor must be closed before its scan waits for a client. A paused cursor never has the
+   * budget's overdraft, so a waiting scan is admitted whatever the clients of other scans do.
+   */
+  tryPause(): boolean {
+    if (this.holders > 1) return false;
+    this.#share.resize(this.#pausedBytes);
+    return !this.#share.hasOverdraft;
+  }
+
+  /** Each holder calls it once, after the wait has ended in either way. */
   release(): void {
-    if (--this.holders === 0) this.share.release();
+    if (--this.holders === 0) this.#share.release();
   }
 }
 
 export class SeekMemory {
-  readonly #budget: MemoryBudget;
+  readonly #budgets: Readonly<Record<ScanKind, MemoryBudget>>;
   readonly #versions: { readonly current: TreeView };
   readonly #largeRuns = new WeakMap<TreeView, Runs>();
-  readonly #waiting = new Map<string, SharedReservation>();
+  readonly #waiting = new Map<string, SeekReservation>();
 
-  constructor(versions: { readonly current: TreeView }, maxBytes: number, clock: Clock) {
+  constructor(versions: { readonly current: TreeView }, cacheBytes: number, clock: Clock) {
+    const maxBytes = Math.max(cacheBytes, MIN_SEEK_BYTES);
     this.#versions = versions;
-    this.#budget = new MemoryBudget(maxBytes, clock);
+    this.#budgets = {
+      pages: new MemoryBudget((1 - QUERY_SHARE) * maxBytes, clock),
+      query: new MemoryBudget(QUERY_SHARE * maxBytes, clock),
+    };
   }
 
   /** False if no seek needs a reservation. */
@@ -60,21 +92,27 @@ export class SeekMemory {
     return this.#runs().length > 0;
   }
 
-  /** Returns null for a small seek. The holder of a reservation must not wait for a client or a lock. */
-  reserve(range: SeekRange, isReverse: boolean, maxWaitMs: number): SeekReservation | null {
-    const bytes = seekBytes(this.#runs(), range, isReverse);
+  needsReservation(range: SeekRange): boolean {
+    return seekBytes(this.#runs(), range) >= MIN_SEEK_BYTES;
+  }
+
+  /** Returns null for a small seek. The holder must not wait for an intent, nor for a client without `tryPause`. */
+  reserve(range: SeekRange, kind: ScanKind, maxWaitMs: number): SeekReservation | null {
+    const bytes = seekBytes(this.#runs(), range);
     if (bytes < MIN_SEEK_BYTES) return null;
-    const name = [maxWaitMs, isReverse, range.spaces, isReverse ? range.endKey : range.startKey].join(' ');
+    const name = [kind, maxWaitMs, range.reverse, range.spaces, range.reverse ? range.endKey : range.startKey].join(
+      ' ',
+    );
     const same = this.#waiting.get(name);
-    if (same !== undefined) {
+    if (same !== undefined && (kind === 'pages' || same.holders < MAX_SHARING_QUERIES)) {
       same.holders++;
       return same;
     }
-    const reservation = new SharedReservation(this.#budget.share('response'));
-    const growing = reservation.share.grow(bytes, { maxWaitMs });
-    if (growing === null) return reservation;
+    const reservation = new SeekReservation(this.#budgets[kind], bytes, maxWaitMs);
+    if (reservation.granted === null) return reservation;
     this.#waiting.set(name, reservation);
-    reservation.granted = growing.finally(() => this.#waiting.delete(name));
+    const forget = (): boolean => this.#waiting.get(name) === reservation && this.#waiting.delete(name);
+    reservation.granted.then(forget, forget);
     return reservation;
   }
 
@@ -90,18 +128,29 @@ export class SeekMemory {
   }
 }
 
+const largeTables = new WeakMap<TableMeta, boolean>();
+
+/** Weights each block by its size, because the small values of a table would hide its large values in a plain mean. */
 function hasLargeBlocks({ reader: { meta } }: OpenTable): boolean {
+  const known = largeTables.get(meta);
+  if (known !== undefined) return known;
+  const { count, dataBytes, arrays } = meta.index;
+  let squares = 0;
+  for (let i = 0; i < count; i++) squares += (arrays.offsets[i + 1]! - arrays.offsets[i]!) ** 2;
   // A lost table has no data.
-  return meta.index.dataBytes > 0 && meta.properties.rawBytes >= meta.index.count * LARGE_BLOCK_BYTES;
+  const isLarge = dataBytes > 0 && rawBytesOf(meta, squares / dataBytes) >= LARGE_BLOCK_BYTES;
+  largeTables.set(meta, isLarge);
+  return isLarge;
 }
 
-function seekBytes(runs: Runs, { spaces, startKey, endKey }: SeekRange, isReverse: boolean): number {
+function seekBytes(runs: Runs, { spaces, startKey, endKey, reverse }: SeekRange): number {
   const lower = makeRowKey(0, startKey);
   const upper = makeRowKey(0, endKey ?? new Uint8Array(0));
   const bounds = { lower, upper, prefix: RangePrefix.of(startKey, endKey) };
-  const target = isReverse ? upper : lower;
+  const target = reverse ? upper : lower;
   let bytes = 0;
-  for (const space of spaces) {
+  for (const [i, space] of spaces.entries()) {
+    if (i === SAMPLED_SPACES && bytes === 0) break;
     writeSpace(lower, 0, space);
     writeSpace(upper, 0, endKey === null ? space + 1 : space);
     for (const run of runs) {
@@ -113,11 +162,16 @@ function seekBytes(runs: Runs, { spaces, startKey, endKey }: SeekRange, isRevers
   return bytes;
 }
 
-/** The index has only the stored sizes, so this assumes that all blocks of the table are equally compressed. */
+/** Returns 0 for small blocks. */
 function bytesAround({ reader: { meta } }: OpenTable, target: Uint8Array): number {
-  const { index, properties } = meta;
+  const { index } = meta;
   const { offsets } = index.arrays;
   const first = Math.max(0, index.find(target, 0, target.length, LATEST));
-  const storedBytes = offsets[Math.min(index.count, first + BLOCKS_PER_SEEK)]! - offsets[first]!;
+  const bytes = rawBytesOf(meta, offsets[Math.min(index.count, first + BLOCKS_PER_SEEK)]! - offsets[first]!);
+  return bytes < LARGE_BLOCK_BYTES ? 0 : bytes;
+}
+
+/** The index has only the stored sizes, so this assumes that all blocks of the table are equally compressed. */
+function rawBytesOf({ index, properties }: TableMeta, storedBytes: number): number {
   return Math.ceil((storedBytes * properties.rawBytes) / index.dataBytes);
 }

@@ -17,10 +17,8 @@ import {
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import type { Rpc } from '../../../replication/peers/rpc.js';
 import { sleep } from '../../../ports/backoff.js';
-import type { MemoryBudget } from '../../../ports/memory-budget.js';
 import type { ResponseMemory } from '../../../ports/response-memory.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
-import { KeptCursors } from '../kept-cursors.js';
 import { itemsOf } from './encoded-pages.js';
 import type { PartServer, PartServerOptions } from './part-server.js';
 import { ReplicaCover, type PartitionsByNode, type ReplicaCoverOptions } from './replica-cover.js';
@@ -41,8 +39,6 @@ export interface PartReadsOptions extends ReplicaCoverOptions, Pick<PartServerOp
   /** Reads the local replicas. */
   readonly server: Pick<PartServer, 'handle'>;
   readonly ask: CallPart;
-  /** The cursors of paused scans may hold as much memory as the budget has. Default: no limit. */
-  readonly memory?: Pick<MemoryBudget, 'maxBytes'>;
   readonly requestTimeoutMs: number;
   /** The size of keys and values in one response. 256 KiB by default. */
   readonly pageBytes?: number;
@@ -79,7 +75,6 @@ const FINAL: ReadonlySet<ErrorCode> = new Set(['history_gone', 'corruption', 'di
  */
 export class PartReads {
   readonly options: PartReadsOptions;
-  readonly keptCursors: KeptCursors;
   readonly pageBytes: number;
   /** How long another node may take for a response. */
   readonly responseMs: number;
@@ -90,7 +85,6 @@ export class PartReads {
 
   constructor(options: PartReadsOptions) {
     this.options = options;
-    this.keptCursors = new KeptCursors(options.memory?.maxBytes ?? Infinity);
     this.#cover = new ReplicaCover(options);
     this.pageBytes = options.pageBytes ?? PAGE_BYTES;
     this.responseMs = Math.min(RESPONSE_MS, options.requestTimeoutMs / 2);

@@ -1,7 +1,6 @@
 import { bugPlanted } from '../../../base/mutations.js';
 import { PartItems } from '../../../encoding/codec/part-items.js';
 import type { PartRange } from '../../../encoding/codec/part-protocol.js';
-import { KeptCursor } from '../kept-cursors.js';
 import { scanReplicas } from '../pool/pooled-scan.js';
 import type { TakeItem } from '../scan.js';
 import { rangeBehind } from '../user-keys.js';
@@ -105,7 +104,6 @@ export class PartSource implements PageSource {
     const indexes = indexesOf(this.#timestamp, this.#partitions);
     return scanReplicas(pool, {
       isLines: this.#isLines,
-      permit: new KeptCursor(this.#reads.keptCursors, groups.length),
       engine,
       clock,
       gate,
