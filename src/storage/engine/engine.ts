@@ -33,7 +33,7 @@ import { unusedReplicas, type Version } from '../lsm/version/version.js';
 import { BlockLoader } from './block-reader/block-loader.js';
 import { BlockReader } from './block-reader/block-reader.js';
 import { BlockCache } from './cache/block-cache.js';
-import { newDamageNote, type DamageNote } from './damage/read-errors.js';
+import { newDamageNote } from './damage/read-errors.js';
 import { TableDamage } from './damage/table-damage.js';
 import { patchTable, type RepairSource } from './damage/table-patcher.js';
 import { EngineCursor, ScanCursor, SkippingScanCursor, type ScanSources } from './engine-cursor.js';
@@ -63,7 +63,7 @@ import { isUserScan, type RowBounds, type ScanRange } from './range-cursors.js';
 import { SeekMemory } from './seek-memory.js';
 import { Retry } from './retry.js';
 import { firstPiece } from './scan-piece.js';
-import { nearTables, shareTable, type SharedScan } from './shared-scan.js';
+import { shareTable, type SharedScan } from './shared-scan.js';
 import type { ReplicaImporter } from './snapshot/replica-importer.js';
 import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.js';
 import { ReplicaTransfers, type ReplicaImportOptions } from './snapshot/replica-transfers.js';
@@ -77,7 +77,7 @@ import { DiskReserve } from './tree/disk-reserve.js';
 import { History, type RevisionPin } from './tree/history.js';
 import { KeyRewrite } from './tree/key-rewrite.js';
 import { Purge } from './tree/purge.js';
-import { TableStore, type OpenTable } from './tree/table-store.js';
+import { TableStore } from './tree/table-store.js';
 import { VersionSet } from './tree/version-set.js';
 
 export { ABSENT, BLOCKED, FOUND } from '../lsm/table/table-reader.js';
@@ -645,31 +645,6 @@ export class Engine {
   }
 
   /**
-   * Like `scan`, but for another thread. Memtables are excluded, so flush first. The scan may cover only the first part
-   * of the range. The tables are pinned until `release`.
-   */
-  shareScan(wanted: ScanRange, maxTables = 256): { readonly scan: SharedScan; release(): void } {
-    const view = this.#versions.pin();
-    const note = newDamageNote();
-    const { range, levels } = nearTables(view.levels, wanted, maxTables);
-    return {
-      scan: {
-        range,
-        memtables: [],
-        tables: this.#shareTables(levels, note),
-        keys: this.#store.keys,
-        clockSteps: this.clockSteps,
-      },
-      release: () => {
-        // A worker may end after the engine.
-        if (this.#isClosing) return;
-        this.damage.takeNote(note);
-        this.#versions.unpin(view);
-      },
-    };
-  }
-
-  /**
    * Like `scan` of user keys, but for another thread, and limited to the first piece of the range (scan-piece.ts). The
    * memtables and tables are pinned until `release`.
    */
@@ -685,27 +660,19 @@ export class Engine {
       wanted,
       maxBytes,
     );
+    const tables = levels.map((level) =>
+      level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber), note)),
+    );
     return {
-      scan: {
-        range,
-        memtables,
-        tables: this.#shareTables(levels, note),
-        keys: this.#store.keys,
-        clockSteps: this.clockSteps,
-      },
+      scan: { range, memtables, tables, keys: this.#store.keys, clockSteps: this.clockSteps },
       release: () => {
+        // A worker may end after the engine.
         if (this.#isClosing) return;
         this.damage.takeNote(note);
         this.#versions.unpin(view);
         for (const each of held) this.#memtables.unpin(each);
       },
     };
-  }
-
-  #shareTables(levels: readonly (readonly OpenTable[])[], note: DamageNote): SharedScan['tables'] {
-    return levels.map((level) =>
-      level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber), note)),
-    );
   }
 
   // --- History.

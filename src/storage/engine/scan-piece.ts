@@ -47,6 +47,7 @@ export function firstPiece(
       if (block < index.count) bounds.endAt(index.separator(block));
     }
   }
+  for (const level of levels.slice(1)) endAfterSmallTables(level, spaces, bounds, bytesEach);
   const rowsEach = Math.ceil(MAX_LISTED_ROWS / spaces.length);
   const lists = memtables.map((memtable) => {
     const lister = new RowLister(memtable);
@@ -64,6 +65,23 @@ export function firstPiece(
     memtables: lists.filter(({ handles }) => handles.length > 0),
     levels: levels.map((level) => level.filter(isNeeded)),
   };
+}
+
+/** A table that is smaller than its share ends no piece. So the tables of a level that follow the start are added up. */
+function endAfterSmallTables(
+  level: readonly OpenTable[],
+  spaces: number[],
+  bounds: PieceBounds,
+  maxBytes: number,
+): void {
+  const bytesBySpace = new Map(spaces.map((space) => [space, 0]));
+  for (const { file, reader } of level) {
+    const space = readSpace(file.smallestRow, 0);
+    const bytes = bytesBySpace.get(space);
+    if (bytes === undefined || compareBytes(file.smallestRow, bounds.in(space).lower) <= 0) continue;
+    if (bytes > maxBytes) bounds.endAt(file.smallestRow);
+    bytesBySpace.set(space, bytes + reader.meta.properties.rawBytes);
+  }
 }
 
 function spacesIn({ file }: OpenTable, spaces: readonly number[]): number[] {

@@ -1,11 +1,8 @@
 import type { ClockSteps } from '../../base/clock-steps.js';
-import { compareBytes, copyBytes } from '../../base/bytes.js';
 import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { VisibleCursor } from '../lsm/cursors/visible-cursor.js';
 import { RowListCursor, type RowList } from '../lsm/memtable/row-list.js';
-import { readSpace, SPACE_BYTES } from '../lsm/row-key.js';
-import type { TableFile } from '../lsm/version/table-file.js';
 import type { DamageNote } from './damage/read-errors.js';
 import type { SyncBlockSource, SharedTable } from './jobs/sync-block-source.js';
 import { mayHaveRows, mergeSpaces, openTables, type ScanRange } from './range-cursors.js';
@@ -22,43 +19,6 @@ export interface SharedScan {
   /** The encryption keys of these tables. */
   readonly keys: DirectoryKeys;
   readonly clockSteps: ClockSteps;
-}
-
-/**
- * The first part of a range that needs about `most` tables, and those tables. Passing a table to another thread costs
- * the main thread about 10 us.
- */
-export function nearTables(
-  levels: readonly (readonly OpenTable[])[],
-  range: ScanRange,
-  most: number,
-): { readonly range: ScanRange; readonly levels: readonly (readonly OpenTable[])[] } {
-  const { startKey } = range;
-  const spaces = new Set(range.spaces);
-  const ends: Uint8Array[] = [];
-  const isBehind = ({ file }: OpenTable): boolean => {
-    const first = firstKeyOf(file);
-    if (first === null) return true;
-    if (!spaces.has(readSpace(file.smallestRow, 0))) return false;
-    if (compareBytes(file.largestRow.subarray(SPACE_BYTES), startKey) < 0) return false;
-    if (compareBytes(first, startKey) > 0) ends.push(first);
-    return true;
-  };
-  const behind = levels.map((level) => level.filter(isBehind));
-  const end = ends.sort(compareBytes)[most];
-  if (end === undefined || (range.endKey !== null && compareBytes(end, range.endKey) >= 0)) {
-    return { range, levels: behind };
-  }
-  const isNear = ({ file }: OpenTable): boolean => {
-    const first = firstKeyOf(file);
-    return first === null || compareBytes(first, end) < 0;
-  };
-  return { range: { ...range, endKey: copyBytes(end) }, levels: behind.map((level) => level.filter(isNear)) };
-}
-
-/** The first user key of a table that has rows of one space only; null for others. */
-function firstKeyOf({ smallestRow, largestRow }: TableFile): Uint8Array | null {
-  return readSpace(smallestRow, 0) === readSpace(largestRow, 0) ? smallestRow.subarray(SPACE_BYTES) : null;
 }
 
 export function shareTable({ file, reader: { meta, keyId } }: OpenTable, path: string, note: DamageNote): SharedTable {

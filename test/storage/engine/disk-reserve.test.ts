@@ -59,12 +59,15 @@ test('obsolete tables that a scan pins do not count as lost capacity', async () 
   const [replicaId] = await engine.createReplicas([1]);
   await writeKeys(harness, replicaId!, 1);
   await writeKeys(harness, replicaId!, 2);
-  const scan = engine.shareScan({
-    spaces: [spaceOf(replicaId!, USER_DATA)],
-    startKey: new Uint8Array(),
-    endKey: null,
-    at: 2,
-  });
+  const scan = engine.sharePiece(
+    {
+      spaces: [spaceOf(replicaId!, USER_DATA)],
+      startKey: new Uint8Array(),
+      endKey: null,
+      at: 2,
+    },
+    Infinity,
+  );
   harness.now = 2;
   await engine.compact();
   disk.capacityBytes = disk.usedBytes + 10 * KIB;

@@ -5,6 +5,7 @@ import type { DirectoryKeys } from '../../../src/encoding/codec/keyring.js';
 import type { EngineOptions } from '../../../src/storage/engine/engine-options.js';
 import type { Engine } from '../../../src/storage/engine/engine.js';
 import { SyncBlockSource } from '../../../src/storage/engine/jobs/sync-block-source.js';
+import { prefixRange } from '../../../src/base/key-ranges.js';
 import { attachSharedScan } from '../../../src/storage/engine/shared-scan.js';
 import { parseTableName } from '../../../src/storage/engine/tree/table-name.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
@@ -137,7 +138,7 @@ test('encrypted tables have larger blocks, and plain ones keep theirs on a node 
     for (const name of NAMES.slice(0, 48)) write(engine, replicaId, bytesOf(name), 5, putRecord('x'.repeat(1024)));
     await engine.flush();
     const spaces = [spaceOf(replicaId, USER_DATA)];
-    const { scan, release } = engine.shareScan({ spaces, startKey: new Uint8Array(0), endKey: null, at: LATEST });
+    const { scan, release } = engine.sharePiece({ spaces, ...prefixRange(''), at: LATEST }, 1 << 20);
     assert.equal(scan.tables.flat()[0]?.properties.blockCount, blocks);
     release();
     await engine.close();

@@ -168,7 +168,7 @@ for (const [shape, keyOf, depth, maxBytesPerKey] of [
     const keys = Array.from({ length: 1000 }, (_, n) => keyOf(1000 + n));
     for (const key of keys) write(engine, replicas[0]!, bytesOf(key), 1, putRecord('1'));
     await engine.flush();
-    const shared = engine.shareScan({ spaces, ...prefixRange(''), at: 1 });
+    const shared = engine.sharePiece({ spaces, ...prefixRange(''), at: 1 }, 1 << 20);
     const { filter, properties } = shared.scan.tables.flat()[0]!;
     shared.release();
     assert.equal(properties.keyPrefixDepth, depth);

@@ -28,10 +28,10 @@ function nameOf(number: number): string {
   return `key:${String(number).padStart(5, '0')}`;
 }
 
-test('another thread scans a range in parts, each with few tables', async () => {
+test('another thread scans a range in pieces, each with few tables', async () => {
   const { harness, spaces } = await manyTables();
   const { engine, disk } = harness;
-  const all = engine.shareScan({ spaces, startKey: new Uint8Array(0), endKey: null, at: 15 });
+  const all = engine.sharePiece({ spaces, startKey: new Uint8Array(0), endKey: null, at: 15 }, Infinity);
   const tables = all.scan.tables.flat().length;
   all.release();
   assert.ok(tables > 15, `expected many tables, found ${tables}`);
@@ -40,7 +40,7 @@ test('another thread scans a range in parts, each with few tables', async () => 
   let parts = 0;
   let next: Uint8Array | null = new Uint8Array(0);
   while (next !== null) {
-    const { scan, release } = engine.shareScan({ spaces, startKey: next, endKey: null, at: 15 }, 2);
+    const { scan, release } = engine.sharePiece({ spaces, startKey: next, endKey: null, at: 15 }, 2000);
     assert.ok(scan.tables.flat().length < tables);
     const source = new SyncBlockSource(disk.blocking, scan.keys);
     const cursor = attachSharedScan(source, structuredClone(scan))(spaces);
@@ -64,7 +64,7 @@ test('another thread scans a range in parts, each with few tables', async () => 
 test('a scan of another thread may end after the engine was closed', async () => {
   const { harness, spaces } = await manyTables();
   const { engine } = harness;
-  const { release } = engine.shareScan({ spaces, startKey: new Uint8Array(0), endKey: null, at: 15 });
+  const { release } = engine.sharePiece({ spaces, startKey: new Uint8Array(0), endKey: null, at: 15 }, Infinity);
   await engine.compact();
   await engine.close();
   release();

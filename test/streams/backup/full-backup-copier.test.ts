@@ -1,11 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { gunzipSync } from 'node:zlib';
 import { Prng } from '../../../sim/prng.js';
+import { readPiece } from '../../../src/database/reads/table-reads.js';
+import { joinRuns } from '../../../src/streams/backup/write/sorted-runs.js';
 import { sleep } from '../../../src/ports/backoff.js';
 import { SimNode } from '../../server/node/sim-node.js';
 import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
 import { MemoryTarget } from '../../../sim/ports/memory-target.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
+
+const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 3_600_000 };
+const PART_BYTES = 1000;
+const NO_KEY = new Uint8Array(0);
 
 /** Whether a full backup is marked as complete on a target that refuses its parts. */
 async function isCompleteWithoutParts(): Promise<boolean> {
@@ -14,11 +21,73 @@ async function isCompleteWithoutParts(): Promise<boolean> {
   const node = await SimNode.start(machine, { backups: { openTarget: () => target, compressor: INLINE_COMPRESSOR } });
   await node.run(node.node.membership.start());
   await node.run(node.put('a', '1'));
-  await node.run(node.node.backups!.set({ address: '/backup', settings: {}, keep: '7d', baseEveryMs: 3_600_000 }));
+  await node.run(node.node.backups!.set(PLAN));
   await node.run(sleep(machine.clock, 4000), 5000);
   return [...target.files.keys()].some((name) => name.endsWith('/whole.json'));
 }
 
 test('Rule backups-restore-what-was: a full backup is complete only when its last part is written', async () => {
   assert.equal(await isCompleteWithoutParts(), false);
+});
+
+/** Nine of ten keys have expired, so a piece has too few lines for a part. All keys are in the memtable. */
+async function nodeWithSparseKeys(target = new MemoryTarget()): Promise<{ node: SimNode; live: string[] }> {
+  const machine = SimMachine.first(new Prng(1));
+  const backups = { openTarget: () => target, compressor: INLINE_COMPRESSOR };
+  const node = await SimNode.start(machine, { backups, tuning: { backups: { partBytes: PART_BYTES } } });
+  await node.run(node.node.membership.start());
+  const keys = Array.from({ length: 500 }, (_, i) => `k${1000 + i}`);
+  const live = keys.filter((key) => key.endsWith('0'));
+  const expiresAtMs = machine.clock.wallMs() + 5000;
+  const puts = keys.map((key) => node.put(key, '1', live.includes(key) ? {} : { expiresAtMs }));
+  for (const { code } of await node.run(Promise.all(puts))) assert.equal(code, 'ok');
+  await node.run(sleep(machine.clock, 6000), 7000);
+  return { node, live };
+}
+
+function keysOf(lines: Uint8Array): string[] {
+  const texts = Buffer.from(lines).toString().split('\n').slice(0, -1);
+  return texts.map((text) => (JSON.parse(text) as { key: string }).key);
+}
+
+test('Rule pieces-show-the-timestamp: a full backup fills its parts from several pieces, without a flush', async (t) => {
+  const target = new MemoryTarget();
+  const { node, live } = await nodeWithSparseKeys(target);
+  const flushes = t.mock.method(node.node.engine, 'flush').mock;
+  const pieces = t.mock.method(node.node.engine, 'sharePiece').mock;
+  await node.run(node.node.backups!.set(PLAN));
+  await node.run(sleep(node.machine.clock, 4000), 5000);
+  const files = [...target.files].filter(([name]) => name.startsWith('base/'));
+  const parts = files.filter(([name]) => name.endsWith('.gz')).map(([, bytes]) => gunzipSync(bytes));
+  assert.deepEqual(parts.flatMap(keysOf), live);
+  assert.ok(parts.length > 2 && pieces.callCount() > 2 * parts.length);
+  for (const { length } of parts.slice(0, -1)) assert.ok(length >= PART_BYTES && length < PART_BYTES + 100);
+  const [, summary] = files.find(([name]) => name.endsWith('/whole.json'))!;
+  assert.equal((JSON.parse(Buffer.from(summary).toString()) as { count: number }).count, live.length);
+  assert.equal(flushes.callCount(), 0);
+});
+
+test('a run for another node is filled from several pieces', async () => {
+  const { node, live } = await nodeWithSparseKeys();
+  const tables = await node.run(node.service.openTables());
+  const found: string[] = [];
+  for (let next: Uint8Array | null = NO_KEY; next !== null;) {
+    const part: ReturnType<typeof joinRuns> = joinRuns(await node.run(tables.runs(next, PART_BYTES)));
+    assert.ok(part.next === null || part.lines.length >= PART_BYTES);
+    found.push(...keysOf(part.lines));
+    next = part.next;
+  }
+  assert.deepEqual(found, live);
+  tables.close();
+});
+
+test('Rule pieces-show-the-timestamp: a piece of a backup is cut only after the wait for intents', async (t) => {
+  const node = await SimNode.start(SimMachine.first(new Prng(1)));
+  const tables = await node.run(node.service.openTables());
+  const pieces = t.mock.method(node.node.engine, 'sharePiece').mock;
+  const cutDuringWait: number[] = [];
+  const gate = { pass: () => sleep(node.machine.clock, 10).then(() => void cutDuringWait.push(pieces.callCount())) };
+  await node.run(readPiece({ ...tables.localReplicas()!, gate }, NO_KEY, PART_BYTES, () => Promise.resolve()));
+  assert.deepEqual([cutDuringWait, pieces.callCount()], [[0], 1]);
+  tables.close();
 });

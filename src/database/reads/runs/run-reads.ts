@@ -9,14 +9,13 @@ export interface RunReadsOptions extends Pick<ClusterContext, 'nodeId' | 'ask'> 
   readonly server: { handle(request: RunRequest): Promise<SortedRun> };
 }
 
-/** The first run waits until a node has written its memtable. */
+/** A run waits for a worker, which may be busy with compactions. */
 const RESPONSE_MS = 10_000;
 /** A deadline that has passed: the caller does not wait, as it can scan the cluster instead. */
 const NO_WAIT = 0;
 
 /**
- * Reads partitions in large pieces from the tables of the nodes that have them, all at the same
- * read timestamp.
+ * Reads the lines of a backup from the nodes that have the partitions, all at the same read timestamp.
  */
 export class RunReads {
   readonly #options: RunReadsOptions;

@@ -1,11 +1,10 @@
 import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
 import type { SharedScan } from '../../../storage/engine/shared-scan.js';
-import type { Group } from '../../../replication/groups/group.js';
 import type { Executor } from '../../../ports/executor.js';
 import { PinCache } from '../parts/pin-cache.js';
 import { readReplicas, type PartServerOptions } from '../parts/part-server.js';
-import { TableReads } from '../table-reads.js';
+import { readPiece } from '../table-reads.js';
 import type { RunRequest, SortedRun } from './run-rpc.js';
 
 export interface ReadRunInput {
@@ -20,18 +19,10 @@ export interface RunServerOptions extends PartServerOptions {
   readonly executor: Executor<RunJobs>;
 }
 
-/**
- * Has a worker read the keys of replicas here from their tables, at a read timestamp that another
- * node has found.
- */
+/** Has a worker read the keys of the local replicas, at a read timestamp that another node has chosen. */
 export class RunServer {
   readonly #options: RunServerOptions;
   readonly #pins: PinCache;
-  /**
-   * The tables at the last timestamp, by partitions: what a request has brought into tables is
-   * there for the next one, too.
-   */
-  readonly #tables = new Map<string, { readonly groups: readonly Group[]; readonly reads: TableReads }>();
 
   constructor(options: RunServerOptions) {
     this.#options = options;
@@ -40,36 +31,34 @@ export class RunServer {
 
   /** Rejects as `PartServer.handle` does, and with `corruption`. */
   handle(request: RunRequest): Promise<SortedRun> {
-    const { revision, indexes, startKey, maxBytes } = request;
+    const { revision, indexes, maxBytes } = request;
     return readReplicas(this.#options, request, async (groups) => {
       failpoint('server-run-read');
-      const shared = await this.#tablesOf(groups, revision, indexes).from(startKey);
-      if (shared === null)
-        throw new CairnError('not_leader', 'a replica was removed from this node during the read; retry');
-      try {
-        const run = await this.#options.executor.run('readRun', { scan: shared.scan, maxBytes }, 'background');
-        this.#pins.keep(revision);
-        return run;
-      } catch (error) {
-        if (error instanceof CairnError) throw error;
-        // A file could not be opened, for example. Another node can serve the run.
-        throw new CairnError('disk_error', (error as Error).message, { cause: error });
-      } finally {
-        shared.release();
-      }
+      const replicas = { ...this.#options, groups, indexes, revision };
+      const runs: SortedRun[] = [];
+      let next: Uint8Array | null = request.startKey;
+      let leftBytes = maxBytes;
+      // A short run would waste the rest of the other nodes' runs, so it is filled from further pieces.
+      do {
+        const run: SortedRun = await readPiece(replicas, next, maxBytes, (scan) => this.#readRun(scan, leftBytes));
+        runs.push(run);
+        leftBytes -= run.lines.length;
+        next = run.next;
+      } while (next !== null && leftBytes > 0);
+      this.#pins.keep(revision);
+      if (runs.length === 1) return runs[0]!;
+      return {
+        keys: Buffer.concat(runs.map(({ keys }) => keys)),
+        lines: Buffer.concat(runs.map(({ lines }) => lines)),
+        next,
+      };
     });
   }
 
-  #tablesOf(groups: readonly Group[], revision: number, indexes: readonly number[]): TableReads {
-    const [before] = this.#tables.values();
-    if (before?.reads.revision !== revision) this.#tables.clear();
-    const name = groups.map(({ partition }) => partition).join();
-    const known = this.#tables.get(name);
-    if (known !== undefined && groups.every((group, i) => group === known.groups[i])) return known.reads;
-    const byPartition = new Map(groups.map(({ partition }, i) => [partition, indexes[i]!]));
-    const timestamp = { revision, indexes: byPartition, release: () => undefined };
-    const reads = new TableReads({ ...this.#options, groups }, timestamp);
-    this.#tables.set(name, { groups, reads });
-    return reads;
+  #readRun(scan: SharedScan, maxBytes: number): Promise<SortedRun> {
+    return this.#options.executor.run('readRun', { scan, maxBytes }, 'background').catch((error: Error) => {
+      // A file could not be opened, for example. Another node can serve the run.
+      throw error instanceof CairnError ? error : new CairnError('disk_error', error.message, { cause: error });
+    });
   }
 }

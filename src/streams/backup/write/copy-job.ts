@@ -18,6 +18,16 @@ export interface CopyKeysInput {
   readonly partBytes: number;
   /** Receives the part if it fits. Allocating memory for each part would cause constant garbage collection. */
   readonly room: SharedArrayBuffer;
+  /** The size of the lines that earlier pieces of this part have left in `room`, which must exceed `partBytes`. */
+  readonly begunBytes: number;
+}
+
+/** A piece has ended before the part was full. The part's lines so far are in `room`. */
+export interface BegunPart {
+  readonly begunBytes: number;
+  /** The keys of this piece. */
+  readonly count: number;
+  readonly next: Uint8Array;
 }
 
 /** A part of a full backup (FORMAT.md). */
@@ -37,11 +47,11 @@ export interface JoinRunsInput {
 
 /** The jobs that workers do for backups. */
 export type BackupJobs = RunJobs & {
-  copyKeys: { input: CopyKeysInput; output: CopyKeysOutput };
+  copyKeys: { input: CopyKeysInput; output: CopyKeysOutput | BegunPart };
   joinRuns: { input: JoinRunsInput; output: CopyKeysOutput };
 };
 
-/** Creates the worker's job functions, which read keys from tables and encode them as backup lines. */
+/** Creates the worker's job functions, which read the keys of a piece and encode them as backup lines. */
 export function createBackupJobs(
   disk: SyncDisk,
   gzip: (bytes: Uint8Array) => Uint8Array,
@@ -71,9 +81,15 @@ export function createBackupJobs(
   };
 
   return {
-    copyKeys({ scan, partBytes, room }) {
-      const next = read(scan, partBytes);
-      return { packed: movedTo(room, gzip(lines.view())), count: lines.lines, next };
+    copyKeys({ scan, partBytes, room, begunBytes }) {
+      const next = read(scan, partBytes - begunBytes);
+      const count = lines.lines;
+      if (next !== null && begunBytes + lines.bytes < partBytes) {
+        new Uint8Array(room).set(lines.view(), begunBytes);
+        return { begunBytes: begunBytes + lines.bytes, count, next };
+      }
+      const part = begunBytes === 0 ? lines.view() : Buffer.concat([new Uint8Array(room, 0, begunBytes), lines.view()]);
+      return { packed: movedTo(room, gzip(part)), count, next };
     },
     readRun({ scan, maxBytes }) {
       const next = read(scan, maxBytes);

@@ -3,10 +3,10 @@ import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { sleep } from '../../../ports/backoff.js';
-import type { TableReads } from '../../../database/reads/table-reads.js';
+import { readPiece, type PieceReplicas, type TableReads } from '../../../database/reads/table-reads.js';
 import { keyAfter } from '../../../database/reads/user-keys.js';
 import type { CopierOptions } from './change-copier.js';
-import type { CopyKeysOutput } from './copy-job.js';
+import type { BegunPart, CopyKeysOutput } from './copy-job.js';
 import { findInterruption, type Interruption } from './interrupted-full-backup.js';
 import { LineWriter } from '../format/line-writer.js';
 import { earlierName, partName, completeName, type FullBackupRevisions } from '../format/names.js';
@@ -24,7 +24,7 @@ const PAUSE_STEP_MS = 200;
 
 /**
  * Copies all keys at one read timestamp, or the remaining keys after an interruption. Workers read the keys from this
- * node's tables, and from other nodes for partitions without a local replica. If that fails, for example on a damaged
+ * node's replicas, and from other nodes for partitions without a local replica. If that fails, for example on a damaged
  * table, the main thread scans the cluster instead.
  */
 export class FullBackupCopier {
@@ -116,21 +116,35 @@ export class FullBackupCopier {
   /** Reads a part on a worker. Resolves with null if the tables cannot be read, here or on other nodes. */
   async #copyPart(startKey: Uint8Array): Promise<CopyKeysOutput | null> {
     const { executor, tuning } = this.#options;
-    const { partBytes } = tuning;
     const room = this.#buffers[this.#parts % 2 === 0 ? 0 : 1];
-    const shared = await this.#tables.from(startKey);
+    const replicas = this.#tables.localReplicas();
     try {
-      if (shared !== null) return await executor.run('copyKeys', { scan: shared.scan, partBytes, room }, 'background');
-      const runs = await this.#tables.runs(startKey, partBytes);
-      return runs === null ? null : await executor.run('joinRuns', { runs, room }, 'background');
+      if (replicas !== null) return await this.#copyPieces(replicas, startKey, room);
+      const runs = await this.#tables.runs(startKey, tuning.partBytes);
+      return await executor.run('joinRuns', { runs, room }, 'background');
     } catch (error) {
       // The caller falls back to a scan: a local table may be damaged, or another node may not support the RPC for
       // runs.
       if (error instanceof CairnError) return null;
       throw error;
-    } finally {
-      shared?.release();
     }
+  }
+
+  /** One piece is too small for a part if it has many deleted keys, or many rows of a memtable. */
+  async #copyPieces(replicas: PieceReplicas, startKey: Uint8Array, room: SharedArrayBuffer): Promise<CopyKeysOutput> {
+    const { executor, tuning } = this.#options;
+    const { partBytes } = tuning;
+    let part: BegunPart = { begunBytes: 0, count: 0, next: startKey };
+    while (!this.#isStopped) {
+      const { begunBytes, count, next } = part;
+      const copied = await readPiece(replicas, next, partBytes, (scan) =>
+        executor.run('copyKeys', { scan, partBytes, room, begunBytes }, 'background'),
+      );
+      const sum = { ...copied, count: count + copied.count };
+      if ('packed' in sum) return sum;
+      part = sum;
+    }
+    return { packed: new Uint8Array(0), count: 0, next: startKey };
   }
 
   /** The fallback for `#copyPart`: reads the part with a cluster-wide scan, on the main thread. */

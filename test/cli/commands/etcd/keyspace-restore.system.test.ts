@@ -3,6 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { INLINE_COMPRESSOR } from '../../../../sim/ports/inline-compressor.js';
 import { MemoryTarget } from '../../../../sim/ports/memory-target.js';
 import { Prng } from '../../../../sim/prng.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import { SimMachine } from '../../../../sim/sim-machine.js';
 import { Target } from '../../../../src/cli/commands/etcd/import/target.js';
 import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
@@ -27,7 +28,10 @@ async function backUp(t: TestContext, { scansCluster = false } = {}) {
   if (scansCluster) {
     const openTables = service.openTables.bind(service);
     service.openTables = async () =>
-      Object.assign(await openTables(), { from: async () => null, runs: async () => null });
+      Object.assign(await openTables(), {
+        localReplicas: () => null,
+        runs: () => Promise.reject(new CairnError('unavailable', 'no node serves runs')),
+      });
   }
   await sim.run(node.membership.start());
   await sim.run(node.etcd.keyspace.enable());

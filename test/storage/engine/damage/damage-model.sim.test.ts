@@ -45,7 +45,7 @@ async function runModel(seed: number): Promise<void> {
     (group) => world.failedGets([group]),
     (group) => world.attempt([group], () => world.replace(group, world.engine)),
     (group) => world.attempt([group], () => world.scan([group], prng.chance(0.5))),
-    (group) => world.attempt([group], () => world.scanOnWorker([group], 'sharePiece')),
+    (group) => world.attempt([group], () => world.scanOnWorker([group])),
     () => world.attempt(GROUPS, () => world.scan(GROUPS, prng.chance(0.5))),
   ];
   await world.flushWrites();

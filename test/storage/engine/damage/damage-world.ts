@@ -155,10 +155,10 @@ export class DamageWorld {
     await this.#checkCursor(this.engine.scan(this.#rangeOf(groups)), groups, isReverse);
   }
 
-  async scanOnWorker(groups: readonly number[], how: 'shareScan' | 'sharePiece'): Promise<void> {
-    const shared = this.engine[how](this.#rangeOf(groups), 1 << 20);
+  async scanOnWorker(groups: readonly number[], readAheadBytes = 1 << 12): Promise<void> {
+    const shared = this.engine.sharePiece(this.#rangeOf(groups), 1 << 20);
     const scan = structuredClone(shared.scan);
-    const source = new SyncBlockSource(this.harness.disk.blocking, scan.keys, new Uint8Array(1 << 12));
+    const source = new SyncBlockSource(this.harness.disk.blocking, scan.keys, new Uint8Array(readAheadBytes));
     try {
       await this.#checkCursor(attachSharedScan(source, scan)(scan.range.spaces), groups, false);
     } finally {

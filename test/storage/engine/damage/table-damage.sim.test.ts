@@ -41,8 +41,8 @@ const READERS: Record<string, (world: DamageWorld) => Promise<unknown>> = {
   'a point read': (world) => world.failedGets(),
   'a scan': (world) => world.scan([0]),
   'a scan with spans': (world) => world.scan(GROUPS),
-  'a scan thread': (world) => world.scanOnWorker(GROUPS, 'sharePiece'),
-  'a backup worker': (world) => world.scanOnWorker(GROUPS, 'shareScan'),
+  'a scan thread': (world) => world.scanOnWorker(GROUPS),
+  'a backup worker': (world) => world.scanOnWorker(GROUPS, 0),
   'a snapshot': (world) => world.replace(0, world.engine),
   'a compaction': (world) => world.engine.compact(),
   'a verification': (world) => world.verifyAll(),
@@ -73,10 +73,7 @@ test('a flipped bit anywhere in a table is found, affects at most two replicas, 
       disk.flipBit(path, offset, offset % 8);
       assert.equal(await engine.damage.verify(fileNumber), 'damaged', `offset ${offset}`);
       assert.ok(world.damagedGroups.length <= 2);
-      await world.scanOnWorker(
-        GROUPS.filter((group) => !world.damagedGroups.includes(group)),
-        'shareScan',
-      );
+      await world.scanOnWorker(GROUPS.filter((group) => !world.damagedGroups.includes(group)));
       disk.flipBit(path, offset, offset % 8);
     }
     assert.equal(await engine.damage.verify(fileNumber), 'intact');
@@ -175,7 +172,7 @@ test('a lack of file descriptors, memory or permission is not damage', async () 
     for (const operation of ['open', 'read'] as const) disk.inject({ operation, code, path: /sst$/, times: Infinity });
     await assert.rejects(engine.damage.verify(fileNumber), { code });
     await assert.rejects(world.scan([0]), { code });
-    await assert.rejects(world.scanOnWorker([0], 'sharePiece'), { code });
+    await assert.rejects(world.scanOnWorker([0]), { code });
     assert.equal(engine.damage.foundCount, 0);
     await engine.close();
     await assert.rejects(openHarness(disk, { clock: new StandingClock() }), { code });
