@@ -10,11 +10,12 @@ const PAGE_BYTES = 4096;
 /** A small file system in memory under a node's data directory. */
 export class SmallDisk {
   readonly node: string;
-  readonly #ballast: string;
+  /** The node removes its own file `ballast` when the disk is full, so this file needs another name. */
+  readonly #filler: string;
 
   private constructor(node: string, directory: string) {
     this.node = node;
-    this.#ballast = join(directory, 'ballast');
+    this.#filler = join(directory, 'filler');
   }
 
   /** Only inside of the sandbox, whose end also ends the mount. */
@@ -26,7 +27,7 @@ export class SmallDisk {
 
   /** Takes all free space. */
   async fill(): Promise<void> {
-    const file = await open(this.#ballast, 'a');
+    const file = await open(this.#filler, 'a');
     const chunk = Buffer.alloc(CHUNK_BYTES, 'x');
     try {
       for (;;) await file.write(chunk);
@@ -40,7 +41,7 @@ export class SmallDisk {
 
   /** Takes the space that the node has given back since, page by page. */
   topUp(): void {
-    const descriptor = openSync(this.#ballast, 'a');
+    const descriptor = openSync(this.#filler, 'a');
     try {
       for (;;) writeSync(descriptor, Buffer.alloc(PAGE_BYTES, 'x'));
     } catch (error) {
@@ -51,10 +52,10 @@ export class SmallDisk {
   }
 
   release(): void {
-    rmSync(this.#ballast, { force: true });
+    rmSync(this.#filler, { force: true });
   }
 
   async unmount(): Promise<void> {
-    await run('umount', '-l', dirname(this.#ballast));
+    await run('umount', '-l', dirname(this.#filler));
   }
 }
