@@ -294,6 +294,8 @@ async function main(port: string): Promise<void> {
     each<string>('leader', 'name', NO_KEYS, (name) => client.leader(name));
     each<string>('leaders', 'name', NO_KEYS, (name) => next(client.leaders(name)));
     each<object>('ping', 'options', NO_OPTIONS, (options) => client.ping(options));
+    each<number>('timeOf', 'revision', { '-1': -1, '1.5': 1.5, text: '1' }, (revision) => client.timeOf(revision));
+    each<object>('timeOf', 'options', NO_OPTIONS, (options) => client.timeOf(1, options));
     each<string>('versions', 'key', NO_KEYS, (key) => next(client.versions(key)));
     const limits = { 'limit 0': { limit: 0 }, 'limit of text': { limit: '5' }, 'a revision': { at: 1 } };
     each<object>('versions', 'options', { ...NO_OPTIONS, ...limits }, (options) => next(client.versions('a', options)));
