@@ -52,6 +52,7 @@ test('get loads the client and commander, nothing of the server', (t) => {
     'client',
     'encoding/codec',
     'encoding/import',
+    'encoding/json',
     'platform',
     'ports',
     'server/config',
