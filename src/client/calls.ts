@@ -71,13 +71,10 @@ export class Calls {
       silenceMs,
       backoffMs,
       maxBackoffMs,
-      isOnly: false,
+      isOptional: true,
       onSilence: () => this.#suspectAll(),
     };
-    this.pool = new EndpointPool(
-      { ...pool, isOnly: endpoints.length === 1, mayChangeCluster: !pool.cluster.isRequired },
-      ports,
-    );
+    this.pool = new EndpointPool({ ...pool, isOptional: false, mayChangeCluster: !pool.cluster.isRequired }, ports);
     this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool);
   }
 
@@ -92,6 +89,14 @@ export class Calls {
 
   routeTo(key: Uint8Array, start = 0, length = key.length): Channels {
     return this.#leaders?.of(key, start, length) ?? this.pool;
+  }
+
+  /**
+   * Keeps the list of members current for calls that need no leader. Call it after a response: a request for the map
+   * that preceded a call would meet an expired token first, and the node would close the connection under that call.
+   */
+  refreshMap(): void {
+    this.#leaders?.refresh();
   }
 
   /** A follower that fails costs an attempt, so a get with a single attempt goes to the leader. */
@@ -143,7 +148,9 @@ export class Calls {
     );
     this.#underWay.add(promise);
     try {
-      return await promise;
+      const result = await promise;
+      if (route === this.pool) this.refreshMap();
+      return result;
     } catch (error) {
       // The caller reads again after a conflict, and must not get the value that has caused it.
       if (isNoted && error instanceof ConflictError) this.consistency.demand(error.currentRevision);

@@ -269,6 +269,7 @@ export const OPTIONS = {
     previous: FLAG,
     keysOnly: FLAG,
     progress: FLAG,
+    onOutage: FUNCTION,
     filter: FILTER,
   } satisfies Rules<FilteredWatchOptions>,
   batch: { ...CALL, atomic: FLAG } satisfies Rules<BatchOptions>,

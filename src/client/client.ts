@@ -680,6 +680,7 @@ export class BinaryClient {
       keysOnly,
       progress,
       consistency,
+      onOutage: options.onOutage,
     };
     try {
       yield* watchEvents(request, this.#calls.limitsOf(options), this.#calls);

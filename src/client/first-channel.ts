@@ -7,6 +7,8 @@ import type { KnownCluster } from './known-cluster.js';
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
+  /** For an address that the user has not given: the id of the cluster that has named the address as its member. */
+  readonly learnedIn?: string;
 }
 
 interface FirstChannelOptions {
@@ -22,7 +24,7 @@ interface FirstChannelOptions {
  * Connects to the endpoints in their order, and keeps the first channel that opens. An attempt
  * begins when the one before has failed or has had its head start (as in RFC 8305), because each
  * endpoint in a zone that drops packets would otherwise cost a whole `connectTimeoutMs`. A node of
- * another cluster is taken only after all other attempts have failed.
+ * another cluster is taken only after all other attempts have failed, and never at a learned address.
  */
 export class FirstChannel {
   /**
@@ -71,11 +73,20 @@ export class FirstChannel {
 
   #connected(channel: Channel, index: number): void {
     if (this.#isOver) return;
-    const { cluster, mayChangeCluster } = this.#options;
+    const { cluster, mayChangeCluster, endpoints } = this.#options;
+    const { learnedIn } = endpoints[index]!;
+    if (learnedIn !== undefined) return this.#memberConnected(channel, index, learnedIn);
     if (cluster.has(channel.server)) return this.#keep({ channel, index });
     if (mayChangeCluster) this.#fallback ??= { channel, index };
     const problem = `${cluster.describeOther(channel)}, and the client's option sameCluster forbids switching clusters`;
     this.#failed(unavailable(problem));
+  }
+
+  #memberConnected(channel: Channel, index: number, learnedIn: string): void {
+    const isMember = channel.server.clusterId === learnedIn && this.#options.cluster.has(channel.server);
+    // An operator who points the endpoints at another cluster means to move the clients, even if old members still run.
+    if (isMember && this.#fallback === null) this.#keep({ channel, index });
+    else this.#failed(unavailable(`${channel.endpoint} is not in the cluster of the client's endpoints`));
   }
 
   #keep(opened: Awaited<FirstChannel['opened']>): void {
@@ -112,8 +123,12 @@ function asOne(errors: readonly ClientError[]): ClientError {
   return unavailable(messages, errors.at(-1));
 }
 
-/** A refusal keeps its code. Any other error means that the node can't be reached. */
-function connectError({ host, port }: Endpoint, error: Error): ClientError {
-  if (error instanceof CairnError && outcomeOf(error.code) === 'refused') return clientError(error);
+/**
+ * A refusal keeps its code, unless it comes from a stranger at a learned address. Any other error means that the node
+ * can't be reached.
+ */
+function connectError({ host, port, learnedIn }: Endpoint, error: Error): ClientError {
+  const isRefusal = error instanceof CairnError && outcomeOf(error.code) === 'refused';
+  if (isRefusal && (learnedIn === undefined || learnedIn === error.extra?.['clusterId'])) return clientError(error);
   return unavailable(`${host}:${port} can't be reached: ${error.message}`, error);
 }

@@ -16,7 +16,7 @@ type MapAnswer = NonNullable<ResponseFields['clusterMap']>;
 /**
  * Sends each call straight to the leader of the key's partition, which a map from the cluster
  * names. That only saves a hop, as any node takes any call. When the leader is unknown, has changed
- * or can't be reached, the call goes to the endpoints that the client was given.
+ * or can't be reached, the call goes to the client's pool, which learns the members from the same map.
  */
 export class Leaders {
   readonly #options: PoolOptions;
@@ -41,7 +41,7 @@ export class Leaders {
 
   /** The route to the leader of the key's partition. All partitions of one leader share the same object. */
   of(key: Uint8Array, start: number, keyLength: number): Channels {
-    this.#refresh();
+    this.refresh();
     const { length } = this.#leaders;
     if (length === 0) return this.#others;
     const partition = partitionOf(key, start, keyLength, xxHash32(key, start, keyLength), length);
@@ -51,7 +51,7 @@ export class Leaders {
   /** The route of a linearizable get, which may lead to a follower. */
   ofGet(key: Uint8Array): Channels {
     if (this.#followerReads === null) return this.of(key, 0, key.length);
-    this.#refresh();
+    this.refresh();
     return this.#followerReads.route(key);
   }
 
@@ -66,10 +66,14 @@ export class Leaders {
     for (const node of this.#nodes.values()) node.pool.close();
   }
 
-  #refresh(): void {
+  /** Fetches the map in the background, unless it is recent. */
+  refresh(): void {
     const nowMs = this.#ports.clock.monotonicMs();
-    const channel = this.#others.ready;
-    if (this.#isAsking || nowMs - this.#askedMs < MAP_AGE_MS || channel === null) return;
+    if (this.#isAsking || nowMs - this.#askedMs < MAP_AGE_MS) return;
+    // While all calls go to leaders, nothing reconnects the pool.
+    const route = this.#others.ready ? this.#others : this.#leaders.find((node) => node?.pool.ready && node.own);
+    const channel = route?.ready;
+    if (!route || !channel) return;
     this.#askedMs = nowMs;
     // Nodes before protocol version 1.2 do not know this request.
     if ((channel.server.versionMinor ?? 0) < 2) return;
@@ -80,7 +84,7 @@ export class Leaders {
       decode: ({ clusterMap }: ResponseFields) => clusterMap ?? null,
     };
     const limits = { deadlineMs: ASK_MS, maxAttempts: 1, signal: undefined };
-    new UnaryCall<MapAnswer | null>(request, limits, this.#others, this.#ports).promise
+    new UnaryCall<MapAnswer | null>(request, limits, route, this.#ports).promise
       .then((answer) => {
         if (answer !== null && !this.#isClosed) this.#take(answer, channel.server.clusterId ?? '');
       })
@@ -104,6 +108,8 @@ export class Leaders {
       return node;
     });
     for (const gone of before.values()) gone.pool.close();
+    const names = [...this.#nodes.values()].map(({ name }) => name);
+    this.#others.addresses.learn(names.map((name) => ({ ...name, learnedIn: clusterId })));
     this.#leaders = (leaders ?? []).map((position) => listed[position - 1] ?? null);
     this.#takeFollowers([...new Set(followers)].flatMap((position) => listed[position - 1]?.name ?? []));
   }

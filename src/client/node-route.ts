@@ -17,7 +17,7 @@ export interface NodeName extends Endpoint {
   readonly clusterId: string;
 }
 
-/** The route to one node of the map: a channel to that node if it is connected, otherwise to a configured endpoint. */
+/** The route to one node of the map: a channel to that node if it is connected, otherwise the client's pool. */
 export class NodeRoute implements Channels {
   /** The pool whose only endpoint is this node. */
   readonly pool: EndpointPool;

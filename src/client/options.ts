@@ -43,6 +43,7 @@ export interface ClientOptions<GivenToken extends Token = any> {
   /**
    * By default the client learns which node leads each partition, and sends calls straight to it.
    * If one node leads all partitions, a busy client also sends gets to the followers.
+   * If no endpoint serves, all calls continue at the other members of the cluster.
    * False: calls go to `endpoints` only.
    */
   readonly routing?: boolean;
@@ -298,4 +299,9 @@ export interface WatchOptions extends CallOptions {
   readonly keysOnly?: boolean;
   /** Delivers a `progress` event at least every second. All changes up to its revision have been delivered. */
   readonly progress?: boolean;
+  /**
+   * Called once for each outage that lasts for `deadlineMs`: no node answers, or a partition has no leader. The watch
+   * keeps trying, unless this function throws. By default the client emits the warning `CAIRN_WATCH_OUTAGE`.
+   */
+  readonly onOutage?: (error: Error) => void;
 }

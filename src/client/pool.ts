@@ -1,10 +1,11 @@
 import { backOffMs, sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
-import { Channel, type ChannelOptions } from './channel.js';
+import { Channel, type ChannelOptions, type Connecting } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import { unavailable, AuthError } from './errors.js';
 import { FirstChannel, type Endpoint } from './first-channel.js';
 import { found } from './found.js';
+import { KnownAddresses } from './known-addresses.js';
 import type { KnownCluster } from './known-cluster.js';
 import type { Token } from './options.js';
 
@@ -13,13 +14,17 @@ import type { Token } from './options.js';
  * order of the list. A reconnection waits less, because calls have already been delayed.
  */
 const HEAD_START_MS = { first: 1000, later: 250 };
+/** The time limit for connecting to a member. If a firewall hides the members, it delays the retry of the endpoints. */
+const MEMBER_CONNECT_MS = { firstRound: 500, later: 2000 };
 
-export interface PoolOptions extends Omit<ChannelOptions, keyof ClientPorts | 'host' | 'port' | 'token'> {
+export interface PoolOptions extends Omit<ChannelOptions, keyof ClientPorts | 'host' | 'port' | 'token' | 'isOnly'> {
   readonly token: Token | undefined;
   readonly endpoints: readonly Endpoint[];
   readonly cluster: KnownCluster;
   /** If no node of the known cluster answers, the pool takes a node of another cluster. */
   readonly mayChangeCluster: boolean;
+  /** Calls can take another route than this pool, so even its only node is given up when it is silent. */
+  readonly isOptional: boolean;
   readonly backoffMs: number;
   readonly maxBackoffMs: number;
 }
@@ -37,11 +42,12 @@ export interface Channels {
 }
 
 /**
- * Keeps one channel open, to the first endpoint that answers, and goes to another when it breaks or
+ * Keeps one channel open, to the first endpoint or member that answers, and goes to another when it breaks or
  * its node can't serve.
  */
 export class EndpointPool implements Channels {
   readonly cluster: KnownCluster;
+  readonly addresses: KnownAddresses;
   readonly #ports: ClientPorts;
   readonly #options: PoolOptions;
   #channel: Channel | null = null;
@@ -49,8 +55,6 @@ export class EndpointPool implements Channels {
   #left: Channel[] = [];
   #connecting: Promise<Channel> | null = null;
   #attempt: FirstChannel | TokenRequest | null = null;
-  /** The endpoint to try next. */
-  #next = 0;
   #failedRounds = 0;
   #headStartMs = HEAD_START_MS.first;
   isClosed = false;
@@ -59,6 +63,7 @@ export class EndpointPool implements Channels {
     this.#options = options;
     this.#ports = ports;
     this.cluster = options.cluster;
+    this.addresses = new KnownAddresses(options.endpoints);
   }
 
   get ready(): Channel | null {
@@ -82,16 +87,20 @@ export class EndpointPool implements Channels {
    * channel are still answered.
    */
   leave(channel: Channel): void {
-    if (this.#channel !== channel || this.#options.endpoints.length === 1) return;
+    if (this.#channel !== channel || this.addresses.isOnly) return;
+    // After a lost connection, the endpoints remain the first choice.
+    if (channel.usable) this.addresses.refused();
     this.#channel = null;
     channel.end();
     this.#left = [...this.#left, channel].filter(({ hasCalls }) => hasCalls);
   }
 
-  /** Pings the node, and disconnects if it stays silent. A client with one endpoint stays connected. */
+  /** Pings the node, and disconnects if it stays silent. A client that knows only this node stays connected. */
   suspect(): void {
-    if (!this.#options.isOnly) this.ready?.suspect();
+    if (!this.#isOnly()) this.ready?.suspect();
   }
+
+  readonly #isOnly = (): boolean => this.addresses.isOnly && !this.#options.isOptional;
 
   /** Disconnects. Calls under way are lost. */
   close(): void {
@@ -106,24 +115,31 @@ export class EndpointPool implements Channels {
     if (this.#failedRounds > 0) await this.pause(this.#failedRounds);
     // The round is considered failed until it has succeeded.
     this.#failedRounds++;
-    const { endpoints } = this.#options;
     const token = await this.#token();
     if (this.isClosed) throw unavailable('the client was closed');
+    const endpoints = this.addresses.nextRound(this.#ports.random);
     const attempt = new FirstChannel({
       ...this.#options,
-      endpoints: [...endpoints.slice(this.#next), ...endpoints.slice(0, this.#next)],
-      connect: (endpoint) => Channel.connect({ ...this.#options, ...this.#ports, ...endpoint, token }),
+      endpoints,
+      connect: (endpoint) => this.#open(endpoint, token),
       clock: this.#ports.clock,
       headStartMs: this.#headStartMs,
     });
     this.#attempt = attempt;
     const { channel, index } = await attempt.opened;
-    this.#next = (this.#next + index + 1) % endpoints.length;
+    this.addresses.connected(endpoints[index]!, channel.server.nodeId ?? '');
     this.#failedRounds = 0;
     this.#headStartMs = HEAD_START_MS.later;
     this.#channel = channel;
     this.cluster.take(channel);
     return channel;
+  }
+
+  #open({ host, port, learnedIn }: Endpoint, token: string): Connecting {
+    const memberMs = this.#failedRounds === 1 ? MEMBER_CONNECT_MS.firstRound : MEMBER_CONNECT_MS.later;
+    const connectTimeoutMs = Math.min(this.#options.connectTimeoutMs, learnedIn === undefined ? Infinity : memberMs);
+    const own = { host, port, token, connectTimeoutMs, isOnly: this.#isOnly };
+    return Channel.connect({ ...this.#options, ...this.#ports, ...own });
   }
 
   #token(): Promise<string> {

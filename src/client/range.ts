@@ -130,8 +130,9 @@ export async function* pagesOf(
 export async function* rangePages(
   request: RangeRequest,
   limits: CallLimits,
-  { pool, ports }: Calls,
+  calls: Calls,
 ): AsyncGenerator<RangePart, void, undefined> {
+  const { pool, ports } = calls;
   let rest = request;
   let failures = 0;
   const limit = new PageLimit(limits, ports.clock);
@@ -148,6 +149,7 @@ export async function* rangePages(
       for (;;) {
         limits.signal?.throwIfAborted();
         const page = await stream.next(limit);
+        calls.refreshMap();
         left = leftNow;
         failures = 0;
         const { items, revision, lines, lineCount } = page;

@@ -13,8 +13,8 @@ const CHECKS_PER_SILENCE = 6;
 export interface SilenceOptions {
   readonly clock: Clock;
   readonly silenceMs: number;
-  /** There is one endpoint only. A silent node is then pinged only after a call's deadline. */
-  readonly isOnly: boolean;
+  /** Whether the client knows no other node. A silent node is then pinged only after a call's deadline. */
+  readonly isOnly: () => boolean;
   /** Called when a node gets a ping because it is silent. */
   readonly onSilence: () => void;
 }
@@ -41,7 +41,7 @@ export class SilenceWatch {
   }
 
   sent(): void {
-    if (this.#timer === null && !this.#options.isOnly) this.#begin(false);
+    if (this.#timer === null && !this.#options.isOnly()) this.#begin(false);
   }
 
   heard(): void {

@@ -13,6 +13,7 @@ import { rangePages } from './range.js';
 import type { RawFilteredWatchEvent, FilteredWatchEvent } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
 import type { CallLimits } from './unary-call.js';
+import { WatchOutage } from './watch-outage.js';
 
 type Part = NonNullable<ResponseFields['watch']>;
 type EventFields = NonNullable<Part['events']>[number];
@@ -31,6 +32,7 @@ export interface WatchRequest {
   readonly progress: boolean;
   /** The consistency of the initial state. A mirror that can't reach its source has only a stale state. */
   readonly consistency: ConsistencyFields;
+  readonly onOutage: WatchOptions['onOutage'];
 }
 
 /** What a watch has received so far. A node uses this to check that it can resume the watch. */
@@ -115,8 +117,10 @@ async function* watchParts(
   request: WatchRequest,
   received: Received,
   limits: CallLimits,
-  { pool, ports, resumingWatches }: Calls,
+  calls: Calls,
 ): AsyncGenerator<Part, void, undefined> {
+  const { pool, ports, resumingWatches } = calls;
+  const outage = new WatchOutage(calls, limits.deadlineMs, request.onOutage);
   let { since } = request;
   /** Null when no state is left to read. */
   let stateFrom: Uint8Array | null = request.initial ? NO_BYTES : null;
@@ -143,6 +147,8 @@ async function* watchParts(
       // Waking the reader for every heartbeat would be most of the cost of thousands of idle watches.
       const absorbHeartbeat = (part: Part): boolean => {
         if (part.events?.length || typeof part.timeline === 'string' || left.aborted) return false;
+        if (part.stalled?.length || outage.isOngoing) return false;
+        calls.refreshMap();
         since = Math.max(since, part.revision ?? 0);
         stream.consumed(PARTS_AHEAD / 2);
         limit.startAgain();
@@ -155,6 +161,8 @@ async function* watchParts(
         if (hasPermit) resumingWatches.release();
         hasPermit = false;
         left.throwIfAborted();
+        calls.refreshMap();
+        outage.received(part);
         timeline = part.timeline ?? timeline;
         received.left = left;
         received.timeline = timeline;
@@ -173,12 +181,14 @@ async function* watchParts(
       }
     } catch (error) {
       if (hasPermit) resumingWatches.release();
+      if (outage.hasThrown) throw error;
       if (channel?.isOutdated(error, limit.startedMs) === true) continue;
       const isLost = error instanceof UnavailableError || error instanceof DeadlineError;
       if (!isLost || pool.isClosed || (!hasBegun && limit.hasPassed)) throw error;
       if (error instanceof DeadlineError) channel?.suspect();
       if (channel !== null && isWorthFailover(error)) pool.leave(channel);
       limit.lastError = error;
+      if (hasBegun) outage.failed(error);
       await unlessAborted(pool.pause(++failures, retryAfterMs(error)), limits.signal);
     } finally {
       limit.sharedChannel = null;

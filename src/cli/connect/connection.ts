@@ -16,6 +16,8 @@ export interface ClientOptions extends ConnectionOptions, ConsistencyFlags {
    * restarts.
    */
   readonly isBulk?: boolean;
+  /** The command reads a long stream, which continues at other members of the cluster if the endpoints fail. */
+  readonly isStream?: boolean;
 }
 
 const CONNECT_TIMEOUT_MS = 5000;
@@ -36,7 +38,8 @@ export async function withClient<T>(options: ClientOptions, work: (client: Cairn
     clientName: 'cairn-cli',
     deadlineMs: options.timeoutMs,
     connectTimeoutMs: Math.min(options.timeoutMs, CONNECT_TIMEOUT_MS),
-    ...(options.isBulk === true ? { routing: options.isMapped !== true } : { maxAttempts: 3, routing: false }),
+    routing: (options.isBulk === true || options.isStream === true) && options.isMapped !== true,
+    ...(options.isBulk !== true && { maxAttempts: 3 }),
   });
   turnHintsOff(client);
   if (options.minRevision !== undefined) demandRevision(client, options.minRevision);

@@ -16,6 +16,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Network } from '../../ports/network.js';
 import { failureAt, noConnection } from './link-errors.js';
 import { PageQueue } from './page-queue.js';
+import { usableMembers, type SourceMembers } from './source-members.js';
 
 /** How a mirror reaches its source, and what it follows there. */
 export interface MirrorFrom {
@@ -57,6 +58,10 @@ export class SourceConnection {
 
   get endpoint(): string {
     return this.#channel.endpoint;
+  }
+
+  get clusterId(): string {
+    return this.#channel.server.clusterId ?? '';
   }
 
   get isUsable(): boolean {
@@ -113,6 +118,7 @@ export class SourceLink {
   readonly #from: MirrorFrom;
   readonly #clock: Clock;
   readonly #clientName: string;
+  readonly #storedMembers: () => SourceMembers | undefined;
   readonly #attempts = new Set<(cause: Error) => void>();
   #connection: SourceConnection | null = null;
   #connecting: Promise<SourceConnection> | null = null;
@@ -121,7 +127,8 @@ export class SourceLink {
   #first = 0;
   #isClosed = false;
 
-  constructor(from: MirrorFrom, clock: Clock, nodeId: string) {
+  constructor(from: MirrorFrom, clock: Clock, nodeId: string, storedMembers: () => SourceMembers | undefined) {
+    this.#storedMembers = storedMembers;
     this.#from = from;
     this.#clock = clock;
     this.#clientName = `mirror ${from.standby || nodeId}`;
@@ -130,6 +137,10 @@ export class SourceLink {
   /** The values of `--mirror-prefix` on this node. */
   get prefixes(): readonly string[] {
     return this.#from.prefixes;
+  }
+
+  get #members(): Endpoint[] {
+    return usableMembers(this.#storedMembers(), this.#from.endpoints);
   }
 
   /** The connection, if it can be used at once. */
@@ -147,9 +158,9 @@ export class SourceLink {
     return (this.#connecting ??= this.#tryAll().finally(() => (this.#connecting = null)));
   }
 
-  /** Sends a call to every endpoint over a separate connection, whether or not that node belongs to a source. */
+  /** Sends a call to every endpoint and member over a separate connection, whether or not it belongs to a source. */
   callEach(fields: MirrorFields, timeoutMs: number): { endpoint: string; answer: Promise<MirrorAnswer> }[] {
-    return this.#from.endpoints.map((endpoint) => ({
+    return [...this.#from.endpoints, ...this.#members].map((endpoint) => ({
       endpoint: `${endpoint.host}:${endpoint.port}`,
       answer: this.#open(endpoint, fields, timeoutMs).then(
         ({ connection, answer }) => {
@@ -170,15 +181,15 @@ export class SourceLink {
   async #tryAll(): Promise<SourceConnection> {
     const { endpoints } = this.#from;
     const first = this.#first;
+    const addresses = [...endpoints.slice(first), ...endpoints.slice(0, first), ...this.#members];
     let winner: SourceConnection | null = null;
     let before: Promise<unknown> = Promise.resolve();
-    const attempts = endpoints.map((_, i) => {
-      const position = (first + i) % endpoints.length;
+    const attempts = addresses.map((address) => {
       const turn = before;
       const attempt = turn.then(async () => {
         if (winner !== null) return winner;
-        const { connection } = await this.#open(endpoints[position]!, {}, CONNECT_MS);
-        if (winner === null) this.#first = position + 1;
+        const { connection } = await this.#open(address, {}, CONNECT_MS, address.learnedIn);
+        if (winner === null) this.#first = endpoints.indexOf(address) + 1;
         else connection.end();
         return (winner ??= connection);
       });
@@ -195,11 +206,12 @@ export class SourceLink {
     }
   }
 
-  /** Resolves when the first call is answered. */
+  /** Resolves when the first call is answered. With `clusterId`, a node of another cluster gets no call. */
   async #open(
     { host, port }: Endpoint,
     first: MirrorFields,
     timeoutMs: number,
+    clusterId?: string,
   ): Promise<{ connection: SourceConnection; answer: MirrorAnswer }> {
     const { network, prefixes, standby } = this.#from;
     const clock = this.#clock;
@@ -208,7 +220,7 @@ export class SourceLink {
     try {
       token = await this.#from.token();
       if (this.#isClosed) throw new Error('the node is shutting down');
-      const silence = { silenceMs: SILENCE_MS, isOnly: false, onSilence: () => {} };
+      const silence = { silenceMs: SILENCE_MS, isOnly: () => false, onSilence: () => {} };
       const names = { host, port, token, clientName: this.#clientName };
       const connecting = Channel.connect({ network, clock, connectTimeoutMs: CONNECT_MS, ...names, ...silence });
       const cancel = (cause: Error): void => (connection === null ? connecting.cancel(cause) : connection.destroy());
@@ -218,6 +230,9 @@ export class SourceLink {
         // A source that has users requires a token from a mirror, even while other clients need no token.
         const caller = { prefixes: [...prefixes], standby, ...(channel.server.hasUser !== true && { token }) };
         connection = new SourceConnection(channel, clock, caller);
+        if (clusterId !== undefined && connection.clusterId !== clusterId) {
+          throw new Error('this former member of the source belongs to another cluster');
+        }
         return { connection, answer: await connection.call(first, timeoutMs) };
       } finally {
         this.#attempts.delete(cancel);

@@ -53,7 +53,8 @@ export class Mirror {
     const { role, mirrorFrom, mirrorView, clock, nodeId, access } = options;
     if (mirrorFrom !== undefined && role.isStored) mustFit(mirrorFrom, role.state, options.dataDir);
     const staleness = new Staleness(clock);
-    const link = mirrorFrom === undefined ? null : new SourceLink(mirrorFrom, clock, nodeId);
+    const link =
+      mirrorFrom === undefined ? null : new SourceLink(mirrorFrom, clock, nodeId, () => role.state.sourceMembers);
     const partitions = new Partitions(options);
     const context = { ...options, link, partitions, staleness, copied: new CopiedSettings(options) };
     this.#context = context;

@@ -12,6 +12,7 @@ import type { SourceConnection, SourceLink } from './link.js';
 import type { PageQueue } from './page-queue.js';
 import { PageStore } from './page-store.js';
 import { isBlankEdge, takePrefixes } from './prefix-change.js';
+import { learnedMembers, type MemberFields } from './source-members.js';
 import type { Fencing } from './standby/stages.js';
 import type { Lineage, MirrorState } from './state.js';
 import { divergedWatermark, whyDiverged, whyRewound } from './succession.js';
@@ -34,6 +35,7 @@ interface HeartbeatResponse {
   readonly successorId: string;
   /** True if the heartbeat has requested the settings. */
   readonly hasSettings: boolean;
+  readonly nodes: MemberFields;
 }
 
 const HEARTBEAT_MS = 1000;
@@ -233,6 +235,7 @@ class Session {
       settings: pulse.settings ?? '',
       successorId: pulse.successorId ?? '',
       hasSettings: withSettings,
+      nodes: pulse.nodes ?? [],
     };
   }
 
@@ -246,6 +249,7 @@ class Session {
         'the source was replaced, for example by a promoted standby, so the mirror must connect again',
       );
     if (hasSettings && pulse.timeline !== role.state.timeline) await this.#change(() => ({ timeline: pulse.timeline }));
+    if (pulse.nodes.length > 0) await this.#storeMembers(pulse.nodes);
     if (settings !== '') {
       const { storesRangeRules } = this.#context.copied;
       await this.#adoptSettings(settings);
@@ -256,6 +260,13 @@ class Session {
     if (isAheadNew && hasSettings && successorId === '') await this.#change(() => ({ revisionsAheadMs: aheadMs }));
     if (successorId === '') staleness.recordTimestamp({ revision: instant, asOfMs });
     else if (hasSettings) await this.#storeLastRevision(successorId, instant);
+  }
+
+  async #storeMembers(nodes: MemberFields): Promise<void> {
+    const { role, mirrorFrom } = this.#context;
+    const stored = role.state.sourceMembers;
+    const sourceMembers = learnedMembers(stored, mirrorFrom!.endpoints, this.#connection, nodes);
+    if (JSON.stringify(sourceMembers) !== JSON.stringify(stored)) await this.#change(() => ({ sourceMembers }));
   }
 
   /** Stores the users and schemas of the source, unless this session or its generation is over. */

@@ -5,6 +5,7 @@ import { prefixRange, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import { defineSetting, type SettingDefinition, type Versioned } from '../../replication/cluster/settings.js';
 import type { Watermark } from '../../database/reads/mirror-view.js';
+import type { SourceMembers } from './source-members.js';
 import type { Fence, FormerSource, Promotion } from './standby/stages.js';
 
 /**
@@ -70,6 +71,8 @@ export interface MirrorState extends Versioned {
   readonly prefixChange?: PrefixChange | undefined;
   /** The source node that was followed last encrypts its data directory. */
   readonly isSourceEncrypted?: boolean | undefined;
+  /** The members of the source that was followed last. A promoted standby still needs them to fence that source. */
+  readonly sourceMembers?: SourceMembers | undefined;
   /** The lineage. Null until a mirror first reaches its source, or until a source gets its first mirror. */
   readonly history: Lineage | null;
   /** The token by which the source can tell whether it still has what was copied (replication/cluster/timelines.ts). */

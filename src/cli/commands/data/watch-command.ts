@@ -131,9 +131,10 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
     keysOnly: options.keysOnly ?? false,
     progress: true,
     signal: ended.signal,
+    onOutage: ({ message }) => warn(terminal, message),
   };
   try {
-    await withClient(options, async (client) => {
+    await withClient({ ...options, isStream: true }, async (client) => {
       const until = options.until === undefined ? Infinity : revisionOf(options.until);
       if (options.until !== undefined && 'revision' in options.until)
         requireStart(options, wallMsAt(clusterClockSteps(), until));

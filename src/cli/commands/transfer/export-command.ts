@@ -55,7 +55,7 @@ async function runExport(terminal: Terminal, prefix: string | undefined, options
   if (options.format === undefined && /\.csv(?:\.gz)?$/i.test(file ?? '')) {
     warn(terminal, `${file} gets JSON lines despite its name; pass --format csv to write CSV`);
   }
-  await withClient(options, async (client) => {
+  await withClient({ ...options, isStream: true }, async (client) => {
     const keys = await keysOf(terminal, client, prefix, options);
     const target = file === undefined ? null : await FileTarget.open(file);
     const forgetSignals = beforeEndBySignal(() => target?.removeAtOnce());

@@ -125,6 +125,7 @@ async function answerOf(
     const pages = streams.get(session)?.pages;
     pages?.hurry(answer.pulse!.instant!);
     if (pages?.withheldTimeline === answer.pulse!.timeline) answer.pulse!.timeline = '';
+    if (fields.beat.withSettings === true) answer.pulse!.nodes = session.host.clusterMap().nodes ?? [];
     return answer;
   }
   if (fields.fence) return source.fence(caller, fields.fence);
