@@ -18,6 +18,7 @@ const PACKAGES = {
   patroni: 'patroni',
   prometheus: 'prometheus',
   promtool: 'prometheus',
+  protoc: 'protobuf-compiler',
   python3: 'python3',
   script: 'bsdutils',
   'systemd-analyze': 'systemd',
