@@ -10,7 +10,6 @@ const PAGE_BYTES = 4096;
 /** A small file system in memory under a node's data directory. */
 export class SmallDisk {
   readonly node: string;
-  /** The node removes its own file `ballast` when the disk is full, so this file needs another name. */
   readonly #filler: string;
 
   private constructor(node: string, directory: string) {

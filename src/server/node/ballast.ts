@@ -11,6 +11,7 @@ import type { Random } from '../../ports/random.js';
 
 /** Free space is low below this multiple of the ballast's size. A disk with more space gets no ballast. */
 const LOW_SPACE_FACTOR = 32;
+const AMPLE_SPACE_FACTOR = 2 * LOW_SPACE_FACTOR;
 /** Each slice is synced, so that the write-ahead log never waits behind the whole file. */
 const SLICE_BYTES = 1024 * 1024;
 
@@ -34,16 +35,18 @@ export class Ballast {
   constructor(options: BallastOptions) {
     const { blocking } = options.disk;
     this.#options = options;
-    this.#path = `${options.dataDir}/ballast`;
+    // Operators keep files named `ballast` for the same purpose, and the node must not remove those.
+    this.#path = `${options.dataDir}/cairn.ballast`;
     if (!blocking.exists(this.#path)) return;
     const file = blocking.open(this.#path, 'read');
     this.bytes = file.size();
     file.close();
   }
 
-  /** Writes the ballast if space is low, and if the reserve stays free. Only logs an error. */
+  /** Writes the ballast if space is low and the reserve stays free, and removes it if space is ample. Only logs errors. */
   async review(freeBytes: number): Promise<void> {
     const { ballastBytes, reserveBytes } = this.#options;
+    if (this.bytes > 0 && freeBytes >= AMPLE_SPACE_FACTOR * ballastBytes) await this.release();
     const isDue = freeBytes >= ballastBytes + reserveBytes && freeBytes < LOW_SPACE_FACTOR * ballastBytes;
     if (!isDue || this.bytes >= ballastBytes || this.#isClosed || !this.#permit.tryAcquire()) return;
     await this.#write().catch((error: unknown) => this.#warn(error));

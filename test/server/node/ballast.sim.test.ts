@@ -8,7 +8,7 @@ import { KIB, leaveFree, start, valueOf, write } from './filling.js';
 const WITH_BALLAST = { historyWindowMs: 1000, memtableSizeBytes: 128 * KIB, keepsBallast: true };
 
 function hasBallast({ disk }: SimMachine): boolean {
-  return disk.blocking.exists('/data/ballast');
+  return disk.blocking.exists('/data/cairn.ballast');
 }
 
 for (const [when, idleMs] of [
@@ -43,5 +43,8 @@ for (const [when, idleMs] of [
     assert.deepEqual(await node.run(node.scan()), ['key:0']);
     await write(node, 1, 50);
     assert.ok(hasBallast(machine), 'the ballast returns with the space');
+    leaveFree(machine, 1024 * 1024 * KIB);
+    await machine.scheduler.runFor(11_000);
+    assert.ok(!hasBallast(machine), 'an enlarged disk loses its ballast');
   });
 }
