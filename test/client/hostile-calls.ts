@@ -225,7 +225,13 @@ async function main(port: string): Promise<void> {
     );
     each<BatchOperation>('batch', 'an operation', NO_OPERATIONS, (operation) => client.batch([operation]));
     each<BatchOperation[]>('batch', 'operations', { ...OF_NO_TYPE, holes: HOLES }, (all) => client.batch(all));
-    const { 'above the limit of a value': _, '200 levels': _levels, ...notEncodable } = NO_VALUES;
+    // A batch reports the node's refusal in a result. Newer versions of Node.js encode a value of any depth.
+    const {
+      'above the limit of a value': _,
+      '200 levels': _deep,
+      '100,000 levels': _deeper,
+      ...notEncodable
+    } = NO_VALUES;
     each('batch', 'a value', notEncodable, (value) => client.batch([{ put: 'a', value }]));
 
     each<object>('get', 'options', NO_READ_OPTIONS, (options) => client.get('a', options));
