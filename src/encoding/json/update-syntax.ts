@@ -27,18 +27,39 @@ const DOTTED_PATH = {
 
 /** Mistakes are typed by hand. A larger patch gets no hint, because the check would parse it a second time. */
 const MAX_HINTED_BYTES = 64 << 10;
-/** Every mistake has `$`, `.` or `[` in a name. */
-const SUSPECT_BYTES = [0x24, 0x2e, 0x5b];
+const QUOTE = 0x22;
+const DOLLAR = 0x24;
+const DOT = 0x2e;
+const COLON = 0x3a;
+const OPEN_BRACKET = 0x5b;
+const BACKSLASH = 0x5c;
 
 /** Returns a hint if a merge patch probably does not do what its author meant, or null. `patch` may be any bytes. */
 export function mergePatchHint(patch: Uint8Array): string | null {
-  if (patch.length > MAX_HINTED_BYTES || !SUSPECT_BYTES.some((byte) => patch.includes(byte))) return null;
+  if (patch.length > MAX_HINTED_BYTES || !hasSuspectName(patch)) return null;
   if (jsonProblem(patch, 0, patch.length) !== null) return null;
   const text = new JsonText(patch);
   const mistake = findUpdateSyntax(text);
   if (mistake === null) return elementNameWarning(text);
   const { where, found, remedy } = mistake;
   return `${shortened(where)} looks like ${found}, but a merge patch takes it as a literal member name. ${remedy}`;
+}
+
+/** Every mistake has `$`, `.` or `[` in a name. Values often have these bytes too, and must not cause a parse. */
+function hasSuspectName(patch: Uint8Array): boolean {
+  let isInString = false;
+  let isSuspect = false;
+  for (let i = 0; i < patch.length; i++) {
+    const byte = patch[i];
+    if (byte === QUOTE) {
+      isInString = !isInString;
+      if (isInString) isSuspect = false;
+    } else if (!isInString) {
+      if (byte === COLON && isSuspect) return true;
+    } else if (byte === BACKSLASH) i++;
+    else if (byte === DOLLAR || byte === DOT || byte === OPEN_BRACKET) isSuspect = true;
+  }
+  return false;
 }
 
 /** Returns the first member of a merge patch that looks like a MongoDB update, or null. */
