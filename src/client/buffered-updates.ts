@@ -12,7 +12,7 @@ import type { RawEntry } from './results.js';
 
 export type Update = { readonly ttlSeconds?: number } & (
   | { readonly patch: Uint8Array; readonly changes: Uint8Array }
-  | { readonly increment: Uint8Array; readonly path: string; readonly by: number }
+  | { readonly increment: Uint8Array; readonly path: string; readonly by: number; readonly createParents: true }
 );
 
 /** Bounds the memory of the client. The node enforces its own limit of a value at the commit. */

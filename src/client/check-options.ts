@@ -328,7 +328,7 @@ export const OPERATIONS = {
   get: { get: GIVEN },
   patch: { patch: GIVEN, changes: GIVEN, ttlSeconds: PATCH_TTL },
   touch: { touch: GIVEN, ttlSeconds: { ...PATCH_TTL, isRefusedUndefined: true } },
-  increment: { increment: GIVEN, ...INCREMENT },
+  increment: { increment: GIVEN, ...INCREMENT, createParents: FLAG },
 } as const;
 
 const OPERATOR: Rule = {

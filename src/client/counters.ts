@@ -23,7 +23,7 @@ export async function increment(calls: Calls, key: Key, options: IncrementOption
 
 /** A comparison finds out whether the key is new. Unlike an increment with a ttl, this needs no cluster version. */
 export function incrementRequest(key: Uint8Array, pointer: string, by: number, ttlSeconds?: number): TxnRequest {
-  const add = { increment: key, path: pointer, by };
+  const add = { increment: key, path: pointer, by, createParents: true };
   if (ttlSeconds === undefined) return { success: [add] };
   return { compare: [{ key, exists: true }], success: [add], failure: [add, { touch: key, ttlSeconds }] };
 }

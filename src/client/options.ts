@@ -280,8 +280,14 @@ export type TxnOperation =
   | { readonly patch: Key; readonly changes: object; readonly ttlSeconds?: number }
   /** Sets a new time to live, as `touch` of the client does. */
   | { readonly touch: Key; readonly ttlSeconds: number }
-  /** Adds to an integer, as `increment` of the client does. `path` is a JSON pointer. */
-  | { readonly increment: Key; readonly path?: string; readonly by?: number; readonly ttlSeconds?: number };
+  /** Adds to an integer. `path` is a JSON pointer. A missing parent is an error without `createParents`. */
+  | {
+      readonly increment: Key;
+      readonly path?: string;
+      readonly by?: number;
+      readonly createParents?: boolean;
+      readonly ttlSeconds?: number;
+    };
 
 export interface WatchOptions extends CallOptions {
   /** Watches one key. Give exactly one of `key`, `prefix`, or a range with `startKey` and `endKey`. */

@@ -184,7 +184,13 @@ export class TransactionAttempt implements Transaction {
   increment(key: Key, options: TransactionIncrementOptions = NO_OPTIONS): void {
     checkMembers(options, OPTIONS.transactionIncrement, 'options');
     const own = this.#writableKey(key);
-    this.#update(own, { increment: own, ...options, path: counterPointer(options.path), by: options.by ?? 1 });
+    this.#update(own, {
+      increment: own,
+      ...options,
+      path: counterPointer(options.path),
+      by: options.by ?? 1,
+      createParents: true,
+    });
   }
 
   delete(key: Key): void {

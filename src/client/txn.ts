@@ -116,8 +116,13 @@ function operationFields(operation: TxnOperation, where: string): OperationField
     }
     if ('increment' in operation) {
       checkMembers(operation, OPERATIONS.increment, where);
-      const { increment, path = '', by = 1, ttlSeconds } = operation;
-      const fields = { key: bytesOf(increment, `${where}.increment`), path, by };
+      const { increment, path = '', by = 1, createParents, ttlSeconds } = operation;
+      const fields = {
+        key: bytesOf(increment, `${where}.increment`),
+        path,
+        by,
+        ...(createParents && { createParents }),
+      };
       return ttlSeconds === undefined ? { increment: fields } : { expiringIncrement: { ...fields, ttlSeconds } };
     }
   }

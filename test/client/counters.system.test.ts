@@ -18,6 +18,29 @@ test('increment returns each number once, and creates missing parents', async (t
   await assert.rejects(cairn.increment('page'), { name: 'PatchError', message: /^the key "page": / });
 });
 
+test('an increment in a txn creates missing parents only on request', async (t) => {
+  const cairn = node.client(t);
+  const path = '/stats/views';
+  const overHttp = async (more: object): Promise<number> => {
+    const response = await fetch(`http://127.0.0.1:${node.running.httpPort}/api/v1/kv/txn`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ success: [{ op: 'increment', key: 'parents:http', path, ...more }] }),
+    });
+    return response.status;
+  };
+  await assert.rejects(cairn.txn({ success: [{ increment: 'parents:txn', path }] }), { code: 'patch_failed' });
+  assert.deepEqual([await overHttp({}), await overHttp({ createParents: false })], [422, 422]);
+  assert.equal((await cairn.count({ prefix: 'parents:' })).count, 0);
+  assert.equal(await overHttp({ createParents: true }), 200);
+  await cairn.txn({ success: [{ increment: 'parents:txn', path, createParents: true, ttlSeconds: 3600 }] });
+  await cairn.transaction(async (tx) => {
+    tx.increment('parents:transaction', { path });
+    await tx.get('parents:transaction');
+  });
+  assert.equal((await cairn.count({ prefix: 'parents:', filter: { 'stats.views': 1 } })).count, 3);
+});
+
 test('the ttl of an increment applies only to a new key, in every way to send it', async (t) => {
   const cairn = node.client(t);
   const ways: Record<string, (key: string, ttlSeconds: number) => Promise<unknown>> = {

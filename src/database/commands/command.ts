@@ -115,6 +115,8 @@ export interface Increment {
   readonly path: string;
   /** A whole number, exact as a double. */
   readonly by: number;
+  /** Otherwise a missing parent of the number is an error, on which a program may rely to detect a missing record. */
+  readonly createParents?: boolean;
   /** Applies only if the increment creates the key. */
   readonly ttlSeconds?: number;
 }

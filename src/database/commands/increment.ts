@@ -13,10 +13,11 @@ export const INCREMENT: OperationSpec<Increment, OperationFields> = {
   validate: ({ key, path, by, ttlSeconds }) =>
     keyProblem(key) ?? amountProblem(by) ?? pathProblem(path) ?? ttlProblem(ttlSeconds),
   readsValue: () => true,
-  encode: ({ key, path, by, ttlSeconds }) =>
-    ttlSeconds === undefined
-      ? { increment: { key: key.bytes, path, by } }
-      : { expiringIncrement: { key: key.bytes, path, by, ttlSeconds } },
+  encode({ key, path, by, createParents, ttlSeconds }) {
+    // An unset flag is left out, so that every release computes the same fingerprint of the request.
+    const fields = { key: key.bytes, path, by, ...(createParents === true && { createParents }) };
+    return ttlSeconds === undefined ? { increment: fields } : { expiringIncrement: { ...fields, ttlSeconds } };
+  },
 };
 
 function amountProblem(by: number): CairnError | null {

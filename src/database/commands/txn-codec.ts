@@ -1,6 +1,6 @@
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
-import { OPERATORS, type Answer, type Compare, type Txn, type TxnOperation } from './command.js';
+import { OPERATORS, type Answer, type Compare, type Increment, type Txn, type TxnOperation } from './command.js';
 import { COMPARE, type CompareFields } from './compare.js';
 import { patchOf } from './patch.js';
 import { putOf } from './put.js';
@@ -61,14 +61,16 @@ function operationOf(fields: OperationFields, partitionCount: number, list: stri
   if (put) return putOf(key, put) as TxnOperation;
   if (patch) return patchOf(key, patch) as TxnOperation;
   if (deletion) return { kind: 'delete', key, condition: null };
-  if (increment) return { kind: 'increment', key, path: increment.path ?? '', by: increment.by ?? 0 };
-  if (expiringIncrement) {
-    const { path, by, ttlSeconds } = expiringIncrement;
-    return { kind: 'increment', key, path: path ?? '', by: by ?? 0, ttlSeconds: ttlSeconds ?? 0 };
-  }
+  if (increment) return incrementOf(key, increment);
+  if (expiringIncrement)
+    return { ...incrementOf(key, expiringIncrement), ttlSeconds: expiringIncrement.ttlSeconds ?? 0 };
   if (get && !get.at && !get.consistency) return { kind: 'get', key };
   const expected = 'expected a put, delete, patch, increment, or a get with a key and no options';
   throw invalidRequest(`${list}[${i}]: ${expected}; found none of them`);
+}
+
+function incrementOf(key: Key, { path, by, createParents }: NonNullable<OperationFields['increment']>): Increment {
+  return { kind: 'increment', key, path: path ?? '', by: by ?? 0, ...(createParents === true && { createParents }) };
 }
 
 export function txnAnswerFields({ revision, succeeded, results = [] }: Answer): TxnAnswerFields {

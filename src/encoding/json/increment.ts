@@ -5,6 +5,12 @@ import { JsonPatch } from './json-patch.js';
 import { JsonText } from './json-text.js';
 import { parsePointer, pointerTo, type Pointer } from './pointer.js';
 
+interface Counter {
+  readonly path: string;
+  readonly by: number;
+  readonly createParents?: boolean;
+}
+
 interface Addition {
   readonly op: 'add' | 'replace';
   readonly path: string;
@@ -18,7 +24,7 @@ const NO_MEMBERS = Buffer.from('{}');
  * Throws `invalid_request`, `patch_failed` or `too_large`.
  */
 export function incrementedValue(
-  { path, by }: { readonly path: string; readonly by: number },
+  { path, by, createParents = false }: Counter,
   found: { readonly value: Uint8Array; readonly contentType: string } | null,
   maxBytes: number,
 ): { readonly value: Uint8Array; readonly sum: number } {
@@ -31,7 +37,10 @@ export function incrementedValue(
   const node = findValue(text, pointer);
   const sum = node === null ? by : numberAt(path, text, node) + by;
   if (!Number.isSafeInteger(sum)) throw failed(path, `a sum with a magnitude below 2^53, found ${sum}`);
-  const addition: Addition = node === null ? creationOf(text, pointer, sum) : { op: 'replace', path, value: sum };
+  const addition: Addition =
+    node === null && createParents
+      ? creationOf(text, pointer, sum)
+      : { op: node === null ? 'add' : 'replace', path, value: sum };
   try {
     return { value: new JsonPatch(Buffer.from(JSON.stringify([addition]))).apply(text.bytes, maxBytes), sum };
   } catch (error) {

@@ -185,7 +185,8 @@ function single([kind, name, ...rest]: readonly string[]): Put | Delete | Patch 
   if (kind === 'get') return { kind, key };
   if (kind === 'increment') {
     const path = rest.find((word) => word.startsWith('/')) ?? '';
-    return { kind, key, path, by: Number(by), ...(ttl !== undefined && { ttlSeconds: Number(ttl) }) };
+    const createParents = options['parents'] === 'create';
+    return { kind, key, path, by: Number(by), createParents, ...(ttl !== undefined && { ttlSeconds: Number(ttl) }) };
   }
   const expiry = { ttlSeconds: Number(ttl ?? 0), expiresAtMs: 0 };
   if (kind === 'merge' || kind === 'patch') {

@@ -108,8 +108,8 @@ function operationOf(operation: Operation): TxnOperation {
       return expiry === null ? { patch: key, changes } : { patch: key, changes, ttlSeconds: expiry.ttlSeconds };
     }
     case 'increment': {
-      const { path, by, ttlSeconds } = operation;
-      return { increment: key, path, by, ...(ttlSeconds !== undefined && { ttlSeconds }) };
+      const { path, by, createParents = false, ttlSeconds } = operation;
+      return { increment: key, path, by, createParents, ...(ttlSeconds !== undefined && { ttlSeconds }) };
     }
   }
 }

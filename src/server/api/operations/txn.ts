@@ -56,11 +56,12 @@ const txnOperations: Schema = {
       txnOperation(
         'increment',
         {
-          path: { ...string, description: 'a JSON pointer to the integer; missing parents are created as objects' },
+          path: { ...string, description: 'a JSON pointer to the integer' },
           by: { type: 'integer', default: 1 },
+          createParents: { ...boolean, description: 'create the missing parents of the integer as objects' },
           ttl: { ...ttl, description: 'if the increment creates the key, the time until the key expires' },
         },
-        ['path', 'by', 'ttl'],
+        ['path', 'by', 'createParents', 'ttl'],
       ),
       txnOperation('touch', {
         ttl: {

@@ -122,9 +122,17 @@ function operationOf(members: Members): TxnOperation {
       return { kind: op, key: members.key(), format, patch, expiry: null, condition: null };
     }
     case 'increment': {
-      members.check('an increment', ['op', 'key'], ['path', 'by', 'ttl']);
+      members.check('an increment', ['op', 'key'], ['path', 'by', 'createParents', 'ttl']);
       const by = members.has('by') ? members.wholeNumber('by', -Number.MAX_SAFE_INTEGER) : 1;
-      const increment = { kind: op, key: members.key(), path: members.has('path') ? members.text('path') : '', by };
+      const key = members.key();
+      const createParents = members.has('createParents') && members.flag('createParents');
+      const increment = {
+        kind: op,
+        key,
+        path: members.optionalText('path') ?? '',
+        by,
+        ...(createParents && { createParents }),
+      };
       return members.has('ttl') ? { ...increment, ttlSeconds: parseTtl(members.source('ttl')) } : increment;
     }
     case 'touch': {
@@ -142,7 +150,9 @@ function expiryOf(ttlSeconds: number): Expiry {
 }
 
 /** All names that some entry has. */
-const NAMES: ReadonlySet<string> = new Set('key target path op value revision exists ttl patch by'.split(' '));
+const NAMES: ReadonlySet<string> = new Set(
+  'key target path op value revision exists ttl patch by createParents'.split(' '),
+);
 
 /** The members of one entry. */
 class Members extends JsonMembers {
