@@ -64,10 +64,10 @@ export function swappedBoundsHint(startKey: Uint8Array, endKey: Uint8Array | nul
 }
 
 /** The least key above `key`. */
-export function keyBehind(key: Uint8Array): Uint8Array {
-  const behind = new Uint8Array(key.length + 1);
-  behind.set(key);
-  return behind;
+export function immediateSuccessor(key: Uint8Array): Uint8Array {
+  const successor = new Uint8Array(key.length + 1);
+  successor.set(key);
+  return successor;
 }
 
 /** The range of all keys that begin with the prefix. */

@@ -3,7 +3,7 @@
 // is untrusted: it only chooses a position among the keys that the other options select.
 
 import { errorOrThrow } from '../base/errors.js';
-import { keyBehind } from '../base/key-ranges.js';
+import { immediateSuccessor } from '../base/key-ranges.js';
 import { MINOR_WITH_AFTER } from '../encoding/codec/client-protocol.js';
 import { decodeAfter, encodeCursor } from '../encoding/codec/range-cursor.js';
 import type { Calls } from './calls.js';
@@ -44,7 +44,7 @@ function remainingKeys(calls: Calls, options: RangePageOptions): CountOptions {
   if (!options.after) return {};
   try {
     const lastKey = decodeAfter(options.after, boundsOf(calls, options));
-    return options.reverse === true ? { endKey: lastKey } : { startKey: keyBehind(lastKey) };
+    return options.reverse === true ? { endKey: lastKey } : { startKey: immediateSuccessor(lastKey) };
   } catch (error) {
     throw clientError(errorOrThrow(error));
   }

@@ -1,4 +1,4 @@
-import { keyBehind, successorOfPrefix, without, type KeyRange } from '../base/key-ranges.js';
+import { immediateSuccessor, successorOfPrefix, without, type KeyRange } from '../base/key-ranges.js';
 import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import type { Calls } from './calls.js';
 import { ClientError, ConflictError, invalid } from './errors.js';
@@ -27,7 +27,7 @@ export async function deleteRange(
   let page = await deletion.readPage(range);
   if (page.length > 0) await deletion.deleteForbidden(range);
   for (;;) {
-    const rest = page.length < PAGE_KEYS ? null : { ...range, startKey: keyBehind(keyOf(page.at(-1)!)) };
+    const rest = page.length < PAGE_KEYS ? null : { ...range, startKey: immediateSuccessor(keyOf(page.at(-1)!)) };
     // The next page is read while this one is on its way to the disk.
     const [deleted, next] = await Promise.allSettled([deletion.deletePage(page), rest && deletion.readPage(rest)]);
     options.onProgress?.(deletion.deleted);

@@ -1,5 +1,5 @@
 import { GroupedKeys, type KeyGroups } from '../base/key-groups.js';
-import { keyBehind, swappedBoundsHint, withinPrefix, type KeyRange } from '../base/key-ranges.js';
+import { immediateSuccessor, swappedBoundsHint, withinPrefix, type KeyRange } from '../base/key-ranges.js';
 import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
@@ -200,5 +200,5 @@ function remaining(request: RangeRequest, page: Page): RangeRequest {
   if (!last) return { ...request, at: revision };
   const limit = request.limit === 0 ? 0 : request.limit - (page.lineCount || page.items!.length);
   if (request.reverse) return { ...request, at: revision, limit, endKey: last.slice() };
-  return { ...request, at: revision, limit, startKey: keyBehind(last) };
+  return { ...request, at: revision, limit, startKey: immediateSuccessor(last) };
 }

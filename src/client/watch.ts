@@ -1,4 +1,4 @@
-import { keyBehind, disjoint, successorOfPrefix, type KeyRange } from '../base/key-ranges.js';
+import { immediateSuccessor, disjoint, successorOfPrefix, type KeyRange } from '../base/key-ranges.js';
 import type { Semaphore } from '../base/semaphore.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { onAbort } from './abort-listeners.js';
@@ -205,7 +205,7 @@ function lastChangeIn({ events, lastChange }: Part): number {
 
 function stateBehind({ events, live }: Part, from: Uint8Array): Uint8Array | null {
   const last = events?.at(-1)?.key;
-  return live === true ? null : last ? keyBehind(last) : from;
+  return live === true ? null : last ? immediateSuccessor(last) : from;
 }
 
 /** Waits for a permit. If the limit passes or the signal aborts, rejects and passes the permit on. */
@@ -305,7 +305,7 @@ export function watchedRanges({ key, prefix, startKey, endKey }: WatchOptions): 
       const problem = `options.key: expected a key of 1 to ${MAX_KEY_BYTES} bytes, found ${bytes.length}`;
       throw invalid('invalid_key', problem);
     }
-    return [{ startKey: bytes, endKey: keyBehind(bytes) }];
+    return [{ startKey: bytes, endKey: immediateSuccessor(bytes) }];
   }
   if (prefix !== undefined) {
     const isOne = typeof prefix === 'string' || prefix instanceof Uint8Array;

@@ -2,14 +2,14 @@
 
 import { isUtf8 } from 'node:buffer';
 import { compareBytes } from '../../base/bytes.js';
-import { keyBehind, prefixRange, successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
+import { immediateSuccessor, prefixRange, successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
 import { decodeBound, type KeyRight, type KeyRule } from '../../base/roles.js';
 
 export function rangeOfRule(rule: KeyRule): KeyRange {
   if ('start' in rule) return { startKey: decodeBound(rule.start), endKey: decodeBound(rule.end) };
   if (!('key' in rule)) return prefixRange(rule.prefix);
   const startKey = Buffer.from(rule.key);
-  return { startKey, endKey: keyBehind(startKey) };
+  return { startKey, endKey: immediateSuccessor(startKey) };
 }
 
 /** Prefers a rule for a key or a prefix, which mirrors of earlier releases understand too. */
@@ -17,7 +17,7 @@ export function ruleOfRange(startKey: Uint8Array, endKey: Uint8Array, rights: re
   const endsAt = (key: Uint8Array | null): boolean => key !== null && compareBytes(key, endKey) === 0;
   if (isUtf8(startKey)) {
     const text = Buffer.from(startKey).toString();
-    if (endsAt(keyBehind(startKey))) return { key: text, rights };
+    if (endsAt(immediateSuccessor(startKey))) return { key: text, rights };
     if (endsAt(successorOfPrefix(startKey))) return { prefix: text, rights };
   }
   return { start: encodeBound(startKey), end: encodeBound(endKey), rights };

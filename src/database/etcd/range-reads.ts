@@ -1,7 +1,7 @@
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { detour } from '../../base/failpoints.js';
-import { keyBehind, type KeyRange } from '../../base/key-ranges.js';
+import { immediateSuccessor, type KeyRange } from '../../base/key-ranges.js';
 import type { Principal } from '../../base/principal.js';
 import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
@@ -218,7 +218,7 @@ export class RangeReads {
       const isTaken = !detour('etcd-range-waits') && output.offer(keyValueOf(etcdKeyOf(userKey), stored));
       if (!isTaken) refusedKey = Buffer.from(userKey);
       else if (selection.wanted === 1 && rest.passedKeys === 0) {
-        rest = { range: { ...range, startKey: keyBehind(userKey) }, passedKeys: selection.count };
+        rest = { range: { ...range, startKey: immediateSuccessor(userKey) }, passedKeys: selection.count };
       }
     };
     let source = open(range.startKey);

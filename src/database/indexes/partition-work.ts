@@ -12,7 +12,7 @@
 
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { keyBehind, successorOfPrefix } from '../../base/key-ranges.js';
+import { immediateSuccessor, successorOfPrefix } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Settings } from '../../replication/cluster/settings.js';
@@ -331,5 +331,5 @@ export class PartitionWork implements StepOwner {
 function startOf({ id, index, progress }: Task): Uint8Array {
   const { phase, last } = progress!;
   const hasBegun = last.length > 0 && (phase === 'removing') === (index === null);
-  return hasBegun ? keyBehind(last) : (index?.prefix ?? indexStart(id));
+  return hasBegun ? immediateSuccessor(last) : (index?.prefix ?? indexStart(id));
 }

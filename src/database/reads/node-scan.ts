@@ -21,7 +21,7 @@ import { CursorItem } from './record-view.js';
 import { InvisibleRun } from './invisible-run.js';
 import type { Scan, TakeItem } from './scan.js';
 import { Slice, type TimeSlice } from '../../ports/slice.js';
-import { keyAfter, rangeBehind } from './user-keys.js';
+import { keyAfter, rangeAfter } from './user-keys.js';
 
 /** A cursor is closed when its reader has been idle for this long. */
 const IDLE_MS = 1_000;
@@ -88,7 +88,7 @@ export class NodeScan implements Scan {
     const cursor = this.#cursor;
     if (cursor === null || !cursor.valid) return range;
     const key = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
-    if (this.#isGiven) return rangeBehind(range, key);
+    if (this.#isGiven) return rangeAfter(range, key);
     return range.reverse ? { ...range, endKey: keyAfter(key) } : { ...range, startKey: key };
   }
 
@@ -233,7 +233,7 @@ export class NodeScan implements Scan {
 
   #stopBehind(key: Uint8Array): void {
     this.#closeCursor();
-    this.#range = rangeBehind(this.#range, key);
+    this.#range = rangeAfter(this.#range, key);
   }
 
   /** A reservation without a cursor is still waiting, and `read` releases it. */

@@ -1,6 +1,6 @@
 import { compareBytes, copyBytes } from '../../base/bytes.js';
 import { groupOf } from '../../base/key-groups.js';
-import { keyBehind, successorOfPrefix } from '../../base/key-ranges.js';
+import { immediateSuccessor, successorOfPrefix } from '../../base/key-ranges.js';
 import type { PartRange } from '../../encoding/codec/part-protocol.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
 
@@ -17,12 +17,12 @@ export function shortBound(bound: Uint8Array): Uint8Array {
 
 /** The least possible key above `key`. */
 export function keyAfter(key: Uint8Array): Uint8Array {
-  if (key.length < MAX_USER_KEY_BYTES) return keyBehind(key);
+  if (key.length < MAX_USER_KEY_BYTES) return immediateSuccessor(key);
   return successorOfPrefix(key) ?? key;
 }
 
 /** The rest of a range after `key`. With `groups`, the rest of the key's group is skipped too. */
-export function rangeBehind(range: PartRange, key: Uint8Array): PartRange {
+export function rangeAfter(range: PartRange, key: Uint8Array): PartRange {
   const { startKey, endKey, reverse, groups } = range;
   const group = groups === undefined ? null : groupOf(key, groups);
   if (group === null) return reverse ? { ...range, endKey: key } : { ...range, startKey: keyAfter(key) };

@@ -1,6 +1,6 @@
 import { compareBytes, equalRanges } from '../../base/bytes.js';
 import { xxHash32 } from '../../base/hash.js';
-import { disjoint, keyBehind, type KeyRange } from '../../base/key-ranges.js';
+import { disjoint, immediateSuccessor, type KeyRange } from '../../base/key-ranges.js';
 import type { Keyring } from '../../encoding/codec/keyring.js';
 import { DiskError, type SyncDisk, type SyncFile } from '../../ports/disk.js';
 import { isDamage, readExactlySync, readSectorsSync } from '../../ports/file-io.js';
@@ -56,8 +56,8 @@ export class CheckedTable {
     if (this.#succeeds(() => this.#withFile((opened) => this.#verify(opened)))) return;
     this.#succeeds(() => this.#withFile((opened) => this.#rebuild(opened)));
     this.#isReadable = this.#rebuilt !== null;
-    const start = this.#rebuilt === null ? file.smallestRow : keyBehind(this.#rebuilt.lastRow);
-    this.#holes.push({ start, end: keyBehind(file.largestRow) });
+    const start = this.#rebuilt === null ? file.smallestRow : immediateSuccessor(this.#rebuilt.lastRow);
+    this.#holes.push({ start, end: immediateSuccessor(file.largestRow) });
   }
 
   /** The holes within a space, as sorted ranges of keys. */
@@ -132,9 +132,9 @@ export class CheckedTable {
   /** A lower bound of the rows whose newest version is in this block or a later block. */
   #firstRowOf(index: TableIndex, block: number): Uint8Array {
     if (block === 0) return this.file.smallestRow;
-    if (block === index.count) return keyBehind(this.file.largestRow);
+    if (block === index.count) return immediateSuccessor(this.file.largestRow);
     const continuesRow = index.arrays.separators.revisions[block] !== LATEST;
-    return continuesRow ? keyBehind(index.separator(block)) : index.separator(block).slice();
+    return continuesRow ? immediateSuccessor(index.separator(block)) : index.separator(block).slice();
   }
 
   #rebuild(file: SyncFile): void {

@@ -64,7 +64,7 @@ export function openTables(levels: readonly (readonly OpenTable[])[], bounds: Ro
       }
       continue;
     }
-    const first = firstBehind(tables, bounds.lower ?? EMPTY);
+    const first = firstAtOrAfter(tables, bounds.lower ?? EMPTY);
     let end = first;
     while (end < tables.length && touches(tables[end]!, bounds)) end++;
     if (end === first + 1) {
@@ -101,7 +101,7 @@ export function mergeSpaces(
 }
 
 /** The index of the first table whose last row is at or after `lower`. */
-export function firstBehind(tables: readonly OpenTable[], lower: Uint8Array): number {
+export function firstAtOrAfter(tables: readonly OpenTable[], lower: Uint8Array): number {
   let low = 0;
   let high = tables.length;
   while (low < high) {

@@ -3,7 +3,7 @@
 // the next piece can begin before this one is read, and several workers share one scan.
 
 import { compareBytes, copyBytes } from '../../base/bytes.js';
-import { keyBehind } from '../../base/key-ranges.js';
+import { immediateSuccessor } from '../../base/key-ranges.js';
 import type { Memtable } from '../lsm/memtable/memtable.js';
 import { RowLister, type RowList } from '../lsm/memtable/row-list.js';
 import { LATEST, makeRowKey, readSpace, SPACE_BYTES, writeSpace } from '../lsm/row-key.js';
@@ -113,7 +113,7 @@ class PieceBounds implements RowBounds {
   /** Ends the piece at this row, if it is within the bounds. The first key always stays in it. */
   endAt(rowKey: Uint8Array): void {
     if (compareBytes(rowKey, this.upper) >= 0) return;
-    this.upper = compareBytes(rowKey, this.lower) > 0 ? copyBytes(rowKey) : keyBehind(this.lower);
+    this.upper = compareBytes(rowKey, this.lower) > 0 ? copyBytes(rowKey) : immediateSuccessor(this.lower);
     this.endKey = copyBytes(this.upper.subarray(SPACE_BYTES));
   }
 }

@@ -10,7 +10,7 @@ import { MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
 import { LATEST, makeRowKey, writeSpace } from '../lsm/row-key.js';
 import { RangePrefix } from '../lsm/table/key-prefixes.js';
 import type { TableMeta } from '../lsm/table/table-meta.js';
-import { firstBehind, mayHaveRows, type ScanRange } from './range-cursors.js';
+import { firstAtOrAfter, mayHaveRows, type ScanRange } from './range-cursors.js';
 import type { OpenTable } from './tree/table-store.js';
 import type { TreeView } from './tree/version-set.js';
 
@@ -154,7 +154,7 @@ function seekBytes(runs: Runs, { spaces, startKey, endKey, reverse }: SeekRange)
     writeSpace(lower, 0, space);
     writeSpace(upper, 0, endKey === null ? space + 1 : space);
     for (const run of runs) {
-      const at = firstBehind(run, target);
+      const at = firstAtOrAfter(run, target);
       const table = [run[at], run[at - 1]].find((each) => each !== undefined && mayHaveRows(each, bounds));
       if (table !== undefined) bytes += bytesAround(table, target);
     }

@@ -9,7 +9,7 @@
 
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { keyBehind } from '../../base/key-ranges.js';
+import { immediateSuccessor } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import { sleep } from '../../ports/backoff.js';
 import type { MirrorFields } from './link.js';
@@ -189,5 +189,5 @@ function keyAfterLast(pages: readonly Page[]): Uint8Array | null {
   if (page === undefined) return null;
   const rows = readRows(page.rows);
   while (rows.next());
-  return keyBehind(copyBytes(page.rows, rows.keyStart, rows.keyLength));
+  return immediateSuccessor(copyBytes(page.rows, rows.keyStart, rows.keyLength));
 }

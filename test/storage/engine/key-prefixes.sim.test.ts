@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
-import { keyBehind, prefixRange, type KeyRange } from '../../../src/base/key-ranges.js';
+import { immediateSuccessor, prefixRange, type KeyRange } from '../../../src/base/key-ranges.js';
 import type { Revision } from '../../../src/base/times.js';
 import type { Engine } from '../../../src/storage/engine/engine.js';
 import { SyncBlockSource } from '../../../src/storage/engine/jobs/sync-block-source.js';
@@ -56,8 +56,8 @@ async function rowsOfPiece({ engine, disk }: Harness, range: ScanRange): Promise
 function anyRange(prng: Prng, key: string): KeyRange {
   const { startKey, endKey } = prefixRange(key.slice(0, prng.between(1, key.length)));
   return {
-    startKey: prng.pick([startKey, startKey, keyBehind(bytesOf(key)), startKey.subarray(0, -1)]),
-    endKey: prng.pick([endKey, endKey, keyBehind(bytesOf(key)), Buffer.concat([endKey!, bytesOf('b')])]),
+    startKey: prng.pick([startKey, startKey, immediateSuccessor(bytesOf(key)), startKey.subarray(0, -1)]),
+    endKey: prng.pick([endKey, endKey, immediateSuccessor(bytesOf(key)), Buffer.concat([endKey!, bytesOf('b')])]),
   };
 }
 

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import { groupOf } from '../../../base/key-groups.js';
-import { keyBehind, successorOfPrefix, swappedBoundsHint } from '../../../base/key-ranges.js';
+import { immediateSuccessor, successorOfPrefix, swappedBoundsHint } from '../../../base/key-ranges.js';
 import { rawRangePage } from '../../../client/bulk.js';
 import type { CairnClient, CountOptions, ListEntry, Page, RangeOptions, RawRangeItem } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
@@ -259,7 +259,7 @@ async function* listGroups(client: CairnClient, request: ListOptions): AsyncGene
     ...(start.length > 0 && { startKey: start }),
     ...(end !== null && { endKey: end }),
   });
-  const at = request.at ?? (await client.count(bounds(prefix, keyBehind(prefix)))).revision;
+  const at = request.at ?? (await client.count(bounds(prefix, immediateSuccessor(prefix)))).revision;
   let left = request.limit;
   let last: ListEntry | null = null;
   while (startKey !== null && (endKey === null || Buffer.compare(startKey, endKey) < 0)) {
@@ -278,6 +278,6 @@ async function* listGroups(client: CairnClient, request: ListOptions): AsyncGene
     }
     if (keys < PAGE_KEYS || last === null) return;
     if (reverse) endKey = last.keyBytes;
-    else startKey = last.isGroup ? successorOfPrefix(last.keyBytes) : keyBehind(last.keyBytes);
+    else startKey = last.isGroup ? successorOfPrefix(last.keyBytes) : immediateSuccessor(last.keyBytes);
   }
 }

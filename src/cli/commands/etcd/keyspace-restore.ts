@@ -8,7 +8,7 @@
 
 import { startsWith } from '../../../base/bytes.js';
 import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE, etcdKindOf } from '../../../base/etcd-keys.js';
-import { ALL_KEYS, keyBehind, without, type KeyRange } from '../../../base/key-ranges.js';
+import { ALL_KEYS, immediateSuccessor, without, type KeyRange } from '../../../base/key-ranges.js';
 import { REVISIONS_PER_MS } from '../../../base/times.js';
 import type { CairnClient } from '../../../client/index.js';
 import { etcdError } from '../../../database/commands/etcd/errors.js';
@@ -32,7 +32,7 @@ import {
 } from './keyspace-calls.js';
 
 const GRANTS_AT_ONCE = 500;
-const STATE_RANGE: KeyRange = { startKey: ETCD_STATE, endKey: keyBehind(ETCD_STATE) };
+const STATE_RANGE: KeyRange = { startKey: ETCD_STATE, endKey: immediateSuccessor(ETCD_STATE) };
 const UNFINISHED = 'the backup has an unfinished import of etcd';
 const HOW_TO_OPEN =
   'To open it to clients, run `cairn etcd import --from URL --finish`, or `cairn etcd import --abort`';

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { ETCD_KEYS, ETCD_LEASES, ETCD_STATE } from '../../../base/etcd-keys.js';
-import { keyBehind, successorOfPrefix, type KeyRange } from '../../../base/key-ranges.js';
+import { immediateSuccessor, successorOfPrefix, type KeyRange } from '../../../base/key-ranges.js';
 import { PayloadSlabs } from '../../../base/payload-slabs.js';
 import type { Principal } from '../../../base/principal.js';
 import { copyShared } from '../../../base/shared-copy.js';
@@ -51,7 +51,7 @@ export function isOpenEnded({ rangeEnd }: KeySpan): boolean {
 /** The user keys of a span. A bound that is longer than any key is cut, which selects the same keys. */
 export function userRangeOf(span: KeySpan): KeyRange {
   const bound = (key: Uint8Array): Uint8Array => userKeyOf(key.subarray(0, MAX_ETCD_KEY_BYTES + 1));
-  const end = isOneKey(span) ? keyBehind(span.key) : span.rangeEnd;
+  const end = isOneKey(span) ? immediateSuccessor(span.key) : span.rangeEnd;
   return { startKey: bound(span.key), endKey: isOpenEnded(span) ? ETCD_KEYS.endKey : bound(end) };
 }
 

@@ -4,7 +4,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { EtcdLeaseJson, EtcdLeaseKeysJson, EtcdLeasePageJson } from '../../../base/etcd-json.js';
 import { ETCD_LEASES } from '../../../base/etcd-keys.js';
-import { keyBehind } from '../../../base/key-ranges.js';
+import { immediateSuccessor } from '../../../base/key-ranges.js';
 import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
 import { etcdError } from '../../commands/etcd/errors.js';
 import { leaseKeyOf, leaseNameOf, leaseNameOfKey } from '../../commands/etcd/layout.js';
@@ -50,7 +50,7 @@ export class LeaseBrowser {
   }
 
   async #namesAfter(after: LeaseId, limit: number): Promise<string[]> {
-    const range = { startKey: keyBehind(leaseKeyOf(after).bytes), endKey: ETCD_LEASES.endKey };
+    const range = { startKey: immediateSuccessor(leaseKeyOf(after).bytes), endKey: ETCD_LEASES.endKey };
     const scan = await this.#service.openScan({
       ...range,
       at: 0,

@@ -6,7 +6,7 @@
 
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { keyBehind, type KeyRange } from '../../../base/key-ranges.js';
+import { immediateSuccessor, type KeyRange } from '../../../base/key-ranges.js';
 import { Semaphore } from '../../../base/semaphore.js';
 import type { Revision } from '../../../base/times.js';
 import type {
@@ -193,7 +193,7 @@ export class WatchStream implements RequestHandler<WatchRequest> {
       if (watch.isClosed || this.#isClosed) return false;
       await watches.whenResolved(watch.topic, revision);
     }
-    const ranges = [{ startKey: STATE_KEY.bytes, endKey: keyBehind(STATE_KEY.bytes) }];
+    const ranges = [{ startKey: STATE_KEY.bytes, endKey: immediateSuccessor(STATE_KEY.bytes) }];
     const keys = { ranges, partitions: watches.etcd.partitions, withPrevious: true };
     try {
       const list = await this.#retried(() => watches.etcd.read(keys, revision - 1, revision, () => this.#isClosed));
@@ -340,7 +340,7 @@ export class WatchStream implements RequestHandler<WatchRequest> {
 /** A span of overlong keys has no user keys. It becomes one key that cannot exist, because a watch needs a range. */
 function watchedRangeOf(span: KeySpan): KeyRange {
   const { startKey, endKey } = userRangeOf(span);
-  return { startKey, endKey: compareBytes(startKey, endKey!) < 0 ? endKey : keyBehind(startKey) };
+  return { startKey, endKey: compareBytes(startKey, endKey!) < 0 ? endKey : immediateSuccessor(startKey) };
 }
 
 /** Throws an error that concerns the whole stream. */

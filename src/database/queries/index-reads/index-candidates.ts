@@ -8,7 +8,7 @@
 import { compareRanges, copyBytes, startsWith } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
-import { keyBehind } from '../../../base/key-ranges.js';
+import { immediateSuccessor } from '../../../base/key-ranges.js';
 import { partitionOf } from '../../../base/placement.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { IndexRows, keyOfIndexRow, type Index } from '../../commands/index-rows.js';
@@ -165,7 +165,7 @@ export class IndexCandidates implements Candidates {
     const source = { engine, spaces: this.#spaces!, at: revision };
     for (; this.#range < path.ranges.length; this.#leaveRange()) {
       const last = this.#lastRow.bytes;
-      const from = last.length === 0 ? null : path.isBackward ? copyBytes(last) : keyBehind(last);
+      const from = last.length === 0 ? null : path.isBackward ? copyBytes(last) : immediateSuccessor(last);
       const rows = RowCursor.open(source, path, path.ranges[this.#range]!, { from, after, bound: sink.bound });
       if (rows !== null) return rows;
     }

@@ -4,7 +4,7 @@
 // these rows, because only their values determine their order.
 
 import { compareBytes } from '../../../base/bytes.js';
-import { keyBehind } from '../../../base/key-ranges.js';
+import { immediateSuccessor } from '../../../base/key-ranges.js';
 import { MAX_INDEXED_KEY_BYTES } from '../../commands/index-rows.js';
 import { MAX_ORDER_KEY_BYTES, orderKeyEnd } from '../../../encoding/json/filter/order-key.js';
 import { joined, withKey, type AccessPath, type RowRange } from '../planner/access-path.js';
@@ -82,7 +82,7 @@ function zoneOf(
   if (next < constants.length || keyDirectionOf(order) < 0 !== isBackward) return zoneUnder(joined(parts), 'unknown');
   const row = withKey(joined(parts), rank.key);
   if (rank.key.length > MAX_INDEXED_KEY_BYTES) return zoneUnder(row, 'unknown');
-  return { start: row, end: keyBehind(row), side: 'same' };
+  return { start: row, end: immediateSuccessor(row), side: 'same' };
 }
 
 function zoneUnder(stem: Uint8Array, side: Zone['side']): Zone {

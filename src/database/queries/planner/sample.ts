@@ -4,7 +4,7 @@
 
 import { copyBytes } from '../../../base/bytes.js';
 import { errorOrThrow } from '../../../base/errors.js';
-import { keyBehind, type KeyRange } from '../../../base/key-ranges.js';
+import { immediateSuccessor, type KeyRange } from '../../../base/key-ranges.js';
 import type { Revision } from '../../../base/times.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import type { ScanRange } from '../../../storage/engine/range-cursors.js';
@@ -110,7 +110,11 @@ export class Sample {
     const { range } = this.#options;
     const first = await this.#copyValues(range, false, max);
     if (first.isAll) return { first: first.values, last: [] };
-    const last = await this.#copyValues({ ...range, startKey: keyBehind(first.values.at(-1)!.key) }, true, max);
+    const last = await this.#copyValues(
+      { ...range, startKey: immediateSuccessor(first.values.at(-1)!.key) },
+      true,
+      max,
+    );
     return last.isAll
       ? { first: [...first.values, ...last.values], last: [] }
       : { first: first.values, last: last.values };

@@ -3,7 +3,7 @@ import { PartItems } from '../../../encoding/codec/part-items.js';
 import type { PartRange } from '../../../encoding/codec/part-protocol.js';
 import { scanReplicas } from '../pool/pooled-scan.js';
 import type { TakeItem } from '../scan.js';
-import { rangeBehind } from '../user-keys.js';
+import { rangeAfter } from '../user-keys.js';
 import { lastKeyOf, type PageSource, type TakePage } from './encoded-pages.js';
 import { MergedSource } from './merged-source.js';
 import { indexesOf, type Failures, type PartTimestamp, type PartReads } from './part-reads.js';
@@ -143,7 +143,7 @@ class RemotePages implements NodeSource {
 
   get rest(): PartRange {
     const lastKey = this.#page === null ? null : lastKeyOf(this.#page);
-    if (lastKey !== null) this.#range = rangeBehind(this.#range, lastKey);
+    if (lastKey !== null) this.#range = rangeAfter(this.#range, lastKey);
     this.#page = null;
     return this.#range;
   }

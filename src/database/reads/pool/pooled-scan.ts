@@ -18,7 +18,7 @@ import { NodeScan, type NodeScanOptions } from '../node-scan.js';
 import { passLocks, readableSpaces } from '../replica-checks.js';
 import { giveItem } from '../scan-items.js';
 import type { ItemSource, TakeItem } from '../scan.js';
-import { rangeBehind } from '../user-keys.js';
+import { rangeAfter } from '../user-keys.js';
 import type { Reduction, Summary } from './reductions.js';
 import type { ReduceScanOutput } from './scan-job.js';
 import type { Piece, PieceJob, ScanPool } from './scan-pool.js';
@@ -204,7 +204,7 @@ export class PooledScan implements ItemSource {
       const { lastKey, count, start, length, bytes: own } = summaries.shift()!;
       const value = own ?? output.subarray(start, start + length);
       giveItem({ key: lastKey, value, revision, expiresAtMs: 0, contentType: '', count }, take);
-      this.#rest = rangeBehind(this.#rest, lastKey);
+      this.#rest = rangeAfter(this.#rest, lastKey);
       this.#pool.keys.worker += count;
       this.#tally.keys += count;
       bytes += length;

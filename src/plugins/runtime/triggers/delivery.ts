@@ -5,7 +5,7 @@
 // since that revision would be gone at the end, and the trigger would restart forever. So the state is read in slices.
 // Between two slices the handler gets the changes so far, and the next slice is read at the revision reached.
 
-import { keyBehind } from '../../../base/key-ranges.js';
+import { immediateSuccessor } from '../../../base/key-ranges.js';
 import { revisionToMs } from '../../../base/times.js';
 import type { Position, StatePosition } from './checkpoint.js';
 import type { TriggerContext } from './context.js';
@@ -72,7 +72,7 @@ export class Delivery {
       }
       if (pending.overflows) await this.#deliver(pending.takeAllButLast(), resumeAt(keyBytes));
       if (clock.monotonicMs() < endMs) continue;
-      await this.#deliver(pending.takeUpTo(Infinity), resumeAt(keyBehind(keyBytes)));
+      await this.#deliver(pending.takeUpTo(Infinity), resumeAt(immediateSuccessor(keyBytes)));
       return;
     }
     await this.#deliver(pending.takeUpTo(Infinity), { revision });

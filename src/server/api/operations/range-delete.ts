@@ -1,6 +1,6 @@
 import { invalidRequest } from '../../../base/errors.js';
 import { compareBytes } from '../../../base/bytes.js';
-import { ALL_KEYS, keyBehind, successorOfPrefix } from '../../../base/key-ranges.js';
+import { ALL_KEYS, immediateSuccessor, successorOfPrefix } from '../../../base/key-ranges.js';
 import { decodeCursor, encodeCursor } from '../../../encoding/codec/range-cursor.js';
 import { pageProblem } from '../../../database/commands/delete-unchanged.js';
 import type { DeleteUnchanged } from '../../../database/commands/command.js';
@@ -116,7 +116,8 @@ export const DELETE_UNCHANGED: Operation<'deleteUnchanged'> = {
   routes: [],
   request: commandRequest({
     cost: ({ keys }) => Math.max(1, keys?.length ?? 0),
-    audited: ({ keys }) => (keys?.length ? rangeNames({ startKey: keys[0]!, endKey: keyBehind(keys.at(-1)!) }) : {}),
+    audited: ({ keys }) =>
+      keys?.length ? rangeNames({ startKey: keys[0]!, endKey: immediateSuccessor(keys.at(-1)!) }) : {},
     decode({ keys, upTo }, { partitionCount, limits }) {
       const hashed = (keys ?? []).map((key) => hashKey(key, partitionCount));
       const command: DeleteUnchanged = { kind: 'deleteUnchanged', keys: hashed, upTo: upTo ?? 0 };

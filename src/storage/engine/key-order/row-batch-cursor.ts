@@ -4,7 +4,7 @@
 
 import { assert } from '../../../base/assert.js';
 import { compareBytes, copyBytes } from '../../../base/bytes.js';
-import { keyBehind } from '../../../base/key-ranges.js';
+import { immediateSuccessor } from '../../../base/key-ranges.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { LATEST } from '../../lsm/row-key.js';
@@ -136,7 +136,7 @@ export class RowBatchCursor implements Cursor {
   #move(key: Uint8Array | null, revision: Revision, isForward: boolean): boolean {
     const { startKey, endKey } = this.#options.range;
     // The key's own version is before the target if it is newer than `revision`.
-    let bound = isForward || revision === LATEST ? key : keyBehind(key!);
+    let bound = isForward || revision === LATEST ? key : immediateSuccessor(key!);
     while (isForward ? compareBounds(bound, endKey) < 0 : compareBounds(startKey, bound) < 0) {
       if (this.#isDirect) return this.#mirror(this.#moveTables(key, revision, isForward));
       const batch = this.#find(bound, isForward) ?? this.#read(bound, isForward);

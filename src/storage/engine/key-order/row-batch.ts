@@ -1,5 +1,5 @@
 import { compareBytes, compareRanges } from '../../../base/bytes.js';
-import { keyBehind } from '../../../base/key-ranges.js';
+import { immediateSuccessor } from '../../../base/key-ranges.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
 import { isAbsentAt } from '../../lsm/record.js';
@@ -53,7 +53,7 @@ export class RowBatch {
     [this.revisions, this.offsets, this.bytes] = viewsOf(buffer, count);
     this.count = count;
     this.low = isLast || isForward ? startKey : this.#keyAt(0);
-    this.high = isLast || !isForward ? endKey : keyBehind(this.#keyAt(count - 1));
+    this.high = isLast || !isForward ? endKey : immediateSuccessor(this.#keyAt(count - 1));
   }
 
   get sizeBytes(): number {

@@ -10,7 +10,7 @@
 import { compareRanges, copyBytes, equalRanges } from '../../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
-import { keyBehind } from '../../../base/key-ranges.js';
+import { immediateSuccessor } from '../../../base/key-ranges.js';
 import { Semaphore } from '../../../base/semaphore.js';
 import type { Revision } from '../../../base/times.js';
 import { jsonRpc, RpcEndpoint } from '../../../replication/cluster/leader-rpc.js';
@@ -229,7 +229,7 @@ export class Undo {
         if (cursor.revision > mark && isNew) keys.push(copyBytes(cursor.key, start, length));
         // The page may end within a key, because only the newest version matters, and that version comes first.
         if (keys.length === MAX_PAGE_KEYS || versions === MAX_PAGE_VERSIONS) {
-          return { keys, next: keyBehind(copyBytes(cursor.key, start, length)) };
+          return { keys, next: immediateSuccessor(copyBytes(cursor.key, start, length)) };
         }
         while (!cursor.next()) await cursor.load();
         if (slice.step()) await slice.turn();

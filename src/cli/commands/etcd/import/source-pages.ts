@@ -4,7 +4,7 @@
 
 import { compareBytes } from '../../../../base/bytes.js';
 import { CairnError } from '../../../../base/errors.js';
-import { keyBehind, successorOfPrefix } from '../../../../base/key-ranges.js';
+import { immediateSuccessor, successorOfPrefix } from '../../../../base/key-ranges.js';
 import { keyValueBytes } from '../../../../database/commands/etcd/selection.js';
 import type { KeySpan, KeyValue, RangeResponse } from '../../../../encoding/codec/etcd-messages.js';
 import { EVERY_KEY } from './source.js';
@@ -31,7 +31,7 @@ export async function* sourcePages(read: ReadRange): AsyncGenerator<readonly Key
       continue;
     }
     const { kvs, more, count } = page;
-    key = more ? keyBehind(kvs.at(-1)!.key) : ends.pop();
+    key = more ? immediateSuccessor(kvs.at(-1)!.key) : ends.pop();
     if (kvs.length === 0) continue;
     if (more && count > MAX_UNSPLIT_PAGES * limit) splitAtSharedPrefixes(kvs[0]!.key, kvs.at(-1)!.key, ends);
     const averageBytes = kvs.reduce((sum, each) => sum + keyValueBytes(each), 0) / kvs.length;

@@ -4,7 +4,7 @@
 import { compareBytes } from '../../../../base/bytes.js';
 import { CairnError } from '../../../../base/errors.js';
 import { ETCD_KEYS } from '../../../../base/etcd-keys.js';
-import { keyBehind, withinPrefix, without, type KeyRange } from '../../../../base/key-ranges.js';
+import { immediateSuccessor, withinPrefix, without, type KeyRange } from '../../../../base/key-ranges.js';
 import { KEY_RIGHTS, rulesOf, type KeyRight, type Role, type Rule } from '../../../../base/roles.js';
 import { rangeOfRule, ruleOfRange } from '../../../../database/access/rule-ranges.js';
 import { etcdError } from '../../../../database/commands/etcd/errors.js';
@@ -103,5 +103,5 @@ function spanOf({ startKey, endKey }: KeyRange): KeySpan | null {
   if (compareBytes(end!, ETCD_KEYS.endKey!) === 0) return { key, rangeEnd: ZERO };
   const rangeEnd = etcdKeyOf(end!);
   if (compareBytes(key, rangeEnd) >= 0) return null;
-  return { key, rangeEnd: compareBytes(keyBehind(start), end!) === 0 ? NO_VALUE : rangeEnd };
+  return { key, rangeEnd: compareBytes(immediateSuccessor(start), end!) === 0 ? NO_VALUE : rangeEnd };
 }

@@ -4,7 +4,7 @@ import { swappedBoundsHint, withinPrefix } from '../../../../base/key-ranges.js'
 import { decodeAfter, decodeCursor } from '../../../../encoding/codec/range-cursor.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import type { ScanOptions } from '../../../../database/reads/scan.js';
-import { rangeBehind, shortBound } from '../../../../database/reads/user-keys.js';
+import { rangeAfter, shortBound } from '../../../../database/reads/user-keys.js';
 import { keyBytes } from './key.js';
 import { limitParameter, PageParameters } from './pages.js';
 import {
@@ -59,7 +59,7 @@ export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
     ({ revision: at, lastKey } = decodeCursor(cursor, parameters.text, { startKey, endKey }));
   } else if (after !== '') lastKey = decodeAfter(after, { startKey, endKey });
   if (lastKey !== null) {
-    ({ startKey, endKey } = rangeBehind({ startKey, endKey, reverse, keysOnly, ...(groups && { groups }) }, lastKey));
+    ({ startKey, endKey } = rangeAfter({ startKey, endKey, reverse, keysOnly, ...(groups && { groups }) }, lastKey));
   }
   if (endKey !== null && compareBytes(startKey, endKey) > 0) endKey = startKey;
   return {
