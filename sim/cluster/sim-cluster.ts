@@ -457,8 +457,8 @@ export class SimCluster {
         snapshotChunkBytes: limits.snapshotChunkBytes,
         minKeptLogBytes: limits.minKeptLogBytes,
         ...(this.#swarm.faults.has('flipped-table-byte') && { scrubPassMs: SCRUB_PASS_MS }),
-        // Runs have few keys, so each deleted one begins a stretch.
-        stretches: { lookRows: 1, surveyRows: 1 },
+        // A simulation has few keys, so each deleted key begins a tombstone run.
+        tombstoneRuns: { lookRows: 1, runScanRows: 1 },
         maxUncommittedBytes: MAX_UNCOMMITTED_BYTES,
         raft: {
           maxSentBytes: limits.inFlightBytes,

@@ -89,7 +89,7 @@ export const MUTATIONS = {
   'engine-spans-used-in-the-past': 'a scan of the past reads cached rows, which have only the newest version of a key',
   'engine-key-order-lacks-rows': 'a scan reads the order of a memtable before that has all rows',
   'engine-stretch-outlives-write': 'scans go on seeking over a run of deleted keys after one of them was put again',
-  'engine-survey-misses-write': 'a run of deleted keys is remembered with a key that was put while it was surveyed',
+  'engine-survey-misses-write': 'a run of deleted keys is remembered with a key that was put during its run scan',
   'engine-stretch-used-in-the-past': 'a scan seeks over keys that were deleted after its read timestamp',
   'engine-stretch-of-other-replicas': 'a scan seeks over a run of keys that is empty only in other replicas',
   'membership-gone-unsettled':

@@ -44,7 +44,7 @@ export interface GarbageRoundsOptions {
     | 'settled'
     | 'hasGarbageAt'
     | 'collectGarbage'
-    | 'forgetUnusedStretches'
+    | 'trimScanCaches'
   >;
   readonly host: Pick<GroupHost, 'now' | 'rely'>;
   /** The time between two calls of `run`. */
@@ -65,7 +65,7 @@ export class GarbageRounds {
 
   /** Begins no round while an earlier one runs. */
   async run(): Promise<void> {
-    this.#options.engine.forgetUnusedStretches();
+    this.#options.engine.trimScanCaches();
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {

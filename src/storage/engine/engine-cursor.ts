@@ -6,7 +6,7 @@ import { KeyOrderCursor } from '../lsm/memtable/key-order-cursor.js';
 import type { KeyOrders } from './key-order/key-orders.js';
 import type { HeldMemtable, MemtableSet } from './memtables/memtable-set.js';
 import { isUserScan, mergeSpaces, openTables, type RowBounds, type ScanRange } from './range-cursors.js';
-import type { ScanShortcuts } from './stretches/scan-shortcuts.js';
+import type { ScanShortcuts } from './tombstone-runs/scan-shortcuts.js';
 import type { TreeView, VersionSet } from './tree/version-set.js';
 
 /** 512 entries take about a millisecond. */
@@ -110,7 +110,7 @@ export class ScanCursor extends VisibleCursor {
   }
 }
 
-/** A scan that seeks over long runs of deleted and expired keys (stretches/). */
+/** A scan that seeks over long runs of deleted and expired keys (tombstone-runs/). */
 export class SkippingScanCursor extends ScanCursor {
   readonly #shortcuts: ScanShortcuts;
 
@@ -120,8 +120,8 @@ export class SkippingScanCursor extends ScanCursor {
   }
 
   override load(): Promise<void> {
-    const surveying = this.#shortcuts.advance();
-    return surveying === null ? super.load() : Promise.all([surveying, super.load()]).then(() => undefined);
+    const runScanning = this.#shortcuts.advance();
+    return runScanning === null ? super.load() : Promise.all([runScanning, super.load()]).then(() => undefined);
   }
 
   override close(): void {

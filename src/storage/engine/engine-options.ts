@@ -13,7 +13,7 @@ import type { BlockCache } from './cache/block-cache.js';
 import type { EngineJobs } from './jobs/jobs.js';
 import type { PageThreads } from './pages/page-protocol.js';
 import type { TableMeta } from '../lsm/table/table-meta.js';
-import type { StretchLimits } from './stretches/survey.js';
+import type { TombstoneRunLimits } from './tombstone-runs/run-scan.js';
 
 /** The applied state that a memtable covers. Always captured between two entries (rule data-and-index-together). */
 export interface CapturedState {
@@ -55,7 +55,7 @@ export interface EngineOptions {
   /** Size limit of level 1. Each further level may be 10 times larger. Default: 4 memtables. */
   readonly levelBaseSizeBytes?: number;
   readonly level0?: Partial<Level0Limits>;
-  readonly stretches?: StretchLimits;
+  readonly tombstoneRuns?: TombstoneRunLimits;
   /** The number of workers that may share one compaction. Default: 1. */
   readonly compactionThreads?: number;
   /** Default: CONCURRENT_BLOCK_READS. */

@@ -69,9 +69,9 @@ import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica
 import { ReplicaTransfers, type ReplicaImportOptions } from './snapshot/replica-transfers.js';
 import { ChildTables, type ChildTablesContext, type ParentReplica } from './split/child-tables.js';
 import { replicaBytes } from './split/replica-tables.js';
-import { EmptyStretches } from './stretches/empty-stretches.js';
-import { ScanShortcuts } from './stretches/scan-shortcuts.js';
-import { DEFAULT_STRETCH_LIMITS, type SurveyContext } from './stretches/survey.js';
+import { TombstoneRuns } from './tombstone-runs/tombstone-runs.js';
+import { ScanShortcuts } from './tombstone-runs/scan-shortcuts.js';
+import { DEFAULT_TOMBSTONE_RUN_LIMITS, type RunScanContext } from './tombstone-runs/run-scan.js';
 import { Compactor, type CompactionWork } from './tree/compactor.js';
 import { DiskReserve } from './tree/disk-reserve.js';
 import { History, type RevisionPin } from './tree/history.js';
@@ -106,7 +106,7 @@ const PREPARE_SPARE_FILL = 0.5;
 /**
  * The storage of one node: memtables over a tree of tables, for all replicas. This class only
  * connects the parts, which have their own files: memtables/ (rotation, flush), tree/ (versions,
- * tables, compaction, history), manifest/, cache/, jobs/, stretches/ (runs of deleted keys).
+ * tables, compaction, history), manifest/, cache/, jobs/, tombstone-runs/.
  *
  * The engine has no log. Entries that are not in tables yet are in the node's log (src/storage/log). After
  * a restart the node applies them again, from `recovered` on.
@@ -128,10 +128,10 @@ export class Engine {
   readonly #manifest: Manifest;
   readonly #memtables: MemtableSet;
   readonly #shortLived: ShortLivedRows;
-  readonly #stretches: EmptyStretches;
+  readonly #tombstoneRuns: TombstoneRuns;
   readonly #scanSources: ScanSources;
   readonly #pages: PagePool | null;
-  readonly #surveys: SurveyContext;
+  readonly #runScans: RunScanContext;
   readonly #cache: BlockCache;
   readonly #store: TableStore;
   readonly #versions: VersionSet;
@@ -223,14 +223,14 @@ export class Engine {
       this.#prepareArena(buffer, recycled),
     );
     this.#shortLived = new ShortLivedRows(this.#memtables, this);
-    this.#stretches = new EmptyStretches(options.clock);
+    this.#tombstoneRuns = new TombstoneRuns(options.clock);
     this.#pages = pageThreads === undefined ? null : new PagePool({ ...pageThreads, store, clock, logger, cache });
     store.onClose = (fileNumber) => this.#pages?.forget(fileNumber);
     this.#scanSources = { memtables: this.#memtables, versions, orders: new KeyOrders(cache, this.#pages) };
     this.seekMemory = new SeekMemory(versions, cache.capacityBytes, clock);
-    this.#surveys = {
-      stretches: this.#stretches,
-      limits: options.stretches ?? DEFAULT_STRETCH_LIMITS,
+    this.#runScans = {
+      runs: this.#tombstoneRuns,
+      limits: options.tombstoneRuns ?? DEFAULT_TOMBSTONE_RUN_LIMITS,
       versions,
       open: (range, absentRows) => new ScanCursor(this.#scanSources, range, absentRows),
     };
@@ -489,8 +489,8 @@ export class Engine {
       this.#shortLived.take(space, key, keyStart, keyLength, hash, revision, record, recordStart, recordLength);
     this.#blockedAt = -1;
     if (isTaken) return;
-    if (this.#stretches.isWatching && isScannedByUsers(space) && !isTombstone(record, recordStart)) {
-      this.#stretches.written(space, key, keyStart, keyLength);
+    if (this.#tombstoneRuns.isWatching && isScannedByUsers(space) && !isTombstone(record, recordStart)) {
+      this.#tombstoneRuns.written(space, key, keyStart, keyLength);
     }
     const fits = this.#memtables.active.memtable.insert(
       space,
@@ -639,9 +639,9 @@ export class Engine {
    */
   scan(range: ScanRange): Cursor {
     if (range.spaces.some(isShortLived)) this.#shortLived.moveToMemtable();
-    // A stretch uses one timestamp for both deletion and expiry, so it does not support a separate `expiryAt`.
+    // A tombstone run uses one timestamp for both deletion and expiry, so it does not support a separate `expiryAt`.
     if (!isUserScan(range)) return new ScanCursor(this.#scanSources, range, null);
-    return new SkippingScanCursor(this.#scanSources, range, new ScanShortcuts(this.#surveys, range));
+    return new SkippingScanCursor(this.#scanSources, range, new ScanShortcuts(this.#runScans, range));
   }
 
   /**
@@ -785,9 +785,9 @@ export class Engine {
     return this.#compactor.collectGarbage();
   }
 
-  /** Call this periodically, because unused stretches slow down writes. Also frees the row cache of removed tables. */
-  forgetUnusedStretches(): void {
-    this.#stretches.forgetUnused();
+  /** Call this periodically: unused tombstone runs slow down writes, and the row cache has rows of removed tables. */
+  trimScanCaches(): void {
+    this.#tombstoneRuns.forgetUnused();
     this.#scanSources.orders.keepOnly(this.#versions.current);
   }
 

@@ -145,7 +145,7 @@ async function workOf(
     hasGarbageAt: () => Promise.resolve(hasGarbage()),
     collectGarbage: () =>
       Promise.resolve(hasGarbage() && ++work.compactions > 0 ? { readBytes: 0, writtenBytes } : null),
-    forgetUnusedStretches: () => undefined,
+    trimScanCaches: () => undefined,
   };
   const rounds = new GarbageRounds({ engine, host: { now: () => 1e9, rely: () => null }, intervalMs: INTERVAL_MS });
   for (let round = 0; round < 200; round++) await rounds.run();

@@ -152,7 +152,7 @@ export class PooledScan implements ItemSource {
     }
     const { summaries, left } = result;
     const last = summaries.at(-1);
-    // The main thread has room for any value, and knows long runs of deleted keys (stretches).
+    // The main thread has room for any value, and knows the tombstone runs.
     if (last === undefined) return this.#leavePool();
     const used = last.start + last.length;
     this.#resize(piece, left !== null ? 0.5 : used === 0 ? 2 : Math.min(2, (AIMED_FILL * piece.output.length) / used));

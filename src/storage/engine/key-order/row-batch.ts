@@ -7,7 +7,7 @@ import { LATEST, MAX_USER_KEY_BYTES } from '../../lsm/row-key.js';
 
 /** A scan looks at up to two rows beyond its last item, and tombstones in memtables may hide further rows. */
 export const SPARE_ROWS = 4;
-/** Ends a batch early among tombstones, because the scan may know where they end (stretches/). */
+/** Ends a batch early among tombstones, because the scan may know where they end (tombstone-runs/). */
 const MAX_ROWS_PER_LIVE_ROW = 4;
 /** About the size of the objects of a batch. */
 const OVERHEAD_BYTES = 768;

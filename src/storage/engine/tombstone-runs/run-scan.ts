@@ -5,41 +5,41 @@ import type { AbsentRows, Shortcut } from '../../lsm/cursors/visible-cursor.js';
 import { LATEST, MAX_USER_KEY_BYTES, replicaOf } from '../../lsm/row-key.js';
 import type { ScanRange } from '../range-cursors.js';
 import type { VersionSet } from '../tree/version-set.js';
-import { farEnd, type Draft, type EmptyStretches } from './empty-stretches.js';
+import { farEnd, type PendingRun, type TombstoneRuns } from './tombstone-runs.js';
 
-export interface StretchLimits {
-  /** A scan looks up known stretches after every run of this many absent keys. */
+export interface TombstoneRunLimits {
+  /** A scan looks up known runs each time that it has passed this many absent keys. */
   readonly lookRows: number;
-  /** A scan starts a survey after this many absent keys. */
-  readonly surveyRows: number;
+  /** A scan starts a run scan after this many absent keys. */
+  readonly runScanRows: number;
 }
 
-/** A lookup costs less than stepping over 8 keys. Starting a survey costs about as much as stepping over 64. */
-export const DEFAULT_STRETCH_LIMITS: StretchLimits = { lookRows: 8, surveyRows: 64 };
+/** A lookup costs less than stepping over 8 keys. Starting a run scan costs about as much as stepping over 64. */
+export const DEFAULT_TOMBSTONE_RUN_LIMITS: TombstoneRunLimits = { lookRows: 8, runScanRows: 64 };
 
-export interface SurveyContext {
-  readonly stretches: EmptyStretches;
-  readonly limits: StretchLimits;
+export interface RunScanContext {
+  readonly runs: TombstoneRuns;
+  readonly limits: TombstoneRunLimits;
   readonly versions: Pick<VersionSet, 'current'>;
   /** Opens a cursor over the memtables and tables of this moment. */
   readonly open: (range: ScanRange, absentRows: AbsentRows) => Cursor;
 }
 
 /**
- * Finds the end of the empty stretch that a scan has entered.
+ * Finds the end of the tombstone run that a scan has entered.
  *
  * The scan's own cursor cannot do this, because it ignores versions above its timestamp and may miss recent inserts. A
- * survey therefore opens its own cursor, which reads the newest version of each key. The cursor and the draft are
- * created in one synchronous step, so every value is either visible to the cursor or recorded in the draft.
+ * run scan therefore opens its own cursor, which reads the newest version of each key. The cursor and the pending run
+ * are created in one synchronous step, so every value is either visible to the cursor or recorded in the pending run.
  */
-export class Survey implements AbsentRows {
-  /** Null while the survey runs. Afterwards, no key between the origin and `end` is visible at the scan's timestamp. */
+export class RunScan implements AbsentRows {
+  /** Null until the run scan ends. Then no key between the origin and `end` is visible at the scan's timestamp. */
   end: Uint8Array | null = null;
   /** The absent keys up to `end`. */
   rows = 0;
-  readonly #context: SurveyContext;
+  readonly #context: RunScanContext;
   readonly #range: ScanRange;
-  readonly #draft: Draft;
+  readonly #pending: PendingRun;
   readonly #cursor: Cursor;
   /** The last key up to which all are absent. */
   readonly #reached = new Uint8Array(MAX_USER_KEY_BYTES);
@@ -47,28 +47,28 @@ export class Survey implements AbsentRows {
   #since: Revision;
   #hasCheckpoint = false;
 
-  private constructor(context: SurveyContext, range: ScanRange, draft: Draft) {
+  private constructor(context: RunScanContext, range: ScanRange, pending: PendingRun) {
     this.#context = context;
     this.#range = range;
-    this.#draft = draft;
+    this.#pending = pending;
     // Compactions may have dropped keys that were deleted below the floor.
     this.#since = context.versions.current.version.historyFloor;
-    this.#reach(draft.origin, draft.origin.length);
+    this.#reach(pending.origin, pending.origin.length);
     this.#cursor = context.open({ ...range, at: LATEST, expiryAt: range.at }, this);
   }
 
-  /** Null if compaction may have dropped versions that the scan still sees, or if too many surveys are running. */
-  static begin(context: SurveyContext, range: ScanRange, origin: Uint8Array, isForward: boolean): Survey | null {
+  /** Null if compaction may have dropped versions that the scan still sees, or if too many runs are pending. */
+  static begin(context: RunScanContext, range: ScanRange, origin: Uint8Array, isForward: boolean): RunScan | null {
     const { historyFloor, liveReplicas } = context.versions.current.version;
     if (range.at < historyFloor || !range.spaces.every((space) => liveReplicas.has(replicaOf(space)))) return null;
-    const draft = context.stretches.begin(range.spaces, origin, isForward);
-    return draft === null ? null : new Survey(context, range, draft);
+    const pending = context.runs.begin(range.spaces, origin, isForward);
+    return pending === null ? null : new RunScan(context, range, pending);
   }
 
   /** Does one turn's work. Rejects as `Cursor.load` does. */
   advance(): Promise<void> {
     const cursor = this.#cursor;
-    const { origin, isForward } = this.#draft;
+    const { origin, isForward } = this.#pending;
     if (!(isForward ? cursor.seek(origin, LATEST) : cursor.seekBefore(origin, LATEST))) return cursor.load();
     this.#finish(true);
     return Promise.resolve();
@@ -83,7 +83,7 @@ export class Survey implements AbsentRows {
     return copyBytes(this.#reached, 0, this.#reachedLength);
   }
 
-  /** Cancels the survey if it is still running. */
+  /** Cancels the run scan if it has not ended. */
   close(): void {
     if (this.end === null) this.#finish(this.#hasCheckpoint);
   }
@@ -91,8 +91,8 @@ export class Survey implements AbsentRows {
   passed(key: Uint8Array, length: number, since: Revision, count: number, isForward: boolean): Shortcut {
     // The scan may still see an older version of this key.
     if (since > this.#range.at) return 'stop';
-    const { stretches, limits } = this.#context;
-    const known = (count - 1) % limits.lookRows === 0 ? stretches.find(this.#range, key, length, isForward) : null;
+    const { runs, limits } = this.#context;
+    const known = (count - 1) % limits.lookRows === 0 ? runs.find(this.#range, key, length, isForward) : null;
     this.#since = Math.max(this.#since, since, known?.since ?? 0);
     this.rows += 1 + (known?.rows ?? 0);
     if (known === null) {
@@ -106,8 +106,8 @@ export class Survey implements AbsentRows {
 
   #finish(isKept: boolean): void {
     const end = copyBytes(this.#reached, 0, this.#reachedLength);
-    const isLong = 2 * this.rows >= this.#context.limits.surveyRows;
-    this.#context.stretches.end(this.#draft, isKept && isLong ? { end, since: this.#since, rows: this.rows } : null);
+    const isLong = 2 * this.rows >= this.#context.limits.runScanRows;
+    this.#context.runs.end(this.#pending, isKept && isLong ? { end, since: this.#since, rows: this.rows } : null);
     this.#cursor.close();
     this.end = end;
   }

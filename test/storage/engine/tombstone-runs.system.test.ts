@@ -4,7 +4,7 @@ import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../sim/prng.js';
 import type { Revision } from '../../../src/base/times.js';
 import type { Engine } from '../../../src/storage/engine/engine.js';
-import { EmptyStretches } from '../../../src/storage/engine/stretches/empty-stretches.js';
+import { TombstoneRuns } from '../../../src/storage/engine/tombstone-runs/tombstone-runs.js';
 import type { Cursor } from '../../../src/storage/lsm/cursor.js';
 import { isAbsentAt, TOMBSTONE_RECORD, writeRecordHeader } from '../../../src/storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
@@ -166,11 +166,11 @@ class World {
 async function runModel(seed: number): Promise<void> {
   const prng = new Prng(seed);
   const harness = await openHarness(newDisk(seed), {
-    // Without a cache, a survey waits for each block.
+    // Without a cache, a run scan waits for each block.
     blockCacheSizeBytes: prng.pick([0, 0, 64 * 1024]),
     table: { blockSizeBytes: 128, compress: false },
     historyWindowMs: prng.pick([0.01, 1000, 1000]),
-    stretches: { lookRows: prng.pick([1, 2]), surveyRows: prng.pick([1, 2, 6]) },
+    tombstoneRuns: { lookRows: prng.pick([1, 2]), runScanRows: prng.pick([1, 2, 6]) },
   });
   const world = new World(prng, harness, await harness.engine.createReplicas([1, 2, 3]));
   for (let step = 0; step < 2000; step++) await world.step();
@@ -226,7 +226,7 @@ test('the work for the head of a queue does not grow with the keys that were tak
       assert.ok(place < 5020 || (await head(engine, space, now - 20, isForward))[1] <= 1, 'a reader that is behind');
       set(place, TOMBSTONE_RECORD);
     }
-    // Jobs that are put back cut the stretch, and its pieces are joined again.
+    // Jobs that are put back cut the tombstone run, and its halves are joined again.
     for (let place = 100; place < 5000; place += 97) {
       set(place, putRecord('again'));
       const [key, rests] = await head(engine, space, now, isForward);
@@ -237,20 +237,20 @@ test('the work for the head of a queue does not grow with the keys that were tak
   }
 });
 
-test('writes stop looking at stretches that are filled again or not read, and there are at most 64', () => {
+test('writes stop looking at tombstone runs that are filled again or not read, and there are at most 64', () => {
   const clock = { nowMs: 0, monotonicMs: (): number => clock.nowMs };
-  const stretches = new EmptyStretches(clock);
+  const tombstoneRuns = new TombstoneRuns(clock);
   const remember = (low: number, high: number): void => {
     const found = { end: bytesOf(nameOf(high)), since: 1, rows: high - low };
-    stretches.end(stretches.begin([256], bytesOf(nameOf(low)), true)!, found);
+    tombstoneRuns.end(tombstoneRuns.begin([256], bytesOf(nameOf(low)), true)!, found);
   };
-  assert.equal(stretches.isWatching, false);
+  assert.equal(tombstoneRuns.isWatching, false);
   remember(0, 1000);
-  for (let index = 1; index < 10; index++) stretches.written(256, bytesOf(nameOf(index)), 0, 6);
-  assert.equal(stretches.find({ spaces: [256], at: 1 }, bytesOf(nameOf(500)), 6, true), null);
+  for (let index = 1; index < 10; index++) tombstoneRuns.written(256, bytesOf(nameOf(index)), 0, 6);
+  assert.equal(tombstoneRuns.find({ spaces: [256], at: 1 }, bytesOf(nameOf(500)), 6, true), null);
   for (let i = 0; i < 100; i++) remember(1000 * i, 1000 * i + 500);
-  assert.equal(stretches.count, 64);
+  assert.equal(tombstoneRuns.count, 64);
   clock.nowMs = 600_000;
-  stretches.forgetUnused();
-  assert.equal(stretches.isWatching, false);
+  tombstoneRuns.forgetUnused();
+  assert.equal(tombstoneRuns.isWatching, false);
 });
