@@ -12,7 +12,7 @@ import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
 import { schemaJobs, type SchemaJobs } from '../src/encoding/json/schema/jobs.js';
 import { NodeRandom } from '../src/platform/node-random.js';
 import type { PoolWorkerData } from '../src/platform/threads/piscina-executor.js';
-import { queryPiece as collect, type QueryPieceInput } from '../src/database/queries/piece-job.js';
+import { queryMorsel as collect, type QueryMorselInput } from '../src/database/queries/morsel-job.js';
 import { splitJobSteps, type SplitJobInput } from '../src/database/splits/split-job.js';
 import { reduceScan as reduce, type ReduceScanInput } from '../src/database/reads/pool/scan-job.js';
 
@@ -137,7 +137,7 @@ export function reduceScan({ input }: { readonly input: ReduceScanInput }): JobA
   return answerOfPart(() => reduce(disk, input));
 }
 
-export function queryPiece({ input }: { readonly input: QueryPieceInput }): JobAnswer {
+export function queryMorsel({ input }: { readonly input: QueryMorselInput }): JobAnswer {
   return answerOfPart(() => collect(disk, input));
 }
 

@@ -60,7 +60,7 @@ export const MAX_UNCOMMITTED_BYTES = 1024 * 1024;
 export const ADMINISTRATOR = 'root';
 export { DATA_DIR };
 /** The longest values of a run fill an output, or do not fit. */
-const TINY_PIECES = { ownKeys: 1, outputBytes: 2500, summaryBytes: 200, maxPieceBytes: 8000 };
+const TINY_MORSELS = { ownKeys: 1, outputBytes: 2500, summaryBytes: 200, maxMorselBytes: 8000 };
 const PORT = 9091;
 const DEAD_AFTER_MS = 3000;
 /** The byte limit of an append is its entry limit times this. */
@@ -469,7 +469,7 @@ export class SimCluster {
         parts: { pageBytes },
         // Watches that are far behind spill to scratch files.
         watches: { indexBytes: limits.memtableSizeBytes / 2 },
-        ...(this.exportsWithWorkers && { pool: TINY_PIECES }),
+        ...(this.exportsWithWorkers && { pool: TINY_MORSELS }),
         ...(this.#queries && {
           indexes: { stepKeys: this.#queries.buildStepKeys },
           queries: { stepKeys: this.#queries.queryStepKeys, stepBytes: pageBytes },

@@ -119,9 +119,9 @@ export const MUTATIONS = {
   'server-part-before-applied':
     'a node serves its part of a scan before it has applied all entries that the scan must see',
   'server-part-at-another-instant': 'a node that takes over a part of a scan reads it at a later revision',
-  'scan-piece-without-frozen': 'a worker reads a piece of a scan without the memtables that wait for their flush',
-  'scan-piece-ignores-intents': 'a worker reads a piece of a scan although a decided transaction has no rows yet',
-  'scan-piece-rest-lost': 'a scan leaves out the keys that did not fit into the output of a piece',
+  'scan-piece-without-frozen': 'a worker reads a morsel of a scan without the memtables that wait for their flush',
+  'scan-piece-ignores-intents': 'a worker reads a morsel of a scan although a decided transaction has no rows yet',
+  'scan-piece-rest-lost': 'a scan leaves out the keys that did not fit into the output of a morsel',
   'server-part-rest-lost': 'a scan leaves out the rest of a part when the node that serves it fails',
   'server-refusal-without-round': 'an answer that appends nothing is sent without a ReadIndex round',
   'server-refusal-before-commit': 'an answer that appends nothing is sent while the state it tells is not committed',

@@ -4,10 +4,10 @@ import type { Clock } from '../../ports/clock.js';
 import type { Executor } from '../../ports/executor.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { PooledScan } from '../reads/pool/pooled-scan.js';
-import type { PieceJob, ScanPool } from '../reads/pool/scan-pool.js';
+import type { MorselJob, ScanPool } from '../reads/pool/scan-pool.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { mergePartial, type Collector, type Task } from './collector.js';
-import type { QueryJobs } from './piece-job.js';
+import type { QueryJobs } from './morsel-job.js';
 import type { Candidates, PlanRead } from './plan.js';
 
 export interface ScanCandidatesOptions {
@@ -47,9 +47,9 @@ export class ScanCandidates implements Candidates {
     const { endKey } = read.range;
     this.done = endKey !== null && compareBytes(startKey, endKey) >= 0;
     const scan = { startKey, endKey, reverse: false, keysOnly: false };
-    const job: PieceJob = {
+    const job: MorselJob = {
       kind: 'job',
-      run: (piece, dropped) => executor.run('queryPiece', { scan: piece, task, bound: sink.bound, dropped }, 'scan'),
+      run: (morsel, dropped) => executor.run('queryMorsel', { scan: morsel, task, bound: sink.bound, dropped }, 'scan'),
     };
     const options = { engine, clock, groups, indexes, revision, gate, slice, scan };
     this.#scan = new PooledScan(scanPool, { ...options, kind: 'query', isLaterPage: isLaterStep }, job);
@@ -63,7 +63,7 @@ export class ScanCandidates implements Candidates {
     const collector = this.#collector;
     // Few keys may match. Then the reads grow, and at most half of their keys are read in vain.
     const enough = this.#isByKey ? Math.max(1, collector.room, this.#offered) : maxKeys;
-    // Cutting a piece for a worker takes time too.
+    // Cutting a morsel for a worker takes time too.
     if (this.#slice.isOver) await this.#slice.turn();
     await this.#scan.read(Math.min(maxKeys, enough), Infinity, this.#take);
     while (this.#partials.length > 0) await mergePartial(collector, this.#partials.pop()!, this.#slice);

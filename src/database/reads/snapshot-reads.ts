@@ -32,7 +32,7 @@ export interface SnapshotReadsOptions {
   readonly timestamps: TimestampPins;
   /** Reads partitions from other nodes. */
   readonly parts: PartReads;
-  /** Reads large pieces for a full backup. */
+  /** Reads large morsels for a full backup. */
   readonly runs: RunReads;
   /** Makes the read wait for the intents of transactions. */
   readonly gate: Gate;

@@ -7,24 +7,24 @@ import { passLocks, readableSpaces, type ReadReplicas } from './replica-checks.j
 import type { SortedRun } from './runs/run-rpc.js';
 import type { RunReads } from './runs/run-reads.js';
 
-/** A job stops when it has enough lines. A larger piece thus costs little, and saves the seeks of a second piece. */
-const PIECE_BYTES_PER_LINE_BYTE = 4;
+/** A job stops when it has enough lines. A larger morsel thus costs little, and saves the seeks of a second morsel. */
+const MORSEL_BYTES_PER_LINE_BYTE = 4;
 
-export interface PieceReplicas extends ReadReplicas {
-  readonly engine: Pick<Engine, 'sharePiece' | 'keptFrom'>;
+export interface MorselReplicas extends ReadReplicas {
+  readonly engine: Pick<Engine, 'shareMorsel' | 'keptFrom'>;
 }
 
-export interface TableReadsOptions extends Pick<PieceReplicas, 'engine' | 'groups' | 'gate'> {
+export interface TableReadsOptions extends Pick<MorselReplicas, 'engine' | 'groups' | 'gate'> {
   /** Reads what other nodes have. */
   readonly runs: RunReads;
 }
 
 /**
- * Hands the piece that begins at `startKey` to a job (rule pieces-show-the-timestamp). The piece usually has enough
+ * Hands the morsel that begins at `startKey` to a job (rule pieces-show-the-timestamp). The morsel usually has enough
  * keys for `lineBytes`. Rejects with `not_leader`, `history_gone` or `unavailable`, or as the job does.
  */
-export async function readPiece<T>(
-  replicas: PieceReplicas,
+export async function readMorsel<T>(
+  replicas: MorselReplicas,
   startKey: Uint8Array,
   lineBytes: number,
   job: (scan: SharedScan) => Promise<T>,
@@ -32,8 +32,8 @@ export async function readPiece<T>(
   const passing = passLocks(replicas, { startKey, endKey: null });
   if (passing !== null) await passing;
   const range = { spaces: readableSpaces(replicas), startKey, endKey: null, at: replicas.revision };
-  const piece = replicas.engine.sharePiece(range, PIECE_BYTES_PER_LINE_BYTE * lineBytes);
-  return job(piece.scan).finally(() => piece.release());
+  const morsel = replicas.engine.shareMorsel(range, MORSEL_BYTES_PER_LINE_BYTE * lineBytes);
+  return job(morsel.scan).finally(() => morsel.release());
 }
 
 /** The keys of all partitions at one read timestamp, for the workers that write a full backup. */
@@ -52,8 +52,8 @@ export class TableReads {
     return this.#timestamp.revision;
   }
 
-  /** For `readPiece`. Null if this node does not have all partitions. */
-  localReplicas(): PieceReplicas | null {
+  /** For `readMorsel`. Null if this node does not have all partitions. */
+  localReplicas(): MorselReplicas | null {
     const { engine, groups, gate } = this.#options;
     const indexes = indexesOf(this.#timestamp, this.#partitions);
     const hasAll = groups.every((group, i) => group.isCurrent && group.appliedIndex >= indexes[i]!);

@@ -1,7 +1,7 @@
 import type { BackupJobs } from '../../streams/backup/write/copy-job.js';
 import type { EngineJobs } from '../../storage/engine/jobs/jobs.js';
 import type { SchemaJobs } from '../../encoding/json/schema/jobs.js';
-import type { QueryJobs } from '../../database/queries/piece-job.js';
+import type { QueryJobs } from '../../database/queries/morsel-job.js';
 import type { SplitJobs } from '../../database/splits/split-job.js';
 import type { ScanJobs } from '../../database/reads/pool/scan-job.js';
 

@@ -62,7 +62,7 @@ import { RecordCopies } from './record-copies.js';
 import { isUserScan, type RowBounds, type ScanRange } from './range-cursors.js';
 import { SeekMemory } from './seek-memory.js';
 import { Retry } from './retry.js';
-import { firstPiece } from './scan-piece.js';
+import { firstMorsel } from './morsel.js';
 import { shareTable, type SharedScan } from './shared-scan.js';
 import type { ReplicaImporter } from './snapshot/replica-importer.js';
 import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.js';
@@ -645,16 +645,16 @@ export class Engine {
   }
 
   /**
-   * Like `scan` of user keys, but for another thread, and limited to the first piece of the range (scan-piece.ts). The
+   * Like `scan` of user keys, but for another thread, and limited to the first morsel of the range (morsel.ts). The
    * memtables and tables are pinned until `release`.
    */
-  sharePiece(wanted: ScanRange, maxBytes: number): { readonly scan: SharedScan; release(): void } {
+  shareMorsel(wanted: ScanRange, maxBytes: number): { readonly scan: SharedScan; release(): void } {
     const view = this.#versions.pin();
     const note = newDamageNote();
     const all = [this.#memtables.active, ...this.#memtables.frozen.toReversed()];
     const held = bugPlanted('scan-piece-without-frozen') ? all.slice(0, 1) : all;
     for (const each of held) this.#memtables.pin(each);
-    const { range, memtables, levels } = firstPiece(
+    const { range, memtables, levels } = firstMorsel(
       held.map(({ memtable }) => memtable),
       view.levels,
       wanted,

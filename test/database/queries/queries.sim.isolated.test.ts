@@ -159,7 +159,7 @@ test('a query ends within its timeout although no worker answers', async () => {
   const world = await nodeWith(200, { tuning: TINY });
   const { scanPool } = world.nodes[0]!;
   const begin = scanPool.begin.bind(scanPool);
-  scanPool.begin = (...piece) => ({ ...begin(...piece), result: new Promise(() => {}) });
+  scanPool.begin = (...morsel) => ({ ...begin(...morsel), result: new Promise(() => {}) });
   assert.equal((await world.run(aggregate(world.service, { ...ORDERS, timeout: 3 }))).groups[0]!.count, 200);
 });
 

@@ -17,8 +17,8 @@ import { batch, putOperation } from '../../../sim/writing.js';
 export const PARTITIONS = 8;
 const LIMIT_MS = 120_000;
 
-/** Each step and each piece has a few keys. */
-export const TINY = { queries: { stepKeys: 5 }, pool: { ownKeys: 3, maxPieceBytes: 2000 } };
+/** Each step and each morsel has a few keys. */
+export const TINY = { queries: { stepKeys: 5 }, pool: { ownKeys: 3, maxMorselBytes: 2000 } };
 
 export type Page = QueryPageJson<{ key: string; value?: unknown; revision: number }>;
 

@@ -45,7 +45,7 @@ test('Rule pieces-show-the-timestamp: workers export and count on a node with al
   for (const nodes of [3, 5]) assert.ok((await exportEverywhere(nodes)) > KEYS.length, `${nodes} nodes`);
 });
 
-test('the simulator finds an export that lacks the rest of a piece', async () => {
+test('the simulator finds an export that lacks the rest of a morsel', async () => {
   plantMutations(['scan-piece-rest-lost']);
   await assert.rejects(exportEverywhere(3), /pieces-show-the-timestamp/);
 });

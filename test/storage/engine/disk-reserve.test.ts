@@ -59,7 +59,7 @@ test('obsolete tables that a scan pins do not count as lost capacity', async () 
   const [replicaId] = await engine.createReplicas([1]);
   await writeKeys(harness, replicaId!, 1);
   await writeKeys(harness, replicaId!, 2);
-  const scan = engine.sharePiece(
+  const scan = engine.shareMorsel(
     {
       spaces: [spaceOf(replicaId!, USER_DATA)],
       startKey: new Uint8Array(),

@@ -100,7 +100,7 @@ test('another thread scans tables under every key', async () => {
   const { disk, replicaId } = await mixedTables();
   const { engine } = await open(disk, directoryKeys(NEW, OLD));
   const spaces = [spaceOf(replicaId, USER_DATA)];
-  const shared = engine.sharePiece({ spaces, startKey: new Uint8Array(0), endKey: null, at: LATEST }, 1 << 20);
+  const shared = engine.shareMorsel({ spaces, startKey: new Uint8Array(0), endKey: null, at: LATEST }, 1 << 20);
   for (const roomBytes of [0, 1 << 16]) {
     const scan = structuredClone(shared.scan);
     const source = new SyncBlockSource(disk.blocking, scan.keys, new Uint8Array(roomBytes));
@@ -138,7 +138,7 @@ test('encrypted tables have larger blocks, and plain ones keep theirs on a node 
     for (const name of NAMES.slice(0, 48)) write(engine, replicaId, bytesOf(name), 5, putRecord('x'.repeat(1024)));
     await engine.flush();
     const spaces = [spaceOf(replicaId, USER_DATA)];
-    const { scan, release } = engine.sharePiece({ spaces, ...prefixRange(''), at: LATEST }, 1 << 20);
+    const { scan, release } = engine.shareMorsel({ spaces, ...prefixRange(''), at: LATEST }, 1 << 20);
     assert.equal(scan.tables.flat()[0]?.properties.blockCount, blocks);
     release();
     await engine.close();

@@ -43,12 +43,12 @@ async function rowsOf(cursor: Cursor, isForward = true): Promise<string[]> {
 }
 
 /** Reads the range as a worker does for a count. */
-async function rowsOfPiece({ engine, disk }: Harness, range: ScanRange): Promise<string[]> {
-  const piece = engine.sharePiece(range, 1 << 30);
-  const source = new SyncBlockSource(disk.blocking, piece.scan.keys, new Uint8Array(4096));
-  const rows = await rowsOf(attachSharedScan(source, structuredClone(piece.scan))(range.spaces));
+async function rowsOfMorsel({ engine, disk }: Harness, range: ScanRange): Promise<string[]> {
+  const morsel = engine.shareMorsel(range, 1 << 30);
+  const source = new SyncBlockSource(disk.blocking, morsel.scan.keys, new Uint8Array(4096));
+  const rows = await rowsOf(attachSharedScan(source, structuredClone(morsel.scan))(range.spaces));
   source.close();
-  piece.release();
+  morsel.release();
   return rows;
 }
 
@@ -106,7 +106,7 @@ async function runModel(context: TestContext, seed: number): Promise<void> {
         .sort((a, b) => a.key.compare(b.key))
         .map(({ key, from }) => `${key.toString()}@${from}`);
       const range = { spaces: spacesOf(replicas), startKey, endKey, at };
-      const reading = prng.chance(0.3) ? rowsOfPiece(harness, range) : rowsOf(engine.scan(range), prng.chance(0.5));
+      const reading = prng.chance(0.3) ? rowsOfMorsel(harness, range) : rowsOf(engine.scan(range), prng.chance(0.5));
       assert.deepEqual(await reading, expected, `seed ${seed}, step ${step}`);
     }
   }
@@ -145,12 +145,12 @@ test('a range within a prefix seeks only in the table and the partition that hav
   await engine.close();
 });
 
-test('a worker gets only the tables that have the prefix of its piece', async () => {
+test('a worker gets only the tables that have the prefix of its morsel', async () => {
   const { engine } = await openHarness(newDisk(), OPTIONS);
   const spaces = await writeOrders(engine);
-  const piece = engine.sharePiece({ spaces, ...prefixRange('order:7/'), at: 1 }, 1 << 20);
-  assert.equal(piece.scan.tables.flat().length, 1);
-  piece.release();
+  const morsel = engine.shareMorsel({ spaces, ...prefixRange('order:7/'), at: 1 }, 1 << 20);
+  assert.equal(morsel.scan.tables.flat().length, 1);
+  morsel.release();
   await engine.close();
 });
 
@@ -168,7 +168,7 @@ for (const [shape, keyOf, depth, maxBytesPerKey] of [
     const keys = Array.from({ length: 1000 }, (_, n) => keyOf(1000 + n));
     for (const key of keys) write(engine, replicas[0]!, bytesOf(key), 1, putRecord('1'));
     await engine.flush();
-    const shared = engine.sharePiece({ spaces, ...prefixRange(''), at: 1 }, 1 << 20);
+    const shared = engine.shareMorsel({ spaces, ...prefixRange(''), at: 1 }, 1 << 20);
     const { filter, properties } = shared.scan.tables.flat()[0]!;
     shared.release();
     assert.equal(properties.keyPrefixDepth, depth);

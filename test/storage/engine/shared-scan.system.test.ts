@@ -28,10 +28,10 @@ function nameOf(number: number): string {
   return `key:${String(number).padStart(5, '0')}`;
 }
 
-test('another thread scans a range in pieces, each with few tables', async () => {
+test('another thread scans a range in morsels, each with few tables', async () => {
   const { harness, spaces } = await manyTables();
   const { engine, disk } = harness;
-  const all = engine.sharePiece({ spaces, startKey: new Uint8Array(0), endKey: null, at: 15 }, Infinity);
+  const all = engine.shareMorsel({ spaces, startKey: new Uint8Array(0), endKey: null, at: 15 }, Infinity);
   const tables = all.scan.tables.flat().length;
   all.release();
   assert.ok(tables > 15, `expected many tables, found ${tables}`);
@@ -40,7 +40,7 @@ test('another thread scans a range in pieces, each with few tables', async () =>
   let parts = 0;
   let next: Uint8Array | null = new Uint8Array(0);
   while (next !== null) {
-    const { scan, release } = engine.sharePiece({ spaces, startKey: next, endKey: null, at: 15 }, 2000);
+    const { scan, release } = engine.shareMorsel({ spaces, startKey: next, endKey: null, at: 15 }, 2000);
     assert.ok(scan.tables.flat().length < tables);
     const source = new SyncBlockSource(disk.blocking, scan.keys);
     const cursor = attachSharedScan(source, structuredClone(scan))(spaces);
@@ -64,14 +64,14 @@ test('another thread scans a range in pieces, each with few tables', async () =>
 test('a scan of another thread may end after the engine was closed', async () => {
   const { harness, spaces } = await manyTables();
   const { engine } = harness;
-  const { release } = engine.sharePiece({ spaces, startKey: new Uint8Array(0), endKey: null, at: 15 }, Infinity);
+  const { release } = engine.shareMorsel({ spaces, startKey: new Uint8Array(0), endKey: null, at: 15 }, Infinity);
   await engine.compact();
   await engine.close();
   release();
   assert.deepEqual(harness.errors, []);
 });
 
-test('a piece lists a limited number of rows of a memtable, and the next piece has the rest', async () => {
+test('a morsel lists a limited number of rows of a memtable, and the next morsel has the rest', async () => {
   const { engine } = await openHarness(undefined, { memtableSizeBytes: 4 << 20 });
   const replicas = await engine.createReplicas([1, 2]);
   const spaces = replicas.map((id) => spaceOf(id, USER_DATA));
@@ -79,7 +79,7 @@ test('a piece lists a limited number of rows of a memtable, and the next piece h
   const listed: number[] = [];
   let next: Uint8Array | null = new Uint8Array(0);
   while (next !== null) {
-    const { scan, release } = engine.sharePiece({ spaces, startKey: next, endKey: null, at: 10 }, 8 << 20);
+    const { scan, release } = engine.shareMorsel({ spaces, startKey: next, endKey: null, at: 10 }, 8 << 20);
     listed.push(scan.memtables[0]!.handles.length / 2);
     release();
     next = scan.range.endKey;

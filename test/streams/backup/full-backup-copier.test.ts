@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import { Prng } from '../../../sim/prng.js';
-import { readPiece } from '../../../src/database/reads/table-reads.js';
+import { readMorsel } from '../../../src/database/reads/table-reads.js';
 import { joinRuns } from '../../../src/streams/backup/write/sorted-runs.js';
 import { sleep } from '../../../src/ports/backoff.js';
 import { SimNode } from '../../server/node/sim-node.js';
@@ -30,7 +30,7 @@ test('Rule backups-restore-what-was: a full backup is complete only when its las
   assert.equal(await isCompleteWithoutParts(), false);
 });
 
-/** Nine of ten keys have expired, so a piece has too few lines for a part. All keys are in the memtable. */
+/** Nine of ten keys have expired, so a morsel has too few lines for a part. All keys are in the memtable. */
 async function nodeWithSparseKeys(target = new MemoryTarget()): Promise<{ node: SimNode; live: string[] }> {
   const machine = SimMachine.first(new Prng(1));
   const backups = { openTarget: () => target, compressor: INLINE_COMPRESSOR };
@@ -50,24 +50,24 @@ function keysOf(lines: Uint8Array): string[] {
   return texts.map((text) => (JSON.parse(text) as { key: string }).key);
 }
 
-test('Rule pieces-show-the-timestamp: a full backup fills its parts from several pieces, without a flush', async (t) => {
+test('Rule pieces-show-the-timestamp: a backup fills its parts from several morsels, without a flush', async (t) => {
   const target = new MemoryTarget();
   const { node, live } = await nodeWithSparseKeys(target);
   const flushes = t.mock.method(node.node.engine, 'flush').mock;
-  const pieces = t.mock.method(node.node.engine, 'sharePiece').mock;
+  const morsels = t.mock.method(node.node.engine, 'shareMorsel').mock;
   await node.run(node.node.backups!.set(PLAN));
   await node.run(sleep(node.machine.clock, 4000), 5000);
   const files = [...target.files].filter(([name]) => name.startsWith('base/'));
   const parts = files.filter(([name]) => name.endsWith('.gz')).map(([, bytes]) => gunzipSync(bytes));
   assert.deepEqual(parts.flatMap(keysOf), live);
-  assert.ok(parts.length > 2 && pieces.callCount() > 2 * parts.length);
+  assert.ok(parts.length > 2 && morsels.callCount() > 2 * parts.length);
   for (const { length } of parts.slice(0, -1)) assert.ok(length >= PART_BYTES && length < PART_BYTES + 100);
   const [, summary] = files.find(([name]) => name.endsWith('/whole.json'))!;
   assert.equal((JSON.parse(Buffer.from(summary).toString()) as { count: number }).count, live.length);
   assert.equal(flushes.callCount(), 0);
 });
 
-test('a run for another node is filled from several pieces', async () => {
+test('a run for another node is filled from several morsels', async () => {
   const { node, live } = await nodeWithSparseKeys();
   const tables = await node.run(node.service.openTables());
   const found: string[] = [];
@@ -81,13 +81,13 @@ test('a run for another node is filled from several pieces', async () => {
   tables.close();
 });
 
-test('Rule pieces-show-the-timestamp: a piece of a backup is cut only after the wait for intents', async (t) => {
+test('Rule pieces-show-the-timestamp: a morsel of a backup is cut only after the wait for intents', async (t) => {
   const node = await SimNode.start(SimMachine.first(new Prng(1)));
   const tables = await node.run(node.service.openTables());
-  const pieces = t.mock.method(node.node.engine, 'sharePiece').mock;
+  const morsels = t.mock.method(node.node.engine, 'shareMorsel').mock;
   const cutDuringWait: number[] = [];
-  const gate = { pass: () => sleep(node.machine.clock, 10).then(() => void cutDuringWait.push(pieces.callCount())) };
-  await node.run(readPiece({ ...tables.localReplicas()!, gate }, NO_KEY, PART_BYTES, () => Promise.resolve()));
-  assert.deepEqual([cutDuringWait, pieces.callCount()], [[0], 1]);
+  const gate = { pass: () => sleep(node.machine.clock, 10).then(() => void cutDuringWait.push(morsels.callCount())) };
+  await node.run(readMorsel({ ...tables.localReplicas()!, gate }, NO_KEY, PART_BYTES, () => Promise.resolve()));
+  assert.deepEqual([cutDuringWait, morsels.callCount()], [[0], 1]);
   tables.close();
 });

@@ -1,8 +1,8 @@
 // A count, an export or a query of many keys would keep the main thread from other requests. So the main
-// thread reads only the first keys. It then cuts the rest into pieces, which workers reduce to summaries
+// thread reads only the first keys. It then cuts the rest into morsels, which workers reduce to summaries
 // over shared memory, and it gives each summary as one item with a `count`.
 //
-// Each piece is read as a new cursor of a NodeScan is: after waiting for intents, from the replicas and
+// Each morsel is read as a new cursor of a NodeScan is: after waiting for intents, from the replicas and
 // files of that moment, at the pinned timestamp (rule pieces-show-the-timestamp). So it does not matter who
 // reads which keys. Whenever the pool is full, late or failing, the main thread reads the next keys, and
 // then tries the pool again. It also reports a damaged table in its usual way.
@@ -21,23 +21,23 @@ import type { ItemSource, TakeItem } from '../scan.js';
 import { rangeAfter } from '../user-keys.js';
 import type { Reduction, Summary } from './reductions.js';
 import type { ReduceScanOutput } from './scan-job.js';
-import type { Piece, PieceJob, ScanPool } from './scan-pool.js';
+import type { Morsel, MorselJob, ScanPool } from './scan-pool.js';
 
 /**
- * How long a scan waits for a piece. Giving up wastes the job, on a machine that is short of
+ * How long a scan waits for a morsel. Giving up wastes the job, on a machine that is short of
  * processor time already. But another node waits only 2 s for its page, and a query has a timeout.
  */
 const WORKER_TIMEOUT_MS = 4000;
 const SHORT_WORKER_TIMEOUT_MS = 1000;
-/** After a late piece of a query, the main thread reads this many times more keys than before it. */
-const LATE_PIECE_FACTOR = 8;
+/** After a late morsel of a query, the main thread reads this many times more keys than before it. */
+const LATE_MORSEL_FACTOR = 8;
 /** Counting the keys of one placement key merges no partitions, and is often done before a worker has started. */
 const ONE_PARTITION_FACTOR = 8;
-/** Larger values cost little but their copy, and each piece would read many of them twice. */
+/** Larger values cost little but their copy, and each morsel would read many of them twice. */
 const MAX_MEAN_VALUE_BYTES = 16 << 10;
-/** Pieces are sized to fill this part of their output, so that few of them overflow. */
+/** Morsels are sized to fill this part of their output, so that few of them overflow. */
 const AIMED_FILL = 0.7;
-const MIN_PIECE_PART = 1 / 64;
+const MIN_MORSEL_PART = 1 / 64;
 
 export interface PooledScanOptions extends NodeScanOptions {
   /** The range may be given as lines (`ScanOptions.lines`). */
@@ -70,22 +70,22 @@ export class PooledScan implements ItemSource {
   done = false;
   readonly #pool: ScanPool;
   readonly #options: PooledScanOptions;
-  readonly #reduction: Reduction | PieceJob;
+  readonly #reduction: Reduction | MorselJob;
   /** What is left to give, unless `#own` reads. */
   #rest: PartRange;
   /** Null while workers read. */
   #own: NodeScan | null = null;
   #tally: Tally = { keys: 0, bytes: 0 };
   /** Under way or finished, in the order of their keys and without gaps. */
-  readonly #pieces: Piece[] = [];
-  /** What the first piece has not given yet; null until it is finished. */
+  readonly #morsels: Morsel[] = [];
+  /** What the first morsel has not given yet; null until it is finished. */
   #finished: { readonly summaries: Summary[]; readonly left: Uint8Array | null } | null = null;
-  #pieceBytes: number;
+  #morselBytes: number;
   /** How many keys the main thread reads before it tries the pool. */
   #ownKeys: number;
   #isClosed = false;
 
-  constructor(pool: ScanPool, options: PooledScanOptions, reduction: Reduction | PieceJob) {
+  constructor(pool: ScanPool, options: PooledScanOptions, reduction: Reduction | MorselJob) {
     this.revision = options.revision;
     this.#pool = pool;
     this.#options = options;
@@ -93,7 +93,7 @@ export class PooledScan implements ItemSource {
     this.#rest = options.scan;
     const isCheap = options.scan.countOnly === true && isInOnePartition(options.scan);
     this.#ownKeys = pool.limits.ownKeys * (isCheap ? ONE_PARTITION_FACTOR : 1);
-    this.#pieceBytes = pool.limits.maxPieceBytes / (options.isLaterPage === true ? 4 : 8);
+    this.#morselBytes = pool.limits.maxMorselBytes / (options.isLaterPage === true ? 4 : 8);
     if (options.isLaterPage !== true) this.#leavePool();
   }
 
@@ -104,7 +104,7 @@ export class PooledScan implements ItemSource {
 
   async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     if (this.done || this.#isClosed) return;
-    if (this.#own === null && this.#finished === null) await this.#awaitPiece();
+    if (this.#own === null && this.#finished === null) await this.#awaitMorsel();
     if (this.#own !== null) await this.#readOwn(this.#own, limit, maxBytes, take);
     else if (this.#finished !== null) this.#give(limit, maxBytes, take);
   }
@@ -112,7 +112,7 @@ export class PooledScan implements ItemSource {
   close(): void {
     this.#isClosed = true;
     this.#own?.close();
-    this.#dropPieces();
+    this.#dropMorsels();
   }
 
   async #readOwn(own: NodeScan, limit: number, maxBytes: number, take: TakeItem): Promise<void> {
@@ -133,21 +133,21 @@ export class PooledScan implements ItemSource {
     own.close();
   }
 
-  /** Ends with a finished piece that has keys, or with the main thread reading, or closed. */
-  async #awaitPiece(): Promise<void> {
+  /** Ends with a finished morsel that has keys, or with the main thread reading, or closed. */
+  async #awaitMorsel(): Promise<void> {
     const passing = bugPlanted('scan-piece-ignores-intents') ? null : passLocks(this.#options, this.#rest);
     if (passing !== null) await passing;
     if (this.#isClosed) return;
-    this.#beginPieces();
-    const [piece] = this.#pieces;
-    if (piece === undefined) return this.#leavePool();
-    const result = await this.#resultOf(piece);
+    this.#beginMorsels();
+    const [morsel] = this.#morsels;
+    if (morsel === undefined) return this.#leavePool();
+    const result = await this.#resultOf(morsel);
     if (this.#isClosed) return;
     if (result instanceof CairnError || result instanceof DiskError) return this.#leavePool();
     if (result instanceof Error) throw result;
     if (result === null) {
-      this.#resize(piece, 0.5);
-      if (this.#reduction.kind === 'job') this.#ownKeys *= LATE_PIECE_FACTOR;
+      this.#resize(morsel, 0.5);
+      if (this.#reduction.kind === 'job') this.#ownKeys *= LATE_MORSEL_FACTOR;
       return this.#leavePool();
     }
     const { summaries, left } = result;
@@ -155,48 +155,51 @@ export class PooledScan implements ItemSource {
     // The main thread has room for any value, and knows the tombstone runs.
     if (last === undefined) return this.#leavePool();
     const used = last.start + last.length;
-    this.#resize(piece, left !== null ? 0.5 : used === 0 ? 2 : Math.min(2, (AIMED_FILL * piece.output.length) / used));
+    this.#resize(
+      morsel,
+      left !== null ? 0.5 : used === 0 ? 2 : Math.min(2, (AIMED_FILL * morsel.output.length) / used),
+    );
     this.#ownKeys = this.#pool.limits.ownKeys;
     this.#tally = { keys: 0, bytes: used };
     this.#finished = { summaries: [...summaries], left };
   }
 
-  #beginPieces(): void {
+  #beginMorsels(): void {
     const pool = this.#pool;
-    const pieces = this.#pieces;
+    const morsels = this.#morsels;
     const { endKey } = this.#rest;
-    // The later page of a count is one piece. The step of a query continues for some time.
-    const wanted = this.#options.isLaterPage === true && this.#reduction.kind !== 'job' ? 1 : pool.piecesAhead;
-    while (pieces.length < wanted && pool.hasRoom(pieces.length > 0)) {
-      const before = pieces.at(-1);
+    // The later page of a count is one morsel. The step of a query continues for some time.
+    const wanted = this.#options.isLaterPage === true && this.#reduction.kind !== 'job' ? 1 : pool.morselsAhead;
+    while (morsels.length < wanted && pool.hasRoom(morsels.length > 0)) {
+      const before = morsels.at(-1);
       if (before !== undefined && this.#isEnd(before.endKey)) return;
       const startKey = before?.endKey ?? this.#rest.startKey;
       const range = { spaces: readableSpaces(this.#options), startKey, endKey, at: this.revision };
-      pieces.push(pool.begin(range, this.#pieceBytes, this.#reduction));
+      morsels.push(pool.begin(range, this.#morselBytes, this.#reduction));
     }
   }
 
   /** Null if it takes too long. */
-  #resultOf(piece: Piece): Promise<ReduceScanOutput | Error | null> {
+  #resultOf(morsel: Morsel): Promise<ReduceScanOutput | Error | null> {
     const { clock, isLaterPage = false } = this.#options;
     const timeoutMs = isLaterPage || this.#reduction.kind === 'job' ? SHORT_WORKER_TIMEOUT_MS : WORKER_TIMEOUT_MS;
     return new Promise((resolve) => {
       const timer = clock.setTimer(timeoutMs, () => resolve(null));
-      void piece.result.then((result) => {
+      void morsel.result.then((result) => {
         timer.cancel();
         resolve(result);
       });
     });
   }
 
-  #resize(piece: Piece, factor: number): void {
-    const { maxPieceBytes } = this.#pool.limits;
-    this.#pieceBytes = Math.min(maxPieceBytes, Math.max(MIN_PIECE_PART * maxPieceBytes, factor * piece.bytes));
+  #resize(morsel: Morsel, factor: number): void {
+    const { maxMorselBytes } = this.#pool.limits;
+    this.#morselBytes = Math.min(maxMorselBytes, Math.max(MIN_MORSEL_PART * maxMorselBytes, factor * morsel.bytes));
   }
 
   #give(limit: number, maxBytes: number, take: TakeItem): void {
     const { summaries, left } = this.#finished!;
-    const { output, endKey } = this.#pieces[0]!;
+    const { output, endKey } = this.#morsels[0]!;
     const { revision } = this;
     let items = 0;
     let bytes = 0;
@@ -209,18 +212,18 @@ export class PooledScan implements ItemSource {
       this.#tally.keys += count;
       bytes += length;
     } while (summaries.length > 0 && ++items < limit && bytes + summaries[0]!.length <= maxBytes);
-    if (summaries.length === 0) this.#endPiece(left, endKey);
+    if (summaries.length === 0) this.#endMorsel(left, endKey);
   }
 
-  #endPiece(left: Uint8Array | null, endKey: Uint8Array | null): void {
+  #endMorsel(left: Uint8Array | null, endKey: Uint8Array | null): void {
     this.#finished = null;
-    this.#pieces.shift()!.release();
+    this.#morsels.shift()!.release();
     const next = left ?? endKey;
     this.done = this.#isEnd(next);
     if (this.done) return;
     this.#rest = { ...this.#rest, startKey: next! };
-    // The pieces ahead do not begin where this one has stopped.
-    if (left !== null && !bugPlanted('scan-piece-rest-lost')) this.#dropPieces();
+    // The morsels ahead do not begin where this one has stopped.
+    if (left !== null && !bugPlanted('scan-piece-rest-lost')) this.#dropMorsels();
     if (!suitsWorkers(this.#tally)) this.#leavePool();
   }
 
@@ -230,14 +233,14 @@ export class PooledScan implements ItemSource {
   }
 
   #leavePool(): void {
-    this.#dropPieces();
+    this.#dropMorsels();
     this.#tally = { keys: 0, bytes: 0 };
     this.#own = new NodeScan({ ...this.#options, scan: this.#rest });
   }
 
-  #dropPieces(): void {
+  #dropMorsels(): void {
     this.#finished = null;
-    for (const piece of this.#pieces.splice(0)) piece.release();
+    for (const morsel of this.#morsels.splice(0)) morsel.release();
   }
 }
 

@@ -1,5 +1,5 @@
-// What a worker makes of the keys in a piece of a scan. A new kind is a member of `Reduction`, a
-// class here, and a case in `reducerOf`. A higher layer brings its own `Reducer` in a `PieceJob`.
+// What a worker makes of the keys in a morsel of a scan. A new kind is a member of `Reduction`, a
+// class here, and a case in `reducerOf`. A higher layer brings its own `Reducer` in a `MorselJob`.
 
 import type { ClockSteps } from '../../../base/clock-steps.js';
 import { copyBytes, compareBytes } from '../../../base/bytes.js';
@@ -22,7 +22,7 @@ export interface Summary {
   /** Its bytes are `output[start .. start + length)`. */
   readonly start: number;
   readonly length: number;
-  /** Its bytes instead, if the piece has no output. */
+  /** Its bytes instead, if the morsel has no output. */
   readonly bytes?: Uint8Array;
 }
 

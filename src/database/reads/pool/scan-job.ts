@@ -13,22 +13,22 @@ export interface ReduceScanInput {
 
 export interface ReduceScanOutput {
   readonly summaries: readonly Summary[];
-  /** The first key that did not fit into the output; null if the whole piece did. */
+  /** The first key that did not fit into the output; null if the whole morsel did. */
   readonly left: Uint8Array | null;
 }
 
 /** What a worker does for a long scan. */
 export type ScanJobs = { reduceScan: { input: ReduceScanInput; output: ReduceScanOutput } };
 
-/** Most pieces are smaller. Jobs run one after the other, so a thread needs only one such buffer. */
+/** Most morsels are smaller. Jobs run one after the other, so a thread needs only one such buffer. */
 const READ_AHEAD_BYTES = 6 << 20;
 let room: Uint8Array | null = null;
 
 export function reduceScan(disk: SyncDisk, { scan, reduction, output }: ReduceScanInput): ReduceScanOutput {
-  return reducePiece(disk, scan, reducerOf(reduction, output, scan.clockSteps));
+  return reduceMorsel(disk, scan, reducerOf(reduction, output, scan.clockSteps));
 }
 
-export function reducePiece(disk: SyncDisk, scan: SharedScan, reducer: Reducer): ReduceScanOutput {
+export function reduceMorsel(disk: SyncDisk, scan: SharedScan, reducer: Reducer): ReduceScanOutput {
   const source = new SyncBlockSource(disk, scan.keys, (room ??= new Uint8Array(READ_AHEAD_BYTES)));
   try {
     const open = attachSharedScan(source, scan);

@@ -8,39 +8,39 @@ import type { ReduceScanOutput, ScanJobs } from './scan-job.js';
 export interface ScanPoolLimits {
   /** The main thread reads this many keys of a scan itself, so a short one waits for no worker. */
   readonly ownKeys: number;
-  /** The size of the output buffer for the lines of one piece. */
+  /** The size of the output buffer for the lines of one morsel. */
   readonly outputBytes: number;
   /** A page has whole summaries, so they are a fraction of its size. */
   readonly summaryBytes: number;
-  /** The largest piece, in bytes of each level. */
-  readonly maxPieceBytes: number;
+  /** The largest morsel, in bytes of each level. */
+  readonly maxMorselBytes: number;
 }
 
 const DEFAULT_LIMITS: ScanPoolLimits = {
   ownKeys: 4096,
   outputBytes: 4 << 20,
   summaryBytes: 60 << 10,
-  maxPieceBytes: 8 << 20,
+  maxMorselBytes: 8 << 20,
 };
 
 export interface ScanPoolOptions {
-  readonly engine: Pick<Engine, 'sharePiece'>;
+  readonly engine: Pick<Engine, 'shareMorsel'>;
   readonly executor: Executor<ScanJobs>;
   /** The executor's threads for scans. Default: 1. */
   readonly workers?: number;
   readonly limits?: Partial<ScanPoolLimits> | undefined;
 }
 
-/** Reduces pieces with a job of a higher layer. Its summaries have their own bytes. */
-export interface PieceJob {
+/** Reduces morsels with a job of a higher layer. Its summaries have their own bytes. */
+export interface MorselJob {
   readonly kind: 'job';
   /** `dropped[0]` is not 0 once nobody waits for the result, so that a long job can give up. */
   run(scan: SharedScan, dropped: Int32Array): Promise<ReduceScanOutput>;
 }
 
-/** A piece of a scan that was handed to the pool. */
-export interface Piece {
-  /** The end of the piece, if all of it fits into the output. Null if it extends past the last key. */
+/** A morsel of a scan that was handed to the pool. */
+export interface Morsel {
+  /** The end of the morsel, if all of it fits into the output. Null if it extends past the last key. */
   readonly endKey: Uint8Array | null;
   /** The size that was asked for. */
   readonly bytes: number;
@@ -55,42 +55,42 @@ export interface Piece {
 const SCANS_AT_ONCE = 4;
 const NO_OUTPUT = new Uint8Array(0);
 
-/** Hands pieces of long scans to workers, and limits the memory that they hold. */
+/** Hands morsels of long scans to workers, and limits the memory that they hold. */
 export class ScanPool {
   readonly limits: ScanPoolLimits;
-  /** The pieces that a scan keeps in progress: one for each worker, and one that is being sent. */
-  readonly piecesAhead: number;
+  /** The morsels that a scan keeps in progress: one for each worker, and one that is being sent. */
+  readonly morselsAhead: number;
   /** The keys of counts, exports and queries, by the thread that has read them. */
   readonly keys = { main: 0, worker: 0 };
   readonly #options: ScanPoolOptions;
   /** Outputs are used again, because V8 frees shared memory only when each thread has collected it. */
   readonly #spareOutputs: Uint8Array[] = [];
-  #freePieces: number;
+  #freeMorsels: number;
 
   constructor(options: ScanPoolOptions) {
     this.#options = options;
     this.limits = { ...DEFAULT_LIMITS, ...options.limits };
-    this.piecesAhead = (options.workers ?? 1) + 1;
-    this.#freePieces = SCANS_AT_ONCE * this.piecesAhead;
+    this.morselsAhead = (options.workers ?? 1) + 1;
+    this.#freeMorsels = SCANS_AT_ONCE * this.morselsAhead;
   }
 
-  /** Whether a scan may begin a piece. The last free slots are reserved for scans that have no piece yet. */
+  /** Whether a scan may begin a morsel. The last free slots are reserved for scans that have no morsel yet. */
   hasRoom(isAhead: boolean): boolean {
-    return this.#freePieces > (isAhead ? this.piecesAhead : 0);
+    return this.#freeMorsels > (isAhead ? this.morselsAhead : 0);
   }
 
-  /** Begins the first piece of a range, with what the engine has now. Ask `hasRoom` first. */
-  begin(range: ScanRange, bytes: number, reduction: Reduction | PieceJob): Piece {
+  /** Begins the first morsel of a range, with what the engine has now. Ask `hasRoom` first. */
+  begin(range: ScanRange, bytes: number, reduction: Reduction | MorselJob): Morsel {
     const { engine, executor } = this.#options;
-    const shared = engine.sharePiece(range, bytes);
+    const shared = engine.shareMorsel(range, bytes);
     const output = reduction.kind === 'lines' ? this.#takeOutput() : NO_OUTPUT;
     const dropped = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-    this.#freePieces--;
+    this.#freeMorsels--;
     let holders = 2;
     const release = (): void => {
       Atomics.store(dropped, 0, 1);
       if (--holders > 0) return;
-      this.#freePieces++;
+      this.#freeMorsels++;
       if (output !== NO_OUTPUT) this.#spareOutputs.push(output);
     };
     const { scan } = shared;

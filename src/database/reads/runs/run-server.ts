@@ -4,7 +4,7 @@ import type { SharedScan } from '../../../storage/engine/shared-scan.js';
 import type { Executor } from '../../../ports/executor.js';
 import { PinCache } from '../parts/pin-cache.js';
 import { readReplicas, type PartServerOptions } from '../parts/part-server.js';
-import { readPiece } from '../table-reads.js';
+import { readMorsel } from '../table-reads.js';
 import type { RunRequest, SortedRun } from './run-rpc.js';
 
 export interface ReadRunInput {
@@ -38,9 +38,9 @@ export class RunServer {
       const runs: SortedRun[] = [];
       let next: Uint8Array | null = request.startKey;
       let leftBytes = maxBytes;
-      // A short run would waste the rest of the other nodes' runs, so it is filled from further pieces.
+      // A short run would waste the rest of the other nodes' runs, so it is filled from further morsels.
       do {
-        const run: SortedRun = await readPiece(replicas, next, maxBytes, (scan) => this.#readRun(scan, leftBytes));
+        const run: SortedRun = await readMorsel(replicas, next, maxBytes, (scan) => this.#readRun(scan, leftBytes));
         runs.push(run);
         leftBytes -= run.lines.length;
         next = run.next;

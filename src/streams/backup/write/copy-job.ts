@@ -18,14 +18,14 @@ export interface CopyKeysInput {
   readonly partBytes: number;
   /** Receives the part if it fits. Allocating memory for each part would cause constant garbage collection. */
   readonly room: SharedArrayBuffer;
-  /** The size of the lines that earlier pieces of this part have left in `room`, which must exceed `partBytes`. */
+  /** The size of the lines that earlier morsels of this part have left in `room`, which must exceed `partBytes`. */
   readonly begunBytes: number;
 }
 
-/** A piece has ended before the part was full. The part's lines so far are in `room`. */
+/** A morsel has ended before the part was full. The part's lines so far are in `room`. */
 export interface BegunPart {
   readonly begunBytes: number;
-  /** The keys of this piece. */
+  /** The keys of this morsel. */
   readonly count: number;
   readonly next: Uint8Array;
 }
@@ -51,7 +51,7 @@ export type BackupJobs = RunJobs & {
   joinRuns: { input: JoinRunsInput; output: CopyKeysOutput };
 };
 
-/** Creates the worker's job functions, which read the keys of a piece and encode them as backup lines. */
+/** Creates the worker's job functions, which read the keys of a morsel and encode them as backup lines. */
 export function createBackupJobs(
   disk: SyncDisk,
   gzip: (bytes: Uint8Array) => Uint8Array,

@@ -3,7 +3,7 @@ import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { sleep } from '../../../ports/backoff.js';
-import { readPiece, type PieceReplicas, type TableReads } from '../../../database/reads/table-reads.js';
+import { readMorsel, type MorselReplicas, type TableReads } from '../../../database/reads/table-reads.js';
 import { keyAfter } from '../../../database/reads/user-keys.js';
 import type { CopierOptions } from './change-copier.js';
 import type { BegunPart, CopyKeysOutput } from './copy-job.js';
@@ -119,7 +119,7 @@ export class FullBackupCopier {
     const room = this.#buffers[this.#parts % 2 === 0 ? 0 : 1];
     const replicas = this.#tables.localReplicas();
     try {
-      if (replicas !== null) return await this.#copyPieces(replicas, startKey, room);
+      if (replicas !== null) return await this.#copyMorsels(replicas, startKey, room);
       const runs = await this.#tables.runs(startKey, tuning.partBytes);
       return await executor.run('joinRuns', { runs, room }, 'background');
     } catch (error) {
@@ -130,14 +130,14 @@ export class FullBackupCopier {
     }
   }
 
-  /** One piece is too small for a part if it has many deleted keys, or many rows of a memtable. */
-  async #copyPieces(replicas: PieceReplicas, startKey: Uint8Array, room: SharedArrayBuffer): Promise<CopyKeysOutput> {
+  /** One morsel is too small for a part if it has many deleted keys, or many rows of a memtable. */
+  async #copyMorsels(replicas: MorselReplicas, startKey: Uint8Array, room: SharedArrayBuffer): Promise<CopyKeysOutput> {
     const { executor, tuning } = this.#options;
     const { partBytes } = tuning;
     let part: BegunPart = { begunBytes: 0, count: 0, next: startKey };
     while (!this.#isStopped) {
       const { begunBytes, count, next } = part;
-      const copied = await readPiece(replicas, next, partBytes, (scan) =>
+      const copied = await readMorsel(replicas, next, partBytes, (scan) =>
         executor.run('copyKeys', { scan, partBytes, room, begunBytes }, 'background'),
       );
       const sum = { ...copied, count: count + copied.count };

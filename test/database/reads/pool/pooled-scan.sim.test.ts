@@ -24,7 +24,7 @@ import {
 import { leadingGroup } from '../../../replication/groups/leading-group.js';
 
 const KEYS = 400;
-const LIMITS = { ownKeys: 5, outputBytes: 1500, summaryBytes: 300, maxPieceBytes: 8000 };
+const LIMITS = { ownKeys: 5, outputBytes: 1500, summaryBytes: 300, maxMorselBytes: 8000 };
 const ALL = { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false };
 const COUNT = { ...ALL, keysOnly: true, countOnly: true } as const;
 
@@ -112,7 +112,7 @@ async function countOf(scan: ItemSource): Promise<number> {
 
 /**
  * Compares workers with the main thread. The keys lie in two levels and two memtables. Between the
- * start of a piece and its job they are written again, flushed and compacted.
+ * start of a morsel and its job they are written again, flushed and compacted.
  */
 async function compare(seed: number): Promise<World> {
   const prng = new Prng(seed);
@@ -155,7 +155,7 @@ test('Rule pieces-show-the-timestamp: workers count and export what the main thr
     await engine.compact();
     await engine.settled();
     const live = engine.stats().levels.reduce((sum, level) => sum + level.files, 0);
-    assert.equal(disk.paths().filter((path) => path.endsWith('.sst')).length, live, 'no piece keeps a table');
+    assert.equal(disk.paths().filter((path) => path.endsWith('.sst')).length, live, 'no morsel keeps a table');
     await engine.close();
   }
 });
@@ -167,7 +167,7 @@ for (const bug of ['scan-piece-without-frozen', 'scan-piece-rest-lost'] satisfie
   });
 }
 
-test('Rule pieces-show-the-timestamp: a piece waits until the intents in its way have become rows', async () => {
+test('Rule pieces-show-the-timestamp: a morsel waits until the intents in its way have become rows', async () => {
   const countBehindIntent = async (): Promise<number> => {
     const world = await World.open();
     world.write(0, putRecord('0'));
@@ -198,15 +198,15 @@ test('the main thread goes on when a worker dies, and the workers after it', asy
   assert.ok(world.pool.keys.main > LIMITS.ownKeys && world.pool.keys.worker > 0);
 });
 
-test('workers that never answer hold a limited number of pieces, and the scan ends without them', async () => {
+test('workers that never answer hold a limited number of morsels, and the scan ends without them', async () => {
   const world = await World.open();
   world.fill();
   world.beforeJob = () => new Promise(() => {});
   assert.equal(await countOf(world.scan(world.pool, { clock: new HastyClock() })), KEYS);
-  assert.equal(world.jobs, 4 * world.pool.piecesAhead);
+  assert.equal(world.jobs, 4 * world.pool.morselsAhead);
 });
 
-test('scans that are closed early give their pieces back', async () => {
+test('scans that are closed early give their morsels back', async () => {
   const world = await World.open();
   world.fill();
   for (let i = 0; i < 20; i++) {
@@ -218,5 +218,5 @@ test('scans that are closed early give their pieces back', async () => {
     await reading;
     await new Promise((resolve) => setImmediate(resolve));
   }
-  assert.equal(world.jobs, 20 * world.pool.piecesAhead);
+  assert.equal(world.jobs, 20 * world.pool.morselsAhead);
 });

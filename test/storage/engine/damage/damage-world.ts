@@ -156,7 +156,7 @@ export class DamageWorld {
   }
 
   async scanOnWorker(groups: readonly number[], readAheadBytes = 1 << 12): Promise<void> {
-    const shared = this.engine.sharePiece(this.#rangeOf(groups), 1 << 20);
+    const shared = this.engine.shareMorsel(this.#rangeOf(groups), 1 << 20);
     const scan = structuredClone(shared.scan);
     const source = new SyncBlockSource(this.harness.disk.blocking, scan.keys, new Uint8Array(readAheadBytes));
     try {

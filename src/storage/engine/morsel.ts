@@ -1,6 +1,6 @@
-// A long scan goes to workers in pieces: ranges of keys that each take some milliseconds. The end of
-// a piece follows from the indexes of the tables and from the memtables, without reading a block. So
-// the next piece can begin before this one is read, and several workers share one scan.
+// A long scan goes to workers in morsels: ranges of keys that each take some milliseconds. The end of
+// a morsel follows from the indexes of the tables and from the memtables, without reading a block. So
+// the next morsel can begin before this one is read, and several workers share one scan.
 
 import { compareBytes, copyBytes } from '../../base/bytes.js';
 import { immediateSuccessor } from '../../base/key-ranges.js';
@@ -11,33 +11,33 @@ import { RangePrefix } from '../lsm/table/key-prefixes.js';
 import { mayHaveRows, type RowBounds, type ScanRange } from './range-cursors.js';
 import type { OpenTable } from './tree/table-store.js';
 
-export interface ScanPiece {
+export interface SelectedMorsel {
   /** Starts where the requested range starts, but may end earlier. */
   readonly range: ScanRange;
   readonly memtables: readonly RowList[];
   readonly levels: readonly (readonly OpenTable[])[];
 }
 
-/** The minimum size of a piece, because each piece rereads the block at its start. */
+/** The minimum size of a morsel, because each morsel rereads the block at its start. */
 const MIN_BLOCKS = 3;
 /** The main thread lists this many rows of a memtable in one or two milliseconds. */
 const MAX_LISTED_ROWS = 16_384;
 
 /**
- * The first piece of a range, and the sources that contain its rows. Each table and memtable contributes at most its
+ * The first morsel of a range, and the sources that contain its rows. Each table and memtable contributes at most its
  * share of `maxBytes` per space. The memtables are ordered newest first.
  */
-export function firstPiece(
+export function firstMorsel(
   memtables: readonly Memtable[],
   levels: readonly (readonly OpenTable[])[],
   range: ScanRange,
   maxBytes: number,
-): ScanPiece {
+): SelectedMorsel {
   const { startKey, endKey, at } = range;
   if (endKey !== null && compareBytes(startKey, endKey) >= 0) return { range, memtables: [], levels: [] };
   const spaces = range.spaces.toSorted((a, b) => a - b);
   const bytesEach = maxBytes / spaces.length;
-  const bounds = new PieceBounds(startKey, endKey);
+  const bounds = new MorselBounds(startKey, endKey);
   for (const table of levels.flat()) {
     const { index, properties } = table.reader.meta;
     const blocks = Math.max(MIN_BLOCKS, Math.ceil((bytesEach * index.count) / properties.rawBytes));
@@ -67,11 +67,11 @@ export function firstPiece(
   };
 }
 
-/** A table that is smaller than its share ends no piece. So the tables of a level that follow the start are added up. */
+/** A table that is smaller than its share ends no morsel, so the tables of a level after the start are added up. */
 function endAfterSmallTables(
   level: readonly OpenTable[],
   spaces: number[],
-  bounds: PieceBounds,
+  bounds: MorselBounds,
   maxBytes: number,
 ): void {
   const bytesBySpace = new Map(spaces.map((space) => [space, 0]));
@@ -90,8 +90,8 @@ function spacesIn({ file }: OpenTable, spaces: readonly number[]): number[] {
   return spaces.filter((space) => space >= first && space <= last);
 }
 
-/** The row key bounds of a piece, for one space at a time. The end key shrinks as sources are examined. */
-class PieceBounds implements RowBounds {
+/** The row key bounds of a morsel, for one space at a time. The end key shrinks as sources are examined. */
+class MorselBounds implements RowBounds {
   readonly prefix: RangePrefix | null;
   readonly lower: Uint8Array;
   upper: Uint8Array;
@@ -110,7 +110,7 @@ class PieceBounds implements RowBounds {
     return this;
   }
 
-  /** Ends the piece at this row, if it is within the bounds. The first key always stays in it. */
+  /** Ends the morsel at this row, if it is within the bounds. The first key always stays in it. */
   endAt(rowKey: Uint8Array): void {
     if (compareBytes(rowKey, this.upper) >= 0) return;
     this.upper = compareBytes(rowKey, this.lower) > 0 ? copyBytes(rowKey) : immediateSuccessor(this.lower);

@@ -5,31 +5,31 @@ import type { Cursor } from '../../storage/lsm/cursor.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { CursorItem } from '../reads/record-view.js';
 import type { Reducer, Summary } from '../reads/pool/reductions.js';
-import { reducePiece, type ReduceScanOutput } from '../reads/pool/scan-job.js';
+import { reduceMorsel, type ReduceScanOutput } from '../reads/pool/scan-job.js';
 import { LastKey } from '../reads/scan-items.js';
 import { collectorOf, type Collector, type Task } from './collector.js';
 import type { Rank } from './rank.js';
 
-export interface QueryPieceInput {
+export interface QueryMorselInput {
   readonly scan: SharedScan;
   readonly task: Task;
-  /** The bound of the page when the piece began. */
+  /** The bound of the page when the morsel began. */
   readonly bound: Rank | null;
   /** A cancellation flag in shared memory. Any value other than 0 means that the result is no longer needed. */
   readonly dropped: Int32Array;
 }
 
 /** What a worker does for a query or an aggregate. */
-export type QueryJobs = { queryPiece: { input: QueryPieceInput; output: ReduceScanOutput } };
+export type QueryJobs = { queryMorsel: { input: QueryMorselInput; output: ReduceScanOutput } };
 
-/** Reduces a piece of a scan to one partial result. */
-export function queryPiece(disk: SyncDisk, input: QueryPieceInput): ReduceScanOutput {
+/** Reduces a morsel of a scan to one partial result. */
+export function queryMorsel(disk: SyncDisk, input: QueryMorselInput): ReduceScanOutput {
   if (input.dropped[0] !== 0) return { summaries: [], left: null };
-  return reducePiece(disk, input.scan, new PieceCollector(input));
+  return reduceMorsel(disk, input.scan, new MorselCollector(input));
 }
 
 /** A collector takes candidates in any order, so the partitions need no merge. */
-class PieceCollector implements Reducer {
+class MorselCollector implements Reducer {
   readonly needsOrder = false;
   readonly #collector: Collector;
   readonly #isByKey: boolean;
@@ -39,7 +39,7 @@ class PieceCollector implements Reducer {
   readonly #last = new LastKey();
   #lastKey: Uint8Array = new Uint8Array(0);
 
-  constructor({ scan, task, bound, dropped }: QueryPieceInput) {
+  constructor({ scan, task, bound, dropped }: QueryMorselInput) {
     this.#collector = collectorOf(task, bound);
     this.#isByKey = task.plan.order.length === 0;
     this.#dropped = dropped;
