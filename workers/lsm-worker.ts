@@ -125,12 +125,12 @@ export function copyKeys({ input }: BackupTask<'copyKeys'>): JobAnswer {
   return answerOfBackupPart(() => backupJobs.copyKeys(input));
 }
 
-export function readRun({ input }: BackupTask<'readRun'>): JobAnswer {
-  return answerOfBackupPart(() => backupJobs.readRun(input));
+export function readChunk({ input }: BackupTask<'readChunk'>): JobAnswer {
+  return answerOfBackupPart(() => backupJobs.readChunk(input));
 }
 
-export function joinRuns({ input }: BackupTask<'joinRuns'>): JobAnswer {
-  return answerOfBackupPart(() => backupJobs.joinRuns(input));
+export function joinChunks({ input }: BackupTask<'joinChunks'>): JobAnswer {
+  return answerOfBackupPart(() => backupJobs.joinChunks(input));
 }
 
 export function reduceScan({ input }: { readonly input: ReduceScanInput }): JobAnswer {

@@ -11,16 +11,16 @@ import { PART, PartReads, type PartReadsOptions } from './parts/part-reads.js';
 import { PartServer } from './parts/part-server.js';
 import type { ScanJobs } from './pool/scan-job.js';
 import { ScanPool, type ScanPoolLimits, type ScanPoolOptions } from './pool/scan-pool.js';
-import { RunReads } from './runs/run-reads.js';
-import { RUN } from './runs/run-rpc.js';
-import { RunServer, type RunJobs } from './runs/run-server.js';
+import { ChunkReads } from './backup-chunks/chunk-reads.js';
+import { RUN } from './backup-chunks/chunk-rpc.js';
+import { ChunkServer, type ChunkJobs } from './backup-chunks/chunk-server.js';
 import { TIMEOUT_MS } from './timestamps/all-reached.js';
 import { CommitFences } from './timestamps/commit-fences.js';
 import { ReadTimestamps } from './timestamps/read-timestamps.js';
 import { TIMESTAMP } from './timestamps/timestamp-round.js';
 
 export interface ReadsOptions extends ClusterContext, RemoteGetsOptions, Pick<ScanPoolOptions, 'workers'> {
-  readonly executor: Executor<RunJobs & ScanJobs>;
+  readonly executor: Executor<ChunkJobs & ScanJobs>;
   readonly directory: LeaderCache;
   readonly peers: Pick<PeerTransport, 'isResponding'>;
   readonly tuning?: { readonly parts?: Pick<PartReadsOptions, 'pageBytes'>; readonly pool?: Partial<ScanPoolLimits> };
@@ -32,7 +32,7 @@ export interface Reads {
   readonly parts: PartReads;
   /** The caller serves PART with it, after a check of the reader's rights. */
   readonly partServer: PartServer;
-  readonly runs: RunReads;
+  readonly backupChunks: ChunkReads;
   readonly pairReads: PairReads;
   readonly remoteGets: RemoteGets;
   readonly scanPool: ScanPool;
@@ -60,13 +60,13 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     pool,
     ...options.tuning?.parts,
   });
-  const runServer = new RunServer({ ...options, gate });
-  const runs = new RunReads({ ...options, parts, server: runServer });
+  const chunkServer = new ChunkServer({ ...options, gate });
+  const backupChunks = new ChunkReads({ ...options, parts, server: chunkServer });
   serve(TIMESTAMP, (request) => {
     host.readElsewhere();
     return fences.handle(request);
   });
-  serve(RUN, (request) => runServer.handle(request));
+  serve(RUN, (request) => chunkServer.handle(request));
   const partners = new Partners(options);
   const schedule = new RoundSchedule(options, partners);
   return {
@@ -76,7 +76,7 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     partServer,
     remoteGets: new RemoteGets(options, partners, schedule),
     pairReads: new PairReads(options, transactions.records, partners, schedule),
-    runs,
+    backupChunks,
     scanPool: pool,
   };
 }

@@ -19,7 +19,7 @@ import type { PartReads, WantedKey } from './parts/part-reads.js';
 import { PartScan } from './parts/part-scan.js';
 import { PartSource } from './parts/part-source.js';
 import { readVersion } from './read-version.js';
-import type { RunReads } from './runs/run-reads.js';
+import type { ChunkReads } from './backup-chunks/chunk-reads.js';
 import { TableReads } from './table-reads.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
@@ -33,7 +33,7 @@ export interface SnapshotReadsOptions {
   /** Reads partitions from other nodes. */
   readonly parts: PartReads;
   /** Reads large morsels for a full backup. */
-  readonly runs: RunReads;
+  readonly backupChunks: ChunkReads;
   /** Makes the read wait for the intents of transactions. */
   readonly gate: Gate;
 }

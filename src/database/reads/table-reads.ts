@@ -4,8 +4,8 @@ import type { SharedScan } from '../../storage/engine/shared-scan.js';
 import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
 import { indexesOf } from './parts/part-reads.js';
 import { passLocks, readableSpaces, type ReadReplicas } from './replica-checks.js';
-import type { SortedRun } from './runs/run-rpc.js';
-import type { RunReads } from './runs/run-reads.js';
+import type { BackupChunk } from './backup-chunks/chunk-rpc.js';
+import type { ChunkReads } from './backup-chunks/chunk-reads.js';
 
 /** A job stops when it has enough lines. A larger morsel thus costs little, and saves the seeks of a second morsel. */
 const MORSEL_BYTES_PER_LINE_BYTE = 4;
@@ -16,7 +16,7 @@ export interface MorselReplicas extends ReadReplicas {
 
 export interface TableReadsOptions extends Pick<MorselReplicas, 'engine' | 'groups' | 'gate'> {
   /** Reads what other nodes have. */
-  readonly runs: RunReads;
+  readonly backupChunks: ChunkReads;
 }
 
 /**
@@ -60,9 +60,9 @@ export class TableReads {
     return hasAll ? { engine, groups, gate, indexes, revision: this.revision } : null;
   }
 
-  /** About `maxBytes` of lines with the keys from `startKey` on, from this node and others. See `RunReads.read`. */
-  runs(startKey: Uint8Array, maxBytes: number): Promise<readonly SortedRun[]> {
-    return this.#options.runs.read(this.#timestamp, this.#partitions, startKey, maxBytes);
+  /** About `maxBytes` of lines with the keys from `startKey` on, from this node and others. See `ChunkReads.read`. */
+  chunks(startKey: Uint8Array, maxBytes: number): Promise<readonly BackupChunk[]> {
+    return this.#options.backupChunks.read(this.#timestamp, this.#partitions, startKey, maxBytes);
   }
 
   close(): void {

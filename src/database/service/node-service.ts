@@ -38,7 +38,7 @@ import { shownVersion } from '../reads/read-version.js';
 import { RecordView } from '../reads/record-view.js';
 import type { TableReads } from '../reads/table-reads.js';
 
-export interface NodeServiceOptions extends TimestampPinsOptions, Pick<Reads, 'pairReads' | 'parts' | 'runs'> {
+export interface NodeServiceOptions extends TimestampPinsOptions, Pick<Reads, 'pairReads' | 'parts' | 'backupChunks'> {
   readonly nodeId: string;
   readonly revisionClock: RevisionClock;
   readonly historyBegin: HistoryBegin;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import { Prng } from '../../../sim/prng.js';
 import { readMorsel } from '../../../src/database/reads/table-reads.js';
-import { joinRuns } from '../../../src/streams/backup/write/sorted-runs.js';
+import { joinChunks } from '../../../src/streams/backup/write/backup-chunks.js';
 import { sleep } from '../../../src/ports/backoff.js';
 import { SimNode } from '../../server/node/sim-node.js';
 import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
@@ -67,12 +67,12 @@ test('Rule pieces-show-the-timestamp: a backup fills its parts from several mors
   assert.equal(flushes.callCount(), 0);
 });
 
-test('a run for another node is filled from several morsels', async () => {
+test('a chunk for another node is filled from several morsels', async () => {
   const { node, live } = await nodeWithSparseKeys();
   const tables = await node.run(node.service.openTables());
   const found: string[] = [];
   for (let next: Uint8Array | null = NO_KEY; next !== null;) {
-    const part: ReturnType<typeof joinRuns> = joinRuns(await node.run(tables.runs(next, PART_BYTES)));
+    const part: ReturnType<typeof joinChunks> = joinChunks(await node.run(tables.chunks(next, PART_BYTES)));
     assert.ok(part.next === null || part.lines.length >= PART_BYTES);
     found.push(...keysOf(part.lines));
     next = part.next;

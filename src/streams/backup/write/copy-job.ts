@@ -4,10 +4,10 @@ import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.
 import { attachSharedScan, type SharedScan } from '../../../storage/engine/shared-scan.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import { CursorItem } from '../../../database/reads/record-view.js';
-import type { SortedRun } from '../../../database/reads/runs/run-rpc.js';
-import type { RunJobs } from '../../../database/reads/runs/run-server.js';
+import type { BackupChunk } from '../../../database/reads/backup-chunks/chunk-rpc.js';
+import type { ChunkJobs } from '../../../database/reads/backup-chunks/chunk-server.js';
 import { LineWriter } from '../format/line-writer.js';
-import { addKey, joinRuns } from './sorted-runs.js';
+import { addKey, joinChunks } from './backup-chunks.js';
 
 /** The size of the line buffer that a worker reuses. A part may exceed its limit by one line. */
 const KEPT_BYTES = 9 << 20;
@@ -39,16 +39,16 @@ export interface CopyKeysOutput {
   readonly next: Uint8Array | null;
 }
 
-export interface JoinRunsInput {
-  /** No two runs have the same key. */
-  readonly runs: readonly SortedRun[];
+export interface JoinChunksInput {
+  /** No two chunks have the same key. */
+  readonly chunks: readonly BackupChunk[];
   readonly room: SharedArrayBuffer;
 }
 
 /** The jobs that workers do for backups. */
-export type BackupJobs = RunJobs & {
+export type BackupJobs = ChunkJobs & {
   copyKeys: { input: CopyKeysInput; output: CopyKeysOutput | BegunPart };
-  joinRuns: { input: JoinRunsInput; output: CopyKeysOutput };
+  joinChunks: { input: JoinChunksInput; output: CopyKeysOutput };
 };
 
 /** Creates the worker's job functions, which read the keys of a morsel and encode them as backup lines. */
@@ -91,12 +91,12 @@ export function createBackupJobs(
       const part = begunBytes === 0 ? lines.view() : Buffer.concat([new Uint8Array(room, 0, begunBytes), lines.view()]);
       return { packed: movedTo(room, gzip(part)), count, next };
     },
-    readRun({ scan, maxBytes }) {
+    readChunk({ scan, maxBytes }) {
       const next = read(scan, maxBytes);
       return { keys: copyBytes(keys.view()), lines: copyBytes(lines.view()), next };
     },
-    joinRuns({ runs, room }) {
-      const { lines: joined, count, next } = joinRuns(runs);
+    joinChunks({ chunks, room }) {
+      const { lines: joined, count, next } = joinChunks(chunks);
       return { packed: movedTo(room, gzip(joined)), count, next };
     },
   };

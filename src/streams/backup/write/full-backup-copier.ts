@@ -120,11 +120,10 @@ export class FullBackupCopier {
     const replicas = this.#tables.localReplicas();
     try {
       if (replicas !== null) return await this.#copyMorsels(replicas, startKey, room);
-      const runs = await this.#tables.runs(startKey, tuning.partBytes);
-      return await executor.run('joinRuns', { runs, room }, 'background');
+      const chunks = await this.#tables.chunks(startKey, tuning.partBytes);
+      return await executor.run('joinChunks', { chunks, room }, 'background');
     } catch (error) {
-      // The caller falls back to a scan: a local table may be damaged, or another node may not support the RPC for
-      // runs.
+      // The caller falls back to a scan: a local table may be damaged, or another node may not serve chunks.
       if (error instanceof CairnError) return null;
       throw error;
     }

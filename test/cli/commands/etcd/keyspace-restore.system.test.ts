@@ -30,7 +30,7 @@ async function backUp(t: TestContext, { scansCluster = false } = {}) {
     service.openTables = async () =>
       Object.assign(await openTables(), {
         localReplicas: () => null,
-        runs: () => Promise.reject(new CairnError('unavailable', 'no node serves runs')),
+        chunks: () => Promise.reject(new CairnError('unavailable', 'no node serves chunks')),
       });
   }
   await sim.run(node.membership.start());

@@ -3,16 +3,14 @@ import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protoc
 import type { Rpc } from '../../../replication/peers/rpc.js';
 import type { PartReplicas } from '../parts/part-server.js';
 
-export interface RunRequest extends PartReplicas {
+export interface ChunkRequest extends PartReplicas {
   readonly startKey: Uint8Array;
-  /** The run ends behind this many bytes of lines. */
+  /** The chunk ends behind this many bytes of lines. */
   readonly maxBytes: number;
 }
 
-/**
- * Lines of a backup with all keys of some partitions from a start key up to `next`, in their order.
- */
-export interface SortedRun {
+/** Lines of a backup with all keys of some partitions from a start key up to `next`, in their order. */
+export interface BackupChunk {
   /** The key of each line and the length of the line, as proto/peer.proto describes them. */
   readonly keys: Uint8Array;
   readonly lines: Uint8Array;
@@ -22,7 +20,8 @@ export interface SortedRun {
 
 const NO_BYTES = new Uint8Array(0);
 
-export const RUN: Rpc<RunRequest, SortedRun> = {
+/** The peer protocol calls a chunk a `SortedRun`. */
+export const RUN: Rpc<ChunkRequest, BackupChunk> = {
   number: peerWire.Rpc.RUN,
   request: {
     encode: (request) =>
@@ -38,7 +37,7 @@ export const RUN: Rpc<RunRequest, SortedRun> = {
     },
   },
   response: {
-    encode: (run) => peerWire.SortedRun.encode(run).finish(),
+    encode: (chunk) => peerWire.SortedRun.encode(chunk).finish(),
     decode(bytes) {
       const { keys, lines, next } = decodePeerMessage(peerWire.SortedRun, bytes);
       return { keys: keys ?? NO_BYTES, lines: lines ?? NO_BYTES, next: next ?? null };

@@ -5,59 +5,61 @@ import type { Executor } from '../../../ports/executor.js';
 import { PinCache } from '../parts/pin-cache.js';
 import { readReplicas, type PartServerOptions } from '../parts/part-server.js';
 import { readMorsel } from '../table-reads.js';
-import type { RunRequest, SortedRun } from './run-rpc.js';
+import type { ChunkRequest, BackupChunk } from './chunk-rpc.js';
 
-export interface ReadRunInput {
+export interface ReadChunkInput {
   readonly scan: SharedScan;
   readonly maxBytes: number;
 }
 
-/** What a worker does for a run. */
-export type RunJobs = { readRun: { input: ReadRunInput; output: SortedRun } };
+/** What a worker does for a chunk. */
+export type ChunkJobs = { readChunk: { input: ReadChunkInput; output: BackupChunk } };
 
-export interface RunServerOptions extends PartServerOptions {
-  readonly executor: Executor<RunJobs>;
+export interface ChunkServerOptions extends PartServerOptions {
+  readonly executor: Executor<ChunkJobs>;
 }
 
 /** Has a worker read the keys of the local replicas, at a read timestamp that another node has chosen. */
-export class RunServer {
-  readonly #options: RunServerOptions;
+export class ChunkServer {
+  readonly #options: ChunkServerOptions;
   readonly #pins: PinCache;
 
-  constructor(options: RunServerOptions) {
+  constructor(options: ChunkServerOptions) {
     this.#options = options;
     this.#pins = new PinCache(options.engine, options.clock);
   }
 
   /** Rejects as `PartServer.handle` does, and with `corruption`. */
-  handle(request: RunRequest): Promise<SortedRun> {
+  handle(request: ChunkRequest): Promise<BackupChunk> {
     const { revision, indexes, maxBytes } = request;
     return readReplicas(this.#options, request, async (groups) => {
       failpoint('server-run-read');
       const replicas = { ...this.#options, groups, indexes, revision };
-      const runs: SortedRun[] = [];
+      const chunks: BackupChunk[] = [];
       let next: Uint8Array | null = request.startKey;
       let leftBytes = maxBytes;
-      // A short run would waste the rest of the other nodes' runs, so it is filled from further morsels.
+      // A short chunk would waste the rest of the other nodes' chunks, so it is filled from further morsels.
       do {
-        const run: SortedRun = await readMorsel(replicas, next, maxBytes, (scan) => this.#readRun(scan, leftBytes));
-        runs.push(run);
-        leftBytes -= run.lines.length;
-        next = run.next;
+        const chunk: BackupChunk = await readMorsel(replicas, next, maxBytes, (scan) =>
+          this.#readChunk(scan, leftBytes),
+        );
+        chunks.push(chunk);
+        leftBytes -= chunk.lines.length;
+        next = chunk.next;
       } while (next !== null && leftBytes > 0);
       this.#pins.keep(revision);
-      if (runs.length === 1) return runs[0]!;
+      if (chunks.length === 1) return chunks[0]!;
       return {
-        keys: Buffer.concat(runs.map(({ keys }) => keys)),
-        lines: Buffer.concat(runs.map(({ lines }) => lines)),
+        keys: Buffer.concat(chunks.map(({ keys }) => keys)),
+        lines: Buffer.concat(chunks.map(({ lines }) => lines)),
         next,
       };
     });
   }
 
-  #readRun(scan: SharedScan, maxBytes: number): Promise<SortedRun> {
-    return this.#options.executor.run('readRun', { scan, maxBytes }, 'background').catch((error: Error) => {
-      // A file could not be opened, for example. Another node can serve the run.
+  #readChunk(scan: SharedScan, maxBytes: number): Promise<BackupChunk> {
+    return this.#options.executor.run('readChunk', { scan, maxBytes }, 'background').catch((error: Error) => {
+      // A file could not be opened, for example. Another node can serve the chunk.
       throw error instanceof CairnError ? error : new CairnError('disk_error', error.message, { cause: error });
     });
   }

@@ -1,15 +1,15 @@
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { indexesOf, type PartTimestamp, type PartReads } from '../parts/part-reads.js';
-import { RUN, type RunRequest, type SortedRun } from './run-rpc.js';
+import { RUN, type ChunkRequest, type BackupChunk } from './chunk-rpc.js';
 
-export interface RunReadsOptions extends Pick<ClusterContext, 'nodeId' | 'ask'> {
+export interface ChunkReadsOptions extends Pick<ClusterContext, 'nodeId' | 'ask'> {
   /** Chooses the nodes. */
   readonly parts: PartReads;
   /** Reads the local replicas. */
-  readonly server: { handle(request: RunRequest): Promise<SortedRun> };
+  readonly server: { handle(request: ChunkRequest): Promise<BackupChunk> };
 }
 
-/** A run waits for a worker, which may be busy with compactions. */
+/** A chunk waits for a worker, which may be busy with compactions. */
 const RESPONSE_MS = 10_000;
 /** A deadline that has passed: the caller does not wait, as it can scan the cluster instead. */
 const NO_WAIT = 0;
@@ -17,15 +17,15 @@ const NO_WAIT = 0;
 /**
  * Reads the lines of a backup from the nodes that have the partitions, all at the same read timestamp.
  */
-export class RunReads {
-  readonly #options: RunReadsOptions;
+export class ChunkReads {
+  readonly #options: ChunkReadsOptions;
 
-  constructor(options: RunReadsOptions) {
+  constructor(options: ChunkReadsOptions) {
     this.#options = options;
   }
 
   /**
-   * Runs that together have the partitions, and about `maxBytes`. Rejects at once when a partition
+   * Chunks that together have the partitions, and about `maxBytes`. Rejects at once when a partition
    * has no node left.
    */
   read(
@@ -33,14 +33,14 @@ export class RunReads {
     partitions: readonly number[],
     startKey: Uint8Array,
     maxBytes: number,
-  ): Promise<readonly SortedRun[]> {
+  ): Promise<readonly BackupChunk[]> {
     const { nodeId: self, parts, server, ask } = this.#options;
     const bytesEach = Math.ceil(maxBytes / partitions.length);
-    const readRun = (nodeId: string, own: readonly number[]): Promise<SortedRun> => {
+    const readChunk = (nodeId: string, own: readonly number[]): Promise<BackupChunk> => {
       const replicas = { revision: timestamp.revision, partitions: own, indexes: indexesOf(timestamp, own) };
       const request = { ...replicas, startKey, maxBytes: own.length * bytesEach };
       return nodeId === self ? server.handle(request) : ask(RUN, nodeId, request, RESPONSE_MS);
     };
-    return parts.fromReplicas(timestamp, partitions, readRun, NO_WAIT);
+    return parts.fromReplicas(timestamp, partitions, readChunk, NO_WAIT);
   }
 }

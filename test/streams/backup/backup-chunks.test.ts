@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { ByteWriter } from '../../../src/encoding/codec/items/byte-writer.js';
-import { addKey, joinRuns } from '../../../src/streams/backup/write/sorted-runs.js';
+import { addKey, joinChunks } from '../../../src/streams/backup/write/backup-chunks.js';
 import { compareBytes } from '../../../src/base/bytes.js';
 import type { Cursor } from '../../../src/storage/lsm/cursor.js';
-import type { SortedRun } from '../../../src/database/reads/runs/run-rpc.js';
+import type { BackupChunk } from '../../../src/database/reads/backup-chunks/chunk-rpc.js';
 
 /** What a node answers that has these keys: at least one from `start` on, and up to `most`. */
-function runOf(own: readonly Buffer[], start: Uint8Array, most: number): SortedRun {
+function chunkOf(own: readonly Buffer[], start: Uint8Array, most: number): BackupChunk {
   const rest = own.filter((key) => compareBytes(key, start) >= 0);
   const keys = new ByteWriter(1);
   const lines = rest.slice(0, most).map((key) => `${key.toString('hex')}\n`);
@@ -18,7 +18,7 @@ function runOf(own: readonly Buffer[], start: Uint8Array, most: number): SortedR
   return { keys: keys.view(), lines: Buffer.from(lines.join('')), next: rest[most] ?? null };
 }
 
-test('runs of several nodes become one list of all keys in their order, whatever each node has and reads', () => {
+test('chunks of several nodes become one list of all keys in their order, whatever each node has and reads', () => {
   const key = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 3 }), fc.nat(2), fc.integer({ min: 1, max: 5 }));
   fc.assert(
     fc.property(fc.uniqueArray(key, { selector: ([bytes]) => bytes.join() }), (keys) => {
@@ -30,7 +30,7 @@ test('runs of several nodes become one list of all keys in their order, whatever
       for (let round = 0; next !== null; round++) {
         assert.ok(round <= keys.length, 'each round has a key');
         const start: Uint8Array = next;
-        const part = joinRuns(owns.map((own, node) => runOf(own, start, 1 + ((round + node) % 3))));
+        const part = joinChunks(owns.map((own, node) => chunkOf(own, start, 1 + ((round + node) % 3))));
         const lines = Buffer.from(part.lines).toString().split('\n').slice(0, -1);
         assert.equal(lines.length, part.count);
         found.push(...lines);

@@ -1,11 +1,11 @@
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { compareBytes, compareRanges, readUint32, writeUint32 } from '../../../base/bytes.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
-import type { SortedRun } from '../../../database/reads/runs/run-rpc.js';
+import type { BackupChunk } from '../../../database/reads/backup-chunks/chunk-rpc.js';
 
 const LENGTH_BYTES = 4;
 
-/** Appends the cursor's key and the length of its line to the key list of a run. */
+/** Appends the cursor's key and the length of its line to the key list of a chunk. */
 export function addKey(keys: ByteWriter, { key, keyStart, keyLength }: Cursor, lineLength: number): void {
   writeUint32(keys.room(LENGTH_BYTES), keys.length, keyLength);
   keys.length += LENGTH_BYTES;
@@ -14,8 +14,8 @@ export function addKey(keys: ByteWriter, { key, keyStart, keyLength }: Cursor, l
   keys.length += LENGTH_BYTES;
 }
 
-/** Points to one line of a run. */
-class RunCursor {
+/** Points to one line of a chunk. */
+class ChunkCursor {
   readonly keys: Uint8Array;
   keyStart = 0;
   keyLength = 0;
@@ -23,7 +23,7 @@ class RunCursor {
   lineEnd = 0;
   readonly #lines: Uint8Array;
 
-  constructor({ keys, lines }: SortedRun) {
+  constructor({ keys, lines }: BackupChunk) {
     this.keys = keys;
     this.#lines = lines;
     this.#show(0);
@@ -53,17 +53,19 @@ class RunCursor {
 }
 
 /**
- * Merges runs that start at the same key and share no key. The result ends where the shortest run ends, because the
+ * Merges chunks that start at the same key and share no key. The result ends where the shortest chunk ends, because the
  * keys after that point are incomplete.
  */
-export function joinRuns(runs: readonly SortedRun[]): Pick<SortedRun, 'lines' | 'next'> & { readonly count: number } {
-  const ends = runs.flatMap(({ next }) => next ?? []).sort(compareBytes);
+export function joinChunks(
+  chunks: readonly BackupChunk[],
+): Pick<BackupChunk, 'lines' | 'next'> & { readonly count: number } {
+  const ends = chunks.flatMap(({ next }) => next ?? []).sort(compareBytes);
   const next = ends[0] ?? null;
-  const joined = new Uint8Array(runs.reduce((sum, { lines }) => sum + lines.length, 0));
-  const cursors = runs.map((run) => new RunCursor(run));
+  const joined = new Uint8Array(chunks.reduce((sum, { lines }) => sum + lines.length, 0));
+  const cursors = chunks.map((chunk) => new ChunkCursor(chunk));
   let [length, count] = [0, 0];
   for (;;) {
-    let first: RunCursor | null = null;
+    let first: ChunkCursor | null = null;
     for (const cursor of cursors) if (cursor.valid && (first === null || compare(cursor, first) < 0)) first = cursor;
     if (first === null || (next !== null && !isBelow(first, next))) break;
     length = first.copyTo(joined, length);
@@ -73,10 +75,10 @@ export function joinRuns(runs: readonly SortedRun[]): Pick<SortedRun, 'lines' | 
   return { lines: joined.subarray(0, length), count, next };
 }
 
-function compare(a: RunCursor, b: RunCursor): number {
+function compare(a: ChunkCursor, b: ChunkCursor): number {
   return compareRanges(a.keys, a.keyStart, a.keyLength, b.keys, b.keyStart, b.keyLength);
 }
 
-function isBelow({ keys, keyStart, keyLength }: RunCursor, end: Uint8Array): boolean {
+function isBelow({ keys, keyStart, keyLength }: ChunkCursor, end: Uint8Array): boolean {
   return compareRanges(keys, keyStart, keyLength, end, 0, end.length) < 0;
 }
