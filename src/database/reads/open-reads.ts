@@ -3,10 +3,10 @@ import type { LeaderCache } from '../../replication/cluster/members/leader-cache
 import type { PeerTransport } from '../../replication/peers/transport.js';
 import type { Executor } from '../../ports/executor.js';
 import type { Transactions } from '../transactions/transactions.js';
-import { PairReads } from './pairs/pair-reads.js';
-import { Partners } from './pairs/partners.js';
-import { RemoteGets, type RemoteGetsOptions } from './pairs/remote-gets.js';
-import { RoundSchedule } from './pairs/round-schedule.js';
+import { QuorumReads } from './quorum-reads/quorum-reads.js';
+import { PeerRanks } from './quorum-reads/peer-ranks.js';
+import { RemoteGets, type RemoteGetsOptions } from './quorum-reads/remote-gets.js';
+import { RoundSchedule } from './quorum-reads/round-schedule.js';
 import { PART, PartReads, type PartReadsOptions } from './parts/part-reads.js';
 import { PartServer } from './parts/part-server.js';
 import type { ScanJobs } from './pool/scan-job.js';
@@ -33,7 +33,7 @@ export interface Reads {
   /** The caller serves PART with it, after a check of the reader's rights. */
   readonly partServer: PartServer;
   readonly backupChunks: ChunkReads;
-  readonly pairReads: PairReads;
+  readonly quorumReads: QuorumReads;
   readonly remoteGets: RemoteGets;
   readonly scanPool: ScanPool;
 }
@@ -67,15 +67,15 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     return fences.handle(request);
   });
   serve(RUN, (request) => chunkServer.handle(request));
-  const partners = new Partners(options);
-  const schedule = new RoundSchedule(options, partners);
+  const peerRanks = new PeerRanks(options);
+  const schedule = new RoundSchedule(options, peerRanks);
   return {
     fences,
     timestamps,
     parts,
     partServer,
-    remoteGets: new RemoteGets(options, partners, schedule),
-    pairReads: new PairReads(options, transactions.records, partners, schedule),
+    remoteGets: new RemoteGets(options, peerRanks, schedule),
+    quorumReads: new QuorumReads(options, transactions.records, peerRanks, schedule),
     backupChunks,
     scanPool: pool,
   };

@@ -24,7 +24,7 @@ import type { HistoryBegin } from '../reads/history-begin.js';
 import type { MirrorView } from '../reads/mirror-view.js';
 import { SnapshotReads } from '../reads/snapshot-reads.js';
 import { listVersions } from '../reads/key-versions.js';
-import type { PairReads, ReadCallbacks } from '../reads/pairs/pair-reads.js';
+import type { QuorumReads, ReadCallbacks } from '../reads/quorum-reads/quorum-reads.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { LocalService, NodeStatus, Readiness } from './service.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
@@ -38,7 +38,8 @@ import { shownVersion } from '../reads/read-version.js';
 import { RecordView } from '../reads/record-view.js';
 import type { TableReads } from '../reads/table-reads.js';
 
-export interface NodeServiceOptions extends TimestampPinsOptions, Pick<Reads, 'pairReads' | 'parts' | 'backupChunks'> {
+export interface NodeServiceOptions
+  extends TimestampPinsOptions, Pick<Reads, 'quorumReads' | 'parts' | 'backupChunks'> {
   readonly nodeId: string;
   readonly revisionClock: RevisionClock;
   readonly historyBegin: HistoryBegin;
@@ -86,7 +87,7 @@ export class NodeService implements LocalService {
   readonly #snapshotReads: SnapshotReads;
   readonly #mirrorView: MirrorView | undefined;
   readonly #freshness: Freshness<Group>;
-  readonly #pairReads: PairReads;
+  readonly #quorumReads: QuorumReads;
   #draining = false;
   #isReopening = false;
   /** When every partition was last known to have a leader. */
@@ -106,7 +107,7 @@ export class NodeService implements LocalService {
     this.#snapshotReads = new SnapshotReads({ ...options, groups: this.#groups, timestamps: this.#pins, gate });
     this.#mirrorView = options.mirrorView;
     this.#freshness = new Freshness(options.host, options.clock, this.#roundTrips, () => this.#engine.clockSteps);
-    this.#pairReads = options.pairReads;
+    this.#quorumReads = options.quorumReads;
   }
 
   get partitionCount(): number {
@@ -141,18 +142,19 @@ export class NodeService implements LocalService {
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
     if (options.at !== 0) return this.#past(key, options.at);
     const group = this.#groups[key.partition]!;
-    if (options.consistency === 'stale' || !this.#pairReads.serves(group, key)) {
+    if (options.consistency === 'stale' || !this.#quorumReads.serves(group, key)) {
       return this.#latest(key, options, this.#shown);
     }
-    return this.#pairReads.get(group, key, this.#freshness.keep(group), this.#getWithRound);
+    return this.#quorumReads.get(group, key, this.#freshness.keep(group), this.#getWithRound);
   }
 
-  /** See `PairReads.getUnconfirmed`. Returns false, and calls nothing, if this node cannot read the key that way. */
+  /** See `QuorumReads.getUnconfirmed`. Returns false, and calls nothing, if this node cannot read the key that way. */
   getUnconfirmed(key: Key, { resolve, reject }: ReadCallbacks): boolean {
     const group = this.#groups[key.partition]!;
-    if (!group.isCurrent || !this.#pairReads.leadsPairs(group) || !this.#pairReads.serves(group, key)) return false;
+    if (!group.isCurrent || !this.#quorumReads.leadsWithQuorumOfTwo(group) || !this.#quorumReads.serves(group, key))
+      return false;
     const bound = this.#freshness.keep(group);
-    this.#pairReads.getUnconfirmed(group, { key, bound, withRound: this.#getWithRound, resolve, reject });
+    this.#quorumReads.getUnconfirmed(group, { key, bound, withRound: this.#getWithRound, resolve, reject });
     return true;
   }
 

@@ -9,7 +9,7 @@ import type { Membership } from '../../replication/cluster/members/membership.js
 import type { NodeService } from '../../database/service/node-service.js';
 import type { Queries } from '../../database/queries/queries.js';
 import { QUERY_STEP } from '../../database/queries/step-rpc.js';
-import { GETS } from '../../database/reads/pairs/gets-rpc.js';
+import { GETS } from '../../database/reads/quorum-reads/gets-rpc.js';
 import { PART } from '../../database/reads/parts/part-reads.js';
 import type { PartServer } from '../../database/reads/parts/part-server.js';
 import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../../database/writes/idempotency/reservation-rpcs.js';

@@ -5,8 +5,8 @@ import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import type { Authenticator } from '../../../src/database/access/authenticator.js';
-import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/pairs/partners.js';
-import { MAX_GETS } from '../../../src/database/reads/pairs/remote-gets.js';
+import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/quorum-reads/peer-ranks.js';
+import { MAX_GETS } from '../../../src/database/reads/quorum-reads/remote-gets.js';
 import { ForwardedGets } from '../../../src/server/api/forwarded/forwarded-gets.js';
 
 /** By then the partition has its preferred leader, and all nodes know its replicas. */

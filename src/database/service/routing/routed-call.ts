@@ -3,7 +3,7 @@ import { type ErrorFields, type ResponseFields, errorFromWire } from '../../../e
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import { BYTES, type Rpc } from '../../../replication/peers/rpc.js';
 import type { Timer } from '../../../ports/clock.js';
-import type { RemoteGet } from '../../reads/pairs/remote-gets.js';
+import type { RemoteGet } from '../../reads/quorum-reads/remote-gets.js';
 import type { LocalService } from '../service.js';
 
 /** A call that is forwarded to another node: the bytes of a Request and of its Response. */

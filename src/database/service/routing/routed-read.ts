@@ -11,7 +11,7 @@ import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import type { Key } from '../../commands/key.js';
 import { versionOf } from '../../commands/txn-codec.js';
-import type { RemoteGet } from '../../reads/pairs/remote-gets.js';
+import type { RemoteGet } from '../../reads/quorum-reads/remote-gets.js';
 import type { ReadOptions, VersionsOptions, VersionsPage } from '../../reads/scan.js';
 import type { LocalService } from '../service.js';
 import { isCorruption } from '../../../storage/engine/damage/read-errors.js';

@@ -16,7 +16,7 @@ import { decodeResponse, type ResponseFields } from '../../../encoding/codec/cli
 import type { PeerCall } from '../../../replication/peers/rpc.js';
 import { MAX_QUEUED_BYTES } from '../../../ports/admission-queue.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { RemoteGets } from '../../reads/pairs/remote-gets.js';
+import type { RemoteGets } from '../../reads/quorum-reads/remote-gets.js';
 import type { LocalService } from '../service.js';
 import { CALL, isPeerRefusal, unknownOutcome, type RoutedCall } from './routed-call.js';
 

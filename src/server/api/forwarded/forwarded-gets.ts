@@ -1,6 +1,6 @@
-// Serves the gets that another node has collected in one round (database/reads/pairs/remote-gets.ts). That node checks
-// the quorum itself, so this node only reports its terms, and reads the keys that it leads. A get that fails for any
-// reason is declined. The other node then forwards that get on its own, and receives the error.
+// Serves the gets that another node has collected in one round (database/reads/quorum-reads/remote-gets.ts). That node
+// checks the quorum itself, so this node only reports its terms, and reads the keys that it leads. A get that fails for
+// any reason is declined. The other node then forwards that get on its own, and receives the error.
 
 import { AssertionFailure } from '../../../base/assert.js';
 import { errorOrThrow } from '../../../base/errors.js';
@@ -14,8 +14,8 @@ import {
   type GetsRequest,
   type GetsResponse,
   type LeaderResult,
-} from '../../../database/reads/pairs/gets-rpc.js';
-import { MAX_GETS } from '../../../database/reads/pairs/remote-gets.js';
+} from '../../../database/reads/quorum-reads/gets-rpc.js';
+import { MAX_GETS } from '../../../database/reads/quorum-reads/remote-gets.js';
 import type { NodeService } from '../../../database/service/node-service.js';
 import type { MemoryBudget } from '../../../ports/memory-budget.js';
 import { ResponseMemory } from '../../../ports/response-memory.js';

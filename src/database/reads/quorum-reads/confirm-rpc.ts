@@ -89,7 +89,7 @@ function decodeNumbers(bytes: Uint8Array): number[] {
 }
 
 /** Whether the two members are a quorum. While the voters change, no pair counts as one. */
-export function isPair({ joint, voters }: Configuration, a: MemberId, b: MemberId): boolean {
+export function areQuorum({ joint, voters }: Configuration, a: MemberId, b: MemberId): boolean {
   return !joint && voters.length <= 3 && a !== b && voters.includes(a) && voters.includes(b);
 }
 
@@ -116,5 +116,5 @@ function indexOf({ raft, isServing }: Group, { term, from, to }: TermQuestion): 
   if (raft.term !== term) return NOT_CONFIRMED;
   if (raft.leader === from) return FOLLOWS;
   // A leader that serves has committed an entry of its term (rule no-op-before-reads).
-  return isServing && isPair(raft.configuration, from, to) ? raft.commitIndex : NOT_CONFIRMED;
+  return isServing && areQuorum(raft.configuration, from, to) ? raft.commitIndex : NOT_CONFIRMED;
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DECLINED, GETS } from '../../../../src/database/reads/pairs/gets-rpc.js';
+import { DECLINED, GETS } from '../../../../src/database/reads/quorum-reads/gets-rpc.js';
 import type { Codec } from '../../../../src/replication/peers/rpc.js';
 
 function checkCodec<T>(codec: Codec<T>, value: T): void {

@@ -13,9 +13,9 @@ import type { GroupHost } from '../../../replication/groups/group-host.js';
 import type { Group } from '../../../replication/groups/group.js';
 import type { MemberId } from '../../../replication/raft/entry.js';
 import type { Raft } from '../../../replication/raft/raft.js';
-import { CONFIRM, NOT_CONFIRMED, isPair, type Confirmation, type TermQuestion } from './confirm-rpc.js';
+import { CONFIRM, NOT_CONFIRMED, areQuorum, type Confirmation, type TermQuestion } from './confirm-rpc.js';
 import { cover } from '../set-cover.js';
-import type { Partner, Partners } from './partners.js';
+import type { RankedPeer, PeerRanks } from './peer-ranks.js';
 import type { RoundSchedule } from './round-schedule.js';
 
 /** Exactly one of these is called for the reads of a partition and round. */
@@ -37,17 +37,17 @@ interface Question<Read> extends TermQuestion {
   readonly reads: readonly Read[];
 }
 
-export class PairRounds<Read> {
+export class QuorumRounds<Read> {
   readonly #host: GroupHost;
-  readonly #partners: Partners;
+  readonly #peers: PeerRanks;
   readonly #schedule: RoundSchedule;
   readonly #listener: RoundListener<Read>;
   /** The reads of the next round. */
   #collected = new Map<Group, Read[]>();
 
-  constructor(host: GroupHost, partners: Partners, schedule: RoundSchedule, listener: RoundListener<Read>) {
+  constructor(host: GroupHost, peers: PeerRanks, schedule: RoundSchedule, listener: RoundListener<Read>) {
     this.#host = host;
-    this.#partners = partners;
+    this.#peers = peers;
     this.#schedule = schedule;
     this.#listener = listener;
     schedule.onRound((asked) => this.#send(asked));
@@ -61,12 +61,12 @@ export class PairRounds<Read> {
     this.#schedule.collected();
   }
 
-  #send(asked: Set<Partner>): void {
+  #send(asked: Set<RankedPeer>): void {
     const collected = this.#collected;
     if (collected.size === 0) return;
     this.#collected = new Map();
     const groups: Group[] = [];
-    const lists: (readonly Partner[])[] = [];
+    const lists: (readonly RankedPeer[])[] = [];
     for (const [group, reads] of collected) {
       const candidates = this.#candidatesOf(group);
       if (candidates === null) this.#listener.unconfirmed(reads);
@@ -75,32 +75,32 @@ export class PairRounds<Read> {
         lists.push(candidates);
       }
     }
-    const byNode = new Map<Partner, Question<Read>[]>();
-    cover(lists, asked).forEach((partner, i) => {
-      const question = questionOf(groups[i]!, partner, collected.get(groups[i]!)!);
-      const questions = byNode.get(partner);
-      if (questions === undefined) byNode.set(partner, [question]);
+    const byNode = new Map<RankedPeer, Question<Read>[]>();
+    cover(lists, asked).forEach((peer, i) => {
+      const question = questionOf(groups[i]!, peer, collected.get(groups[i]!)!);
+      const questions = byNode.get(peer);
+      if (questions === undefined) byNode.set(peer, [question]);
       else questions.push(question);
     });
-    for (const [partner, questions] of byNode) {
-      this.#schedule.ask(CONFIRM, partner, questions, (confirmation) => {
-        if (confirmation !== null) this.#answered(partner, questions, confirmation);
+    for (const [peer, questions] of byNode) {
+      this.#schedule.ask(CONFIRM, peer, questions, (confirmation) => {
+        if (confirmation !== null) this.#answered(peer, questions, confirmation);
         else for (const { reads } of questions) this.#listener.unconfirmed(reads);
       });
     }
   }
 
   /** The nodes that may confirm the reads of the group; null if there are none. */
-  #candidatesOf(group: Group): readonly Partner[] | null {
+  #candidatesOf(group: Group): readonly RankedPeer[] | null {
     if (group.raft.repairing) return null;
-    const partners: Partner[] = [];
+    const peers: RankedPeer[] = [];
     for (const { id, nodeId } of group.raft.configuration.members) {
-      if (canConfirm(group, id)) partners.push(this.#partners.of(nodeId));
+      if (canConfirm(group, id)) peers.push(this.#peers.of(nodeId));
     }
-    return partners.length === 0 ? null : this.#partners.candidates(partners[0]!, partners[1]);
+    return peers.length === 0 ? null : this.#peers.candidates(peers[0]!, peers[1]);
   }
 
-  #answered(partner: Partner, questions: readonly Question<Read>[], { clock, indexes }: Confirmation): void {
+  #answered(peer: RankedPeer, questions: readonly Question<Read>[], { clock, indexes }: Confirmation): void {
     const host = this.#host;
     const listener = this.#listener;
     const latest = Math.max(clock, host.now());
@@ -109,7 +109,7 @@ export class PairRounds<Read> {
       const index = indexes[i] ?? NOT_CONFIRMED;
       if (index === NOT_CONFIRMED || group.raft !== raft) {
         // The other follower may be of more use.
-        if (ownIndex !== null) this.#partners.failed(partner);
+        if (ownIndex !== null) this.#peers.failed(peer);
         listener.unconfirmed(reads);
         return;
       }
@@ -128,12 +128,12 @@ export class PairRounds<Read> {
 
 /** Whether the member forms a quorum with the local member, and one of the two is the leader. */
 function canConfirm({ raft, isServing }: Group, member: MemberId): boolean {
-  return (isServing || member === raft.leader) && isPair(raft.configuration, raft.id, member);
+  return (isServing || member === raft.leader) && areQuorum(raft.configuration, raft.id, member);
 }
 
-function questionOf<Read>(group: Group, partner: Partner, reads: readonly Read[]): Question<Read> {
+function questionOf<Read>(group: Group, peer: RankedPeer, reads: readonly Read[]): Question<Read> {
   const { raft, partition, isServing } = group;
-  const to = raft.configuration.members.find(({ id, nodeId }) => nodeId === partner.nodeId && canConfirm(group, id))!;
+  const to = raft.configuration.members.find(({ id, nodeId }) => nodeId === peer.nodeId && canConfirm(group, id))!;
   const ownIndex = isServing ? raft.commitIndex : null;
   return { partition, term: raft.term, from: raft.id, to: to.id, raft, ownIndex, reads };
 }

@@ -21,69 +21,69 @@ const RANK_MS = 1000;
 const FAILURE_MS = 10_000;
 
 /** Another node, as the reads of this node have experienced it. */
-export interface Partner {
+export interface RankedPeer {
   readonly nodeId: string;
   /** The last round trip in ms. A failure ranks behind all round trips, and behind earlier failures. */
   rank: number;
   rankedMs: number;
 }
 
-export interface PartnersOptions {
+export interface PeerRanksOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly roundTrips: RoundTrips;
   readonly host: { readonly health: { isHealthy(nodeId: string): boolean } };
 }
 
-export class Partners {
-  readonly #options: PartnersOptions;
-  readonly #partners = new Map<string, Partner>();
+export class PeerRanks {
+  readonly #options: PeerRanksOptions;
+  readonly #peers = new Map<string, RankedPeer>();
   #failures = 0;
 
-  constructor(options: PartnersOptions) {
+  constructor(options: PeerRanksOptions) {
     this.#options = options;
   }
 
   /** The number of nodes that reads have considered since the start. */
   get count(): number {
-    return this.#partners.size;
+    return this.#peers.size;
   }
 
-  of(nodeId: string): Partner {
-    let partner = this.#partners.get(nodeId);
-    if (partner === undefined) this.#partners.set(nodeId, (partner = { nodeId, rank: 0, rankedMs: -Infinity }));
-    return partner;
+  of(nodeId: string): RankedPeer {
+    let peer = this.#peers.get(nodeId);
+    if (peer === undefined) this.#peers.set(nodeId, (peer = { nodeId, rank: 0, rankedMs: -Infinity }));
+    return peer;
   }
 
-  responded(partner: Partner, tookMs: number): void {
-    partner.rank = Math.min(tookMs, CONFIRM_TIMEOUT_MS);
-    partner.rankedMs = this.#options.clock.monotonicMs();
+  responded(peer: RankedPeer, tookMs: number): void {
+    peer.rank = Math.min(tookMs, CONFIRM_TIMEOUT_MS);
+    peer.rankedMs = this.#options.clock.monotonicMs();
   }
 
-  failed(partner: Partner): void {
-    partner.rank = CONFIRM_TIMEOUT_MS + ++this.#failures;
-    partner.rankedMs = this.#options.clock.monotonicMs();
+  failed(peer: RankedPeer): void {
+    peer.rank = CONFIRM_TIMEOUT_MS + ++this.#failures;
+    peer.rankedMs = this.#options.clock.monotonicMs();
   }
 
   /** Whether the node is healthy, and has not just failed. */
-  isAvailable(partner: Partner): boolean {
-    const hasJustFailed = partner.rank > CONFIRM_TIMEOUT_MS && this.#ageMs(partner) < RANK_MS;
-    return !hasJustFailed && this.#options.host.health.isHealthy(partner.nodeId);
+  isAvailable(peer: RankedPeer): boolean {
+    const hasJustFailed = peer.rank > CONFIRM_TIMEOUT_MS && this.#ageMs(peer) < RANK_MS;
+    return !hasJustFailed && this.#options.host.health.isHealthy(peer.nodeId);
   }
 
   /** Whether the node is in this zone, and its last response was not late. */
-  isPrompt({ nodeId, rank }: Partner): boolean {
+  isPrompt({ nodeId, rank }: RankedPeer): boolean {
     return rank < LATE_MS && this.#options.roundTrips.fastestMs(nodeId) < SAME_ZONE_MS;
   }
 
   /** The followers that may confirm a partition: the fastest follower, and then the other if it is nearly as good. */
-  candidates(first: Partner, second: Partner | undefined): readonly Partner[] {
+  candidates(first: RankedPeer, second: RankedPeer | undefined): readonly RankedPeer[] {
     if (second === undefined) return [first];
     const best = this.#rankOf(second) < this.#rankOf(first) ? second : first;
     const other = best === first ? second : first;
     return this.#mayReplace(other, best) ? [best, other] : [best];
   }
 
-  #mayReplace(other: Partner, best: Partner): boolean {
+  #mayReplace(other: RankedPeer, best: RankedPeer): boolean {
     const { roundTrips, host } = this.#options;
     if (!host.health.isHealthy(other.nodeId)) return false;
     if (roundTrips.fastestMs(other.nodeId) > roundTrips.fastestMs(best.nodeId) + SAME_ZONE_MS) return false;
@@ -91,16 +91,16 @@ export class Partners {
     return other.rank < best.rank + LATE_MS || this.#ageMs(other) >= RANK_MS;
   }
 
-  #rankOf(partner: Partner): number {
+  #rankOf(peer: RankedPeer): number {
     const { roundTrips, host } = this.#options;
-    const { nodeId, rank } = partner;
+    const { nodeId, rank } = peer;
     // A slow node is asked only if the other follower has failed.
     if (!host.health.isHealthy(nodeId)) return Math.max(CONFIRM_TIMEOUT_MS, rank);
     if (roundTrips.longestMs === 0 || bugPlanted('latency-pair-read-stays-far')) return rank;
-    return this.#ageMs(partner) < RANK_MS ? rank : roundTrips.toMs(nodeId);
+    return this.#ageMs(peer) < RANK_MS ? rank : roundTrips.toMs(nodeId);
   }
 
-  #ageMs({ rankedMs }: Partner): number {
+  #ageMs({ rankedMs }: RankedPeer): number {
     return this.#options.clock.monotonicMs() - rankedMs;
   }
 }

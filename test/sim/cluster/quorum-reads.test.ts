@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
-import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/pairs/partners.js';
+import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/quorum-reads/peer-ranks.js';
 import { holdsUnlike } from '../../base/holds-unlike.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 

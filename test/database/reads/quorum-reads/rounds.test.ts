@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LATE_MS, Partners } from '../../../../src/database/reads/pairs/partners.js';
-import { BUSY_READS, RoundSchedule } from '../../../../src/database/reads/pairs/round-schedule.js';
+import { LATE_MS, PeerRanks } from '../../../../src/database/reads/quorum-reads/peer-ranks.js';
+import { BUSY_READS, RoundSchedule } from '../../../../src/database/reads/quorum-reads/round-schedule.js';
 import { cover } from '../../../../src/database/reads/set-cover.js';
 import type { Clock } from '../../../../src/ports/clock.js';
 import { NOTHING, type PeerCall } from '../../../../src/replication/peers/rpc.js';
 
 /** The node "far" is in another zone, and the node "slow" is not healthy. */
-function newPartners(clock = { monotonicMs: (): number => 0 }): Partners {
-  return new Partners({
+function newPeerRanks(clock = { monotonicMs: (): number => 0 }): PeerRanks {
+  return new PeerRanks({
     clock,
     roundTrips: { toMs: () => 0, longestMs: 0, fastestMs: (nodeId) => (nodeId === 'far' ? 2 : 0.1) },
     host: { health: { isHealthy: (nodeId) => nodeId !== 'slow' } },
@@ -16,28 +16,28 @@ function newPartners(clock = { monotonicMs: (): number => 0 }): Partners {
 }
 
 /** Each pair names the two followers of a partition. */
-function choose(partners: Partners, ...pairs: readonly (readonly [string, string])[]): string {
-  const lists = pairs.map(([first, second]) => partners.candidates(partners.of(first), partners.of(second)));
+function choose(peers: PeerRanks, ...pairs: readonly (readonly [string, string])[]): string {
+  const lists = pairs.map(([first, second]) => peers.candidates(peers.of(first), peers.of(second)));
   return cover(lists, new Set())
     .map(({ nodeId }) => nodeId)
     .join();
 }
 
 test('one partition asks its fastest follower, and several partitions ask the follower that they share', () => {
-  const partners = newPartners();
-  partners.responded(partners.of('shared'), 1);
-  assert.equal(choose(partners, ['shared', 'a']), 'a');
-  assert.equal(choose(partners, ['shared', 'a'], ['b', 'shared'], ['c', 'd']), 'shared,shared,c');
+  const peers = newPeerRanks();
+  peers.responded(peers.of('shared'), 1);
+  assert.equal(choose(peers, ['shared', 'a']), 'a');
+  assert.equal(choose(peers, ['shared', 'a'], ['b', 'shared'], ['c', 'd']), 'shared,shared,c');
 });
 
 test('a shared follower is avoided while it is distant, slow, late or has failed', () => {
   let nowMs = 0;
-  const partners = newPartners({ monotonicMs: () => nowMs });
-  partners.responded(partners.of('far'), 2);
-  partners.responded(partners.of('late'), LATE_MS);
-  partners.failed(partners.of('failed'));
+  const peers = newPeerRanks({ monotonicMs: () => nowMs });
+  peers.responded(peers.of('far'), 2);
+  peers.responded(peers.of('late'), LATE_MS);
+  peers.failed(peers.of('failed'));
   const choices = (): string[] =>
-    ['far', 'slow', 'late', 'failed'].map((shared) => choose(partners, [shared, 'a'], [shared, 'b']));
+    ['far', 'slow', 'late', 'failed'].map((shared) => choose(peers, [shared, 'a'], [shared, 'b']));
   assert.deepEqual(choices(), ['a,b', 'a,b', 'a,b', 'a,b']);
   nowMs = 60_000;
   assert.deepEqual(choices(), ['a,b', 'a,b', 'late,late', 'failed,failed']);
@@ -50,7 +50,7 @@ class Rounds {
   readonly #deferred: (() => void)[] = [];
   readonly #schedule: RoundSchedule;
 
-  constructor(nodeId: string, otherPartners: readonly string[] = ['a', 'b']) {
+  constructor(nodeId: string, otherPeers: readonly string[] = ['a', 'b']) {
     const clock: Clock = {
       wallMs: () => 0,
       monotonicMs: () => 0,
@@ -62,11 +62,11 @@ class Rounds {
     };
     const ask: PeerCall = (rpc) =>
       new Promise((resolve) => this.responders.push(() => resolve(rpc.response.decode(new Uint8Array(0)))));
-    const partners = newPartners();
-    for (const other of otherPartners) partners.of(other);
+    const peers = newPeerRanks();
+    for (const other of otherPeers) peers.of(other);
     const rpc = { number: 1, request: NOTHING, response: NOTHING };
-    this.#schedule = new RoundSchedule({ clock, ask }, partners);
-    this.#schedule.onRound(() => this.#schedule.ask(rpc, partners.of(nodeId), null, () => undefined));
+    this.#schedule = new RoundSchedule({ clock, ask }, peers);
+    this.#schedule.onRound(() => this.#schedule.ask(rpc, peers.of(nodeId), null, () => undefined));
   }
 
   /** Runs a loop turn for each number of new reads. Returns how many rounds have begun in all. */

@@ -13,7 +13,7 @@ import type { PartitionMap } from '../../../replication/cluster/partition-map.js
 import { NO_MEMBER } from '../../../replication/raft/entry.js';
 import { DECLINED, GETS, type FollowerTerm, type ForwardedGet, type LeaderResult } from './gets-rpc.js';
 import { cover } from '../set-cover.js';
-import type { Partner, Partners } from './partners.js';
+import type { RankedPeer, PeerRanks } from './peer-ranks.js';
 import type { RoundSchedule } from './round-schedule.js';
 
 /** The most keys of one request. */
@@ -28,17 +28,17 @@ export interface RemoteGet extends ForwardedGet {
 /** The gets of one partition in one round. */
 interface PartitionGets {
   readonly partition: number;
-  readonly leader: Partner;
-  readonly followers: readonly Partner[];
+  readonly leader: RankedPeer;
+  readonly followers: readonly RankedPeer[];
   readonly gets: RemoteGet[];
   /** Each of these is null until its node has responded or failed. */
   results: readonly LeaderResult[] | null;
-  follower: (FollowerTerm & { readonly partner: Partner }) | null;
+  follower: (FollowerTerm & { readonly peer: RankedPeer }) | null;
 }
 
 /** What a round asks of one node. */
 interface Batch {
-  readonly partner: Partner;
+  readonly peer: RankedPeer;
   readonly led: PartitionGets[];
   readonly followed: PartitionGets[];
   readonly gets: RemoteGet[];
@@ -51,13 +51,13 @@ export interface RemoteGetsOptions {
 
 export class RemoteGets {
   readonly #options: RemoteGetsOptions;
-  readonly #partners: Partners;
+  readonly #peers: PeerRanks;
   readonly #schedule: RoundSchedule;
   #collected = new Map<number, PartitionGets>();
 
-  constructor(options: RemoteGetsOptions, partners: Partners, schedule: RoundSchedule) {
+  constructor(options: RemoteGetsOptions, peers: PeerRanks, schedule: RoundSchedule) {
     this.#options = options;
-    this.#partners = partners;
+    this.#peers = peers;
     this.#schedule = schedule;
     schedule.onRound((asked) => this.#send(asked));
   }
@@ -73,20 +73,20 @@ export class RemoteGets {
 
   #open(partition: number, leaderId: string): PartitionGets | null {
     const { map, features } = this.#options;
-    const partners = this.#partners;
+    const peers = this.#peers;
     if (!features.has('remote-gets')) return null;
-    const others: Partner[] = [];
-    for (const nodeId of map.holdersOf(partition)) if (nodeId !== leaderId) others.push(partners.of(nodeId));
+    const others: RankedPeer[] = [];
+    for (const nodeId of map.holdersOf(partition)) if (nodeId !== leaderId) others.push(peers.of(nodeId));
     if (others.length !== 2) return null;
-    const leader = partners.of(leaderId);
-    const followers = partners.candidates(others[0]!, others[1]);
-    if (!partners.isAvailable(leader) || !partners.isAvailable(followers[0]!)) return null;
+    const leader = peers.of(leaderId);
+    const followers = peers.candidates(others[0]!, others[1]);
+    if (!peers.isAvailable(leader) || !peers.isAvailable(followers[0]!)) return null;
     const collected = { partition, leader, followers, gets: [], results: null, follower: null };
     this.#collected.set(partition, collected);
     return collected;
   }
 
-  #send(asked: Set<Partner>): void {
+  #send(asked: Set<RankedPeer>): void {
     if (this.#collected.size === 0) return;
     const collected = [...this.#collected.values()];
     this.#collected = new Map();
@@ -103,9 +103,9 @@ export class RemoteGets {
     for (const batch of batches) this.#ask(batch);
   }
 
-  #ask({ partner, led, followed, gets }: Batch): void {
+  #ask({ peer, led, followed, gets }: Batch): void {
     const partitions = followed.map(({ partition }) => partition);
-    this.#schedule.ask(GETS, partner, { partitions, gets }, (response) => {
+    this.#schedule.ask(GETS, peer, { partitions, gets }, (response) => {
       let start = 0;
       for (const each of led) {
         each.results = response?.results.slice(start, start + each.gets.length) ?? [];
@@ -114,7 +114,7 @@ export class RemoteGets {
       }
       followed.forEach((each, i) => {
         const reported = response?.terms[i];
-        each.follower = { term: reported?.term ?? 0, member: reported?.member ?? NO_MEMBER, partner };
+        each.follower = { term: reported?.term ?? 0, member: reported?.member ?? NO_MEMBER, peer };
         this.#settle(each);
       });
     });
@@ -127,14 +127,14 @@ export class RemoteGets {
       const isSameTerm = follower.term === term || bugPlanted('pair-read-any-term');
       if (isSameTerm && voters.includes(follower.member)) return get.confirmed(version);
       // The other follower may be of more use.
-      if (voters.length > 0 && follower.term <= term) this.#partners.failed(follower.partner);
+      if (voters.length > 0 && follower.term <= term) this.#peers.failed(follower.peer);
       get.unconfirmed();
     });
   }
 }
 
-function batchWithRoom(batches: Batch[], partner: Partner, keyCount: number): Batch {
-  let batch = batches.find((each) => each.partner === partner && each.gets.length + keyCount <= MAX_GETS);
-  if (batch === undefined) batches.push((batch = { partner, led: [], followed: [], gets: [] }));
+function batchWithRoom(batches: Batch[], peer: RankedPeer, keyCount: number): Batch {
+  let batch = batches.find((each) => each.peer === peer && each.gets.length + keyCount <= MAX_GETS);
+  if (batch === undefined) batches.push((batch = { peer, led: [], followed: [], gets: [] }));
   return batch;
 }

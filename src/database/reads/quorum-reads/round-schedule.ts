@@ -9,26 +9,26 @@ import { CairnError } from '../../../base/errors.js';
 import { detour } from '../../../base/failpoints.js';
 import type { PeerCall, Rpc } from '../../../replication/peers/rpc.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
-import { CONFIRM_TIMEOUT_MS, LATE_MS, type Partner, type Partners } from './partners.js';
+import { CONFIRM_TIMEOUT_MS, LATE_MS, type RankedPeer, type PeerRanks } from './peer-ranks.js';
 
 /** A node is busy while this many reads are collected, or belong to rounds in progress. */
 export const BUSY_READS = 16;
-/** With fewer partners, a round has so few packets that overlapping rounds serve more reads than waiting does. */
-const MIN_PARTNERS = 3;
+/** With fewer peers, a round has so few packets that overlapping rounds serve more reads than waiting does. */
+const MIN_PEERS = 3;
 
 /** Sends the reads that were collected. `asked` has the nodes that the round contacts anyway. */
-export type RoundSender = (asked: Set<Partner>) => void;
+export type RoundSender = (asked: Set<RankedPeer>) => void;
 
 interface Round {
   readonly reads: number;
   /** One item for each request without a response that the next round waits for. */
-  readonly awaited: Partner[];
+  readonly awaited: RankedPeer[];
 }
 
 export class RoundSchedule {
   readonly #clock: Clock;
   readonly #ask: PeerCall;
-  readonly #partners: Partners;
+  readonly #peers: PeerRanks;
   readonly #senders: RoundSender[] = [];
   #collectedReads = 0;
   #sentReads = 0;
@@ -36,10 +36,10 @@ export class RoundSchedule {
   /** Set while the collected reads wait for the end of `#round`. */
   #timer: Timer | null = null;
 
-  constructor({ clock, ask }: { readonly clock: Clock; readonly ask: PeerCall }, partners: Partners) {
+  constructor({ clock, ask }: { readonly clock: Clock; readonly ask: PeerCall }, peers: PeerRanks) {
     this.#clock = clock;
     this.#ask = ask;
-    this.#partners = partners;
+    this.#peers = peers;
   }
 
   onRound(sender: RoundSender): void {
@@ -54,30 +54,30 @@ export class RoundSchedule {
   /** Sends a request of the round that is beginning. `done` gets null if the node fails. */
   ask<Request, Response>(
     rpc: Rpc<Request, Response>,
-    partner: Partner,
+    peer: RankedPeer,
     request: Request,
     done: (response: Response | null) => void,
   ): void {
     const round = this.#round;
     const askedMs = this.#clock.monotonicMs();
-    if (this.#partners.isPrompt(partner) && round.awaited.push(partner) === 1) this.#sentReads += round.reads;
-    void this.#ask(rpc, partner.nodeId, request, CONFIRM_TIMEOUT_MS).then(
+    if (this.#peers.isPrompt(peer) && round.awaited.push(peer) === 1) this.#sentReads += round.reads;
+    void this.#ask(rpc, peer.nodeId, request, CONFIRM_TIMEOUT_MS).then(
       (response) => {
-        this.#partners.responded(partner, this.#clock.monotonicMs() - askedMs);
-        this.#ended(round, partner);
+        this.#peers.responded(peer, this.#clock.monotonicMs() - askedMs);
+        this.#ended(round, peer);
         done(response);
       },
       (error: unknown) => {
         if (!(error instanceof CairnError)) throw error;
-        this.#partners.failed(partner);
-        this.#ended(round, partner);
+        this.#peers.failed(peer);
+        this.#ended(round, peer);
         done(null);
       },
     );
   }
 
-  #ended(round: Round, partner: Partner): void {
-    const position = round.awaited.indexOf(partner);
+  #ended(round: Round, peer: RankedPeer): void {
+    const position = round.awaited.indexOf(peer);
     if (position === -1) return;
     round.awaited.splice(position, 1);
     if (round.awaited.length > 0) return;
@@ -89,7 +89,7 @@ export class RoundSchedule {
   }
 
   readonly #endTurn = (): void => {
-    const isBusy = this.#partners.count >= MIN_PARTNERS && this.#collectedReads + this.#sentReads >= BUSY_READS;
+    const isBusy = this.#peers.count >= MIN_PEERS && this.#collectedReads + this.#sentReads >= BUSY_READS;
     const waits = this.#round.awaited.length > 0 && (isBusy || detour('server-round-waits'));
     if (waits) this.#timer = this.#clock.setTimer(LATE_MS, this.#stopWaiting);
     else this.#begin();
@@ -97,14 +97,14 @@ export class RoundSchedule {
 
   readonly #stopWaiting = (): void => {
     this.#timer = null;
-    for (const partner of this.#round.awaited) partner.rank = Math.max(partner.rank, LATE_MS);
+    for (const peer of this.#round.awaited) peer.rank = Math.max(peer.rank, LATE_MS);
     this.#clock.defer(() => this.#begin());
   };
 
   #begin(): void {
     this.#round = { reads: this.#collectedReads, awaited: [] };
     this.#collectedReads = 0;
-    const asked = new Set<Partner>();
+    const asked = new Set<RankedPeer>();
     for (const send of this.#senders) send(asked);
   }
 }

@@ -12,8 +12,8 @@ import { LATEST, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import type { OpenRecords } from '../../transactions/open-records.js';
 import { shownVersion } from '../read-version.js';
 import { CONFIRM, confirmTerms } from './confirm-rpc.js';
-import { PairRounds } from './pair-rounds.js';
-import type { Partners } from './partners.js';
+import { QuorumRounds } from './quorum-rounds.js';
+import type { PeerRanks } from './peer-ranks.js';
 import type { RoundSchedule } from './round-schedule.js';
 
 const SLAB_BYTES = 16 << 10;
@@ -35,22 +35,22 @@ interface Read extends ReadCallbacks {
 }
 
 /**
- * Linearizable reads of one key from the local replica, confirmed by one other node (pair-rounds.ts).
+ * Linearizable reads of one key from the local replica, confirmed by one other node (quorum-rounds.ts).
  *
  * Such a confirmation binds no clock. So it serves only answers that later reads can't contradict
  * by an earlier clock: a value that has not expired, or a key that was deleted or never written. An
  * expired value and a locked key need a ReadIndex round.
  */
-export class PairReads {
+export class QuorumReads {
   readonly #context: ClusterContext;
   readonly #records: OpenRecords;
   readonly #slabs = new PayloadSlabs(SLAB_BYTES);
-  readonly #rounds: PairRounds<Read>;
+  readonly #rounds: QuorumRounds<Read>;
 
-  constructor(context: ClusterContext, records: OpenRecords, partners: Partners, schedule: RoundSchedule) {
+  constructor(context: ClusterContext, records: OpenRecords, peers: PeerRanks, schedule: RoundSchedule) {
     this.#context = context;
     this.#records = records;
-    this.#rounds = new PairRounds(context.host, partners, schedule, {
+    this.#rounds = new QuorumRounds(context.host, peers, schedule, {
       confirmed: (group, reads, timestamp) => {
         for (const read of reads) this.#lookUp(group, read, timestamp);
       },
@@ -74,7 +74,7 @@ export class PairReads {
   }
 
   /** Whether this node leads the group, and forms a quorum with any other voter. */
-  leadsPairs({ raft, isServing }: Group): boolean {
+  leadsWithQuorumOfTwo({ raft, isServing }: Group): boolean {
     const { joint, voters } = raft.configuration;
     return isServing && !raft.repairing && !joint && voters.length <= 3 && voters.includes(raft.id);
   }
