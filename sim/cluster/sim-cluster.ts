@@ -466,7 +466,7 @@ export class SimCluster {
           maxBytesInMemory: limits.snapshotAfterEntries * 200,
         },
         peers: this.network.peerLimits,
-        parts: { pageBytes },
+        replicaReads: { pageBytes },
         // Watches that are far behind spill to scratch files.
         watches: { indexBytes: limits.memtableSizeBytes / 2 },
         ...(this.exportsWithWorkers && { pool: TINY_MORSELS }),
@@ -733,7 +733,7 @@ export class SimCluster {
 
   /** Adds the node's statistics to the coverage counters. */
   #count({ node }: Running): void {
-    const { engine, host, timestamps, parts, scanPool, peers, service, transactions, indexes, queries } = node;
+    const { engine, host, timestamps, replicaReads, scanPool, peers, service, transactions, indexes, queries } = node;
     const { flushedTables, compactions } = engine.stats();
     const { counters } = peers;
     const { forwardedCalls, retries } = service.routing;
@@ -760,8 +760,8 @@ export class SimCluster {
       'calls forwarded': forwardedCalls,
       'transactions handed over': transactions.coordinator.handovers,
       'calls tried again': retries,
-      'parts read elsewhere': parts.requests,
-      'parts taken over': parts.failures,
+      'parts read elsewhere': replicaReads.requests,
+      'parts taken over': replicaReads.failures,
       'keys read by workers': scanPool.keys.worker,
       'steps of index builds and removals': indexes.stats.stepsAppended,
       'index builds that met an older lock': indexes.stats.waitsForOlderLocks,

@@ -56,7 +56,7 @@ import { MAX_HEAD_BYTES, MAX_HEADERS } from '../../src/ports/http.js';
 import { MAX_UNION_BRANCHES } from '../../src/database/queries/planner/unions.js';
 import { MAX_WARNINGS } from '../../src/encoding/json/filter/position-warnings.js';
 import { MAX_QUEUED_BYTES } from '../../src/ports/admission-queue.js';
-import { MAX_CONCURRENT_READS } from '../../src/database/reads/parts/part-server.js';
+import { MAX_CONCURRENT_READS } from '../../src/database/reads/replica-reads/replica-read-server.js';
 import { MAX_CONCURRENT_STEPS } from '../../src/database/queries/step-server.js';
 import { MAX_RUNNING_QUERIES } from '../../src/database/queries/queries.js';
 import {

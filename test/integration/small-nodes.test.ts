@@ -16,9 +16,9 @@ async function startSmall(t: TestContext, flags: readonly string[]): Promise<Run
 }
 
 test('the admission queues of a node with 512 MiB have the minimum size', async (t) => {
-  const { queries, partServer, memory } = (await startSmall(t, [])).current;
+  const { queries, replicaReadServer, memory } = (await startSmall(t, [])).current;
   const { response, peer } = memory.queues;
-  for (const queue of [queries.queue, queries.steps.queue, partServer.queue, response, peer]) {
+  for (const queue of [queries.queue, queries.steps.queue, replicaReadServer.queue, response, peer]) {
     assert.throws(() => queue.wait({ bytes: MIN_QUEUED_BYTES, maxWaitMs: 1000 }), { code: 'overloaded' });
   }
 });

@@ -1,6 +1,6 @@
 import type { WatchRequest, WatchResponse } from '../../encoding/codec/etcd-messages.js';
 import type { Identity } from '../access/identity.js';
-import type { PartReads } from '../reads/parts/part-reads.js';
+import type { ReplicaReads } from '../reads/replica-reads/replica-reads.js';
 import type { Service } from '../service/service.js';
 import type { Watches } from '../watch/watches.js';
 import { EtcdKeyspace, type EtcdKeyspaceOptions } from './keyspace.js';
@@ -15,7 +15,7 @@ import { WatchStream, type WatchStreamOptions } from './watch/watch-stream.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 
 export interface EtcdOptions extends EtcdKeyspaceOptions, LeaseTermOptions {
-  readonly parts: PartReads;
+  readonly replicaReads: ReplicaReads;
   readonly memory: MemoryBudget;
   readonly service: Service;
   readonly watches: Watches;

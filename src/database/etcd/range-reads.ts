@@ -28,8 +28,8 @@ import { keyValueBytes, passesFilters } from '../commands/etcd/selection.js';
 import { systemKey } from '../commands/key.js';
 import type { Version } from '../commands/state.js';
 import { historyGone, mustBeKept, pinHistory } from '../reads/history-gone.js';
-import type { PartReads } from '../reads/parts/part-reads.js';
-import { PartSource } from '../reads/parts/part-source.js';
+import type { ReplicaReads } from '../reads/replica-reads/replica-reads.js';
+import { ReplicaSource } from '../reads/replica-reads/replica-source.js';
 import { scanReplicas } from '../reads/pool/pooled-scan.js';
 import type { Caller, ItemSource, TakeItem } from '../reads/scan.js';
 import type { EtcdKeyspace, Position } from './keyspace.js';
@@ -54,7 +54,7 @@ export interface Reader {
 }
 
 export interface RangeReadsOptions extends Pick<ClusterContext, 'engine' | 'clock' | 'features'> {
-  readonly parts: PartReads;
+  readonly replicaReads: ReplicaReads;
   readonly memory: MemoryBudget;
 }
 
@@ -273,14 +273,19 @@ export class RangeReads {
   }
 
   #open(range: PartRange, { revision, scanRevision, index, reader: { user } }: Snapshot): ItemSource {
-    const { engine, clock, parts } = this.#options;
+    const { engine, clock, replicaReads } = this.#options;
     const { group } = this.#keyspace;
     if (scanRevision > revision) {
       const replica = { engine, clock, groups: [group], indexes: [index] };
-      return scanReplicas(parts.options.pool, { ...replica, scan: range, revision: scanRevision });
+      return scanReplicas(replicaReads.options.pool, { ...replica, scan: range, revision: scanRevision });
     }
     const timestamp = { revision, indexes: { get: () => index } };
-    return new PartSource(parts, timestamp, [group.partition], user === undefined ? range : { ...range, user });
+    return new ReplicaSource(
+      replicaReads,
+      timestamp,
+      [group.partition],
+      user === undefined ? range : { ...range, user },
+    );
   }
 }
 

@@ -10,19 +10,24 @@ import { isJsonPath } from '../../encoding/json/filter/path.js';
 import { pathsOfRequest } from '../../encoding/json/query/request-paths.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { TimeSlice } from '../../ports/slice.js';
-import { pageShare } from '../reads/parts/page-share.js';
-import { indexesOf, type Failures, type PartReads, type PartTimestamp } from '../reads/parts/part-reads.js';
+import { pageShare } from '../reads/replica-reads/page-share.js';
+import {
+  indexesOf,
+  type Failures,
+  type ReplicaReads,
+  type ReplicaTimestamp,
+} from '../reads/replica-reads/replica-reads.js';
 import { withoutBound } from './best-items.js';
 import { collectorOf, mergePartial, PageCollector, type Collector, type Task } from './collector.js';
 import type { Candidates } from './plan.js';
 import type { QueryStats } from './query-options.js';
 import { RankView } from './rank.js';
-import { KEYS_AT_ONCE, openCandidates, type Part, type ReplicaReadsOptions } from './replica-reads.js';
+import { KEYS_AT_ONCE, openCandidates, type Part, type LocalCandidatesOptions } from './local-candidates.js';
 import { QUERY_STEP, type StepRequest, type StepResponse } from './step-rpc.js';
 
-export interface PageReadOptions extends ReplicaReadsOptions, Pick<ClusterContext, 'nodeId' | 'features' | 'ask'> {
+export interface PageReadOptions extends LocalCandidatesOptions, Pick<ClusterContext, 'nodeId' | 'features' | 'ask'> {
   /** Chooses the nodes. */
-  readonly parts: PartReads;
+  readonly replicaReads: ReplicaReads;
   readonly stats: QueryStats;
 }
 
@@ -52,7 +57,7 @@ export class PageRead {
   readonly #options: PageReadOptions;
   readonly #reader: PageReader;
   readonly #task: Task;
-  readonly #timestamp: PartTimestamp;
+  readonly #timestamp: ReplicaTimestamp;
   readonly #failures: Failures = new Map();
   readonly #open = new Set<Candidates>();
   /** The first read of each node. Together they usually fill the page. */
@@ -61,7 +66,7 @@ export class PageRead {
   #examinedElsewhere = 0;
   #isClosed = false;
 
-  constructor(options: PageReadOptions, reader: PageReader, task: Task, timestamp: PartTimestamp) {
+  constructor(options: PageReadOptions, reader: PageReader, task: Task, timestamp: ReplicaTimestamp) {
     this.collector = collectorOf(task);
     this.#options = options;
     this.#reader = reader;
@@ -79,7 +84,7 @@ export class PageRead {
     return this.#readFrom(partitions, {
       task: this.#task,
       position: START,
-      deadlineMs: this.#options.parts.deadlineMs(),
+      deadlineMs: this.#options.replicaReads.deadlineMs(),
     });
   }
 
@@ -92,14 +97,19 @@ export class PageRead {
   }
 
   async #readFrom(partitions: readonly number[], from: Progress): Promise<void> {
-    const byNode = await this.#options.parts.chooseNodes(this.#timestamp, partitions, this.#failures, from.deadlineMs);
+    const byNode = await this.#options.replicaReads.chooseNodes(
+      this.#timestamp,
+      partitions,
+      this.#failures,
+      from.deadlineMs,
+    );
     const reads: Promise<void>[] = [];
     for (const [nodeId, own] of byNode) reads.push(this.#readOn(nodeId, own, { ...from }));
     await (reads.length === 1 ? reads[0] : Promise.all(reads));
   }
 
   async #readOn(nodeId: string, partitions: readonly number[], progress: Progress): Promise<void> {
-    const { nodeId: self, parts } = this.#options;
+    const { nodeId: self, replicaReads } = this.#options;
     if (!this.#shouldContinue()) return;
     const timestamp = this.#timestamp;
     const indexes = indexesOf(timestamp, partitions);
@@ -116,7 +126,7 @@ export class PageRead {
     } catch (error) {
       if (!(error instanceof CairnError) || OF_THE_QUERY.has(error.code)) throw error;
       if (!this.#shouldContinue()) return;
-      parts.failed(nodeId, error, this.#failures);
+      replicaReads.failed(nodeId, error, this.#failures);
       await this.#readFrom(partitions, progress);
     }
   }
@@ -131,7 +141,7 @@ export class PageRead {
         const reading = candidates.read(KEYS_AT_ONCE);
         if (isFirst) this.#firstReads.push(reading);
         await reading;
-        progress.deadlineMs = this.#options.parts.deadlineMs();
+        progress.deadlineMs = this.#options.replicaReads.deadlineMs();
       }
     } catch (error) {
       if (sink === this.collector) progress.position = candidates.position;
@@ -146,7 +156,7 @@ export class PageRead {
   }
 
   async #readThere(nodeId: string, part: Part, progress: Progress): Promise<void> {
-    const { parts, features } = this.#options;
+    const { replicaReads, features } = this.#options;
     // The partitions have replicas here, which are chosen again when they have caught up.
     if (!features.has(stepFeatureOf(this.#task).feature))
       throw new CairnError('not_ready', "this node's replica has not caught up enough to serve the query; retry");
@@ -163,7 +173,7 @@ export class PageRead {
       await this.#merge(partial);
       if (position === null) return;
       progress.position = position;
-      progress.deadlineMs = parts.deadlineMs();
+      progress.deadlineMs = replicaReads.deadlineMs();
     }
   }
 
@@ -199,8 +209,8 @@ export class PageRead {
   }
 
   async #step(nodeId: string, step: StepRequest): Promise<StepResponse> {
-    const { ask, parts } = this.#options;
-    const response = await ask(QUERY_STEP, nodeId, { ...step, user: this.#reader.user }, parts.responseMs);
+    const { ask, replicaReads } = this.#options;
+    const response = await ask(QUERY_STEP, nodeId, { ...step, user: this.#reader.user }, replicaReads.responseMs);
     this.#examinedElsewhere += response.examined;
     return response;
   }

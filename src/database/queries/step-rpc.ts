@@ -5,7 +5,7 @@ import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.
 import { jsonCodec, type Rpc } from '../../replication/peers/rpc.js';
 import type { Task } from './collector.js';
 import type { Rank } from './rank.js';
-import type { Part } from './replica-reads.js';
+import type { Part } from './local-candidates.js';
 
 /** Asks a node to continue with a part for a bounded time. */
 export interface StepRequest extends Part {

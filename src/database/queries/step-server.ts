@@ -1,12 +1,12 @@
 import { CairnError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
-import { readReplicas } from '../reads/parts/part-server.js';
-import { PinCache } from '../reads/parts/pin-cache.js';
+import { readReplicas } from '../reads/replica-reads/replica-read-server.js';
+import { PinCache } from '../reads/replica-reads/pin-cache.js';
 import { collectorOf, GroupCollector, type Collector } from './collector.js';
 import type { QueryStats } from './query-options.js';
 import type { QuerySlices } from './query-slices.js';
-import { KEYS_AT_ONCE, openCandidates, type ReplicaReadsOptions } from './replica-reads.js';
+import { KEYS_AT_ONCE, openCandidates, type LocalCandidatesOptions } from './local-candidates.js';
 import { QUERY_STEP, type StepRequest, type StepResponse } from './step-rpc.js';
 
 /** A step ends when it reaches either limit, or after STEP_MS. */
@@ -17,7 +17,7 @@ export interface StepLimits {
   readonly stepBytes: number;
 }
 
-export interface StepServerOptions extends ReplicaReadsOptions {
+export interface StepServerOptions extends LocalCandidatesOptions {
   readonly slices: QuerySlices;
   readonly stats: QueryStats;
   readonly limits?: Partial<StepLimits> | undefined;
@@ -47,7 +47,7 @@ export class StepServer {
     this.#pins = new PinCache(options.engine, options.clock);
   }
 
-  /** Rejects as `PartServer.handle` does, or with the error of the query. */
+  /** Rejects as `ReplicaReadServer.handle` does, or with the error of the query. */
   async handle(step: StepRequest, timeoutMs: number): Promise<StepResponse> {
     if (!this.queue.tryAcquire()) {
       const bytes = QUERY_STEP.request.encode(step).length;

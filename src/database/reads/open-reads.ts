@@ -7,8 +7,8 @@ import { QuorumReads } from './quorum-reads/quorum-reads.js';
 import { PeerRanks } from './quorum-reads/peer-ranks.js';
 import { RemoteGets, type RemoteGetsOptions } from './quorum-reads/remote-gets.js';
 import { RoundSchedule } from './quorum-reads/round-schedule.js';
-import { PART, PartReads, type PartReadsOptions } from './parts/part-reads.js';
-import { PartServer } from './parts/part-server.js';
+import { PART, ReplicaReads, type ReplicaReadsOptions } from './replica-reads/replica-reads.js';
+import { ReplicaReadServer } from './replica-reads/replica-read-server.js';
 import type { ScanJobs } from './pool/scan-job.js';
 import { ScanPool, type ScanPoolLimits, type ScanPoolOptions } from './pool/scan-pool.js';
 import { ChunkReads } from './backup-chunks/chunk-reads.js';
@@ -23,15 +23,18 @@ export interface ReadsOptions extends ClusterContext, RemoteGetsOptions, Pick<Sc
   readonly executor: Executor<ChunkJobs & ScanJobs>;
   readonly directory: LeaderCache;
   readonly peers: Pick<PeerTransport, 'isResponding'>;
-  readonly tuning?: { readonly parts?: Pick<PartReadsOptions, 'pageBytes'>; readonly pool?: Partial<ScanPoolLimits> };
+  readonly tuning?: {
+    readonly replicaReads?: Pick<ReplicaReadsOptions, 'pageBytes'>;
+    readonly pool?: Partial<ScanPoolLimits>;
+  };
 }
 
 export interface Reads {
   readonly fences: CommitFences;
   readonly timestamps: ReadTimestamps;
-  readonly parts: PartReads;
+  readonly replicaReads: ReplicaReads;
   /** The caller serves PART with it, after a check of the reader's rights. */
-  readonly partServer: PartServer;
+  readonly replicaReadServer: ReplicaReadServer;
   readonly backupChunks: ChunkReads;
   readonly quorumReads: QuorumReads;
   readonly remoteGets: RemoteGets;
@@ -50,18 +53,18 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     replicaTimeoutMs: TIMEOUT_MS,
   });
   const pool = new ScanPool({ ...options, limits: options.tuning?.pool });
-  const partServer = new PartServer({ ...options, gate, pool });
-  const parts = new PartReads({
+  const replicaReadServer = new ReplicaReadServer({ ...options, gate, pool });
+  const replicaReads = new ReplicaReads({
     ...options,
-    server: partServer,
+    server: replicaReadServer,
     isResponsive: (nodeId) => peers.isResponding(nodeId) && host.health.isHealthy(nodeId),
     ask: (nodeId, request, timeoutMs) => ask(PART, nodeId, request, timeoutMs),
     gate,
     pool,
-    ...options.tuning?.parts,
+    ...options.tuning?.replicaReads,
   });
   const chunkServer = new ChunkServer({ ...options, gate });
-  const backupChunks = new ChunkReads({ ...options, parts, server: chunkServer });
+  const backupChunks = new ChunkReads({ ...options, replicaReads, server: chunkServer });
   serve(TIMESTAMP, (request) => {
     host.readElsewhere();
     return fences.handle(request);
@@ -72,8 +75,8 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
   return {
     fences,
     timestamps,
-    parts,
-    partServer,
+    replicaReads,
+    replicaReadServer,
     remoteGets: new RemoteGets(options, peerRanks, schedule),
     quorumReads: new QuorumReads(options, transactions.records, peerRanks, schedule),
     backupChunks,

@@ -15,9 +15,9 @@ import type { Clock } from '../../ports/clock.js';
 import { isCorruption } from '../../storage/engine/damage/read-errors.js';
 import type { Group } from '../../replication/groups/group.js';
 import { readAt, type TimestampPins } from './timestamp-pins.js';
-import type { PartReads, WantedKey } from './parts/part-reads.js';
-import { PartScan } from './parts/part-scan.js';
-import { PartSource } from './parts/part-source.js';
+import type { ReplicaReads, WantedKey } from './replica-reads/replica-reads.js';
+import { ReplicaScan } from './replica-reads/replica-scan.js';
+import { ReplicaSource } from './replica-reads/replica-source.js';
 import { readVersion } from './read-version.js';
 import type { ChunkReads } from './backup-chunks/chunk-reads.js';
 import { TableReads } from './table-reads.js';
@@ -31,7 +31,7 @@ export interface SnapshotReadsOptions {
   readonly clock: Clock;
   readonly timestamps: TimestampPins;
   /** Reads partitions from other nodes. */
-  readonly parts: PartReads;
+  readonly replicaReads: ReplicaReads;
   /** Reads large morsels for a full backup. */
   readonly backupChunks: ChunkReads;
   /** Makes the read wait for the intents of transactions. */
@@ -60,7 +60,7 @@ export class SnapshotReads {
     at: Revision,
     { everywhere = false, user, memory }: Omit<ReadOptions, 'at'> = {},
   ): Promise<MultiGetResult> {
-    const { groups, engine, parts } = this.#options;
+    const { groups, engine, replicaReads } = this.#options;
     const partitions = new Set(wanted.map(({ partition }) => partition));
     const pinned = everywhere && at === 0 ? this.#allPartitions : [...partitions];
     return readAt(this.#options, at, pinned, async (timestamp) => {
@@ -83,17 +83,17 @@ export class SnapshotReads {
           damaged.push(each);
         }
       });
-      if (elsewhere.length > 0) reads.push(parts.get(timestamp, elsewhere, user, memory));
+      if (elsewhere.length > 0) reads.push(replicaReads.get(timestamp, elsewhere, user, memory));
       await Promise.all(reads);
       memory?.check();
-      if (damaged.length > 0) await parts.get(timestamp, damaged, user);
+      if (damaged.length > 0) await replicaReads.get(timestamp, damaged, user);
       timestamp.release();
       return { revision, versions: wanted.map(({ found }) => found) };
     });
   }
 
   openScan(options: ScanOptions): Promise<Scan> {
-    const { parts } = this.#options;
+    const { replicaReads } = this.#options;
     const { reverse, keysOnly, expectedItems = EXPECTED_ITEMS } = options;
     const startKey = copyBytes(options.startKey);
     const endKey = options.endKey === null ? null : copyBytes(options.endKey);
@@ -112,7 +112,10 @@ export class SnapshotReads {
     const partitions = only < 0 ? this.#allPartitions : [only];
     const isWide = options.everywhere === true && options.at === 0;
     return readAt(this.#options, options.at, isWide ? this.#allPartitions : partitions, async (timestamp) => {
-      const scan = new PartScan(timestamp, new PartSource(parts, timestamp, partitions, range, options.lines));
+      const scan = new ReplicaScan(
+        timestamp,
+        new ReplicaSource(replicaReads, timestamp, partitions, range, options.lines),
+      );
       if (!partitions.every((partition) => this.#isHere(timestamp, partition)))
         await scan.begin(countOnly ? 1 : expectedItems);
       return scan;

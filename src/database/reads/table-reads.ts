@@ -2,7 +2,7 @@ import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { SharedScan } from '../../storage/engine/shared-scan.js';
 import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
-import { indexesOf } from './parts/part-reads.js';
+import { indexesOf } from './replica-reads/replica-reads.js';
 import { passLocks, readableSpaces, type ReadReplicas } from './replica-checks.js';
 import type { BackupChunk } from './backup-chunks/chunk-rpc.js';
 import type { ChunkReads } from './backup-chunks/chunk-reads.js';

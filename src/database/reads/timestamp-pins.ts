@@ -3,7 +3,7 @@ import { CairnError } from '../../base/errors.js';
 import { readTimestampAtMs, isoTime, revisionToMs, type Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { PartReads } from './parts/part-reads.js';
+import type { ReplicaReads } from './replica-reads/replica-reads.js';
 import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timestamps/read-timestamps.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { sleep } from '../../ports/backoff.js';
@@ -159,7 +159,7 @@ export class TimestampPins {
 export interface ReadAtOptions {
   readonly clock: Clock;
   readonly timestamps: TimestampPins;
-  readonly parts: Pick<PartReads, 'deadlineMs'>;
+  readonly replicaReads: Pick<ReplicaReads, 'deadlineMs'>;
 }
 
 /**
@@ -168,12 +168,12 @@ export interface ReadAtOptions {
  * this tries again with a new read timestamp.
  */
 export async function readAt<T>(
-  { clock, timestamps, parts }: ReadAtOptions,
+  { clock, timestamps, replicaReads }: ReadAtOptions,
   at: Revision,
   partitions: readonly number[],
   read: (timestamp: PinnedTimestamp) => Promise<T>,
 ): Promise<T> {
-  const deadlineMs = parts.deadlineMs();
+  const deadlineMs = replicaReads.deadlineMs();
   for (;;) {
     const timestamp = await timestamps.pin(at, partitions);
     try {

@@ -3,8 +3,8 @@ import { ALL_KEYS } from '../../base/key-ranges.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import { allReached, TIMEOUT_MS } from '../reads/timestamps/all-reached.js';
-import { presentGroups } from '../reads/parts/part-server.js';
-import type { Failures, PartReads } from '../reads/parts/part-reads.js';
+import { presentGroups } from '../reads/replica-reads/replica-read-server.js';
+import type { Failures, ReplicaReads } from '../reads/replica-reads/replica-reads.js';
 import { refusalIfDamaged } from '../../replication/groups/damage-refusal.js';
 import { mergeLists, type ChangedKey, type ChangeList } from './change.js';
 import type { ChangeFeed } from './change-feed.js';
@@ -14,7 +14,7 @@ import type { OnPolled, PolledPart } from './resolved-revision.js';
 
 export interface ChangesElsewhereOptions extends ClusterContext {
   /** Finds the nodes that have a replica of a partition. */
-  readonly parts: PartReads;
+  readonly replicaReads: ReplicaReads;
 }
 
 interface ReadPart {
@@ -44,7 +44,7 @@ export class ChangesElsewhere {
 
   /** Reads one list of changes. `here` is the error with which the local read has failed, if there was a local read. */
   async read(request: ChangesRequest, indexOf: IndexOf, here?: CairnError): Promise<ChangeList> {
-    const maxBytes = Math.min(request.maxBytes, this.#options.parts.pageBytes);
+    const maxBytes = Math.min(request.maxBytes, this.#options.replicaReads.pageBytes);
     const { nodeId, host } = this.#options;
     const failures: Failures = new Map(here === undefined ? [] : [[nodeId, refusalIfDamaged(host.groups, here)]]);
     const parts = await this.#call({ ...request, maxBytes, keysOnly: false }, indexOf, failures);
@@ -67,7 +67,7 @@ export class ChangesElsewhere {
           upTo,
           withPrevious: false,
           keysOnly: true,
-          maxBytes: this.#options.parts.pageBytes,
+          maxBytes: this.#options.replicaReads.pageBytes,
         };
         const responses = await this.#call(request, (partition) => indexes.get(partition)!);
         for (const { partitions, response } of responses) {
@@ -82,7 +82,7 @@ export class ChangesElsewhere {
   }
 
   #call(request: Omit<ChangesPoll, 'indexes'>, indexOf: IndexOf, failures?: Failures): Promise<ReadPart[]> {
-    const { nodeId: self, parts, ask } = this.#options;
+    const { nodeId: self, replicaReads, ask } = this.#options;
     const read = async (nodeId: string, partitions: readonly number[]): Promise<ReadPart> => {
       const own = { ...request, partitions, indexes: partitions.map(indexOf) };
       return {
@@ -91,7 +91,7 @@ export class ChangesElsewhere {
       };
     };
     const timestamp = { revision: request.upTo, indexes: { get: indexOf } };
-    return parts.fromReplicas(timestamp, request.partitions, read, parts.deadlineMs(), failures);
+    return replicaReads.fromReplicas(timestamp, request.partitions, read, replicaReads.deadlineMs(), failures);
   }
 
   // --- Requests of other nodes.

@@ -19,7 +19,7 @@ import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pin
 import { hashKey } from '../commands/key.js';
 import { historyGone } from '../reads/history-gone.js';
 import { keyAfter } from '../reads/user-keys.js';
-import type { PartReads } from '../reads/parts/part-reads.js';
+import type { ReplicaReads } from '../reads/replica-reads/replica-reads.js';
 import type { Scan, ScanOptions } from '../reads/scan.js';
 import type { OpenRecords } from '../transactions/open-records.js';
 import { nextTurn } from '../../ports/slice.js';
@@ -81,7 +81,7 @@ export interface WatchesOptions extends ClusterContext, TimestampPinsOptions, Om
   readonly records: OpenRecords;
   readonly memory: MemoryBudget;
   /** Finds the nodes that have a replica of a partition. */
-  readonly parts: PartReads;
+  readonly replicaReads: ReplicaReads;
   readonly openScan: (options: ScanOptions) => Promise<Scan>;
   /** The factor by which the recent changes and the version indexes shrink in a small container. */
   readonly memoryShare: number;

@@ -1,7 +1,7 @@
 import type { AccessConfig } from '../../database/access/access.js';
 import type { IndexTuning } from '../../database/indexes/indexes.js';
 import type { StepLimits } from '../../database/queries/step-server.js';
-import type { PartReadsOptions } from '../../database/reads/parts/part-reads.js';
+import type { ReplicaReadsOptions } from '../../database/reads/replica-reads/replica-reads.js';
 import type { ScanPoolLimits } from '../../database/reads/pool/scan-pool.js';
 import type { RoutedServiceOptions } from '../../database/service/routing/routed-service.js';
 import type { NodeStatus } from '../../database/service/service.js';
@@ -76,7 +76,7 @@ export interface NodeOptions
   readonly tuning?: LocalNodeOptions['tuning'] & {
     readonly peers?: Partial<PeerLimits>;
     readonly routed?: Pick<RoutedServiceOptions, 'maxCalls' | 'maxBytes'>;
-    readonly parts?: Pick<PartReadsOptions, 'pageBytes'>;
+    readonly replicaReads?: Pick<ReplicaReadsOptions, 'pageBytes'>;
     readonly pool?: Partial<ScanPoolLimits>;
     readonly queries?: Partial<StepLimits>;
     readonly watches?: Pick<WatchesOptions, 'indexBytes'>;

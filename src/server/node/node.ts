@@ -230,7 +230,7 @@ async function startServices(
     damage: local.engine.damage,
     isDirectoryInPlace: options.isDirectoryInPlace ?? (() => true),
     passMs: options.tuning?.scrubPassMs,
-    pageBytes: options.tuning?.parts?.pageBytes,
+    pageBytes: options.tuning?.replicaReads?.pageBytes,
     onFatal: options.onFatal,
   });
   const localService = new NodeService({

@@ -12,7 +12,7 @@ import {
   observeReadTimestamps,
   observeLeases,
   observeMoves,
-  observeParts,
+  observeReplicaReads,
   observePeers,
   observeScans,
   observeSchemas,
@@ -77,7 +77,7 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   const { metrics, audit, loopDelay, clock, startedAtMs, diskSpace } = options;
   observePeers(metrics, () => node.peers.stats());
   observeReadTimestamps(metrics, node.timestamps, node.fences);
-  observeParts(metrics, node.parts);
+  observeReplicaReads(metrics, node.replicaReads);
   observeScans(metrics, node.scanPool);
   observeTransactions(metrics, node.transactions, node.timestamps);
   observeWatches(metrics, node.watches);
@@ -87,7 +87,7 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   observeQueues(metrics, {
     queries: [node.queries.queue],
     query_steps: [node.queries.steps.queue],
-    replica_reads: [node.partServer.queue],
+    replica_reads: [node.replicaReadServer.queue],
     logins: [logins.queue],
     mirror_writes: [node.mirror.service.forwarding.queue],
     plugin_calls: options.plugins?.queues ?? [],

@@ -10,8 +10,8 @@ import type { NodeService } from '../../database/service/node-service.js';
 import type { Queries } from '../../database/queries/queries.js';
 import { QUERY_STEP } from '../../database/queries/step-rpc.js';
 import { GETS } from '../../database/reads/quorum-reads/gets-rpc.js';
-import { PART } from '../../database/reads/parts/part-reads.js';
-import type { PartServer } from '../../database/reads/parts/part-server.js';
+import { PART } from '../../database/reads/replica-reads/replica-reads.js';
+import type { ReplicaReadServer } from '../../database/reads/replica-reads/replica-read-server.js';
 import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../../database/writes/idempotency/reservation-rpcs.js';
 import type { IdempotencyReservations } from '../../database/writes/idempotency/reservations.js';
 import type { PartitionMap } from '../../replication/cluster/partition-map.js';
@@ -29,7 +29,7 @@ export interface RpcHandlers extends ClusterContext {
   readonly memory: MemoryBudget;
   readonly map: PartitionMap;
   readonly membership: Membership;
-  readonly partServer: PartServer;
+  readonly replicaReadServer: ReplicaReadServer;
   readonly queries: Queries;
   readonly transactions: Transactions;
   readonly claims: IdempotencyReservations;
@@ -42,7 +42,8 @@ export interface RpcHandlers extends ClusterContext {
 /** Serves the RPCs of the data path. Settings, members and reads serve their own when they open. */
 export function registerRpcs(handlers: RpcHandlers): void {
   const { host, clock, logger, serve, map, maxValueBytes } = handlers;
-  const { localService, membership, partServer, queries, transactions, claims, watches, splits, access } = handlers;
+  const { localService, membership, replicaReadServer, queries, transactions, claims, watches, splits, access } =
+    handlers;
   const calls = new ForwardedCalls({
     local: localService,
     map,
@@ -63,7 +64,7 @@ export function registerRpcs(handlers: RpcHandlers): void {
   serve(FIND_RECORD, claims.findRecord);
   serve(PART, async (part, _from, timeoutMs) => {
     throwIf(partRefusal(access.known, part));
-    return partServer.handle(part, timeoutMs);
+    return replicaReadServer.handle(part, timeoutMs);
   });
   serve(QUERY_STEP, async (step, _from, timeoutMs) => {
     throwIf(stepRefusal(access.known, step));

@@ -4,7 +4,7 @@ import type { Membership } from '../../replication/cluster/members/membership.js
 import type { Group } from '../../replication/groups/group.js';
 import type { PeerCounters, PeerState, PeerStats } from '../../replication/peers/stats.js';
 import type { Lessor } from '../../database/etcd/leases/lessor.js';
-import type { PartReads } from '../../database/reads/parts/part-reads.js';
+import type { ReplicaReads } from '../../database/reads/replica-reads/replica-reads.js';
 import type { ScanPool } from '../../database/reads/pool/scan-pool.js';
 import type { CommitFences } from '../../database/reads/timestamps/commit-fences.js';
 import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.js';
@@ -219,16 +219,16 @@ export function observeWatches(
 }
 
 /** Adds the cost of reads of partitions that have no replica here. */
-export function observeParts(metrics: Metrics, parts: Pick<PartReads, 'requests' | 'failures'>): void {
+export function observeReplicaReads(metrics: Metrics, replicaReads: Pick<ReplicaReads, 'requests' | 'failures'>): void {
   metrics.counterOf(
     'cairn_part_requests_total',
     'Requests that this node sent to other nodes to read their partitions',
-    () => parts.requests,
+    () => replicaReads.requests,
   );
   metrics.counterOf(
     'cairn_part_failures_total',
     'Requests to read partitions that failed, and were sent to another node',
-    () => parts.failures,
+    () => replicaReads.failures,
   );
 }
 

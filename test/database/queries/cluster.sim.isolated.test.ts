@@ -100,8 +100,8 @@ test('Rule steps-count-once: another replica goes on with an aggregate whose nod
   /** Lets a node fail that has answered some steps and has more to do. */
   const sumAcross = async (fail: (node: number) => void): Promise<unknown> => {
     await world.until(() => world.nodes.every(({ peers }) => peers.stats().peers.every(({ up }) => up)));
-    const { parts } = world.nodes[0]!;
-    const { failures } = parts;
+    const { replicaReads } = world.nodes[0]!;
+    const { failures } = replicaReads;
     const before = world.nodes.map(({ queries }) => queries.stats.examined);
     const busy = (): number =>
       world.nodes.findIndex(({ queries }, i) => i > 0 && queries.stats.examined > before[i]! + 3);
@@ -109,7 +109,7 @@ test('Rule steps-count-once: another replica goes on with an aggregate whose nod
     await world.until(() => busy() > 0);
     fail(busy());
     const { groups } = await world.run(summing);
-    assert.ok(parts.failures > failures);
+    assert.ok(replicaReads.failures > failures);
     return groups;
   };
   const expected = [{ by: [], count: 60, values: { sum: 1770 } }];

@@ -51,9 +51,9 @@ test('pages skip and repeat no key if every node has more than its share', async
 
 test('Rule steps-count-once: the local replica continues after the share of a node that has failed', async () => {
   const world = await worldWith(SKEWED_KEYS, {});
-  const { parts, queries: own } = world.nodes[0]!;
-  parts.options.directory.hurry();
-  await world.until(() => parts.options.directory.holdersOf(0).length === 2);
+  const { replicaReads, queries: own } = world.nodes[0]!;
+  replicaReads.options.directory.hurry();
+  await world.until(() => replicaReads.options.directory.holdersOf(0).length === 2);
   for (const { queries } of world.nodes.slice(1)) {
     const handle = queries.steps.handle.bind(queries.steps);
     queries.steps.handle = (step, timeoutMs) =>
@@ -62,6 +62,6 @@ test('Rule steps-count-once: the local replica continues after the share of a no
   let detours = 1;
   watchFailpoints({ passed: () => {}, takes: (detour) => detour === 'server-part-elsewhere' && detours-- > 0 });
   assert.deepEqual(keysOf(await world.run(query(world.service, BY_N))), SKEWED_KEYS.slice(0, BY_N.limit));
-  assert.equal(parts.failures, 1);
+  assert.equal(replicaReads.failures, 1);
   assert.ok(own.stats.examined > 0);
 });

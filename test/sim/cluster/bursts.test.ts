@@ -12,11 +12,11 @@ test('Rule busy-nodes-queue: nodes that read from each other serve simultaneous 
   const { hosts } = world.cluster;
   const nodes = hosts.map(({ running }) => running!.node);
   // Other work holds all permits for the first 100 ms, so that every node waits for the other nodes.
-  const queues = nodes.flatMap(({ queries, partServer }) => [queries.steps.queue, partServer.queue]);
+  const queues = nodes.flatMap(({ queries, replicaReadServer }) => [queries.steps.queue, replicaReadServer.queue]);
   for (const queue of queues) while (queue.tryAcquire()) void world.scheduler.sleep(100).then(() => queue.release());
   await checker.checkBurst(hosts, ['query', 'range', 'get', 'put'], 150);
   assert.ok(nodes.every(({ queries }) => queries.queue.outcomes.admitted > 0));
   assert.ok(nodes.some(({ queries }) => queries.steps.queue.outcomes.admitted > 0));
-  assert.ok(nodes.some(({ partServer }) => partServer.queue.outcomes.admitted > 0));
-  assert.ok(nodes.every(({ parts }) => parts.failures === 0));
+  assert.ok(nodes.some(({ replicaReadServer }) => replicaReadServer.queue.outcomes.admitted > 0));
+  assert.ok(nodes.every(({ replicaReads }) => replicaReads.failures === 0));
 });

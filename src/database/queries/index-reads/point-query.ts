@@ -17,7 +17,7 @@ import { isAbsentAt } from '../../../storage/lsm/record.js';
 import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import type { Indexes } from '../../indexes/indexes.js';
 import { mustBeKept } from '../../reads/history-gone.js';
-import type { PartTimestamp } from '../../reads/parts/part-reads.js';
+import type { ReplicaTimestamp } from '../../reads/replica-reads/replica-reads.js';
 import { CursorItem } from '../../reads/record-view.js';
 import type { LockGate } from '../../transactions/lock-gate.js';
 import { PageCollector } from '../collector.js';
@@ -52,7 +52,7 @@ export class PointQuery {
   readonly #options: PointQueryOptions;
   readonly #plan: PointPlan;
   readonly #reader: PageReader;
-  readonly #timestamp: PartTimestamp;
+  readonly #timestamp: ReplicaTimestamp;
   readonly #groups: readonly Group[];
   readonly #spaces: readonly number[];
   #waits = 0;
@@ -61,7 +61,7 @@ export class PointQuery {
     options: PointQueryOptions,
     plan: PointPlan,
     reader: PageReader,
-    timestamp: PartTimestamp,
+    timestamp: ReplicaTimestamp,
     partitions: readonly number[],
   ) {
     const { groups } = options.host;

@@ -1,10 +1,10 @@
 import type { ClusterContext } from '../../../replication/cluster/context.js';
-import { indexesOf, type PartTimestamp, type PartReads } from '../parts/part-reads.js';
+import { indexesOf, type ReplicaTimestamp, type ReplicaReads } from '../replica-reads/replica-reads.js';
 import { RUN, type ChunkRequest, type BackupChunk } from './chunk-rpc.js';
 
 export interface ChunkReadsOptions extends Pick<ClusterContext, 'nodeId' | 'ask'> {
   /** Chooses the nodes. */
-  readonly parts: PartReads;
+  readonly replicaReads: ReplicaReads;
   /** Reads the local replicas. */
   readonly server: { handle(request: ChunkRequest): Promise<BackupChunk> };
 }
@@ -29,18 +29,18 @@ export class ChunkReads {
    * has no node left.
    */
   read(
-    timestamp: PartTimestamp,
+    timestamp: ReplicaTimestamp,
     partitions: readonly number[],
     startKey: Uint8Array,
     maxBytes: number,
   ): Promise<readonly BackupChunk[]> {
-    const { nodeId: self, parts, server, ask } = this.#options;
+    const { nodeId: self, replicaReads, server, ask } = this.#options;
     const bytesEach = Math.ceil(maxBytes / partitions.length);
     const readChunk = (nodeId: string, own: readonly number[]): Promise<BackupChunk> => {
       const replicas = { revision: timestamp.revision, partitions: own, indexes: indexesOf(timestamp, own) };
       const request = { ...replicas, startKey, maxBytes: own.length * bytesEach };
       return nodeId === self ? server.handle(request) : ask(RUN, nodeId, request, RESPONSE_MS);
     };
-    return parts.fromReplicas(timestamp, partitions, readChunk, NO_WAIT);
+    return replicaReads.fromReplicas(timestamp, partitions, readChunk, NO_WAIT);
   }
 }

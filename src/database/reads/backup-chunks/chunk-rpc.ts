@@ -1,9 +1,9 @@
 import { checkIndexes } from '../../../encoding/codec/part-protocol.js';
 import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
 import type { Rpc } from '../../../replication/peers/rpc.js';
-import type { PartReplicas } from '../parts/part-server.js';
+import type { RequestedReplicas } from '../replica-reads/replica-read-server.js';
 
-export interface ChunkRequest extends PartReplicas {
+export interface ChunkRequest extends RequestedReplicas {
   readonly startKey: Uint8Array;
   /** The chunk ends behind this many bytes of lines. */
   readonly maxBytes: number;

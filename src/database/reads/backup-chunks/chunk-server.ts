@@ -2,8 +2,8 @@ import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
 import type { SharedScan } from '../../../storage/engine/shared-scan.js';
 import type { Executor } from '../../../ports/executor.js';
-import { PinCache } from '../parts/pin-cache.js';
-import { readReplicas, type PartServerOptions } from '../parts/part-server.js';
+import { PinCache } from '../replica-reads/pin-cache.js';
+import { readReplicas, type ReplicaReadServerOptions } from '../replica-reads/replica-read-server.js';
 import { readMorsel } from '../table-reads.js';
 import type { ChunkRequest, BackupChunk } from './chunk-rpc.js';
 
@@ -15,7 +15,7 @@ export interface ReadChunkInput {
 /** What a worker does for a chunk. */
 export type ChunkJobs = { readChunk: { input: ReadChunkInput; output: BackupChunk } };
 
-export interface ChunkServerOptions extends PartServerOptions {
+export interface ChunkServerOptions extends ReplicaReadServerOptions {
   readonly executor: Executor<ChunkJobs>;
 }
 
@@ -29,7 +29,7 @@ export class ChunkServer {
     this.#pins = new PinCache(options.engine, options.clock);
   }
 
-  /** Rejects as `PartServer.handle` does, and with `corruption`. */
+  /** Rejects as `ReplicaReadServer.handle` does, and with `corruption`. */
   handle(request: ChunkRequest): Promise<BackupChunk> {
     const { revision, indexes, maxBytes } = request;
     return readReplicas(this.#options, request, async (groups) => {

@@ -6,7 +6,7 @@ import type { TakeItem } from '../scan.js';
 import { rangeAfter } from '../user-keys.js';
 import { lastKeyOf, type PageSource, type TakePage } from './encoded-pages.js';
 import { MergedSource } from './merged-source.js';
-import { indexesOf, type Failures, type PartTimestamp, type PartReads } from './part-reads.js';
+import { indexesOf, type Failures, type ReplicaTimestamp, type ReplicaReads } from './replica-reads.js';
 
 /** Items from one node. */
 interface NodeSource extends PageSource {
@@ -18,10 +18,10 @@ interface NodeSource extends PageSource {
  * A range in some partitions, read from the nodes that have them. If a node fails, another one goes
  * on behind the last key, at the same read timestamp. So the result does not depend on the nodes.
  */
-export class PartSource implements PageSource {
+export class ReplicaSource implements PageSource {
   done = false;
-  readonly #reads: PartReads;
-  #timestamp: PartTimestamp;
+  readonly #reads: ReplicaReads;
+  #timestamp: ReplicaTimestamp;
   readonly #partitions: readonly number[];
   readonly #failures: Failures;
   /** Only a source that has all keys may give them as lines: lines can't be merged. */
@@ -35,8 +35,8 @@ export class PartSource implements PageSource {
   #isClosed = false;
 
   constructor(
-    reads: PartReads,
-    timestamp: PartTimestamp,
+    reads: ReplicaReads,
+    timestamp: ReplicaTimestamp,
     partitions: readonly number[],
     range: PartRange,
     isLines = false,
@@ -89,7 +89,7 @@ export class PartSource implements PageSource {
     const [first] = byNode.keys();
     if (byNode.size === 1) return this.#openOn(first!);
     const shares = Array.from(byNode, ([nodeId, partitions]) => {
-      const source = new PartSource(this.#reads, this.#timestamp, partitions, this.#range, false, this.#failures);
+      const source = new ReplicaSource(this.#reads, this.#timestamp, partitions, this.#range, false, this.#failures);
       source.#source = source.#openOn(nodeId);
       return { source, partitions: partitions.length };
     });
@@ -119,18 +119,18 @@ export class PartSource implements PageSource {
 class RemotePages implements NodeSource {
   done = false;
   #isLater = false;
-  readonly #reads: PartReads;
+  readonly #reads: ReplicaReads;
   readonly #nodeId: string;
-  readonly #timestamp: PartTimestamp;
+  readonly #timestamp: ReplicaTimestamp;
   readonly #partitions: readonly number[];
   #range: PartRange;
   /** The last page, until `#range` excludes its keys. Most ranges need no second page. */
   #page: Uint8Array | null = null;
 
   constructor(
-    reads: PartReads,
+    reads: ReplicaReads,
     nodeId: string,
-    timestamp: PartTimestamp,
+    timestamp: ReplicaTimestamp,
     partitions: readonly number[],
     range: PartRange,
   ) {

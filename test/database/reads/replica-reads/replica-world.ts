@@ -5,9 +5,9 @@ import type { PartResponse, PartRequest } from '../../../../src/encoding/codec/p
 import type { StoredItem } from '../../../../src/encoding/codec/versions.js';
 import type { Engine } from '../../../../src/storage/engine/engine.js';
 import type { Group } from '../../../../src/replication/groups/group.js';
-import { pageOf } from '../../../../src/database/reads/parts/encoded-pages.js';
+import { pageOf } from '../../../../src/database/reads/replica-reads/encoded-pages.js';
 import { NO_ROUND_TRIPS } from '../../../../src/replication/peers/round-trips.js';
-import { PartReads, type PartTimestamp } from '../../../../src/database/reads/parts/part-reads.js';
+import { ReplicaReads, type ReplicaTimestamp } from '../../../../src/database/reads/replica-reads/replica-reads.js';
 import { Scheduler } from '../../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../../sim/ports/sim-clock.js';
 
@@ -24,16 +24,16 @@ interface Asked extends PartRequest {
  * A node without replicas, and three others. Partition p is on n1 + p % 3, which leads it, and on
  * the next node. Key i is in partition i % 6. It was written at revision 1 and again at 2000.
  */
-export class PartWorld {
+export class ReplicaWorld {
   readonly scheduler = new Scheduler(new Prng(1));
   readonly asked: Asked[] = [];
   /** Called when a request arrives. If it throws, the node answers with that error. */
   onAsked: (asked: Asked) => void = () => {};
   news = 0;
-  readonly reads: PartReads;
+  readonly reads: ReplicaReads;
 
   constructor() {
-    this.reads = new PartReads({
+    this.reads = new ReplicaReads({
       nodeId: 'n9',
       host: { groups: PARTITIONS.map((partition) => ({ partition, appliedIndex: 0 })) as unknown as Group[] },
       engine: {} as Engine,
@@ -48,7 +48,7 @@ export class PartWorld {
     });
   }
 
-  get instant(): PartTimestamp {
+  get instant(): ReplicaTimestamp {
     return { revision: NOW, indexes: new Map(PARTITIONS.map((partition) => [partition, partition + 10])) };
   }
 

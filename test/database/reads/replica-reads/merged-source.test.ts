@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { MergedSource } from '../../../../src/database/reads/parts/merged-source.js';
+import { MergedSource } from '../../../../src/database/reads/replica-reads/merged-source.js';
 import { collectItems, giveItem } from '../../../../src/database/reads/scan-items.js';
 import type { StoredItem } from '../../../../src/encoding/codec/versions.js';
 import type { ItemSource, TakeItem } from '../../../../src/database/reads/scan.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AVOID_MS, ReplicaCover, REUSE_MS } from '../../../../src/database/reads/parts/replica-cover.js';
+import { AVOID_MS, ReplicaCover, REUSE_MS } from '../../../../src/database/reads/replica-reads/replica-cover.js';
 import type { Clock } from '../../../../src/ports/clock.js';
 import { placePartitions } from '../../../../src/replication/cluster/members/ring.js';
 

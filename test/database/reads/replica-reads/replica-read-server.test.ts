@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { plantMutations } from '../../../../src/base/mutations.js';
 import { Prng } from '../../../../sim/prng.js';
-import { itemsOf } from '../../../../src/database/reads/parts/encoded-pages.js';
+import { itemsOf } from '../../../../src/database/reads/replica-reads/encoded-pages.js';
 import type { PartResponse, PartPage, PartRequest } from '../../../../src/encoding/codec/part-protocol.js';
-import { PartServer } from '../../../../src/database/reads/parts/part-server.js';
+import { ReplicaReadServer } from '../../../../src/database/reads/replica-reads/replica-read-server.js';
 import { SimNode } from '../../../server/node/sim-node.js';
 import { SimMachine } from '../../../../sim/sim-machine.js';
 import { NO_ROUND_TRIPS } from '../../../../src/replication/peers/round-trips.js';
@@ -19,11 +19,11 @@ afterEach(() => plantMutations([]));
 
 class World {
   readonly at: SimNode;
-  readonly server: PartServer;
+  readonly server: ReplicaReadServer;
 
   constructor(at: SimNode) {
     this.at = at;
-    this.server = new PartServer({
+    this.server = new ReplicaReadServer({
       host: at.node.host,
       engine: at.node.engine,
       clock: at.machine.clock,

@@ -20,32 +20,34 @@ import { sleep } from '../../../ports/backoff.js';
 import type { ResponseMemory } from '../../../ports/response-memory.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import { itemsOf } from './encoded-pages.js';
-import type { PartServer, PartServerOptions } from './part-server.js';
+import type { ReplicaReadServer, ReplicaReadServerOptions } from './replica-read-server.js';
 import { ReplicaCover, type PartitionsByNode, type ReplicaCoverOptions } from './replica-cover.js';
 
+/** The peer protocol calls a replica read a *part*. */
 export const PART: Rpc<PartRequest, PartResponse> = {
   number: peerWire.Rpc.PART,
   request: { encode: encodePartRequest, decode: decodePartRequest },
   response: { encode: encodePartResponse, decode: decodePartResponse },
 };
 
-/** Reads a part from another node. Rejects with a CairnError. */
-export type CallPart = (nodeId: string, request: PartRequest, timeoutMs: number) => Promise<PartResponse>;
+/** Reads from the replicas of another node. Rejects with a CairnError. */
+export type CallReplica = (nodeId: string, request: PartRequest, timeoutMs: number) => Promise<PartResponse>;
 
-export interface PartReadsOptions extends ReplicaCoverOptions, Pick<PartServerOptions, 'engine' | 'gate' | 'pool'> {
+export interface ReplicaReadsOptions
+  extends ReplicaCoverOptions, Pick<ReplicaReadServerOptions, 'engine' | 'gate' | 'pool'> {
   readonly nodeId: string;
   readonly host: Pick<GroupHost, 'groups'>;
   readonly directory: Pick<LeaderCache, 'holdersOf' | 'hurry'>;
   /** Reads the local replicas. */
-  readonly server: Pick<PartServer, 'handle'>;
-  readonly ask: CallPart;
+  readonly server: Pick<ReplicaReadServer, 'handle'>;
+  readonly ask: CallReplica;
   readonly requestTimeoutMs: number;
   /** The size of keys and values in one response. 256 KiB by default. */
   readonly pageBytes?: number;
 }
 
 /** A read timestamp, and what replicas must have applied to show it. */
-export interface PartTimestamp {
+export interface ReplicaTimestamp {
   readonly revision: Revision;
   readonly indexes: CompleteIndexes;
 }
@@ -73,8 +75,8 @@ const FINAL: ReadonlySet<ErrorCode> = new Set(['history_gone', 'corruption', 'di
  * Reads partitions that have no replica here from other nodes, all at the same read timestamp, even
  * if some of these nodes fail.
  */
-export class PartReads {
-  readonly options: PartReadsOptions;
+export class ReplicaReads {
+  readonly options: ReplicaReadsOptions;
   readonly pageBytes: number;
   /** How long another node may take for a response. */
   readonly responseMs: number;
@@ -83,7 +85,7 @@ export class PartReads {
   failures = 0;
   readonly #cover: ReplicaCover;
 
-  constructor(options: PartReadsOptions) {
+  constructor(options: ReplicaReadsOptions) {
     this.options = options;
     this.#cover = new ReplicaCover(options);
     this.pageBytes = options.pageBytes ?? PAGE_BYTES;
@@ -100,7 +102,7 @@ export class PartReads {
    * at the deadline, or at once with an error that will not pass.
    */
   async chooseNodes(
-    timestamp: PartTimestamp,
+    timestamp: ReplicaTimestamp,
     partitions: readonly number[],
     failures: Failures,
     deadlineMs: number,
@@ -131,7 +133,7 @@ export class PartReads {
 
   /** Returns the partitions by node, or a partition for which no node is left. */
   #chooseNodes(
-    { indexes }: PartTimestamp,
+    { indexes }: ReplicaTimestamp,
     partitions: readonly number[],
     failures: Failures,
     assignment: Assignment,
@@ -167,7 +169,7 @@ export class PartReads {
 
   readPart(
     nodeId: string,
-    timestamp: PartTimestamp,
+    timestamp: ReplicaTimestamp,
     partitions: readonly number[],
     read: PartRequest['read'],
     maxBytes: number,
@@ -200,7 +202,7 @@ export class PartReads {
    * of a node that fails go to other nodes.
    */
   async fromReplicas<T>(
-    timestamp: PartTimestamp,
+    timestamp: ReplicaTimestamp,
     partitions: readonly number[],
     read: (nodeId: string, own: readonly number[]) => Promise<T>,
     deadlineMs = this.deadlineMs(),
@@ -220,7 +222,7 @@ export class PartReads {
 
   /** Fills in what these keys show at the timestamp. */
   async get(
-    timestamp: PartTimestamp,
+    timestamp: ReplicaTimestamp,
     wanted: readonly WantedKey[],
     user?: string,
     memory?: ResponseMemory,
@@ -244,6 +246,6 @@ export class PartReads {
   }
 }
 
-export function indexesOf({ indexes }: PartTimestamp, partitions: readonly number[]): number[] {
+export function indexesOf({ indexes }: ReplicaTimestamp, partitions: readonly number[]): number[] {
   return partitions.map((partition) => indexes.get(partition)!);
 }

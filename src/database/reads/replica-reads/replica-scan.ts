@@ -7,7 +7,7 @@ import { collectPage, NO_ITEMS, type PageSource } from './encoded-pages.js';
 const AHEAD_BYTES = 256 << 10;
 
 /** A scan over the cluster. Keeps its timestamp pinned here until it is closed. */
-export class PartScan implements Scan {
+export class ReplicaScan implements Scan {
   readonly #timestamp: PinnedTimestamp;
   readonly #source: PageSource;
   #ahead: PartItems = NO_ITEMS;

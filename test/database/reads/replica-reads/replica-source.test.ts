@@ -2,22 +2,22 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../../src/base/errors.js';
 import { plantMutations } from '../../../../src/base/mutations.js';
-import { PartScan } from '../../../../src/database/reads/parts/part-scan.js';
-import { PartSource } from '../../../../src/database/reads/parts/part-source.js';
+import { ReplicaScan } from '../../../../src/database/reads/replica-reads/replica-scan.js';
+import { ReplicaSource } from '../../../../src/database/reads/replica-reads/replica-source.js';
 import type { PartRange } from '../../../../src/encoding/codec/part-protocol.js';
-import type { WantedKey } from '../../../../src/database/reads/parts/part-reads.js';
+import type { WantedKey } from '../../../../src/database/reads/replica-reads/replica-reads.js';
 import { collectItems, countItems } from '../../../../src/database/reads/scan-items.js';
-import { ALL_KEYS, holdersOf, keyOf, PARTITIONS, PartWorld } from './part-world.js';
+import { ALL_KEYS, holdersOf, keyOf, PARTITIONS, ReplicaWorld } from './replica-world.js';
 
 afterEach(() => plantMutations([]));
 
-function open(world: PartWorld, reverse = false, options: Partial<PartRange> = {}): PartSource {
+function open(world: ReplicaWorld, reverse = false, options: Partial<PartRange> = {}): ReplicaSource {
   const range = { startKey: new Uint8Array(0), endKey: null, reverse, keysOnly: false, ...options };
-  return new PartSource(world.reads, world.instant, PARTITIONS, range);
+  return new ReplicaSource(world.reads, world.instant, PARTITIONS, range);
 }
 
 /** Key and revision of each item. */
-async function readAll(world: PartWorld, source = open(world)): Promise<string[]> {
+async function readAll(world: ReplicaWorld, source = open(world)): Promise<string[]> {
   const found: string[] = [];
   while (!source.done) {
     const items = await world.run(collectItems(source, 7, 1 << 20));
@@ -28,7 +28,7 @@ async function readAll(world: PartWorld, source = open(world)): Promise<string[]
 }
 
 /** The node answers no request from its `nth` on. */
-function dies(world: PartWorld, dead: string, nth: number): void {
+function dies(world: ReplicaWorld, dead: string, nth: number): void {
   let left = nth;
   world.onAsked = ({ nodeId }) => {
     if (nodeId === dead && --left <= 0) throw new CairnError('unavailable', `${dead} is gone`);
@@ -36,7 +36,7 @@ function dies(world: PartWorld, dead: string, nth: number): void {
 }
 
 test('few nodes are asked, each for its partitions together, with the index that each must have applied', async () => {
-  const world = new PartWorld();
+  const world = new ReplicaWorld();
   assert.deepEqual(await readAll(world), ALL_KEYS);
   assert.deepEqual(
     world.asked.slice(0, 2).map(({ nodeId, partitions, indexes }) => [nodeId, partitions, indexes]),
@@ -54,7 +54,7 @@ for (const reverse of [false, true]) {
     const expected = reverse ? ALL_KEYS.toReversed() : ALL_KEYS;
     for (const dead of ['n2', 'n3']) {
       for (let nth = 1; nth < 8; nth++) {
-        const world = new PartWorld();
+        const world = new ReplicaWorld();
         dies(world, dead, nth);
         assert.deepEqual(await readAll(world, open(world, reverse)), expected, `${dead} dies at request ${nth}`);
       }
@@ -64,7 +64,7 @@ for (const reverse of [false, true]) {
 
 test('keys are counted on the nodes that have them, each once, also when a node dies in between', async () => {
   for (let nth = 1; nth < 5; nth++) {
-    const world = new PartWorld();
+    const world = new ReplicaWorld();
     dies(world, 'n2', nth);
     const source = open(world, false, { keysOnly: true, countOnly: true });
     let keys = 0;
@@ -74,9 +74,9 @@ test('keys are counted on the nodes that have them, each once, also when a node 
 });
 
 test('the first page of a count over several nodes leaves out no key before its last one', async () => {
-  const world = new PartWorld();
+  const world = new ReplicaWorld();
   const source = open(world, false, { keysOnly: true, countOnly: true });
-  const scan = new PartScan({ ...world.instant, release: () => undefined }, source);
+  const scan = new ReplicaScan({ ...world.instant, release: () => undefined }, source);
   await world.run(scan.begin(1));
   const [page] = await world.run(countItems(scan));
   assert.equal(page!.count, ALL_KEYS.length);
@@ -85,14 +85,14 @@ test('the first page of a count over several nodes leaves out no key before its 
 test('planted bugs of a take-over show', async () => {
   for (const mutation of ['server-part-rest-lost', 'server-part-at-another-instant'] as const) {
     plantMutations([mutation]);
-    const world = new PartWorld();
+    const world = new ReplicaWorld();
     dies(world, 'n2', 2);
     assert.notDeepEqual(await readAll(world), ALL_KEYS, mutation);
   }
 });
 
 test('a scan waits for a partition that nobody can show, looks for leaders, and says so when its time is over', async () => {
-  const world = new PartWorld();
+  const world = new ReplicaWorld();
   const startedMs = world.scheduler.nowMs;
   world.onAsked = ({ partitions }) => {
     if (partitions.includes(4) && world.scheduler.nowMs < startedMs + 500) throw new CairnError('not_leader', 'moved');
@@ -106,7 +106,7 @@ test('a scan waits for a partition that nobody can show, looks for leaders, and 
 });
 
 test('a revision that one holder has lost is read from another one; when all have it is gone', async () => {
-  const world = new PartWorld();
+  const world = new ReplicaWorld();
   const gone = new CairnError('history_gone', 'too old', { extra: { minRevision: 1500 } });
   world.onAsked = ({ nodeId }) => {
     if (nodeId === 'n2') throw gone;
@@ -121,7 +121,7 @@ test('a revision that one holder has lost is read from another one; when all hav
 });
 
 test('keys of several partitions are asked for in as many requests as they need, also when a node fails in between', async () => {
-  const world = new PartWorld();
+  const world = new ReplicaWorld();
   dies(world, 'n2', 2);
   const wanted = Array.from({ length: 30 }, (_, i): WantedKey => {
     return { key: keyOf(i), partition: i % PARTITIONS.length, found: null };

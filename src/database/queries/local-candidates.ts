@@ -1,19 +1,19 @@
 import { prefixRange } from '../../base/key-ranges.js';
 import type { TimeSlice } from '../../ports/slice.js';
-import type { PartReplicas, PartServerOptions } from '../reads/parts/part-server.js';
+import type { RequestedReplicas, ReplicaReadServerOptions } from '../reads/replica-reads/replica-read-server.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import type { Collector, Task } from './collector.js';
 import type { Candidates, Planner } from './plan.js';
 import { ScanCandidates, type ScanCandidatesOptions } from './scan-candidates.js';
 
-export interface ReplicaReadsOptions extends ScanCandidatesOptions, Omit<PartServerOptions, 'pool'> {
+export interface LocalCandidatesOptions extends ScanCandidatesOptions, Omit<ReplicaReadServerOptions, 'pool'> {
   /** Makes a read wait for the intents of transactions. */
   readonly gate: Gate;
   readonly planner: Planner;
 }
 
 /** What is left to read of some partitions. Any replicas of them can continue with it. */
-export interface Part extends PartReplicas {
+export interface Part extends RequestedReplicas {
   readonly task: Task;
   /** Empty at the start. Only the plan knows what it means. */
   readonly position: Uint8Array;
@@ -24,7 +24,7 @@ export const KEYS_AT_ONCE = 1024;
 
 /** Reads a part from the local replicas, by the plan of its task. The caller pins the timestamp. */
 export function openCandidates(
-  options: ReplicaReadsOptions,
+  options: LocalCandidatesOptions,
   { task, revision, partitions, indexes, position }: Part,
   sink: Collector,
   slice: TimeSlice,

@@ -26,7 +26,10 @@ import type { Gate } from '../../transactions/lock-gate.js';
 import { collectPage, pageOf } from './encoded-pages.js';
 import { PinCache } from './pin-cache.js';
 
-export interface PartServerOptions extends Pick<ClusterContext, 'engine' | 'roundTrips' | 'clock' | 'queueBytes'> {
+export interface ReplicaReadServerOptions extends Pick<
+  ClusterContext,
+  'engine' | 'roundTrips' | 'clock' | 'queueBytes'
+> {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
   /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
   readonly gate?: Gate;
@@ -35,7 +38,7 @@ export interface PartServerOptions extends Pick<ClusterContext, 'engine' | 'roun
 }
 
 /** The partitions of a read, its timestamp, and the log index that each replica must have applied. */
-export type PartReplicas = Pick<PartRequest, 'revision' | 'partitions' | 'indexes'>;
+export type RequestedReplicas = Pick<PartRequest, 'revision' | 'partitions' | 'indexes'>;
 
 /** This bounds memory: each request holds a page. Further requests wait. */
 export const MAX_CONCURRENT_READS = 256;
@@ -49,12 +52,12 @@ const ABSENT: StoredItem = {
 };
 
 /** Serves reads of the local replicas for other nodes, at a read timestamp that those nodes have chosen. */
-export class PartServer {
+export class ReplicaReadServer {
   readonly queue: AdmissionQueue;
-  readonly #options: PartServerOptions;
+  readonly #options: ReplicaReadServerOptions;
   readonly #pins: PinCache;
 
-  constructor(options: PartServerOptions) {
+  constructor(options: ReplicaReadServerOptions) {
     this.queue = new AdmissionQueue('replica reads', MAX_CONCURRENT_READS, options.clock, options.queueBytes);
     this.#options = options;
     this.#pins = new PinCache(options.engine, options.clock);
@@ -150,8 +153,8 @@ export class PartServer {
  * Pins the revision while `read` runs, and first waits until the replicas have applied the indexes.
  */
 export async function readReplicas<T>(
-  options: PartServerOptions,
-  { revision, partitions, indexes }: PartReplicas,
+  options: ReplicaReadServerOptions,
+  { revision, partitions, indexes }: RequestedReplicas,
   read: (groups: readonly Group[]) => Promise<T>,
 ): Promise<T> {
   const groups = presentGroups(options.host.groups, partitions);
