@@ -13,7 +13,7 @@ import { NO_STEPS, withInterruptedStep, withStep } from './management/filtered-w
 import type { DeleteManyOptions, PatchManyOptions } from './query-types.js';
 import { callOptionsOf, givenMembers, selectionMembers } from './query.js';
 
-interface Run {
+interface FilteredWriteCall {
   readonly message: 'patchMany' | 'deleteMany';
   /** The members of the request as JSON text. */
   readonly members: readonly string[];
@@ -35,7 +35,11 @@ export function patchMany(calls: Calls, options: PatchManyOptions): Promise<Filt
   return runSteps(calls, { message: 'patchMany', members, isIdempotent }, options);
 }
 
-async function runSteps(calls: Calls, run: Run, options: DeleteManyOptions): Promise<FilteredWriteResult> {
+async function runSteps(
+  calls: Calls,
+  run: FilteredWriteCall,
+  options: DeleteManyOptions,
+): Promise<FilteredWriteResult> {
   if (options.filter === undefined)
     throw new TypeError('options.filter is required: pass a filter such as { status: "open" }');
   let total = NO_STEPS;
@@ -55,7 +59,12 @@ async function runSteps(calls: Calls, run: Run, options: DeleteManyOptions): Pro
   return total;
 }
 
-function sendStep(calls: Calls, run: Run, options: DeleteManyOptions, cursor?: string): Promise<FilteredWriteStepJson> {
+function sendStep(
+  calls: Calls,
+  run: FilteredWriteCall,
+  options: DeleteManyOptions,
+  cursor?: string,
+): Promise<FilteredWriteStepJson> {
   const { dryRun, ifUnchangedSince } = options;
   const members = [...run.members, ...givenMembers({ dryRun, ifUnchangedSince, cursor })];
   const json = Buffer.from(`{${members.join()}}`, 'utf8');

@@ -12,11 +12,11 @@ import { useLoaded } from '../state/poll.js';
 import { useBlocked } from '../state/session.js';
 import { pathListText } from './paths.js';
 import { requestOf, type QueryForm } from './query-form.js';
-import type { Run } from './use-run.js';
+import type { QueryControls } from './use-run.js';
 
 interface PlanCardProps {
   readonly form: QueryForm;
-  readonly run: Run;
+  readonly run: QueryControls;
   readonly onAgain: () => void;
 }
 

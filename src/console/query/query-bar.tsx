@@ -20,14 +20,14 @@ import {
   type FormProblem,
   type QueryForm,
 } from './query-form.js';
-import type { Run } from './use-run.js';
+import type { QueryControls } from './use-run.js';
 
 interface QueryBarProps {
   readonly draft: Signal<QueryForm>;
   /** The query of the address, and what is wrong with it. */
   readonly asked: QueryForm;
   readonly problem: FormProblem | null;
-  readonly run: Run;
+  readonly run: QueryControls;
   readonly onAsk: (form: QueryForm) => void;
 }
 

@@ -7,11 +7,11 @@ import { ChangeMatches } from './change-matches.js';
 import { GroupTable } from './group-table.js';
 import { ItemTable } from './item-table.js';
 import { MAX_TIMEOUT_SECONDS, type QueryForm } from './query-form.js';
-import type { Answer, Run } from './use-run.js';
+import type { Answer, QueryControls } from './use-run.js';
 
 interface ResultsProps {
   readonly form: QueryForm;
-  readonly run: Run;
+  readonly run: QueryControls;
   /** The bar says what is wrong with the query. */
   readonly isRefused: boolean;
   readonly onAsk: (form: QueryForm) => void;

@@ -16,7 +16,7 @@ interface RunState {
   readonly error: unknown;
 }
 
-export interface Run extends RunState {
+export interface QueryControls extends RunState {
   readonly cancel: () => void;
   /** Adds the next page to the answer. */
   readonly more: () => void;
@@ -25,7 +25,7 @@ export interface Run extends RunState {
 const IDLE: RunState = { status: 'idle', answer: null, error: null };
 
 /** Runs the query whenever `form` is another object. Null runs nothing. */
-export function useRun(form: QueryForm | null): Run {
+export function useRun(form: QueryForm | null): QueryControls {
   const [state, setState] = useState(IDLE);
   const running = useRef<AbortController | null>(null);
   const start = (asked: QueryForm, earlier: Answer | null): void => {

@@ -32,7 +32,7 @@ export interface PageReadOptions extends LocalCandidatesOptions, Pick<ClusterCon
 }
 
 /** The query that a page belongs to. */
-export interface PageReader {
+export interface RunningQuery {
   readonly user: Principal | undefined;
   readonly slice: TimeSlice;
   /** Throws the reason if the query has to end. */
@@ -55,7 +55,7 @@ const START = new Uint8Array(0);
 export class PageRead {
   readonly collector: Collector;
   readonly #options: PageReadOptions;
-  readonly #reader: PageReader;
+  readonly #reader: RunningQuery;
   readonly #task: Task;
   readonly #timestamp: ReplicaTimestamp;
   readonly #failures: Failures = new Map();
@@ -66,7 +66,7 @@ export class PageRead {
   #examinedElsewhere = 0;
   #isClosed = false;
 
-  constructor(options: PageReadOptions, reader: PageReader, task: Task, timestamp: ReplicaTimestamp) {
+  constructor(options: PageReadOptions, reader: RunningQuery, task: Task, timestamp: ReplicaTimestamp) {
     this.collector = collectorOf(task);
     this.#options = options;
     this.#reader = reader;

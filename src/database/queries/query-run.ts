@@ -17,7 +17,7 @@ import type { PinnedTimestamp } from '../reads/timestamps/read-timestamps.js';
 import type { BestItems } from './best-items.js';
 import { GroupCollector } from './collector.js';
 import { PointQuery, type PointQueryOptions } from './index-reads/point-query.js';
-import { PageRead, type PageReader, type PageReadOptions } from './page-read.js';
+import { PageRead, type RunningQuery, type PageReadOptions } from './page-read.js';
 import { indexNamesOf, type Plan, type Planning } from './plan.js';
 import { pointPlanOf } from './planner/point-plan.js';
 import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-cursor.js';
@@ -35,7 +35,7 @@ export interface QueryRunOptions extends Omit<PageReadOptions, 'gate'>, Pick<Poi
 const SUGGESTION_MS = 500;
 
 /** One request of a client: it pins a read timestamp, has the page planned and read, and answers. */
-export class QueryRun implements PageReader {
+export class QueryRun implements RunningQuery {
   readonly user: Principal | undefined;
   readonly slice: TimeSlice;
   readonly #options: QueryRunOptions;

@@ -55,7 +55,7 @@ export interface CoordinatorOptions extends ParticipantsOptions {
 }
 
 /** What the attempts of one transaction have in common. */
-interface Run {
+interface CoordinatedTxn {
   readonly group: Group;
   readonly txn: Txn;
   readonly primary: TxnPart;
@@ -235,7 +235,17 @@ export class Coordinator {
     assert(others.length > 0, 'a coordinated transaction has keys outside of its primary partition');
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
     const memory = new ResponseMemory(this.#options.memory.share('response'));
-    const run: Run = { group, txn, primary: parts[0]!, others, age, deadlineMs, isHandedOver, contended: null, memory };
+    const run: CoordinatedTxn = {
+      group,
+      txn,
+      primary: parts[0]!,
+      others,
+      age,
+      deadlineMs,
+      isHandedOver,
+      contended: null,
+      memory,
+    };
     for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, LAST_PAUSE_MS)) {
       let outcome: Outcome;
       try {
@@ -268,7 +278,7 @@ export class Coordinator {
   }
 
   /** After the error `key_locked` nothing was written, and another attempt may succeed. */
-  async #attempt(run: Run): Promise<Outcome> {
+  async #attempt(run: CoordinatedTxn): Promise<Outcome> {
     const { host, records, participants } = this.#options;
     const { group, others, contended } = run;
     const refusal = host.refusalFor(group) ?? records.refusal(group.partition);
@@ -306,7 +316,7 @@ export class Coordinator {
   }
 
   #prepare(
-    run: Run,
+    run: CoordinatedTxn,
     live: LiveAttempt,
     parts: readonly TxnPart[],
     held: readonly PreparedTxnPart[],
@@ -318,14 +328,18 @@ export class Coordinator {
   }
 
   /** Prepares one part alone, which lets it queue, and then the rest. */
-  async #prepareAfter(run: Run, live: LiveAttempt, first: TxnPart): Promise<readonly PreparedTxnPart[] | NotPrepared> {
+  async #prepareAfter(
+    run: CoordinatedTxn,
+    live: LiveAttempt,
+    first: TxnPart,
+  ): Promise<readonly PreparedTxnPart[] | NotPrepared> {
     const held = await this.#prepare(run, live, [first], NO_PARTS);
     if ('reason' in held) return held;
     const rest = run.others.filter((part) => part !== first);
     return this.#prepare(run, live, rest, held);
   }
 
-  async #notPrepared(run: Run, { part, reason }: NotPrepared): Promise<Outcome> {
+  async #notPrepared(run: CoordinatedTxn, { part, reason }: NotPrepared): Promise<Outcome> {
     const { group, txn } = run;
     if (!(reason instanceof CairnError)) return recordedOutcome(txn, reason) ?? answerOfAnother();
     run.contended = part;
@@ -342,7 +356,7 @@ export class Coordinator {
   }
 
   #commit(
-    { group, txn, primary, deadlineMs }: Run,
+    { group, txn, primary, deadlineMs }: CoordinatedTxn,
     live: LiveAttempt,
     others: readonly PreparedTxnPart[],
   ): Promise<Outcome> {

@@ -37,7 +37,7 @@ export interface VersionScope {
 export type IndexedVersion = { -readonly [Member in keyof Change]: Change[Member] };
 
 /** Some versions of one partition, by revision. They are not stored as objects, as there may be a million. */
-export interface Run {
+export interface VersionRun {
   readonly partition: number;
   readonly revisions: Float64Array;
   /** Where each version begins in `bytes`, and where the last one ends. */
@@ -57,7 +57,7 @@ export class VersionIndex {
   bytes = 0;
   /** True if the pass must stop, because all its readers have left. */
   isCancelled = false;
-  #runs: Run[] = [];
+  #runs: VersionRun[] = [];
   /** The remaining memory for large records, in bytes. */
   #roomForRecords: number;
   /** The versions of the next run, in the order of their keys. */
@@ -140,7 +140,7 @@ export class VersionIndex {
   }
 
   /** Removes the run that was added first. */
-  takeRun(): Run | undefined {
+  takeRun(): VersionRun | undefined {
     const run = this.#runs.shift();
     if (run !== undefined) this.bytes -= bytesOfRun(run);
     return run;
@@ -215,7 +215,7 @@ export class VersionIndex {
     return { versions, to: upTo };
   }
 
-  #keep(run: Run): void {
+  #keep(run: VersionRun): void {
     this.#runs.push(run);
     this.bytes += bytesOfRun(run);
   }
@@ -228,7 +228,7 @@ export function coversScope(scope: VersionScope, to: Revision, { replicas, range
   return true;
 }
 
-function bytesOfRun({ revisions, starts, bytes }: Run): number {
+function bytesOfRun({ revisions, starts, bytes }: VersionRun): number {
   return revisions.byteLength + starts.byteLength + bytes.length;
 }
 

@@ -6,7 +6,7 @@ import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/byt
 import type { Revision } from '../../base/times.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';
 import type { ScratchFile } from './scratch-file.js';
-import type { Run, VersionIndex } from './version-index.js';
+import type { VersionRun, VersionIndex } from './version-index.js';
 
 /** With larger blocks, each index reads more versions that it does not need. Each block costs 16 bytes of memory. */
 const BLOCK_BYTES = 8 << 10;
@@ -29,7 +29,7 @@ export class VersionSpill {
     this.file = file;
   }
 
-  async add({ partition, revisions, starts, bytes }: Run): Promise<void> {
+  async add({ partition, revisions, starts, bytes }: VersionRun): Promise<void> {
     const encoded = new Uint8Array(bytes.length + HEAD_BYTES * revisions.length);
     const blocks: Uint8Array[] = [];
     const lastRevisions: Revision[] = [];

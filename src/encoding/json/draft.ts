@@ -23,7 +23,7 @@ export class TextValue {
 }
 
 /** Unchanged neighbours in an array or object: the children `first` to `end` - 1. */
-export interface Run {
+export interface UnchangedRun {
   readonly first: number;
   readonly end: number;
 }
@@ -60,7 +60,7 @@ export class Container {
   readonly value: number;
   readonly children: Uint32Array;
   readonly isArray: boolean;
-  pieces: (Run | Item)[];
+  pieces: (UnchangedRun | Item)[];
   #finder: MemberFinder | null = null;
 
   constructor({ text, value }: TextValue) {
@@ -128,8 +128,8 @@ export class Container {
     return ABSENT;
   }
 
-  #cutOut(position: number, { first, end }: Run, child: number): number {
-    const parts: (Run | Item)[] = [new Item(child, null, this.original(child))];
+  #cutOut(position: number, { first, end }: UnchangedRun, child: number): number {
+    const parts: (UnchangedRun | Item)[] = [new Item(child, null, this.original(child))];
     if (first < child) parts.unshift({ first, end: child });
     if (child + 1 < end) parts.push({ first: child + 1, end });
     this.pieces.splice(position, 1, ...parts);

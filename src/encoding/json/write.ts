@@ -2,7 +2,7 @@
 // for byte, so they keep their white space and the spelling of their numbers.
 
 import { ABSENT } from './member-finder.js';
-import { Item, TextValue, type Container, type Draft, type Run } from './draft.js';
+import { Item, TextValue, type Container, type Draft, type UnchangedRun } from './draft.js';
 
 const COMMA = Buffer.from(',');
 
@@ -39,7 +39,7 @@ function writeItem({ text, children, isArray }: Container, { child, name, draft 
   return write(draft, target);
 }
 
-function writeRun({ text, children, isArray }: Container, { first, end }: Run, target: TextWriter): boolean {
+function writeRun({ text, children, isArray }: Container, { first, end }: UnchangedRun, target: TextWriter): boolean {
   const last = children[end - 1]!;
   return target.copy(text.bytes, text.beforeSpace(text.start(children[first]!)), text.end(isArray ? last : last + 1));
 }

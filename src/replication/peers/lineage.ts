@@ -4,7 +4,7 @@
 
 import type { HelloFields } from '../../encoding/codec/peer-protocol.js';
 
-export interface Run {
+export interface NodeRun {
   /** Rises with each start of the data directory. */
   readonly number: number;
   /** Random, and never 0. */
@@ -15,15 +15,15 @@ export interface Run {
 
 export interface Lineage {
   /** Consecutive runs. The last run is the sender's process. */
-  readonly runs: readonly Run[];
+  readonly runs: readonly NodeRun[];
   /** The run that the sender last accepted for each other data directory. */
-  readonly accepted: readonly (Run & { readonly incarnation: string })[];
+  readonly accepted: readonly (NodeRun & { readonly incarnation: string })[];
 }
 
 /** Returns undefined if the sender has an older release, or could not store its run. */
 export function lineageOf({ runs, acceptedRuns }: HelloFields): Lineage | undefined {
   if (!runs?.length) return undefined;
-  const decode = ({ number, id, logStart }: (typeof runs)[number]): Run => ({
+  const decode = ({ number, id, logStart }: (typeof runs)[number]): NodeRun => ({
     number: number ?? 0,
     id: id ?? 0,
     logStart: logStart ?? 0,
@@ -34,12 +34,12 @@ export function lineageOf({ runs, acceptedRuns }: HelloFields): Lineage | undefi
   };
 }
 
-export function currentRun(lineage: Lineage | undefined): Run | undefined {
+export function currentRun(lineage: Lineage | undefined): NodeRun | undefined {
   return lineage?.runs.at(-1);
 }
 
 /** Whether the lineage proves that its directory never had this run. Missing knowledge proves nothing. */
-export function lacksRun(lineage: Lineage | undefined, run: Run | undefined): boolean {
+export function lacksRun(lineage: Lineage | undefined, run: NodeRun | undefined): boolean {
   if (lineage === undefined || run === undefined || run.number < lineage.runs[0]!.number) return false;
   return !lineage.runs.some(({ id }) => id === run.id);
 }

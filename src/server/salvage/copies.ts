@@ -3,7 +3,7 @@
 // run apart from another directory (rule copies-never-mix).
 import { CairnError } from '../../base/errors.js';
 import { includesAddress } from '../../replication/cluster/members/copies/relocation.js';
-import type { Run } from '../../replication/peers/lineage.js';
+import type { NodeRun } from '../../replication/peers/lineage.js';
 import type { StoppedDirectory } from './stopped-directory.js';
 
 /** Throws `configuration` if two directories have diverged. `logEnds` has the position at which each log ends. */
@@ -43,13 +43,14 @@ function laterWrites(original: StoppedDirectory, logEnd: number, copy: StoppedDi
 }
 
 function rivalRuns({ identity, history }: StoppedDirectory, copy: StoppedDirectory): string | null {
-  const isRival = (run: Run): boolean => history.runs.some(({ number, id }) => number === run.number && id !== run.id);
+  const isRival = (run: NodeRun): boolean =>
+    history.runs.some(({ number, id }) => number === run.number && id !== run.id);
   return knownRuns(copy, identity.incarnation).some(isRival)
     ? `node "${identity.nodeId}" was started separately in each copy`
     : null;
 }
 
-function knownRuns({ identity, history }: StoppedDirectory, incarnation: string): readonly Run[] {
+function knownRuns({ identity, history }: StoppedDirectory, incarnation: string): readonly NodeRun[] {
   if (identity.incarnation === incarnation) return history.runs;
   return history.incumbents.flatMap((peer) => (peer.incarnation === incarnation && peer.run ? [peer.run] : []));
 }

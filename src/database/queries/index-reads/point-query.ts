@@ -21,7 +21,7 @@ import type { ReplicaTimestamp } from '../../reads/replica-reads/replica-reads.j
 import { CursorItem } from '../../reads/record-view.js';
 import type { LockGate } from '../../transactions/lock-gate.js';
 import { PageCollector } from '../collector.js';
-import type { PageReader } from '../page-read.js';
+import type { RunningQuery } from '../page-read.js';
 import { withKey } from '../planner/access-path.js';
 import { behind } from '../planner/allowed-keys.js';
 import { FEW_ROWS } from '../planner/costs.js';
@@ -51,7 +51,7 @@ export class PointQuery {
   hasTooManyRows = false;
   readonly #options: PointQueryOptions;
   readonly #plan: PointPlan;
-  readonly #reader: PageReader;
+  readonly #reader: RunningQuery;
   readonly #timestamp: ReplicaTimestamp;
   readonly #groups: readonly Group[];
   readonly #spaces: readonly number[];
@@ -60,7 +60,7 @@ export class PointQuery {
   constructor(
     options: PointQueryOptions,
     plan: PointPlan,
-    reader: PageReader,
+    reader: RunningQuery,
     timestamp: ReplicaTimestamp,
     partitions: readonly number[],
   ) {

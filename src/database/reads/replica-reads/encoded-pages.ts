@@ -8,7 +8,7 @@ import type { ItemSource, TakeItem } from '../scan.js';
 /** Takes the items of a read in the encoding of `PartItems`, and may keep the bytes. */
 export type TakePage = (page: Uint8Array) => void;
 
-export interface PageSource extends ItemSource {
+export interface EncodedSource extends ItemSource {
   /** A source whose items are already encoded may call `takePage` once instead of `take`. */
   read(limit: number, maxBytes: number, take: TakeItem, takePage?: TakePage): Promise<void>;
 }
@@ -21,7 +21,7 @@ const MAX_EXPECTED_BYTES = 32 << 10;
 const ITEM_OVERHEAD_BYTES = 24;
 
 /** Reads items into one buffer. */
-export async function collectPage(source: PageSource, limit: number, maxBytes: number): Promise<Uint8Array> {
+export async function collectPage(source: EncodedSource, limit: number, maxBytes: number): Promise<Uint8Array> {
   let page = EMPTY_PAGE;
   let writer: ByteWriter | undefined;
   const take: TakeItem = (item) => {

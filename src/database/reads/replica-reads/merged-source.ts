@@ -2,11 +2,11 @@ import { compareRanges } from '../../../base/bytes.js';
 import { PartItems } from '../../../encoding/codec/part-items.js';
 import { countItems } from '../scan-items.js';
 import type { ItemSource, TakeItem } from '../scan.js';
-import { collectPage, NO_ITEMS, pageOf, type PageSource } from './encoded-pages.js';
+import { collectPage, NO_ITEMS, pageOf, type EncodedSource } from './encoded-pages.js';
 import { pageShare } from './page-share.js';
 
 export interface Share {
-  readonly source: PageSource;
+  readonly source: EncodedSource;
   readonly partitions: number;
 }
 

@@ -2,17 +2,17 @@ import type { Revision } from '../../../base/times.js';
 import type { PinnedTimestamp } from '../timestamps/read-timestamps.js';
 import { PartItems } from '../../../encoding/codec/part-items.js';
 import type { Scan, TakeItem } from '../scan.js';
-import { collectPage, NO_ITEMS, type PageSource } from './encoded-pages.js';
+import { collectPage, NO_ITEMS, type EncodedSource } from './encoded-pages.js';
 
 const AHEAD_BYTES = 256 << 10;
 
 /** A scan over the cluster. Keeps its timestamp pinned here until it is closed. */
 export class ReplicaScan implements Scan {
   readonly #timestamp: PinnedTimestamp;
-  readonly #source: PageSource;
+  readonly #source: EncodedSource;
   #ahead: PartItems = NO_ITEMS;
 
-  constructor(timestamp: PinnedTimestamp, source: PageSource) {
+  constructor(timestamp: PinnedTimestamp, source: EncodedSource) {
     this.#timestamp = timestamp;
     this.#source = source;
   }

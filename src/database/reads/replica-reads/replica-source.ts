@@ -4,12 +4,12 @@ import type { PartRange } from '../../../encoding/codec/part-protocol.js';
 import { scanReplicas } from '../pool/pooled-scan.js';
 import type { TakeItem } from '../scan.js';
 import { rangeAfter } from '../user-keys.js';
-import { lastKeyOf, type PageSource, type TakePage } from './encoded-pages.js';
+import { lastKeyOf, type EncodedSource, type TakePage } from './encoded-pages.js';
 import { MergedSource } from './merged-source.js';
 import { indexesOf, type Failures, type ReplicaTimestamp, type ReplicaReads } from './replica-reads.js';
 
 /** Items from one node. */
-interface NodeSource extends PageSource {
+interface NodeSource extends EncodedSource {
   /** What is left to read, also after an error. */
   readonly rest: PartRange;
 }
@@ -18,7 +18,7 @@ interface NodeSource extends PageSource {
  * A range in some partitions, read from the nodes that have them. If a node fails, another one goes
  * on behind the last key, at the same read timestamp. So the result does not depend on the nodes.
  */
-export class ReplicaSource implements PageSource {
+export class ReplicaSource implements EncodedSource {
   done = false;
   readonly #reads: ReplicaReads;
   #timestamp: ReplicaTimestamp;

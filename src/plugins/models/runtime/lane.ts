@@ -4,7 +4,16 @@
 
 import { Worker } from 'node:worker_threads';
 import { Refusal } from '../refusal.js';
-import type { Answer, Batch, FromThread, NamedTensors, Signature, Task, ThreadData, Run } from './messages.js';
+import type {
+  Answer,
+  Batch,
+  FromThread,
+  NamedTensors,
+  Signature,
+  Task,
+  ThreadData,
+  InferenceRequest,
+} from './messages.js';
 
 export const MAX_LOADED_MODELS = 8;
 /** The lane looks at the counter this often within one time limit. */
@@ -26,7 +35,7 @@ export interface ModelFile {
 export interface Job {
   readonly file: ModelFile;
   /** Null asks for the signature of the file. */
-  readonly run: Run | null;
+  readonly run: InferenceRequest | null;
   readonly caller: { readonly signal: AbortSignal };
   /** By `performance.now`. */
   readonly madeAtMs: number;

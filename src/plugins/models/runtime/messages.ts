@@ -13,7 +13,7 @@ export interface Signature {
   readonly unfitOutputs: readonly string[];
 }
 
-export interface Run {
+export interface InferenceRequest {
   readonly inputs: NamedTensors;
   readonly outputs: readonly string[];
 }
@@ -22,7 +22,7 @@ export type Task =
   /** It loads the file, answers with its signature, and keeps nothing. */
   | { readonly type: 'inspect'; readonly file: Uint8Array }
   /** `file` comes with the first task of a model, and the thread keeps it until a batch releases it. */
-  | ({ readonly type: 'run'; readonly model: string; readonly file: Uint8Array | null } & Run);
+  | ({ readonly type: 'run'; readonly model: string; readonly file: Uint8Array | null } & InferenceRequest);
 
 export interface Batch {
   readonly tasks: readonly Task[];

@@ -6,7 +6,7 @@
 import type { PluginLogger } from '../../runtime/types.js';
 import { Refusal } from '../refusal.js';
 import { Lane, type Job, type ModelFile } from './lane.js';
-import type { NamedTensors, Signature, Run } from './messages.js';
+import type { NamedTensors, Signature, InferenceRequest } from './messages.js';
 
 const MAX_FAST_RUN_MS = 1000;
 /** A plugin may have 256 calls under way, and those that wait for slow models must not take them all. */
@@ -44,7 +44,7 @@ export class Runtime {
     return this.#submit(file, null, caller) as Promise<Signature>;
   }
 
-  run(file: ModelFile, run: Run, caller: Job['caller']): Promise<NamedTensors> {
+  run(file: ModelFile, run: InferenceRequest, caller: Job['caller']): Promise<NamedTensors> {
     return this.#submit(file, run, caller) as Promise<NamedTensors>;
   }
 

@@ -4,13 +4,13 @@ import { encodeCheckedJson, readCheckedJson } from '../../../../encoding/codec/c
 import { DiskError, type Disk } from '../../../../ports/disk.js';
 import { writeNewFile } from '../../../../ports/file-io.js';
 import type { PeerAddress } from '../../../peers/handshake.js';
-import type { Run } from '../../../peers/lineage.js';
+import type { NodeRun } from '../../../peers/lineage.js';
 import type { Member } from '../members.js';
 
 /** The process that this node last accepted as a member, with the address in its hello. */
 export interface Incumbent extends Member {
   readonly incarnation: string;
-  readonly run: Run | undefined;
+  readonly run: NodeRun | undefined;
   /** True once this node has reached the process at its address. */
   isAtAddress: boolean;
   /** The process has reported that its write-ahead log is durable up to this position. */
@@ -29,7 +29,7 @@ export interface Location {
 }
 
 export interface RunsState {
-  runs: readonly Run[];
+  runs: readonly NodeRun[];
   incumbents: readonly Incumbent[];
   /** The location at which this node last had a peer, or to which its whole cluster has moved. */
   location?: Location;
