@@ -49,25 +49,28 @@ export function encodeQueryCursor({ revision, order, after }: QueryCursor, reque
 /** Throws `invalid_cursor` for a token that was altered or made for another request. */
 export function decodeQueryCursor(text: string, request: QueryRequest): QueryCursor {
   const token = Buffer.from(text, 'base64url');
-  if (token.length < ORDER_AT || token[0] !== VERSION || token.toString('base64url') !== text) throw notACursor();
+  if (token.length < ORDER_AT || token[0] !== VERSION || token.toString('base64url') !== text)
+    throw notACursor(request);
   if (readUint32(token, 1) !== checksumOf(token, request)) {
-    throw invalidCursor('the prefix, filter and sort must be the same as for the previous page');
+    throw invalidCursor(request, 'the prefix, filter and sort must be the same as for the previous page');
   }
   const revision = readUint53(token, REVISION_AT);
   const fieldsAt = ORDER_AT + readUint32(token, ORDER_AT - 4) + 4;
   const keyAt = fieldsAt + readUint32(token, fieldsAt - 4);
   const keyLength = token.length - keyAt;
-  if (revision === 0 || !Number.isSafeInteger(revision)) throw notACursor();
-  if (keyLength < 1 || keyLength > MAX_USER_KEY_BYTES) throw notACursor();
-  const order = request.sort.length > 0 ? request.sort : orderOf(token.toString('utf8', ORDER_AT, fieldsAt - 4));
-  if (keyAt - fieldsAt > order.length * MAX_ORDER_KEY_BYTES) throw notACursor();
+  if (revision === 0 || !Number.isSafeInteger(revision)) throw notACursor(request);
+  if (keyLength < 1 || keyLength > MAX_USER_KEY_BYTES) throw notACursor(request);
+  const order =
+    request.sort.length > 0 ? request.sort : orderOf(token.toString('utf8', ORDER_AT, fieldsAt - 4), request);
+  if (keyAt - fieldsAt > order.length * MAX_ORDER_KEY_BYTES) throw notACursor(request);
   const after = { fields: new Uint8Array(token.subarray(fieldsAt, keyAt)), key: new Uint8Array(token.subarray(keyAt)) };
   if (request.usesAfter) {
     if (order.length === request.sort.length) return { revision: 0, order, after };
-    throw invalidCursor('the previous page was not in key order; request the first page with "after": null');
+    throw invalidCursor(request, 'the previous page was not in key order; request the first page with "after": null');
   }
   if (request.at !== null && request.at !== revision) {
     throw invalidCursor(
+      request,
       `"at" is ${request.at}, but the previous page was read at revision ${revision}; omit "at" when you pass a cursor`,
     );
   }
@@ -78,7 +81,7 @@ function signedPath({ path, isDescending }: Order[number]): string {
   return `${isDescending ? '-' : '+'}${path.text}`;
 }
 
-function orderOf(json: string): Order {
+function orderOf(json: string, request: QueryRequest): Order {
   if (json === '') return [];
   try {
     const paths: unknown = JSON.parse(json);
@@ -88,7 +91,7 @@ function orderOf(json: string): Order {
   } catch (error) {
     if (!(error instanceof SyntaxError || error instanceof CairnError)) throw error;
   }
-  throw notACursor();
+  throw notACursor(request);
 }
 
 /** `limit`, `fields`, `keysOnly`, `index` and `timeout` may change from page to page. */
@@ -97,10 +100,10 @@ function checksumOf(token: Buffer, { prefix, filter, sort }: QueryRequest): numb
   return xxHash32(bytes, REVISION_AT, bytes.length - REVISION_AT);
 }
 
-function notACursor(): CairnError {
-  return invalidCursor('not a valid query cursor; pass the cursor of the previous page unchanged');
+function notACursor(request: QueryRequest): CairnError {
+  return invalidCursor(request, 'not a valid query cursor; pass the cursor of the previous page unchanged');
 }
 
-function invalidCursor(why: string): CairnError {
-  return new CairnError('invalid_cursor', `cursor: ${why}`);
+function invalidCursor({ usesAfter }: QueryRequest, why: string): CairnError {
+  return new CairnError('invalid_cursor', `${usesAfter ? 'after' : 'cursor'}: ${why}`);
 }

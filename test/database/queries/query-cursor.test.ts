@@ -30,6 +30,13 @@ test('a cursor keeps the order that its plan chose, and is bound to what selects
   }
 });
 
+test('the error for an invalid cursor names the member that held the cursor', () => {
+  for (const name of ['cursor', 'after']) {
+    const request = requestWith({ [name]: 'garbage' });
+    assert.throws(() => decodeQueryCursor('garbage', request), { message: new RegExp(`^${name}: not a valid`) });
+  }
+});
+
 test('a cursor that is cut or altered, or has impossible parts, is refused', () => {
   const request = requestWith();
   const text = encodeQueryCursor(CURSOR, request);
