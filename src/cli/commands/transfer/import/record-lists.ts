@@ -5,7 +5,7 @@
 import { END, OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/import/json-splitter.js';
 import { UsageError } from '../../../exit-code.js';
 import type { RecordPiece } from './json-items.js';
-import { MAX_NAMED_MEMBERS, membersOf, onlyFields } from './json-members.js';
+import { excerpt, MAX_NAMED_MEMBERS, membersOf, onlyFields } from './json-members.js';
 import { checked, inPiece, type JsonStream, type Piece } from './json-stream.js';
 import { fieldOf } from './record-key.js';
 
@@ -63,6 +63,9 @@ export function recordIn(element: Piece, path: string): RecordPiece {
   return inPiece(element, () => {
     const members = membersOf(element.text);
     const text = fieldOf(members, { name: path, path: path.split('.') }, '--records');
+    if (text[0] !== OPEN_BRACE) {
+      throw new UsageError(`--records expected an object in ${JSON.stringify(path)}, found ${excerpt(text)}`);
+    }
     return { ...element, text, outerId: members.get('_id') };
   });
 }

@@ -7,6 +7,7 @@ import { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { printable } from '../../../terminal/output.js';
 import type { ReadOptions } from './format.js';
 import type { FormatName } from './formats.js';
+import { KeyTemplate } from './key-template.js';
 import { firstObject, HEAD_BYTES, KEY_MEMBERS } from './recognise.js';
 import { MAX_LIST_DEPTH } from './record-lists.js';
 
@@ -34,8 +35,9 @@ export function wrappedListWarning(head: Buffer, format: FormatName, { key }: Re
   if (format !== 'object' && format !== 'lines') return null;
   const { names, rest } = firstObject(head);
   const isOneObject = rest === null ? head.length >= HEAD_BYTES : rest.toString().trim() === '';
-  const isItem = key === undefined && names.some((name) => KEY_MEMBERS.includes(name));
-  if (!isOneObject || isItem) return null;
+  // An object that has its own key is a record, such as an order with a list of articles.
+  const keyNames = key === undefined ? KEY_MEMBERS : new KeyTemplate(key).members.map(({ path }) => path[0]);
+  if (!isOneObject || names.some((name) => keyNames.includes(name))) return null;
   const text = head.toString('latin1');
   const list = listsOf(head, text).toSorted((a, b) => b.end - b.start - (a.end - a.start))[0];
   if (list === undefined || list.end - list.start < MIN_SHARE * text.trimEnd().length) return null;

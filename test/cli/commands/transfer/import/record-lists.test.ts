@@ -89,7 +89,7 @@ test('a file that does not fit the path is rejected with the line', async () => 
     ['{"rows":[]}\n{"error":"x"}', 'rows', /line 2: --records needs the field "rows", but the object has only "error"/],
     ['{"hits":\n{"hits":[]}}', 'hits', /line 2: expected an array in "hits"/],
     ['{"rows":[\n{"id":"a"}]}', 'rows.doc', /line 2, item 1: --records needs the field "doc", .* only "id"/],
-    ['{"rows":[\n{"doc":null}]}', 'rows.doc', /line 2, item 1: .*expected an object/],
+    ['{"rows":[\n{"doc":null}]}', 'rows.doc', /line 2, item 1: --records expected an object in "doc", found null/],
     ['{"rows":[{"id":1}],\n"n":tru}', 'rows', /line 2: .* the literal true/],
     ['{"rows":[{"id":1}]', 'rows', /cut off/],
   ] as const) {
