@@ -11,7 +11,7 @@ import { environmentName } from '../../../src/server/config/option-names.js';
 
 /** An option that looks like this takes a duration. */
 const TAKES_TIME =
-  /<(?:duration|time|ms|seconds|days)>|(?:-ms|seconds|days|ttl|timeout|interval|wait|every|window|after|age) </;
+  /<(?:duration|time|ms|seconds|days)>|(?:-ms|seconds|days|ttl|timeout|interval|wait|every|window|after|age) <(?!cursor)/;
 const TEXTS = ['90', '10m', '30d'];
 
 function optionsOf(command: Command): Option[] {
