@@ -72,6 +72,8 @@ export class Role implements MirrorRole {
     // A node of a former source may have lost the setting. If it assumed that it is a source, it would accept writes
     // and drop the history at the watermark. Its Raft snapshots would then erase that history on other replicas too.
     if (options.mirrorFrom !== undefined && setting.current === null && !role.isMirror) role.isKnown = false;
+    // A disk that was set back to a time before a fence looks intact, so a source with mirrors asks its cluster first.
+    if (setting.current !== null && !role.isMirror) role.isKnown = false;
     if (setting.isUnreadable && meta.hasTemporaryDamage) role.isKnown = false;
     role.#applyState(role.state);
     return role;
