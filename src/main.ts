@@ -24,6 +24,7 @@ import { ReopeningNode } from './server/node/reopening-node.js';
 import { RequestGate } from './server/api/request-gate.js';
 import type { RequestHold } from './database/splits/participant.js';
 import { MemoryBudget } from './ports/memory-budget.js';
+import { QueuePool } from './ports/queue-pool.js';
 import type { JobHold } from './replication/cluster/mirror-role.js';
 import { Plugins } from './plugins/host/plugins.js';
 import { serveClients, type ClientListeners, type ClientOptions } from './server/node/serve-clients.js';
@@ -148,7 +149,9 @@ export async function startNode(
   const adminPassword = adminPasswordOf(config);
   const clock = new NodeClock();
   const tls = config.tlsCert === '' ? null : new NodeTls(config, logger, clock);
-  const plugins = pluginsOf(config, machine, tls, clock, logger);
+  const { budgetBytes, queuePoolBytes } = memoryAccount(machine);
+  const queuePool = new QueuePool(queuePoolBytes);
+  const plugins = pluginsOf(config, machine, queuePool, tls, clock, logger);
   const disk = new NodeDisk();
   // Before the lock file is made, so that a refusal leaves the directory as it was.
   readCheckedIdentity(disk.blocking, options);
@@ -187,8 +190,7 @@ export async function startNode(
     if (foreignKeys !== null) open.push(() => foreignKeys.close());
     // The block reader's thread would take as much memory as the whole cache of such an edge.
     const isSmall = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
-    const { budgetBytes, queueBytes } = memoryAccount(machine);
-    const gate = new RequestGate(clock, queueBytes);
+    const gate = new RequestGate(clock, queuePool);
     const nodeOptions: Omit<NodeOptions, 'logWriter' | 'onReopen'> = {
       ...options,
       ...ports,
@@ -207,8 +209,8 @@ export async function startNode(
       compactionThreads: Math.max(1, config.workers - 1),
       concurrentReads: concurrentDiskReads(process.env),
       memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
-      memory: new MemoryBudget(budgetBytes, clock, queueBytes),
-      queueBytes,
+      memory: new MemoryBudget(budgetBytes, clock, queuePool),
+      queuePool,
       tableMetas: new Map(),
       isHolding: () => gate.isHolding,
       ...(!isSmall && { pageThreads: { start: startPageReaderThread, maxThreads: config.scanWorkers } }),
@@ -281,7 +283,7 @@ export async function startNode(
       ...config,
       ...ports,
       gate,
-      queueBytes,
+      queuePool,
       cluster: [...config.cluster, ...config.discover],
       network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
       dataHttp: httpServer.make(httpOptions),
@@ -374,6 +376,7 @@ async function etcdPortOf(
 function pluginsOf(
   config: Config,
   machine: Machine,
+  queuePool: QueuePool,
   tls: NodeTls | null,
   clock: NodeClock,
   logger: Logger,
@@ -386,8 +389,7 @@ function pluginsOf(
     clock,
     logger,
   });
-  const { queueBytes } = memoryAccount(machine);
-  return new Plugins(config.plugins, { ...config, processes, queueBytes, clock, logger });
+  return new Plugins(config.plugins, { ...config, processes, queuePool, clock, logger });
 }
 
 /** The plugins outlive a reopening, so their hold follows the current node. */

@@ -11,9 +11,8 @@
 import { CairnError } from '../base/errors.js';
 import { Semaphore } from '../base/semaphore.js';
 import type { Clock } from './clock.js';
+import { QueuePool, type QueueQuota } from './queue-pool.js';
 
-/** The limit of each queue of requests on a large node. server/node/memory-account.ts lowers it for a small node. */
-export const MAX_QUEUED_BYTES: number = 64 << 20;
 /** Estimates the memory of a waiting request without its body, so that the number of small requests is bounded too. */
 export const REQUEST_OVERHEAD_BYTES: number = 4 << 10;
 /** Only users without a waiting request may use this part, so that one user cannot keep the others out. */
@@ -55,19 +54,16 @@ type EndWait = (outcome: QueueOutcome, refusal: CairnError | null) => void;
 
 export class AdmissionQueue implements QueueStats {
   readonly outcomes: Record<QueueOutcome, number> = { admitted: 0, full: 0, timeout: 0, cancelled: 0 };
-  readonly #what: string;
   readonly #permits: Semaphore;
   readonly #clock: Pick<Clock, 'setTimer'>;
   readonly #waiters = new Set<EndWait>();
-  readonly #maxBytes: number;
-  #bytes = 0;
+  readonly #quota: QueueQuota;
 
-  /** `what` names the requests in errors, in the plural. */
-  constructor(what: string, permits: number, clock: Pick<Clock, 'setTimer'>, maxBytes: number = MAX_QUEUED_BYTES) {
-    this.#what = what;
+  /** `what` names the requests in errors, in the plural. By default, the queue shares no memory with other queues. */
+  constructor(what: string, permits: number, clock: Pick<Clock, 'setTimer'>, pool?: QueuePool, maxBytes?: number) {
     this.#permits = new Semaphore(permits);
     this.#clock = clock;
-    this.#maxBytes = maxBytes;
+    this.#quota = (pool ?? new QueuePool()).quota(what, Infinity, maxBytes);
   }
 
   get length(): number {
@@ -105,13 +101,13 @@ export class AdmissionQueue implements QueueStats {
       if (caller !== undefined) caller.onAborted = null;
       this.#permits.cancel(onAcquired, user);
       this.#waiters.delete(end);
-      this.#bytes -= bytes;
+      this.#quota.remove(bytes);
       this.outcomes[outcome]++;
       done(refusal);
     };
     if (caller !== undefined) caller.onAborted = () => end('cancelled', disconnected());
     this.#waiters.add(end);
-    this.#bytes += bytes;
+    this.#quota.add(bytes);
     this.#permits.request(onAcquired, user);
     return onAcquired;
   }
@@ -125,16 +121,15 @@ export class AdmissionQueue implements QueueStats {
   }
 
   #checkRoom(bytes: number, user: string): void {
-    const maxBytes = this.#maxBytes * (this.#permits.hasWaitersIn(user) ? 1 - RESERVED_SHARE : 1);
-    if (this.#bytes + bytes <= maxBytes) return;
+    const refusal = this.#quota.refusal(bytes, this.#permits.hasWaitersIn(user) ? 1 - RESERVED_SHARE : 1);
+    if (refusal === null) return;
     this.outcomes.full++;
-    const problem = `the queue of ${this.#what} is full: ${this.length} requests with ${this.#bytes} bytes are waiting`;
-    throw new CairnError('overloaded', `${problem}; retry later`);
+    throw refusal;
   }
 
   #timedOut(waitedMs: number): CairnError {
-    const problem = `the request waited for ${Math.round(waitedMs)} ms behind other ${this.#what}, and was not executed`;
-    return new CairnError('overloaded', `${problem}; retry later`);
+    const problem = `the request waited for ${Math.round(waitedMs)} ms behind other ${this.#quota.what}`;
+    return new CairnError('overloaded', `${problem}, and was not executed; retry later`);
   }
 }
 

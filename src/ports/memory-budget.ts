@@ -13,8 +13,9 @@
 // to a write that has taken effect, is counted too. It *overcommits* the budget, which delays all other large work.
 
 import { CairnError } from '../base/errors.js';
-import { AdmissionQueue, MAX_QUEUED_BYTES, type Caller, type QueuedRequest } from './admission-queue.js';
+import { AdmissionQueue, type Caller, type QueuedRequest } from './admission-queue.js';
 import type { Clock, Timer } from './clock.js';
+import { MAX_QUEUED_BYTES, QueuePool } from './queue-pool.js';
 
 /** A message up to this size that is handled at once needs no share. An eighth of the budget is for small shares. */
 export const SMALL_MESSAGE_BYTES: number = 64 << 10;
@@ -141,16 +142,16 @@ export class MemoryBudget {
   readonly #bytes: Record<Pool, number> = { smallRequests: 0, smallOthers: 0, large: 0 };
   #evictionTimer: Timer | null = null;
 
-  constructor(maxBytes: number, clock: BudgetClock, queueBytes: number = MAX_QUEUED_BYTES) {
+  constructor(maxBytes: number, clock: BudgetClock, queuePool?: QueuePool) {
     this.maxBytes = maxBytes;
     this.#clock = clock;
-    // A waiting watch holds no memory of its own, so `queueBytes` does not apply to the stages of watches.
+    // A waiting watch holds no memory of its own, so the stages of watches do not use `queuePool`.
     this.queues = {
-      request: new AdmissionQueue('request bodies', 1, clock, queuedRequestBytes(maxBytes)),
+      request: new AdmissionQueue('request bodies', 1, clock, new QueuePool(), queuedRequestBytes(maxBytes)),
       changes: new AdmissionQueue('large lists of changes', 1, clock),
       events: new AdmissionQueue('large events', 1, clock),
-      response: new AdmissionQueue('large responses', 1, clock, queueBytes),
-      peer: new AdmissionQueue('large responses to other nodes', 1, clock, queueBytes),
+      response: new AdmissionQueue('large responses', 1, clock, queuePool),
+      peer: new AdmissionQueue('large responses to other nodes', 1, clock, queuePool),
       delivery: new AdmissionQueue('copies of large events', 1, clock),
     };
   }

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
+import type { CairnError } from '../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
+import type { Outcome } from '../../src/database/commands/command.js';
+import { hashKey } from '../../src/database/commands/key.js';
+import { plainPut } from '../../src/database/commands/put.js';
 import type { RunningNode } from '../../src/main.js';
-import { MIN_QUEUED_BYTES } from '../../src/server/node/memory-account.js';
-import { afterwards, temporaryDirectory } from './data-directory.js';
+import { MAX_QUEUED_BYTES } from '../../src/ports/queue-pool.js';
+import { afterwards, temporaryDirectory, until } from './data-directory.js';
 import { startInProcess } from './node-in-process.js';
 
 const MIB = 1 << 20;
@@ -15,22 +19,52 @@ async function startSmall(t: TestContext, flags: readonly string[]): Promise<Run
   return node;
 }
 
-test('the admission queues of a node with 512 MiB have the minimum size', async (t) => {
-  const { queries, replicaReadServer, memory } = (await startSmall(t, [])).current;
-  const { response, peer } = memory.queues;
-  for (const queue of [queries.queue, queries.steps.queue, replicaReadServer.queue, response, peer]) {
-    assert.throws(() => queue.wait({ bytes: MIN_QUEUED_BYTES, maxWaitMs: 1000 }), { code: 'overloaded' });
-  }
-});
-
-test('idle nodes with 512 MiB forward all parts of the largest batch', async (t) => {
+async function startSmallPair(t: TestContext, partitions: number): Promise<RunningNode[]> {
   const ids = ['n1', 'n2'];
   const port = await localPort(ids.length);
   const cluster = ids.map((id, i) => `${id}=127.0.0.1:${port + i}`).join();
-  const flags = ['--cluster', cluster, '--partitions', '16', '--request-timeout', '60'];
-  const nodes = await Promise.all(
-    ids.map((id, i) => startSmall(t, [...flags, '--node-id', id, '--peer-port', `${port + i}`])),
-  );
+  const flags = ['--cluster', cluster, '--partitions', `${partitions}`, '--request-timeout', '60'];
+  return Promise.all(ids.map((id, i) => startSmall(t, [...flags, '--node-id', id, '--peer-port', `${port + i}`])));
+}
+
+test('the queues of a small node share a pool, and a reopening frees what the closed node has left', async (t) => {
+  const node = await startSmall(t, ['--etcd-port', '0']);
+  const { queuePool, queries } = node.current;
+  const before = queuePool.quotas;
+  // The node has the account's 15 queues, except for plugin calls. A mirror's writes add two quotas.
+  assert.equal(before.length, 16);
+  for (const quota of before) quota.add(MAX_QUEUED_BYTES / 2);
+  assert.throws(() => queries.queue.wait({ bytes: 1, maxWaitMs: 1000 }), { code: 'overloaded', message: /180 MiB/ });
+  await node.reopen();
+  assert.equal(node.current.queuePool, queuePool);
+  assert.equal(queuePool.quotas.length, before.length);
+  // These queues outlive the node, and so do their requests.
+  assert.deepEqual(queuePool.quotas.flatMap(({ what, bytes }) => (bytes === 0 ? [] : [what])).sort(), [
+    'large responses',
+    'large responses to other nodes',
+    'logins',
+    'requests that wait for the end of a split',
+  ]);
+});
+
+test('a follower with 512 MiB forwards a burst of 50 MB', async (t) => {
+  const nodes = await startSmallPair(t, 1);
+  const leads = ({ current }: RunningNode): boolean => current.host.groups[0]!.isServing;
+  await until('the partition has a leader', () => nodes.some(leads));
+  const { service } = nodes.find((node) => !leads(node))!.current;
+  // The condition fails at the leader, so the result does not depend on the speed of the disk.
+  const put = {
+    ...plainPut(hashKey(Buffer.from('key'), 1), Buffer.alloc(1e6, '1')),
+    condition: { exists: true },
+  } as const;
+  const writes = Array.from({ length: 50 }, () => new Promise<Outcome>((done) => service.write(put, done)));
+  assert.ok(service.routing.heldBytes >= 50e6, `the router holds ${service.routing.heldBytes} bytes`);
+  for (const write of writes) assert.equal(((await write) as CairnError).code, 'precondition_failed');
+  for (const { what, bytes } of nodes.flatMap(({ current }) => current.queuePool.quotas)) assert.equal(bytes, 0, what);
+});
+
+test('idle nodes with 512 MiB forward all parts of the largest batch', async (t) => {
+  const nodes = await startSmallPair(t, 16);
   const entries = Array.from({ length: 1024 }, (_, i) => [`key${i}`, 'x'.repeat((16 << 10) - 12)]);
   const body = JSON.stringify(Object.fromEntries(entries)).padEnd(16 * MIB);
   for (const [i, { httpPort }] of nodes.entries()) {

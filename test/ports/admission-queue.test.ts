@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { CairnError } from '../../src/base/errors.js';
 import {
   AdmissionQueue,
-  MAX_QUEUED_BYTES,
   REQUEST_OVERHEAD_BYTES,
   type Caller,
   type QueuedRequest,
 } from '../../src/ports/admission-queue.js';
+import { MAX_QUEUED_BYTES } from '../../src/ports/queue-pool.js';
 import { ManualClock } from '../server/api/binary/harness.js';
 
 /** A queue whose only permit is taken. `ended` gets the name and the result of each request that leaves the queue. */

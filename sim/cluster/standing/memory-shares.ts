@@ -62,7 +62,12 @@ export function brokenMemoryBound({ maxBytes, usedBytes, overdraftBytes }: Memor
 /** Call this when all clients have stopped. */
 export async function checkSharesReleased(cluster: SimCluster, scheduler: Scheduler): Promise<void> {
   const holders = (): string[] =>
-    cluster.hosts.flatMap(({ name, running }) => (running?.node.memory.usedBytes ? [name] : []));
+    cluster.hosts.flatMap(({ name, running }) => (running ? heldBy(running).map((what) => `${what} on ${name}`) : []));
   if (await scheduler.runUntil(() => holders().length === 0, RELEASED_MS)) return;
-  throw new Error(`rule memory-is-budgeted: a share has leaked on ${holders().join(', ')}`);
+  throw new Error(`rule memory-is-budgeted: memory has leaked: ${holders().join(', ')}`);
+}
+
+function heldBy({ node }: Running): string[] {
+  const quotas = node.queuePool.quotas.filter(({ length, bytes }) => length !== 0 || bytes !== 0);
+  return [...(node.memory.usedBytes === 0 ? [] : ['a share']), ...quotas.map(({ what }) => `the quota of ${what}`)];
 }

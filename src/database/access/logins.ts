@@ -4,6 +4,7 @@ import { AdmissionQueue, type Caller } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Passwords } from '../../ports/passwords.js';
 import { Slice } from '../../ports/slice.js';
+import type { QueuePool } from '../../ports/queue-pool.js';
 import { LOGGED_IN, LOGIN_MS, type User } from './auth-config.js';
 import type { Access } from './access.js';
 
@@ -61,8 +62,8 @@ export class Logins {
   readonly #verified = new Set<string>();
   readonly #slice: Slice;
 
-  constructor(access: LoginAccess, passwords: Passwords, clock: Clock, queueBytes?: number) {
-    this.queue = new AdmissionQueue('logins', 1, clock, queueBytes);
+  constructor(access: LoginAccess, passwords: Passwords, clock: Clock, queuePool?: QueuePool) {
+    this.queue = new AdmissionQueue('logins', 1, clock, queuePool);
     this.#access = access;
     this.#passwords = passwords;
     this.#clock = clock;

@@ -39,7 +39,7 @@ export class Queries {
       slices: new QuerySlices(options.clock),
       allPartitions: options.host.groups.map(({ partition }) => partition),
     };
-    this.queue = new AdmissionQueue('queries', MAX_RUNNING_QUERIES, options.clock, options.queueBytes);
+    this.queue = new AdmissionQueue('queries', MAX_RUNNING_QUERIES, options.clock, options.queuePool);
     this.steps = new StepServer({ ...this.#options, limits: options.tuning?.queries });
   }
 

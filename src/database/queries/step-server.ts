@@ -41,7 +41,7 @@ export class StepServer {
   #isClosed = false;
 
   constructor(options: StepServerOptions) {
-    this.queue = new AdmissionQueue('query steps', MAX_CONCURRENT_STEPS, options.clock, options.queueBytes);
+    this.queue = new AdmissionQueue('query steps', MAX_CONCURRENT_STEPS, options.clock, options.queuePool);
     this.#options = options;
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.#pins = new PinCache(options.engine, options.clock);

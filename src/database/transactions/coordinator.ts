@@ -22,6 +22,7 @@ import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
 import { sleep } from '../../ports/backoff.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 import { NO_ROOM, ResponseMemory } from '../../ports/response-memory.js';
+import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
 import { MAX_READ_BYTES } from '../commands/effort.js';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
@@ -50,8 +51,7 @@ const TIME_SHARE = 0.9;
 export interface CoordinatorOptions extends ParticipantsOptions {
   readonly participants: Participants;
   readonly memory: MemoryBudget;
-  /** The limit for all transactions that run or wait. They stay in memory until they are answered. */
-  readonly queueBytes: number;
+  readonly queuePool: QueuePool;
 }
 
 /** What the attempts of one transaction have in common. */
@@ -78,8 +78,9 @@ export class Coordinator {
   /** The attempts that are running, by their numbers. */
   readonly #live = new Map<number, LiveAttempt>();
   readonly #busyKeys = new BusyKeys();
+  /** Counts the transactions that run or wait. They stay in memory until they are answered. */
+  readonly #quota: QueueQuota;
   #lastNumber = 0;
-  #runningBytes = 0;
   /** The number of attempts since the node started. */
   attempts = 0;
   /** The number of transactions that were given to the partition of a busy key. */
@@ -90,6 +91,7 @@ export class Coordinator {
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
+    this.#quota = options.queuePool.quota('transactions across partitions');
   }
 
   /**
@@ -110,7 +112,7 @@ export class Coordinator {
         ? this.#run(group, txn, deadlineMs, false)
         : this.#handOver(group, busiest, txn, deadlineMs);
     void running.then((outcome) => {
-      this.#runningBytes -= bytes;
+      this.#quota.remove(bytes);
       this.#busyKeys.ended(counted);
       this.results[resultOf(outcome)]++;
       this.onEnded(clock.monotonicMs() - startedMs);
@@ -138,7 +140,7 @@ export class Coordinator {
     try {
       return await this.#runHandedOver(partition, txn, clock.monotonicMs() + timeoutMs * TIME_SHARE);
     } finally {
-      this.#runningBytes -= bytes;
+      this.#quota.remove(bytes);
     }
   }
 
@@ -192,13 +194,9 @@ export class Coordinator {
   }
 
   #admit(bytes: number): CairnError | null {
-    const { queueBytes } = this.#options;
-    if (this.#runningBytes + bytes > queueBytes) {
-      const expected = `the transactions in progress exceed this node's limit of ${queueBytes} bytes`;
-      return new CairnError('overloaded', `${expected}; retry`);
-    }
-    this.#runningBytes += bytes;
-    return null;
+    const refusal = this.#quota.refusal(bytes);
+    if (refusal === null) this.#quota.add(bytes);
+    return refusal;
   }
 
   /** Has the leader of `partition` coordinate the transaction in place of that of `group`. */

@@ -8,12 +8,13 @@
 // that asks for no other meanwhile. The table also knows intents that are not committed yet. When
 // one is resolved, the waiting writes are judged again in the order of arrival, new intents last.
 
-import { CairnError } from '../../base/errors.js';
+import type { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { SmallMap } from '../../base/small-map.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { Timer } from '../../ports/clock.js';
+import type { QueueQuota } from '../../ports/queue-pool.js';
 import type { Done } from '../commands/command.js';
 import { KEY_BYTES, type Key } from '../commands/key.js';
 import { keyLocked, type LockTable, type Verdict } from '../writes/lock-table.js';
@@ -35,7 +36,7 @@ interface Waiting {
   isOver: boolean;
 }
 
-export interface LeaderLocksOptions extends Pick<ClusterContext, 'clock' | 'requestTimeoutMs' | 'queueBytes'> {
+export interface LeaderLocksOptions extends Pick<ClusterContext, 'clock' | 'requestTimeoutMs' | 'queuePool'> {
   readonly records: OpenRecords;
 }
 
@@ -62,7 +63,7 @@ class PartitionLocks {
   }
 }
 
-/** Like `queueBytes`, this limit applies to all partitions together. Further writes are rejected. */
+/** Like the limit of bytes, this limit applies to all partitions together. Further writes are rejected. */
 const MAX_WAITING = 16_384;
 /** At most this many writes are resumed in one loop turn. */
 const RESUMED_AT_ONCE = 128;
@@ -72,13 +73,11 @@ export const TIMEOUT_SHARE = 0.8;
 export class LeaderLocks implements LockTable {
   readonly resolves = new PendingResolves();
   readonly maxWaitMs: number;
+  readonly quota: QueueQuota;
   readonly #options: LeaderLocksOptions;
   /** Indexed by partition. An element is created at the partition's first intent. */
   readonly #partitions: (PartitionLocks | undefined)[] = [];
   #usedCount = 0;
-  #waitingBytes = 0;
-  /** Writes that wait now. */
-  waitingCount = 0;
   /** Called when a write begins to wait. */
   onWait: () => void = () => undefined;
   /** Called with the time that each write has waited. */
@@ -88,6 +87,7 @@ export class LeaderLocks implements LockTable {
   constructor(options: LeaderLocksOptions) {
     this.#options = options;
     this.maxWaitMs = options.requestTimeoutMs * TIMEOUT_SHARE;
+    this.quota = options.queuePool.quota('writes that wait for locked keys', MAX_WAITING);
   }
 
   get isUsed(): boolean {
@@ -186,14 +186,10 @@ export class LeaderLocks implements LockTable {
   }
 
   wait(group: Group, work: Work, done: Done, sinceMs?: number): CairnError | null {
-    const { clock, queueBytes } = this.#options;
+    const { clock } = this.#options;
     const bytes = workSpecOf(work).bytes(work);
-    if (this.waitingCount >= MAX_WAITING || this.#waitingBytes + bytes > queueBytes) {
-      const text =
-        'too many writes are queued: ' +
-        `${this.waitingCount} writes with ${this.#waitingBytes} bytes wait for locked keys; retry`;
-      return new CairnError('overloaded', text);
-    }
+    const refusal = this.quota.refusal(bytes);
+    if (refusal !== null) return refusal;
     const nowMs = clock.monotonicMs();
     const beganMs = sinceMs ?? nowMs;
     const maxWaitMs = work.kind === 'step' ? work.maxWaitMs : this.maxWaitMs;
@@ -207,8 +203,7 @@ export class LeaderLocks implements LockTable {
     let position = all.length;
     while (position > 0 && all[position - 1]!.sinceMs > beganMs) position--;
     all.splice(position, 0, waiting);
-    this.waitingCount++;
-    this.#waitingBytes += bytes;
+    this.quota.add(bytes);
     this.onWait();
     return null;
   }
@@ -216,8 +211,7 @@ export class LeaderLocks implements LockTable {
   #leave(waiting: Waiting): void {
     waiting.isOver = true;
     waiting.timer.cancel();
-    this.waitingCount--;
-    this.#waitingBytes -= waiting.bytes;
+    this.quota.remove(waiting.bytes);
     this.onWaited(this.#options.clock.monotonicMs() - waiting.sinceMs);
   }
 

@@ -1,11 +1,12 @@
 import { CairnError } from '../../base/errors.js';
 import { KeyLatches, type LatchRequest } from '../../base/key-latches.js';
 import type { Clock } from '../../ports/clock.js';
+import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
 import { keyName } from '../commands/key.js';
 import { workSpecOf, type Work } from './step.js';
 import { keyLocked } from './lock-table.js';
 
-/** Like `maxBytes`, this limit applies to all partitions together. Further writes are rejected. */
+/** Like the limit of bytes, this limit applies to all partitions together. Further writes are rejected. */
 const MAX_WAITING = 16_384;
 
 /** The latches of one write. */
@@ -27,15 +28,13 @@ export class CheckLatches {
   readonly #latches = new KeyLatches();
   readonly #clock: Pick<Clock, 'setTimer'>;
   readonly #maxWaitMs: number;
-  readonly #maxBytes: number;
-  #waiting = 0;
-  #waitingBytes = 0;
+  readonly #quota: QueueQuota;
 
   /** `maxWaitMs` is how long a client's write may wait. */
-  constructor(clock: Pick<Clock, 'setTimer'>, maxWaitMs: number, maxBytes: number) {
+  constructor(clock: Pick<Clock, 'setTimer'>, maxWaitMs: number, queuePool: QueuePool) {
     this.#clock = clock;
     this.#maxWaitMs = maxWaitMs;
-    this.#maxBytes = maxBytes;
+    this.#quota = queuePool.quota('writes that wait for schema checks of their keys', MAX_WAITING);
   }
 
   /** Whether the work names a latched key. Allocates nothing while no value is being checked. */
@@ -69,15 +68,9 @@ export class CheckLatches {
 
   async #wait(work: Work, acquired: Promise<void>): Promise<void> {
     const bytes = workSpecOf(work).bytes(work);
-    if (this.#waiting >= MAX_WAITING || this.#waitingBytes + bytes > this.#maxBytes) {
-      const found = `${this.#waiting} writes with ${this.#waitingBytes} bytes`;
-      throw new CairnError(
-        'overloaded',
-        `too many writes are queued: ${found} wait for schema checks of their keys; retry`,
-      );
-    }
-    this.#waiting++;
-    this.#waitingBytes += bytes;
+    const refusal = this.#quota.refusal(bytes);
+    if (refusal !== null) throw refusal;
+    this.#quota.add(bytes);
     const maxWaitMs = work.kind === 'step' ? work.maxWaitMs : this.#maxWaitMs;
     try {
       await new Promise<void>((resolve, reject) => {
@@ -88,8 +81,7 @@ export class CheckLatches {
         });
       });
     } finally {
-      this.#waiting--;
-      this.#waitingBytes -= bytes;
+      this.#quota.remove(bytes);
     }
   }
 }

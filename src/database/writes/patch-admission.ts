@@ -2,6 +2,7 @@ import { CairnError } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
 import { SliceScheduler, type SchedulerClock } from '../../ports/slice-scheduler.js';
 import { SLICE_MS } from '../../ports/slice.js';
+import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
 
 /**
  * Admission control for patches. A patch of a value of 1 MiB takes 10 to 50 ms. So all patches share
@@ -9,16 +10,15 @@ import { SLICE_MS } from '../../ports/slice.js';
  */
 export class PatchAdmission {
   readonly #clock: SchedulerClock;
-  readonly #maxBytes: number;
+  readonly #quota: QueueQuota;
   readonly #scheduler: SliceScheduler;
   /** When each waiting patch arrived, oldest first. */
   readonly #arrivalsMs = new Fifo<number>();
-  #waitingBytes = 0;
   #startedMs = 0;
 
-  constructor(clock: SchedulerClock, maxBytes: number) {
+  constructor(clock: SchedulerClock, queuePool: QueuePool) {
     this.#clock = clock;
-    this.#maxBytes = maxBytes;
+    this.#quota = queuePool.quota('patches');
     this.#scheduler = new SliceScheduler(clock, { budgetMs: SLICE_MS, accounting: 'charged' });
   }
 
@@ -31,20 +31,20 @@ export class PatchAdmission {
   wait(bytes: number, maxWaitMs: number): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const waitedMs = Math.round(nowMs - (this.#arrivalsMs.peek() ?? nowMs));
-    if (waitedMs >= maxWaitMs || this.#waitingBytes >= this.#maxBytes) {
-      const expected = `the queue of patches is full (its limits are ${Math.round(maxWaitMs)} ms and ${this.#maxBytes} bytes)`;
-      throw new CairnError(
-        'overloaded',
-        `${expected}: the wait is ${waitedMs} ms, with ${this.#waitingBytes} bytes queued; retry`,
-        { extra: { queuedMs: waitedMs } },
-      );
+    const extra = { queuedMs: waitedMs };
+    if (waitedMs >= maxWaitMs) {
+      const problem = `the wait is ${waitedMs} ms, and its limit is ${Math.round(maxWaitMs)} ms`;
+      throw new CairnError('overloaded', `the queue of patches is full: ${problem}; retry later`, { extra });
     }
+    // A patch may enter while the queue has any room, so the last patch can exceed the limit.
+    const refusal = this.#quota.refusal(1);
+    if (refusal !== null) throw new CairnError(refusal.code, refusal.message, { extra });
     this.#arrivalsMs.push(nowMs);
-    this.#waitingBytes += bytes;
+    this.#quota.add(bytes);
     const admitted = this.#scheduler.wait();
     void admitted.then(() => {
       this.#arrivalsMs.shift();
-      this.#waitingBytes -= bytes;
+      this.#quota.remove(bytes);
     });
     return admitted;
   }

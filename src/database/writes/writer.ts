@@ -33,6 +33,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 import { SliceScheduler } from '../../ports/slice-scheduler.js';
 import { SLICE_MS } from '../../ports/slice.js';
+import type { QueuePool } from '../../ports/queue-pool.js';
 import { CheckLatches, type WriteLatches } from './check-latches.js';
 import { EvaluationState } from './evaluation-state.js';
 import { FetchedRanges } from './fetched-ranges.js';
@@ -70,7 +71,7 @@ export interface WriterOptions extends WriteLimits {
   readonly features: Features;
   readonly locks: LockTable;
   readonly memory: Pick<MemoryBudget, 'maxBytes'>;
-  readonly queueBytes: number;
+  readonly queuePool: QueuePool;
   readonly validator: ValueValidator;
   readonly seals: WriteGuard;
   readonly foundingPartitions: number;
@@ -106,7 +107,7 @@ export class Writer {
     locks,
     memory,
     validator,
-    queueBytes,
+    queuePool,
     seals,
     foundingPartitions,
     maxValueBytes,
@@ -119,8 +120,8 @@ export class Writer {
     this.#clock = clock;
     this.#state = new EvaluationState(engine, validator, host);
     this.#rangeSlice = new SliceScheduler(clock, { budgetMs: SLICE_MS, accounting: 'elapsed' });
-    this.#patches = new PatchAdmission(clock, queueBytes);
-    this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs, queueBytes);
+    this.#patches = new PatchAdmission(clock, queuePool);
+    this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs, queuePool);
     this.#locks = locks;
     this.#validator = validator;
     this.#seals = seals;

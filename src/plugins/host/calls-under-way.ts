@@ -9,6 +9,7 @@ import type { AnswerMessage } from '../../base/plugin-messages.js';
 import { AdmissionQueue, WAIT_SHARE, type Caller } from '../../ports/admission-queue.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { CALL_OUTCOMES, type CallOutcome, type PluginProcess } from '../../ports/plugins.js';
+import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
 import { statusOfProblem } from '../../server/api/operations/plugins.js';
 
 /** Further calls wait. */
@@ -31,8 +32,8 @@ export class CallsUnderWay {
   readonly #name: string;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  /** The limit for the bodies of all calls, including queued calls. */
-  readonly #maxBytes: number;
+  /** Counts the bodies of all calls, including queued calls. */
+  readonly #quota: QueueQuota;
   readonly #send: PluginProcess['send'];
   /** All calls have the same timeout, so the map is ordered by deadline and needs only one timer. */
   readonly #waiting = new Map<number, Waiting>();
@@ -40,24 +41,22 @@ export class CallsUnderWay {
   readonly #queued = new Map<number, Caller & { isOpen: boolean }>();
   readonly #abandoned = new Map<number, { readonly bytes: number; readonly timer: Timer }>();
   #timer: Timer | null = null;
-  #bytes = 0;
   #lastId = 0;
 
-  constructor(name: string, clock: Clock, timeoutMs: number, maxBytes: number, send: PluginProcess['send']) {
-    this.queue = new AdmissionQueue(`calls of plugin ${name}`, MAX_PLUGIN_CALLS, clock, maxBytes);
+  constructor(name: string, clock: Clock, timeoutMs: number, queuePool: QueuePool, send: PluginProcess['send']) {
+    this.queue = new AdmissionQueue(`calls of plugin ${name}`, MAX_PLUGIN_CALLS, clock, queuePool);
     this.#name = name;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
-    this.#maxBytes = maxBytes;
+    this.#quota = queuePool.quota(`request bodies for plugin ${name}`);
     this.#send = send;
   }
 
   /** Counts and returns the refusal if there is no room for a call with a body of `bytes`. */
   refusal(bytes: number): CairnError | null {
-    if (this.#bytes + bytes <= this.#maxBytes) return null;
-    this.counts.overloaded++;
-    const limit = `${this.#maxBytes >> 20} MiB of bodies`;
-    return new CairnError('overloaded', `plugin ${this.#name} is busy: at most ${limit} may be in progress; retry`);
+    const refusal = this.#quota.refusal(bytes);
+    if (refusal !== null) this.counts.overloaded++;
+    return refusal;
   }
 
   /** Throws `overloaded` if the queue is full. */
@@ -67,7 +66,7 @@ export class CallsUnderWay {
     if (this.queue.tryAcquire()) this.#start(id, call);
     else this.#enqueue(id, call, done);
     this.#waiting.set(id, { bytes, deadlineMs: this.#clock.monotonicMs() + this.#timeoutMs, done });
-    this.#bytes += bytes;
+    this.#quota.add(bytes);
     this.#timer ??= this.#clock.setTimer(this.#timeoutMs, this.#expire);
     return id;
   }
@@ -84,7 +83,7 @@ export class CallsUnderWay {
       this.#queued.delete(id);
       if (refusal === null) return this.#start(id, copy);
       this.#waiting.delete(id);
-      this.#bytes -= bytes;
+      this.#quota.remove(bytes);
       if (!caller.isOpen) return;
       this.counts[refusal.code === 'overloaded' ? 'overloaded' : 'unavailable']++;
       done(refusal);
@@ -105,7 +104,7 @@ export class CallsUnderWay {
     const call = this.#waiting.get(answer.id);
     if (call === undefined) return this.#forget(answer.id);
     this.#waiting.delete(answer.id);
-    this.#bytes -= call.bytes;
+    this.#quota.remove(call.bytes);
     this.counts['json' in answer ? 'ok' : statusOfProblem(answer.problem) < 500 ? 'refused' : 'failed']++;
     this.queue.release();
     call.done(answer);
@@ -128,7 +127,7 @@ export class CallsUnderWay {
     const lost = [...this.#waiting.values()];
     this.#waiting.clear();
     for (const id of this.#abandoned.keys()) this.#forget(id);
-    this.#bytes = 0;
+    for (const { bytes } of lost) this.#quota.remove(bytes);
     this.#timer?.cancel();
     this.#timer = null;
     this.counts.lost += lost.length;
@@ -171,7 +170,7 @@ export class CallsUnderWay {
     if (call === undefined) return;
     call.timer.cancel();
     this.#abandoned.delete(id);
-    this.#bytes -= call.bytes;
+    this.#quota.remove(call.bytes);
     this.queue.release();
   }
 }

@@ -12,6 +12,7 @@ import { NO_JOB_HOLD, type JobHold } from '../../replication/cluster/mirror-role
 import type { QueueStats } from '../../ports/admission-queue.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { CallOutcome, PluginDefinition, PluginProcess, PluginProcesses } from '../../ports/plugins.js';
+import type { QueuePool } from '../../ports/queue-pool.js';
 import { CallsUnderWay } from './calls-under-way.js';
 
 const PING_MS = 1000;
@@ -26,7 +27,7 @@ const MAX_ERROR_LENGTH = 1000;
 export interface SupervisorOptions {
   readonly processes: PluginProcesses;
   readonly requestTimeoutMs: number;
-  readonly queueBytes: number;
+  readonly queuePool: QueuePool;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -59,9 +60,9 @@ export class Supervisor implements ServedPlugin {
   constructor(plugin: PluginDefinition, options: SupervisorOptions) {
     this.#plugin = plugin;
     this.#options = options;
-    const { clock, requestTimeoutMs, queueBytes } = options;
+    const { clock, requestTimeoutMs, queuePool } = options;
     const send: PluginProcess['send'] = (message) => this.#process?.send(message);
-    this.#calls = new CallsUnderWay(plugin.name, clock, requestTimeoutMs, queueBytes, send);
+    this.#calls = new CallsUnderWay(plugin.name, clock, requestTimeoutMs, queuePool, send);
   }
 
   get counts(): Readonly<Record<CallOutcome, number>> {

@@ -7,6 +7,7 @@ import type { PeerCall } from '../peers/rpc.js';
 import type { PeerTransport } from '../peers/transport.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
+import type { QueuePool } from '../../ports/queue-pool.js';
 
 /** The dependencies that a node passes to each of its features. */
 export interface ClusterContext {
@@ -27,6 +28,6 @@ export interface ClusterContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly requestTimeoutMs: number;
-  /** The limit of each queue of requests, from the node's memory account. */
-  readonly queueBytes: number;
+  /** The memory that the node's queues of requests share. */
+  readonly queuePool: QueuePool;
 }

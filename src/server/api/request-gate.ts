@@ -7,9 +7,10 @@
 
 import { CairnError } from '../../base/errors.js';
 import type { RequestHold } from '../../database/splits/participant.js';
-import { MAX_QUEUED_BYTES, REQUEST_OVERHEAD_BYTES } from '../../ports/admission-queue.js';
+import { REQUEST_OVERHEAD_BYTES } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import { Slice } from '../../ports/slice.js';
+import { QueuePool, type QueueQuota } from '../../ports/queue-pool.js';
 
 const DRAIN_POLL_MS = 2;
 
@@ -34,16 +35,15 @@ export class RequestGate {
   /** A plain field, because every request reads it. */
   isHolding = false;
   readonly #clock: Clock;
-  readonly #maxBytes: number;
+  readonly #quota: QueueQuota;
   readonly #ports: GatedPort[] = [];
   readonly #holds = new Set<object>();
   /** In order of arrival. */
   readonly #held = new Set<HeldRequest>();
-  #heldBytes = 0;
 
-  constructor(clock: Clock, maxBytes: number = MAX_QUEUED_BYTES) {
+  constructor(clock: Clock, queuePool: QueuePool = new QueuePool()) {
     this.#clock = clock;
-    this.#maxBytes = maxBytes;
+    this.#quota = queuePool.quota('requests that wait for the end of a split');
   }
 
   add(port: GatedPort): void {
@@ -77,11 +77,10 @@ export class RequestGate {
    */
   wait(bytes: number, resume: () => void): () => void {
     const request = { bytes: bytes + REQUEST_OVERHEAD_BYTES, resume };
-    if (this.#heldBytes + request.bytes > this.#maxBytes) {
-      throw new CairnError('overloaded', 'too many requests are waiting for the end of a split; retry');
-    }
+    const refusal = this.#quota.refusal(request.bytes);
+    if (refusal !== null) throw refusal;
     this.#held.add(request);
-    this.#heldBytes += request.bytes;
+    this.#quota.add(request.bytes);
     return () => this.#remove(request);
   }
 
@@ -101,7 +100,7 @@ export class RequestGate {
   }
 
   #remove(request: HeldRequest): void {
-    if (this.#held.delete(request)) this.#heldBytes -= request.bytes;
+    if (this.#held.delete(request)) this.#quota.remove(request.bytes);
   }
 
   /** Thousands of requests at once would delay Raft's heartbeats. */

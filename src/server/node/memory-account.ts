@@ -1,35 +1,37 @@
 // Each cache, buffer and queue of a node has a limit, but the node runs out of memory if these limits together exceed
 // its machine or container. This file adds up the worst case, in which all of them are full at once. The queues of
-// requests share what the other parts leave.
+// requests share a pool, which gets what the other parts leave.
 //
-// A queue must hold the largest legal request, so it has a minimum size. Below about 3.3 GiB, the worst case therefore
-// exceeds the memory. From 512 MiB on, the caches, the budget and any one full queue still fit.
+// Every node accepts the same burst of one kind, so the pool has a minimum size. Below about 3.3 GiB, the worst case
+// therefore exceeds the memory. From 512 MiB on, the caches, the budget and any one full queue still fit.
 //
 // The account assumes the default sizes, three nodes and one plugin. It omits what grows with the number of keys
 // (the indexes and filters of tables, and the objects of a sort) or of clients (connections and watches).
 
 import { MAX_RANGE_RESPONSE_BYTES, maxRangeMemoryBytes } from '../../database/etcd/range-output.js';
 import { MAX_CHECKED_BYTES } from '../../database/schemas/long-checks.js';
-import { MAX_QUEUED_BYTES } from '../../ports/admission-queue.js';
 import { queuedRequestBytes } from '../../ports/memory-budget.js';
+import { GUARANTEED_BYTES, MAX_QUEUED_BYTES } from '../../ports/queue-pool.js';
 import { MAX_BACKLOG_BYTES } from '../../replication/groups/group-host.js';
 import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.js';
 import { bufferBytes, defaultSizes, memoryBudgetBytes, neededBytes, type Machine } from '../config/default-sizes.js';
 import { MAX_ENTRY_BYTES, MAX_UNCOMMITTED_BYTES } from './local-node.js';
 
-/** This holds a frame of 17 MiB, even in a queue that reserves an eighth, or as the forwarded parts of a batch. */
-export const MIN_QUEUED_BYTES: number = 20 << 20;
+const POOLED_BYTES_OF_QUEUE = MAX_QUEUED_BYTES - GUARANTEED_BYTES;
+/** Three queues can count the same request, such as forwarded calls, the coordinator and patches. */
+const MIN_QUEUE_POOL_BYTES = 3 * POOLED_BYTES_OF_QUEUE;
 const PEERS = 2;
 /** The stages of the memory budget other than `response`. Each may exceed the budget by one message. */
 const MESSAGE_STAGES = 5;
-// These queues hold up to `queueBytes` each: the router, forwarded calls, the coordinator, writes that wait for locked
-// keys, check latches, patches, the gate of a split, logins, queries, query steps, replica reads, responses to clients,
-// responses to peers, etcd's waiting calls, and plugin calls. A mirror's writes replace the coordinator.
+// These queues share the pool: the router, forwarded calls, the coordinator, writes that wait for locked keys, check
+// latches, patches, the gate of a split, logins, queries, query steps, replica reads, responses to clients, responses
+// to peers, etcd's waiting calls, and plugin calls. A mirror's writes replace the coordinator.
 const QUEUES = 15;
 
 export interface MemoryAccount {
   readonly budgetBytes: number;
-  readonly queueBytes: number;
+  /** Infinity if all queues can be full at once. */
+  readonly queuePoolBytes: number;
   /** What a busy node uses even if no request waits. */
   readonly steadyBytes: number;
   readonly worstCaseBytes: number;
@@ -46,14 +48,17 @@ export function memoryAccount(machine: Machine): MemoryAccount {
     // The largest response is a sorted etcd Range, which holds its data twice.
     responseOverdraft: Math.min(maxRangeMemoryBytes(budgetBytes), 2 * MAX_RANGE_RESPONSE_BYTES),
     overcommittedResponses: Math.max(budgetBytes, MAX_QUEUED_BYTES),
+    guaranteedToQueues: QUEUES * GUARANTEED_BYTES,
     // The following limits do not shrink, because patches and index rows can multiply the size of one request.
     longChecks: MAX_CHECKED_BYTES,
     uncommittedEntries: MAX_UNCOMMITTED_BYTES,
     followerBacklog: MAX_BACKLOG_BYTES,
     outputToPeers: PEERS * DEFAULT_PEER_LIMITS.maxQueuedBytes,
   };
-  const withoutQueues = Object.values(bounded).reduce((sum, bytes) => sum + bytes, steadyBytes);
-  const shareBytes = Math.floor((machine.memoryBytes - withoutQueues) / QUEUES / 2 ** 20) * 2 ** 20;
-  const queueBytes = Math.max(MIN_QUEUED_BYTES, Math.min(shareBytes, MAX_QUEUED_BYTES));
-  return { budgetBytes, queueBytes, steadyBytes, worstCaseBytes: withoutQueues + QUEUES * queueBytes };
+  const withoutPool = Object.values(bounded).reduce((sum, bytes) => sum + bytes, steadyBytes);
+  const leftBytes = Math.floor((machine.memoryBytes - withoutPool) / 2 ** 20) * 2 ** 20;
+  const fullPoolBytes = QUEUES * POOLED_BYTES_OF_QUEUE;
+  const queuePoolBytes = leftBytes >= fullPoolBytes ? Infinity : Math.max(leftBytes, MIN_QUEUE_POOL_BYTES);
+  const worstCaseBytes = withoutPool + Math.min(queuePoolBytes, fullPoolBytes);
+  return { budgetBytes, queuePoolBytes, steadyBytes, worstCaseBytes };
 }

@@ -10,6 +10,7 @@ import type { SplitTuning } from '../../database/splits/tuning.js';
 import type { WatchesOptions } from '../../database/watch/watches.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 import type { Network } from '../../ports/network.js';
+import type { QueuePool } from '../../ports/queue-pool.js';
 import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
 import type { PeerLimits } from '../../replication/peers/limits.js';
 import type { BackupsOptions } from '../../streams/backup/backups.js';
@@ -44,8 +45,8 @@ export interface NodeOptions
   readonly memoryBudgetBytes?: number;
   /** A budget that outlives the node, as the ports do. Default: the node has its own, of `memoryBudgetBytes`. */
   readonly memory?: MemoryBudget;
-  /** The limit of each queue of requests. Default: the limit of a large node. */
-  readonly queueBytes?: number;
+  /** The pool outlives the node too. Default: only each queue's own limit applies. */
+  readonly queuePool?: QueuePool;
   readonly deadAfterMs?: number;
   /** The executor's threads for scans. Default: 1. */
   readonly workers?: number;

@@ -63,8 +63,8 @@ import type { NodeOptions } from './node-options.js';
 import { nodeStatus, peerStatus } from './node-status.js';
 import { listen, openPeerLinks, type PeerLinks } from './peer-links.js';
 import { registerRpcs } from './register-rpcs.js';
-import { MAX_QUEUED_BYTES } from '../../ports/admission-queue.js';
 import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../ports/memory-budget.js';
+import { QueuePool } from '../../ports/queue-pool.js';
 
 /** A running node. serve-clients.ts opens its ports for clients. */
 export interface Node extends LocalNode, Reads {
@@ -73,6 +73,7 @@ export interface Node extends LocalNode, Reads {
   /** The service for the whole cluster. */
   readonly service: MirrorService;
   readonly memory: MemoryBudget;
+  readonly queuePool: QueuePool;
   readonly mirror: Mirror;
   readonly peers: PeerTransport;
   readonly membership: Membership;
@@ -101,7 +102,7 @@ export interface Node extends LocalNode, Reads {
 interface NodeContext
   extends
     ClusterContext,
-    Omit<NodeOptions, 'host' | 'maxEntryBytes' | 'memory' | 'queueBytes'>,
+    Omit<NodeOptions, 'host' | 'maxEntryBytes' | 'memory' | 'queuePool'>,
     Pick<LocalNode, 'identity' | 'maxEntryBytes'>,
     Pick<PeerLinks, 'directory'> {
   readonly clusterId: string;
@@ -169,7 +170,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     ask: peers.call.bind(peers),
     roundTrips: peers.roundTrips,
     serve: peers.serve.bind(peers),
-    queueBytes: options.queueBytes ?? MAX_QUEUED_BYTES,
+    queuePool: options.queuePool ?? new QueuePool(),
   };
   const map = partitionMap(options.nodeId, host, directory, peers);
   return {
@@ -183,7 +184,9 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     map,
     calls: new LeaderCalls({ ...cluster, map }),
     mirrorView: new MirrorView(options),
-    memory: options.memory ?? new MemoryBudget(options.memoryBudgetBytes ?? DEFAULT_MEMORY_BUDGET_BYTES, options.clock),
+    memory:
+      options.memory ??
+      new MemoryBudget(options.memoryBudgetBytes ?? DEFAULT_MEMORY_BUDGET_BYTES, options.clock, cluster.queuePool),
   };
 }
 
@@ -276,7 +279,6 @@ async function startServices(
     claims,
     openStreams: new OpenStreams(access.known),
     onWrite: (partition) => host.writeOrigins.cameThrough(partition, nodeId),
-    maxBytes: context.queueBytes,
     ...options.tuning?.routed,
   });
   const consumers = new Consumers({ ...context, watches });
@@ -331,6 +333,7 @@ async function startServices(
     encryption,
     service,
     memory: context.memory,
+    queuePool: context.queuePool,
     mirror,
     copies: links.copies,
     peers,

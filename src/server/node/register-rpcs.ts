@@ -53,7 +53,7 @@ export function registerRpcs(handlers: RpcHandlers): void {
     logger,
     requestTimeoutMs: handlers.requestTimeoutMs,
     onWrite: (partition, through) => host.writeOrigins.cameThrough(partition, through),
-    maxBytes: handlers.queueBytes,
+    queuePool: handlers.queuePool,
     limits: { maxValueBytes },
   });
   serve(CALL, (call, from, timeoutMs) => calls.handle(call, from, timeoutMs));

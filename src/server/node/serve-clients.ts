@@ -24,6 +24,7 @@ import type { Random } from '../../ports/random.js';
 import { monitorLeaders, monitorWrites, type Monitor } from './monitors.js';
 import type { Node } from './node.js';
 import type { PluginStatus } from '../../ports/plugins.js';
+import type { QueuePool } from '../../ports/queue-pool.js';
 import { registerMetrics, startHistory, type ObserveOptions } from './observe-node.js';
 
 /** The plugins of a node, as its ports use them. */
@@ -40,7 +41,7 @@ export interface ClientOptions extends ObserveOptions {
   readonly managementPort: number;
   readonly advertiseHost: string;
   readonly maxValueBytes: number;
-  readonly queueBytes: number;
+  readonly queuePool: QueuePool;
   readonly corsOrigins: readonly string[];
   readonly allowedHosts: readonly string[];
   /** The nodes of the cluster, as far as the options name them. */
@@ -187,7 +188,7 @@ function lastingParts(served: Served, options: ClientOptions) {
   const ports: PortNumbers = {};
   return {
     ports,
-    logins: new Logins(access, options.passwords, clock, options.queueBytes),
+    logins: new Logins(access, options.passwords, clock, options.queuePool),
     // All ports share the limits, so that a client gains nothing by using several ports.
     rateLimits: new RateLimits(options.rateLimit),
     slowRequestLog,
@@ -289,7 +290,7 @@ function etcdOptions(node: Node, options: ClientOptions, shared: SharedOptions):
     ...shared,
     ...options.etcd!,
     advertiseHost: options.advertiseHost,
-    queueBytes: options.queueBytes,
+    queuePool: options.queuePool,
     etcd: node.etcd,
     feeds: node.feeds,
     features: node.version,

@@ -11,6 +11,7 @@ import type { Partitions, PartitionsOptions } from './partitions.js';
 import type { Role } from './role.js';
 import type { Staleness } from './staleness.js';
 import type { StandbyList } from './standby/standby-list.js';
+import type { QueuePool } from '../../ports/queue-pool.js';
 
 export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions {
   readonly role: Role;
@@ -18,7 +19,7 @@ export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions 
   readonly map: PartitionMap;
   readonly mirrorFrom?: MirrorFrom | undefined;
   readonly dataDir: string;
-  readonly queueBytes: number;
+  readonly queuePool: QueuePool;
   readonly access: Access;
   readonly routed: RoutedService;
   readonly timestamps: ReadTimestamps;

@@ -12,6 +12,7 @@ import { encodeCommandFrame, outcomeOf } from '../../database/commands/command-c
 import type { Command, Done, Outcome } from '../../database/commands/command.js';
 import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
+import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
 import { ONLY_ID, unknownOutcome } from '../../database/service/routing/routed-call.js';
 import type { SourceConnection, SourceLink } from './link.js';
 import type { MirrorState } from './state.js';
@@ -22,12 +23,12 @@ export interface ForwardingOptions {
   readonly link: Pick<SourceLink, 'ready' | 'connect'> | null;
   readonly clock: Pick<Clock, 'setTimer'>;
   readonly requestTimeoutMs: number;
-  readonly queueBytes: number;
+  readonly queuePool: QueuePool;
 }
 
 /** Forwarded writes are limited, because heartbeats share their connection and must not queue for long. */
 export const MAX_FORWARDED_WRITES = 4096;
-/** Includes the writes that wait for a permit. A lower `queueBytes` replaces this limit. */
+/** Includes the writes that wait for a permit. */
 export const MAX_FORWARDED_BYTES: number = 32 << 20;
 /** A write waits this long for a connection at most. */
 const MAX_CONNECT_WAIT_MS = 3000;
@@ -39,22 +40,21 @@ const ANSWER_GRACE_MS = 1000;
 export class Forwarding {
   readonly queue: AdmissionQueue;
   readonly #options: ForwardingOptions;
-  #bytes = 0;
+  readonly #quota: QueueQuota;
 
   constructor(options: ForwardingOptions) {
-    this.queue = new AdmissionQueue('forwarded writes', MAX_FORWARDED_WRITES, options.clock);
+    this.queue = new AdmissionQueue('forwarded writes', MAX_FORWARDED_WRITES, options.clock, options.queuePool);
     this.#options = options;
+    this.#quota = options.queuePool.quota('writes to the source', Infinity, MAX_FORWARDED_BYTES);
   }
 
   write(command: Command, done: Done): void {
     const write = encodeCommandFrame(ONLY_ID, command).subarray(FRAME_HEADER_BYTES);
-    if (this.#bytes > 0 && this.#bytes + write.length > Math.min(MAX_FORWARDED_BYTES, this.#options.queueBytes)) {
-      const text = `too many writes are being forwarded to the source (${this.#bytes} bytes); retry`;
-      return queueMicrotask(() => done(new CairnError('overloaded', text)));
-    }
-    this.#bytes += write.length;
+    const refusal = this.#quota.refusal(write.length);
+    if (refusal !== null) return queueMicrotask(() => done(refusal));
+    this.#quota.add(write.length);
     const end = (outcome: Outcome): void => {
-      this.#bytes -= write.length;
+      this.#quota.remove(write.length);
       done(outcome);
     };
     this.#sendInTurn(command, write).then(end, (error: unknown) => end(errorOrThrow(error)));

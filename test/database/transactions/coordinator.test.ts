@@ -7,6 +7,7 @@ import { withRetry } from '../../../src/database/writes/idempotency/idempotency-
 import { Coordinator, type CoordinatorOptions } from '../../../src/database/transactions/coordinator.js';
 import { PrepareStep, type PrepareStepOptions } from '../../../src/database/transactions/prepare-step.js';
 import { MemoryBudget } from '../../../src/ports/memory-budget.js';
+import { QueuePool } from '../../../src/ports/queue-pool.js';
 import { ManualClock } from '../../server/api/binary/harness.js';
 import { txnOf } from './txn-world.js';
 
@@ -21,7 +22,7 @@ function coordinator(prepare: () => Promise<never>, answer: Outcome, monotonicMs
     writer: { idempotency: {}, execute: () => Promise.resolve(answer) },
     clock: { monotonicMs, setTimer: (_ms: number, callback: () => void) => void setImmediate(callback) },
     memory: new MemoryBudget(1 << 20, new ManualClock()),
-    queueBytes: 20 << 20,
+    queuePool: new QueuePool(16 << 20),
     features: { has: () => false },
     random: { uint32: () => 1 },
     requestTimeoutMs: 1000,

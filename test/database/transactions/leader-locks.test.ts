@@ -8,6 +8,7 @@ import { keyName, hashKey } from '../../../src/database/commands/key.js';
 import { LeaderLocks } from '../../../src/database/transactions/leader-locks.js';
 import type { OpenRecords } from '../../../src/database/transactions/open-records.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
+import { QueuePool } from '../../../src/ports/queue-pool.js';
 
 const key = hashKey(Buffer.from('hot'), 1);
 const group = { partition: 0, isServing: true, raft: { term: 1 } } as unknown as Group;
@@ -32,7 +33,7 @@ function lockedWorld(): {
     records: records as unknown as OpenRecords,
     clock: machine.clock,
     requestTimeoutMs: 10_000,
-    queueBytes: 20 << 20,
+    queuePool: new QueuePool(16 << 20),
   });
   const resumed: number[] = [];
   locks.resume = (_group, work) => void resumed.push(Number(Buffer.from((work as Put).value).toString()));
@@ -59,7 +60,7 @@ test('writes that waited go on in the order in which they came, a part of them i
     resumed,
     Array.from({ length: count }, (_, i) => i),
   );
-  assert.equal(locks.waitingCount, 0);
+  assert.equal(locks.quota.length, 0);
 });
 
 test('Rule locked-keys-stay: the resolve of an intent counts only in the term of the leader that has it in its log', () => {
@@ -89,5 +90,5 @@ test('a write that waited too long is told that nothing was written', async () =
   const codes: unknown[] = [];
   locks.wait(group, plainPut(key, Buffer.from('1')), (outcome) => codes.push((outcome as { code: string }).code));
   await machine.scheduler.runFor(9_000);
-  assert.deepEqual([codes, locks.waitingCount], [['key_locked'], 0]);
+  assert.deepEqual([codes, locks.quota.length], [['key_locked'], 0]);
 });

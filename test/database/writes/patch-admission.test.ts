@@ -3,6 +3,9 @@ import { test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../sim/prng.js';
 import type { Clock } from '../../../src/ports/clock.js';
+import { PatchAdmission } from '../../../src/database/writes/patch-admission.js';
+import { GUARANTEED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
+import { ManualClock } from '../../server/api/binary/harness.js';
 import type { Outcome, Patch } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
@@ -22,7 +25,7 @@ interface SlowNode {
 }
 
 /** A node on which the evaluation of a patch takes `stepMs`. */
-async function nodeWithSlowPatches(stepMs: number, queueBytes = 64 << 20): Promise<SlowNode> {
+async function nodeWithSlowPatches(stepMs: number): Promise<SlowNode> {
   const node = await SimNode.start(SimMachine.first(new Prng(1)));
   await node.run(node.put('key', '{}'));
   const { clock } = node.machine;
@@ -56,7 +59,7 @@ async function nodeWithSlowPatches(stepMs: number, queueBytes = 64 << 20): Promi
     features: featuresOf(HIGHEST_VERSION),
     locks: transactions.locks,
     memory: node.node.memory,
-    queueBytes,
+    queuePool: new QueuePool(),
     validator: new ValueChecker(schemas.known),
   });
   return {
@@ -104,11 +107,12 @@ test('patches that take no time are evaluated in the step in which they come', a
   await node.run(Promise.all(answers));
 });
 
-test('one patch of any size may wait, and further patches only within the limit of the queue', async () => {
-  const { node, patch } = await nodeWithSlowPatches(5, 1);
-  const outcomes = await node.run(Promise.all(['a', 'b', 'c'].map(patch)));
-  const codes = outcomes.map((outcome) => (outcome instanceof CairnError ? outcome.code : 'ok'));
-  assert.deepEqual(codes, ['ok', 'ok', 'overloaded']);
+test('a patch of any size may wait while the queue has room', () => {
+  const clock = new ManualClock();
+  const patches = new PatchAdmission(clock, new QueuePool(0));
+  void patches.wait(GUARANTEED_BYTES - 1, 1000);
+  void patches.wait(GUARANTEED_BYTES, 1000);
+  assert.throws(() => patches.wait(1, 1000), { code: 'overloaded', message: /pool/, extra: { queuedMs: 0 } });
 });
 
 test('a patch is refused as overloaded while others have waited for four seconds', async () => {
@@ -117,7 +121,7 @@ test('a patch is refused as overloaded while others have waited for four seconds
   const refused = await patch('c');
   assert.ok(refused instanceof CairnError);
   assert.equal(refused.code, 'overloaded');
-  assert.match(refused.message, /the queue of patches is full \(its limits are 4000 ms .* the wait is 4000 ms/);
+  assert.match(refused.message, /the queue of patches is full: the wait is 4000 ms, and its limit is 4000 ms/);
   await node.run(Promise.all(taken));
   assert.equal(await node.run(node.get('key')), '{"a":1,"b":1}');
 });

@@ -3,6 +3,7 @@ import type { CallMessage, FromPlugin, ToPlugin } from '../../../src/base/plugin
 import { parsePlugins } from '../../../src/server/config/plugins.js';
 import { Plugins } from '../../../src/plugins/host/plugins.js';
 import type { PluginEvents, PluginProcess } from '../../../src/ports/plugins.js';
+import { QueuePool } from '../../../src/ports/queue-pool.js';
 import { LogLines } from '../../server/api/log-lines.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';
@@ -66,14 +67,14 @@ export interface PluginWorld {
 }
 
 /** The plugin `bank` on a simulated clock. */
-export function pluginWorld(isReady: () => boolean = () => true, queueBytes: number = 64 << 20): PluginWorld {
+export function pluginWorld(isReady: () => boolean = () => true, queuePool: QueuePool = new QueuePool()): PluginWorld {
   const scheduler = new Scheduler(new Prng(1));
   const processes: ScriptedProcess[] = [];
   const log = new LogLines();
   const plugins = new Plugins(parsePlugins('bank=./bank.mjs'), {
     processes: { start: (_plugin, _port, events) => processes[processes.push(new ScriptedProcess(events)) - 1]! },
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
-    queueBytes,
+    queuePool,
     clock: new SimClock(scheduler),
     logger: log,
   });

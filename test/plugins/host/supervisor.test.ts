@@ -3,7 +3,7 @@ import test from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import type { PluginJson } from '../../../src/base/plugin-json.js';
 import { ABANDONED_MS, MAX_PLUGIN_CALLS } from '../../../src/plugins/host/calls-under-way.js';
-import { MIN_QUEUED_BYTES } from '../../../src/server/node/memory-account.js';
+import { QueuePool } from '../../../src/ports/queue-pool.js';
 import { pluginWorld, REQUEST_TIMEOUT_MS, type PluginWorld } from './scripted-processes.js';
 
 const CALL = { method: 'POST', path: '/transfer', query: '', body: null, user: null, token: '' };
@@ -161,11 +161,14 @@ test('the bodies under way have at most 64 MiB', () => {
   assert.deepEqual(world.counts(), { refused: 1, overloaded: 1 });
 });
 
-test('a small node has room for one body of the largest size', () => {
-  const world = pluginWorld(() => true, MIN_QUEUED_BYTES);
-  world.processes[0]!.ready();
-  call(world, [], 16 << 20);
-  assert.throws(() => call(world, [], 16 << 20), { code: 'overloaded' });
+test('bodies count against the pool until their process exits', () => {
+  const pool = new QueuePool(16 << 20);
+  const world = pluginWorld(() => true, pool);
+  const process = world.processes[0]!.ready();
+  for (let i = 0; i <= MAX_PLUGIN_CALLS; i++) call(world, [], 64 << 10);
+  assert.throws(() => call(world, [], 16 << 20), { code: 'overloaded', message: /pool of 16 MiB/ });
+  process.exit('its process got SIGKILL');
+  for (const { what, length, bytes } of pool.quotas) assert.deepEqual([length, bytes], [0, 0], what);
 });
 
 test('a stop lets calls under way end, takes no new ones, and starts no process again', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { MAX_QUEUED_BYTES } from '../../../src/ports/admission-queue.js';
 import { MemoryBudget } from '../../../src/ports/memory-budget.js';
+import { MAX_QUEUED_BYTES } from '../../../src/ports/queue-pool.js';
 import { BodyShare } from '../../../src/server/api/body-share.js';
 import { ManualClock } from './binary/harness.js';
 

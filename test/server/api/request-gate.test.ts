@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NodeClock } from '../../../src/platform/node-clock.js';
-import { MAX_QUEUED_BYTES } from '../../../src/ports/admission-queue.js';
 import { nextTurn } from '../../../src/ports/slice.js';
+import { MAX_QUEUED_BYTES } from '../../../src/ports/queue-pool.js';
 import { RequestGate } from '../../../src/server/api/request-gate.js';
 
 const clock = new NodeClock();

@@ -1,12 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DEFAULT_MAX_FRAME_BYTES } from '../../../src/encoding/codec/client-protocol.js';
-import { AdmissionQueue, MAX_QUEUED_BYTES } from '../../../src/ports/admission-queue.js';
 import { queuedRequestBytes } from '../../../src/ports/memory-budget.js';
-import { RequestGate } from '../../../src/server/api/request-gate.js';
-import { memoryAccount, MIN_QUEUED_BYTES, type MemoryAccount } from '../../../src/server/node/memory-account.js';
+import { MAX_QUEUED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
+import { memoryAccount, type MemoryAccount } from '../../../src/server/node/memory-account.js';
 import { tableRows } from '../../docs/pages.js';
-import { ManualClock } from '../api/binary/harness.js';
 
 const MIB = 1 << 20;
 
@@ -17,18 +14,18 @@ function* sizes(fromMb: number, toMb = 1 << 20): Generator<number> {
   for (let memoryMb = fromMb; memoryMb <= toMb; memoryMb = Math.ceil(1.01 * memoryMb)) yield memoryMb;
 }
 
-test('from 4 GiB on, the queues have their full size', () => {
-  for (const memoryMb of [...sizes(4096), Infinity]) assert.equal(accountOf(memoryMb).queueBytes, MAX_QUEUED_BYTES);
+test('from 4 GiB on, the pool does not limit the queues', () => {
+  for (const memoryMb of [...sizes(4096), Infinity]) assert.equal(accountOf(memoryMb).queuePoolBytes, Infinity);
 });
 
 test('from 3.3 GiB on, the worst case fits into the memory', () => {
   for (const memoryMb of sizes(3380)) assert.ok(accountOf(memoryMb).worstCaseBytes <= memoryMb * MIB, `${memoryMb}`);
 });
 
-test('up to 3 GiB, the worst case does not fit, although the queues have their minimum size', () => {
+test('up to 3 GiB, the worst case does not fit, although the pool has its minimum size', () => {
   for (const memoryMb of sizes(256, 3072)) {
-    const { queueBytes, worstCaseBytes } = accountOf(memoryMb);
-    assert.deepEqual([queueBytes, worstCaseBytes > memoryMb * MIB], [MIN_QUEUED_BYTES, true], `${memoryMb}`);
+    const { queuePoolBytes, worstCaseBytes } = accountOf(memoryMb);
+    assert.deepEqual([queuePoolBytes, worstCaseBytes > memoryMb * MIB], [180 * MIB, true], `${memoryMb}`);
   }
 });
 
@@ -39,28 +36,25 @@ test('from 512 MiB on, the caches, the budget and the largest queue fit into the
   }
 });
 
-test('the smallest queues hold the largest request, and reject a second such request', () => {
-  const clock = new ManualClock();
-  const queue = new AdmissionQueue('requests', 1, clock, MIN_QUEUED_BYTES);
-  const gate = new RequestGate(clock, MIN_QUEUED_BYTES);
-  assert.ok(queue.tryAcquire());
-  const waits = [
-    () => queue.enqueue({ bytes: DEFAULT_MAX_FRAME_BYTES, maxWaitMs: 1000 }, () => {}),
-    () => gate.wait(DEFAULT_MAX_FRAME_BYTES, () => {}),
-  ];
-  for (const wait of waits) {
-    wait();
-    assert.throws(wait, { code: 'overloaded' });
+test('on every node, a burst may fill the three queues that can count the same request', () => {
+  for (const memoryMb of sizes(64, 8192)) {
+    const pool = new QueuePool(accountOf(memoryMb).queuePoolBytes);
+    for (const what of ['forwarded calls', 'transactions', 'patches']) {
+      const quota = pool.quota(what);
+      assert.equal(quota.refusal(MAX_QUEUED_BYTES), null, `${memoryMb}`);
+      quota.add(MAX_QUEUED_BYTES);
+    }
   }
 });
 
 test('tune.md has the figures of the account', () => {
   const rows = tableRows('docs/operate/tune.md');
   const first = rows.findIndex((row) => row.includes('worst case')) + 2;
-  const mebibytesOf = (cell: string): number => Number.parseInt(cell.replace(',', '')) * (/GiB/.test(cell) ? 1024 : 1);
+  const mebibytesOf = (cell: string): number =>
+    cell === 'unlimited' ? Infinity : Number.parseInt(cell.replace(',', '')) * (/GiB/.test(cell) ? 1024 : 1);
   for (const row of rows.slice(first, first + 5)) {
     const [memoryMb, ...documented] = row.map(mebibytesOf);
-    const { steadyBytes, queueBytes, worstCaseBytes } = accountOf(memoryMb!);
-    assert.deepEqual(documented, [steadyBytes / MIB, queueBytes / MIB, Math.ceil(worstCaseBytes / MIB)]);
+    const { steadyBytes, queuePoolBytes, worstCaseBytes } = accountOf(memoryMb!);
+    assert.deepEqual(documented, [steadyBytes / MIB, queuePoolBytes / MIB, Math.ceil(worstCaseBytes / MIB)]);
   }
 });

@@ -16,6 +16,7 @@ import { jsonRpc, RpcEndpoint } from '../../../src/replication/cluster/leader-rp
 import type { Versioned } from '../../../src/replication/cluster/settings.js';
 import { JobOwners } from '../../../sim/checkers/job-owners.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { QueuePool } from '../../../src/ports/queue-pool.js';
 
 const SETTLE_MS = 8000;
 /** No release uses these numbers. */
@@ -72,7 +73,7 @@ class PickyJob {
       random: machine.random,
       logger: SILENT_LOGGER,
       requestTimeoutMs: 5000,
-      queueBytes: 64 << 20,
+      queuePool: new QueuePool(),
     };
     const mustBeAble = (): void => {
       if (!this.able.includes(host.name)) throw new CairnError('unavailable', `${host.name} is not able`);

@@ -12,6 +12,7 @@ import {
 } from '../../../src/streams/mirror/forwarding.js';
 import type { MirrorAnswer, SourceConnection } from '../../../src/streams/mirror/link.js';
 import { ManualClock } from '../../server/api/binary/harness.js';
+import { GUARANTEED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
 
 /** A connection whose calls the test answers. */
 class HeldConnection {
@@ -28,7 +29,7 @@ class HeldConnection {
   }
 }
 
-function world({ isConnected = true, divergence = null as string | null, queueBytes = 64 << 20 } = {}) {
+function world({ isConnected = true, divergence = null as string | null, queuePool = new QueuePool() } = {}) {
   const held = new HeldConnection();
   const connection = held as unknown as SourceConnection;
   const clock = new ManualClock();
@@ -36,7 +37,7 @@ function world({ isConnected = true, divergence = null as string | null, queueBy
   const connecting = new Promise<SourceConnection>((resolve) => (connected = () => resolve(connection)));
   const link = { ready: isConnected ? connection : null, connect: () => connecting };
   const role = { state: { history: null, divergence } };
-  const forwarding = new Forwarding({ role, link, clock, requestTimeoutMs: 10_000, queueBytes });
+  const forwarding = new Forwarding({ role, link, clock, requestTimeoutMs: 10_000, queuePool });
   const put = (bytes = 1): Promise<Outcome> =>
     new Promise((resolve) =>
       forwarding.write(plainPut(hashKey(Buffer.from('a'), 1), Buffer.alloc(bytes, '1'), null), resolve),
@@ -74,10 +75,10 @@ test('writes beyond the limit of bytes are refused until others have ended', asy
   assert.equal(held.calls.length, 2);
 });
 
-test('a small node forwards fewer bytes at once, but one write of any size', async () => {
-  const { held, put } = world({ queueBytes: 1000 });
-  void put(2000);
-  assert.deepEqual([await codeOf(put()), held.calls.length], ['overloaded', 1]);
+test('forwarded writes count against the pool of the node', async () => {
+  const { held, put } = world({ queuePool: new QueuePool(0) });
+  void put(GUARANTEED_BYTES / 2);
+  assert.deepEqual([await codeOf(put(GUARANTEED_BYTES / 2)), held.calls.length], ['overloaded', 1]);
 });
 
 test('a write waits for a permit, and is never sent after its wait has timed out', async () => {

@@ -28,7 +28,7 @@ import { PinCache } from './pin-cache.js';
 
 export interface ReplicaReadServerOptions extends Pick<
   ClusterContext,
-  'engine' | 'roundTrips' | 'clock' | 'queueBytes'
+  'engine' | 'roundTrips' | 'clock' | 'queuePool'
 > {
   readonly host: Pick<GroupHost, 'groups' | 'whenReached'>;
   /** Makes the read wait for the intents of transactions. If absent, intents are not checked. */
@@ -58,7 +58,7 @@ export class ReplicaReadServer {
   readonly #pins: PinCache;
 
   constructor(options: ReplicaReadServerOptions) {
-    this.queue = new AdmissionQueue('replica reads', MAX_CONCURRENT_READS, options.clock, options.queueBytes);
+    this.queue = new AdmissionQueue('replica reads', MAX_CONCURRENT_READS, options.clock, options.queuePool);
     this.#options = options;
     this.#pins = new PinCache(options.engine, options.clock);
   }

@@ -100,8 +100,9 @@ export class RoutedService implements Service {
     });
   }
 
-  get routing(): Router['stats'] {
-    return { ...this.#router.stats };
+  get routing(): Router['stats'] & { readonly heldCalls: number; readonly heldBytes: number } {
+    const { stats, quota } = this.#router;
+    return { ...stats, heldCalls: quota.length, heldBytes: quota.bytes };
   }
 
   get partitionCount(): number {

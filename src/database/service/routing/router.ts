@@ -14,8 +14,8 @@ import type { PartitionLeader, PartitionMap } from '../../../replication/cluster
 import { HotResponseReader } from '../../../encoding/codec/client-hot-codec.js';
 import { decodeResponse, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
 import type { PeerCall } from '../../../replication/peers/rpc.js';
-import { MAX_QUEUED_BYTES } from '../../../ports/admission-queue.js';
 import type { Clock } from '../../../ports/clock.js';
+import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.js';
 import type { RemoteGets } from '../../reads/quorum-reads/remote-gets.js';
 import type { LocalService } from '../service.js';
 import { CALL, isPeerRefusal, unknownOutcome, type RoutedCall } from './routed-call.js';
@@ -30,6 +30,7 @@ export interface RouterOptions {
   readonly clock: Clock;
   /** The time from a call to its answer. */
   readonly requestTimeoutMs: number;
+  readonly queuePool?: QueuePool;
   /** Limits on the calls that are forwarded or wait for a leader. Further calls fail with `overloaded`. */
   readonly maxCalls?: number;
   readonly maxBytes?: number;
@@ -42,8 +43,9 @@ const LAST_RETRY_MS = 100;
 const RETRY_GROWTH = 1.25;
 
 export class Router {
-  /** The calls that are admitted now, and what was done since the start. */
-  readonly stats = { heldCalls: 0, heldBytes: 0, forwardedCalls: 0, retries: 0 };
+  readonly stats = { forwardedCalls: 0, retries: 0 };
+  /** The calls that are admitted now. */
+  readonly quota: QueueQuota;
   readonly #options: RouterOptions;
   readonly #nodeId: string;
   readonly #map: PartitionMap;
@@ -51,6 +53,8 @@ export class Router {
   readonly #reader = new HotResponseReader();
 
   constructor(options: RouterOptions) {
+    const { queuePool = new QueuePool(), maxCalls = DEFAULT_MAX_CALLS, maxBytes } = options;
+    this.quota = queuePool.quota('requests that are forwarded or wait for a leader', maxCalls, maxBytes);
     this.#options = options;
     this.#nodeId = options.local.nodeId;
     this.#map = options.map;
@@ -88,7 +92,7 @@ export class Router {
 
   /** Returns false if there is no room for the call. It then fails after the caller's step. */
   #admit(call: RoutedCall): boolean {
-    const refusal = this.#noRoom(call.bytes);
+    const refusal = this.quota.refusal(call.bytes);
     if (refusal !== null) {
       queueMicrotask(() => call.fail(refusal));
       return false;
@@ -99,7 +103,7 @@ export class Router {
 
   /** Admits a reservation or a read of several partitions, which may wait for leaders. */
   async bounded<T>(bytes: number, run: () => Promise<T>): Promise<T> {
-    const refusal = this.#noRoom(bytes);
+    const refusal = this.quota.refusal(bytes);
     if (refusal !== null) throw refusal;
     const giveBack = this.#take(bytes);
     try {
@@ -109,25 +113,10 @@ export class Router {
     }
   }
 
-  #noRoom(bytes: number): CairnError | null {
-    const { maxCalls = DEFAULT_MAX_CALLS, maxBytes = MAX_QUEUED_BYTES } = this.#options;
-    const isFull = this.stats.heldCalls >= maxCalls || this.stats.heldBytes + bytes > maxBytes;
-    if (!isFull || this.stats.heldCalls === 0) return null;
-    const held = `${this.stats.heldCalls} calls with ${this.stats.heldBytes} bytes`;
-    return new CairnError(
-      'overloaded',
-      `too many requests are being forwarded or are waiting for a leader (${held}); retry`,
-    );
-  }
-
   /** Returns a function that releases the capacity. */
   #take(bytes: number): () => void {
-    this.stats.heldCalls++;
-    this.stats.heldBytes += bytes;
-    return () => {
-      this.stats.heldCalls--;
-      this.stats.heldBytes -= bytes;
-    };
+    this.quota.add(bytes);
+    return () => this.quota.remove(bytes);
   }
 
   #attempt(call: RoutedCall, leader: PartitionLeader | null): void {

@@ -5,6 +5,7 @@ import type { Timer } from '../../../ports/clock.js';
 import type { Grpc, GrpcCall, GrpcClient, GrpcListener, GrpcReceiver } from '../../../ports/grpc.js';
 import { sharedNextTurn } from '../../../ports/slice.js';
 import type { MemoryBudget } from '../../../ports/memory-budget.js';
+import type { QueuePool } from '../../../ports/queue-pool.js';
 import type { Metrics } from '../../observability/metrics.js';
 import { UNKNOWN_KIND, type RequestSeries } from '../../observability/request-metrics.js';
 import { Admission, MAX_AUDITED_ID_LENGTH, type AdmissionOptions } from '../admission.js';
@@ -36,7 +37,7 @@ export type EtcdServerOptions = AdmissionOptions &
     readonly advertiseHost: string;
     readonly metrics: Metrics;
     readonly memory: MemoryBudget;
-    readonly queueBytes: number;
+    readonly queuePool: QueuePool;
   };
 
 const TICK_MS = 1000;
@@ -61,7 +62,7 @@ export class EtcdServer implements GatedPort {
       streams: new Set(),
       certifiedUsers: new WeakMap(),
       executing: new OpenRequests(),
-      waiting: new WaitingCalls(options.etcd, options.clock, options.queueBytes),
+      waiting: new WaitingCalls(options.etcd, options.clock, options.queuePool),
     };
     const metrics = options.metrics.addProtocol('etcd', statusOfOutcome);
     for (const [path, method] of Object.entries(METHODS)) {
@@ -100,7 +101,7 @@ export class EtcdServer implements GatedPort {
   switchTo(options: EtcdServerOptions): void {
     this.#host.admission.switchTo(options);
     Object.assign(this.#host, options, {
-      waiting: new WaitingCalls(options.etcd, options.clock, options.queueBytes),
+      waiting: new WaitingCalls(options.etcd, options.clock, options.queuePool),
       certifiedUsers: new WeakMap(),
     });
   }

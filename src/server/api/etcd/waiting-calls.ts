@@ -10,6 +10,7 @@ import type { RequestHandler, ResponseStream } from '../../../database/etcd/stre
 import type { Fields } from '../../../encoding/codec/etcd-protocol.js';
 import { succeedsWithin } from '../../../ports/backoff.js';
 import type { Clock } from '../../../ports/clock.js';
+import type { QueuePool, QueueQuota } from '../../../ports/queue-pool.js';
 
 /** This is below the limit on a connection's calls, so that the owner's Unlock can always pass a proxy's waiters. */
 export const MAX_WAITING_CALLS = 8000;
@@ -24,15 +25,14 @@ interface WaitingRequest {
 export class WaitingCalls {
   readonly #etcd: Etcd;
   readonly #clock: Clock;
-  readonly #maxBytes: number;
+  readonly #quota: QueueQuota;
   /** A cancelled call counts until it has deleted its key. */
   readonly #running = new Map<Promise<void>, { readonly isOpen: boolean }>();
-  #bytes = 0;
 
-  constructor(etcd: Etcd, clock: Clock, maxBytes: number) {
+  constructor(etcd: Etcd, clock: Clock, queuePool: QueuePool) {
     this.#etcd = etcd;
     this.#clock = clock;
-    this.#maxBytes = maxBytes;
+    this.#quota = queuePool.quota('Lock, Campaign and Observe calls', MAX_WAITING_CALLS);
   }
 
   /** Passes the first request to `run`, and ends the stream with the result. */
@@ -73,25 +73,21 @@ export class WaitingCalls {
   }
 
   async #admit(stream: { readonly isOpen: boolean }, bytes: number, work: () => Promise<void>): Promise<void> {
-    if (this.#running.size >= MAX_WAITING_CALLS || this.#bytes + bytes > this.#maxBytes) {
-      const expected =
-        `this node allows at most ${MAX_WAITING_CALLS} waiting calls with ${this.#maxBytes} bytes in total ` +
-        '(Lock, Campaign and Observe)';
-      throw new CairnError('overloaded', `${expected}; retry`);
-    }
+    const refusal = this.#quota.refusal(bytes);
+    if (refusal !== null) throw refusal;
     const running = work();
     this.#running.set(running, stream);
-    this.#bytes += bytes;
+    this.#quota.add(bytes);
     try {
       await running;
     } finally {
       this.#running.delete(running);
-      this.#bytes -= bytes;
+      this.#quota.remove(bytes);
     }
   }
 }
 
-/** A field is a view that keeps its whole message in memory. */
+/** A field is a view that keeps its whole message in memory. `StreamCall` has copied the message out of its chunk. */
 function bytesOf({ name, value = name }: WaitingRequest): number {
   return Math.max(name.buffer.byteLength, value.buffer.byteLength);
 }

@@ -23,9 +23,9 @@ import {
   type ResponseFields,
 } from '../../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import { MAX_QUEUED_BYTES } from '../../../ports/admission-queue.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { MemoryBudget, MemoryShare } from '../../../ports/memory-budget.js';
+import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import { admitForwarded } from '../admission.js';
 import { DEFAULT_TCP_LIMITS } from '../binary/limits.js';
@@ -42,7 +42,7 @@ export interface ForwardedCallsOptions extends NeverForwardsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly maxCalls?: number;
-  readonly maxBytes?: number;
+  readonly queuePool?: QueuePool;
   readonly limits?: Partial<CommandChecks['limits']>;
 }
 
@@ -57,15 +57,12 @@ export class ForwardedCalls {
   /** The key is the sending node, the user, and whether the rights are checked here too. */
   readonly #requests = new Map<string, UnaryRequests>();
   readonly #reader = new HotRequestReader();
-  readonly #maxCalls: number;
-  readonly #maxBytes: number;
-  #calls = 0;
-  #bytes = 0;
+  readonly #quota: QueueQuota;
 
   constructor(options: ForwardedCallsOptions) {
+    const { queuePool = new QueuePool(), maxCalls = DEFAULT_MAX_CALLS } = options;
     this.#options = options;
-    this.#maxCalls = options.maxCalls ?? DEFAULT_MAX_CALLS;
-    this.#maxBytes = options.maxBytes ?? MAX_QUEUED_BYTES;
+    this.#quota = queuePool.quota('requests that other nodes have forwarded', maxCalls);
   }
 
   /** Executes an encoded Request, and resolves with the encoded Response. A rejection means that nothing was done. */
@@ -75,20 +72,15 @@ export class ForwardedCalls {
 
   #begin(body: Uint8Array, from: string, timeoutMs: number, answer: (response: Uint8Array) => void): void {
     const { length } = body;
-    const isFull = this.#calls >= this.#maxCalls || this.#bytes + length > this.#maxBytes;
-    if (isFull && this.#calls > 0) {
-      const found = `${this.#calls} calls with ${this.#bytes} bytes`;
-      throw new CairnError('overloaded', `the leader is busy with ${found} forwarded by other nodes; retry`);
-    }
+    const refusal = this.#quota.refusal(length);
+    if (refusal !== null) throw refusal;
     const isPlainPut = this.#reader.read(body, 0, length) === 'put';
     const request = isPlainPut ? null : decodeRequest(body, 0, length);
     const handler = request && forwardedHandler(request);
     const requests = this.#of(from, principalOf(request?.user ?? '', request?.roles));
-    this.#calls++;
-    this.#bytes += length;
+    this.#quota.add(length);
     const call = new ForwardedCall(requests, this.#options, timeoutMs, (response) => {
-      this.#calls--;
-      this.#bytes -= length;
+      this.#quota.remove(length);
       answer(response);
     });
     if (request === null) return requests.plainPut(call, body, this.#reader);

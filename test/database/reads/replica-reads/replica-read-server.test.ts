@@ -8,6 +8,7 @@ import { ReplicaReadServer } from '../../../../src/database/reads/replica-reads/
 import { SimNode } from '../../../server/node/sim-node.js';
 import { SimMachine } from '../../../../sim/sim-machine.js';
 import { NO_ROUND_TRIPS } from '../../../../src/replication/peers/round-trips.js';
+import { QueuePool } from '../../../../src/ports/queue-pool.js';
 
 const ALL: PartPage = {
   range: { startKey: new Uint8Array(0), endKey: null, reverse: false, keysOnly: false },
@@ -28,7 +29,7 @@ class World {
       engine: at.node.engine,
       clock: at.machine.clock,
       roundTrips: NO_ROUND_TRIPS,
-      queueBytes: 64 << 20,
+      queuePool: new QueuePool(),
     });
   }
 

@@ -31,6 +31,16 @@ test('calls that wait on the etcd port', async (t) => {
     await untilKeys(1);
   });
 
+  await t.test('count only their message, and not the chunk in which the message has arrived', async () => {
+    const call = client.stream('Lock');
+    call.send({ name, lease: await grant() });
+    await untilKeys(2);
+    const { length, bytes } = node.current.queuePool.quotas.find(({ what }) => what.startsWith('Lock'))!;
+    assert.ok(length > 0 && bytes <= 16 * length, `${length} calls have ${bytes} bytes`);
+    call.close();
+    await untilKeys(1);
+  });
+
   await t.test('leave the queue at their deadline', async () => {
     const call = client.call('Campaign', { name, lease: await grant() }, { headers: { 'grpc-timeout': '1m' } });
     await assert.rejects(call, { code: CODES.deadlineExceeded });
@@ -64,7 +74,7 @@ test('calls that wait on the etcd port', async (t) => {
     for (const call of calls) call.send({ name, value: Buffer.alloc(1 << 20) });
     const { code, message } = await Promise.race(calls.map(({ status }) => status));
     assert.equal(code, CODES.unavailable);
-    assert.match(message, /at most 8000 waiting calls/);
+    assert.match(message, /Lock, Campaign and Observe calls is full: .* its limit is 64 MiB/);
     await client.call('Unlock', { key: name });
     for (const call of calls) call.close();
   });
