@@ -119,9 +119,10 @@ export class EtcdKeyspace {
   }
 
   async #stalePosition(): Promise<Position> {
-    this.requireUsable();
+    const { role } = this.#options.settings;
+    if (!role.isUnconfirmedSource) this.requireUsable();
     const local = await this.readablePosition();
-    const isUsable = local !== null && (await this.#options.settings.role.isSourceAt(this.group, local.revision));
+    const isUsable = local !== null && (await role.isSourceAt(this.group, local.revision));
     return isUsable ? local : this.position();
   }
 

@@ -20,6 +20,8 @@ export interface MirrorRole {
   readonly isMirror: boolean;
   /** False after a start, until the node has learned whether its role has changed. */
   readonly isKnown: boolean;
+  /** The stored role is source, but is not confirmed yet. Only stale reads that pass `isSourceAt` may be served. */
+  readonly isUnconfirmedSource: boolean;
   /** An edge is a mirror without passwords and without a key for signing tokens. */
   readonly isEdge: boolean;
   /** On the leader of the meta group: true if `isMirror` reflects every role change in the log. */
@@ -44,6 +46,7 @@ export interface MirrorRole {
 export const NO_MIRROR: MirrorRole = {
   isMirror: false,
   isKnown: true,
+  isUnconfirmedSource: false,
   isEdge: false,
   isSettled: true,
   jobHold: NO_JOB_HOLD,

@@ -141,11 +141,26 @@ export class MirrorService implements Service {
     const { host, engine } = this.#context;
     const group = host.groups[key.partition]!;
     const isPlain = options.consistency === 'stale' && options.at === 0 && this.#keyRefusal([key.bytes]) === null;
+    if (isPlain && this.#role.isUnconfirmedSource && options.minRevision === undefined && group.isCurrent) {
+      return this.#getUnconfirmed(key, group, options);
+    }
     const mark = isPlain ? this.#localWatermark(group, options.minRevision ?? 0) : null;
     if (mark === null) return this.#getAnywhere(key, options);
     // This read has only missed the cache. It needs no pin, as it checks afterwards that the history was kept.
     options.onStaleness?.(this.stalenessMs);
     return readVersion(engine, group, key.bytes, mark.revision).catch(() => this.#getAnywhere(key, options));
+  }
+
+  /**
+   * A stale read must not wait for a majority to confirm the role. Its staleness bound holds unless a fence has sealed
+   * the replica, because the new source accepts writes only after that seal.
+   */
+  async #getUnconfirmed(key: Key, group: Group, options: ReadOptions): Promise<StoredVersion | null> {
+    let stalenessMs = 0;
+    const version = await this.#routed.get(key, { ...options, onStaleness: (ms) => (stalenessMs = ms) });
+    if (!(await this.#role.isSourceAt(group, group.appliedRevision))) return this.#getAnywhere(key, options);
+    options.onStaleness?.(stalenessMs);
+    return version;
   }
 
   #getPast(key: Key, { onStaleness, ...options }: ReadOptions): Promise<StoredVersion | null> {

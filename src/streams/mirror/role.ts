@@ -73,6 +73,7 @@ export class Role implements MirrorRole {
     // and drop the history at the watermark. Its Raft snapshots would then erase that history on other replicas too.
     if (options.mirrorFrom !== undefined && setting.current === null && !role.isMirror) role.isKnown = false;
     // A disk that was set back to a time before a fence looks intact, so a source with mirrors asks its cluster first.
+    // Edges count too, because the disk may be older than the first standby.
     if (setting.current !== null && !role.isMirror) role.isKnown = false;
     if (setting.isUnreadable && meta.hasTemporaryDamage) role.isKnown = false;
     role.#applyState(role.state);
@@ -94,6 +95,10 @@ export class Role implements MirrorRole {
 
   get isEdge(): boolean {
     return this.isMirror && !this.state.isStandby;
+  }
+
+  get isUnconfirmedSource(): boolean {
+    return !this.isKnown && !this.isMirror && this.state.epoch > 0;
   }
 
   get isSettled(): boolean {
@@ -148,7 +153,7 @@ export class Role implements MirrorRole {
     if (this.state.epoch === 0) return this.isSource;
     // A promotion and a fence both seal each partition with a new generation.
     const step = await unlessDamaged([group], lastStepIn(this.#options.engine, group), null);
-    return this.isSource && step?.generation === this.state.generation && step.revision <= revision;
+    return !this.isMirror && step?.generation === this.state.generation && step.revision <= revision;
   }
 
   async #settle(): Promise<void> {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Promises } from '../../../../sim/cluster/faults/promises.js';
 import { staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
+import { hashKey } from '../../../../src/database/commands/key.js';
 import { PAIR } from './promotion-stories.js';
 
 test('Rule planned-promotion-loses-nothing: a node whose disk has lost the fence does not serve as a source', () =>
@@ -28,4 +29,46 @@ test('Rule planned-promotion-loses-nothing: a node whose disk has lost the fence
     });
     const { versions } = await world.run(mirror.service.multiGet([Buffer.from('a/1')], { at: 0 }));
     assert.equal(versions[0]?.revision, revision);
+  }));
+
+const STALE = { at: 0, consistency: 'stale' } as const;
+
+test('a restarted source with an edge serves stale reads without a majority', () =>
+  staged({ sourceNodes: 3, sourcePartitions: 1 }, async (world) => {
+    const { cluster } = world.a;
+    await world.run(world.a.node.etcd.keyspace.enable());
+    const revision = await world.put('a/1', 1);
+    await world.put('a/2', 2);
+    await world.pass(3000);
+    world.a.kill('exit');
+    await world.run(cluster.start(cluster.hosts[0]!));
+    await world.pass(3000);
+    const { mirror, etcd } = world.a.node;
+    const key = hashKey(Buffer.from('a/1'), 1);
+    let stalenessMs = 0;
+    const version = await world.run(mirror.service.get(key, { ...STALE, onStaleness: (ms) => (stalenessMs = ms) }));
+    assert.deepEqual([version?.revision, stalenessMs >= 6000, mirror.role.isKnown], [revision, true, false]);
+    assert.ok((await world.run(etcd.keyspace.position(true))).revision >= revision);
+    await assert.rejects(world.run(mirror.service.get(key, { ...STALE, minRevision: 1 })), { code: 'unavailable' });
+    await world.run(world.a.start());
+  }));
+
+test('a node that has not learned of the fence serves no stale read from a sealed replica', (t) =>
+  staged({ ...PAIR, sourceNodes: 3, sourcePartitions: 1 }, async (world) => {
+    const { cluster } = world.a;
+    await world.run(world.a.node.etcd.keyspace.enable());
+    await world.put('a/1', 'before');
+    await world.catchUp();
+    const host = cluster.hosts.find((each) => each !== world.a.metaLeader && each !== cluster.leaderOf(0))!;
+    cluster.kill(host, 'exit');
+    await world.promote({ force: true });
+    await world.until('the other nodes are sealed', () => world.a.mark > 0);
+    await world.run(cluster.start(host));
+    const { mirror, etcd, host: groups } = host.running!.node;
+    const dropsMessages = t.mock.method(groups.meta.raft, 'step', () => {});
+    await world.pass(3000);
+    assert.ok(mirror.role.isUnconfirmedSource);
+    await assert.rejects(world.run(mirror.service.get(hashKey(Buffer.from('a/1'), 1), STALE)), { code: 'unavailable' });
+    await assert.rejects(world.run(etcd.keyspace.position(true)), { code: 'unavailable' });
+    dropsMessages.mock.restore();
   }));
