@@ -5,7 +5,7 @@
 import { errorOrThrow } from '../base/errors.js';
 import { immediateSuccessor } from '../base/key-ranges.js';
 import { MINOR_WITH_AFTER } from '../encoding/codec/client-protocol.js';
-import { decodeAfter, encodeCursor } from '../encoding/codec/range-cursor.js';
+import { decodeAfter, encodeAfter } from '../encoding/codec/range-cursor.js';
 import type { Calls } from './calls.js';
 import { checkMembers, OPTIONS } from './check-options.js';
 import { clientError } from './errors.js';
@@ -35,7 +35,7 @@ export async function rangePage(
     found.push(...part.items.map(rangeItem));
   }
   const items = found.slice(0, limit);
-  const cursor = found.length > limit ? encodeCursor({ revision, lastKey: items.at(-1)!.keyBytes }, '') : null;
+  const cursor = found.length > limit ? encodeAfter({ revision, lastKey: items.at(-1)!.keyBytes }, '') : null;
   return { items, revision, cursor, ...(stalenessMs > 0 && { stalenessMs }) };
 }
 

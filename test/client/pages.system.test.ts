@@ -76,6 +76,24 @@ test('pages go backwards, and keep their snapshot with at', async (t) => {
   assert.equal(ids(await cairn.queryPage({ ...query, after: ofQuery.cursor, at: ofQuery.revision })), '321');
 });
 
+test('after rejects a truncated cursor, and only pages without after return the cursor that 0.4.0 reads', async (t) => {
+  const cairn = node.client(t);
+  const prefix = 'k:';
+  await fill(cairn, `${prefix}long-name-`);
+  const url = `kv/range?prefix=${prefix}&limit=2`;
+  const [plain, ofHttp] = [await http(node, url), await http(node, `${url}&after=`)];
+  for (const { cursor } of [ofHttp, await cairn.rangePage({ prefix, limit: 2 })]) {
+    assert.equal(ids(await cairn.rangePage({ prefix, after: cursor! })), '3456');
+    for (let length = 1; length < cursor!.length; length++) {
+      const after = cursor!.slice(0, length);
+      await assert.rejects(cairn.rangePage({ prefix, after }), { code: 'invalid_cursor' });
+      assert.equal((await http(node, `${url}&after=${after}`)).code, 'invalid_cursor');
+    }
+  }
+  assert.equal(ids(await http(node, `${url}&cursor=${ofHttp.cursor}`)), '34');
+  assert.equal(Buffer.from(plain.cursor!, 'base64url')[0], 1);
+});
+
 test('a forged cursor does not move a range or a deletion outside its keys', async (t) => {
   const cairn = node.client(t);
   for (const prefix of ['c:', 'd:', 'e:']) await fill(cairn, prefix);

@@ -1,6 +1,10 @@
 // A cursor tells where the next page of a range begins. It is base64url of: version u8, checksum u32, revision u64, last
 // key. The checksum covers the request too. It finds mistakes and is no signature: anybody can make a cursor, so its key
 // must be checked against the range of the request.
+//
+// `after` allows other parameters, so it cannot verify that checksum, and a truncated cursor would name an earlier key.
+// A page that is requested with `after` therefore wraps its cursor: version u8, checksum u32 of the cursor alone, cursor.
+// Other pages return the bare cursor, because nodes of 0.4.0 must accept it.
 
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -11,6 +15,9 @@ import type { Revision } from '../../base/times.js';
 const VERSION = 1;
 const HEADER_BYTES = 1 + 4 + 8;
 const MAX_KEY_BYTES = 4096;
+/** The cursors of queries have version 2. */
+const WRAPPER_VERSION = 3;
+const WRAPPER_BYTES = 1 + 4;
 
 interface CursorPosition {
   /** The read timestamp of the page. */
@@ -29,6 +36,14 @@ export function encodeCursor(position: CursorPosition, parameters: string): stri
   return token.toString('base64url');
 }
 
+/** Encodes a cursor whose damage `decodeAfter` detects. */
+export function encodeAfter(position: CursorPosition, parameters: string): string {
+  const cursor = Buffer.from(encodeCursor(position, parameters), 'base64url');
+  const token = Buffer.concat([Buffer.alloc(WRAPPER_BYTES, WRAPPER_VERSION), cursor]);
+  writeUint32(token, 1, check(token, ''));
+  return token.toString('base64url');
+}
+
 /** Throws `invalid_cursor` for a token that was altered, made for other parameters, or has a key outside `range`. */
 export function decodeCursor(text: string, parameters: string, range: KeyRange): CursorPosition {
   const token = tokenOf(text, 'cursor');
@@ -44,12 +59,15 @@ export function decodeAfter(text: string, range: KeyRange): Uint8Array {
 }
 
 function tokenOf(text: string, name: string): Buffer {
-  const token = Buffer.from(text, 'base64url');
+  const bytes = Buffer.from(text, 'base64url');
+  const isWrapped =
+    bytes.length > WRAPPER_BYTES && bytes[0] === WRAPPER_VERSION && readUint32(bytes, 1) === check(bytes, '');
+  const token = isWrapped ? bytes.subarray(WRAPPER_BYTES) : bytes;
   const isWhole =
     token.length > HEADER_BYTES &&
     token.length <= HEADER_BYTES + MAX_KEY_BYTES &&
     token[0] === VERSION &&
-    token.toString('base64url') === text;
+    bytes.toString('base64url') === text;
   if (isWhole) return token;
   throw new CairnError('invalid_cursor', `${name}: not a valid cursor; pass the cursor of the previous page unchanged`);
 }

@@ -2,7 +2,7 @@ import { GroupedKeys } from '../../../base/key-groups.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
 import { groupObject } from '../../../encoding/codec/items/list-item.js';
-import { encodeCursor } from '../../../encoding/codec/range-cursor.js';
+import { encodeAfter, encodeCursor } from '../../../encoding/codec/range-cursor.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { MAX_PAGE_WAIT_MS, reserve, withResponseMemory, type ResponseMemory } from '../../../ports/response-memory.js';
@@ -212,7 +212,8 @@ async function answerPage(
   headers += stalenessHeader(range.isStale, scan.stalenessMs);
   if (page.count > 0 && (page.isCut || !scan.done)) {
     const position = { revision: scan.revision, lastKey: page.lastKey };
-    const cursor = encodeCursor(position, range.parameters.text);
+    const encode = range.parameters.positionName === 'after' ? encodeAfter : encodeCursor;
+    const cursor = encode(position, range.parameters.text);
     writer.ascii(`,"cursor":"${cursor}"`);
     headers += nextPageHeader(RANGE_PATH, range.parameters, cursor);
   }
