@@ -12,6 +12,8 @@ const node = await WatchedNode.shared();
 
 interface HttpPage extends Partial<Page<{ readonly key: string }>> {
   readonly code?: string;
+  readonly detail?: string;
+  readonly minRevision?: number;
   readonly count?: number;
   readonly link: string | null;
 }
@@ -48,6 +50,10 @@ test('after continues at the present time with another limit, when the snapshot 
     await forgetful.compact();
     return (await http(forgetful, `kv/range?prefix=a:&limit=2&cursor=${cursor}`)).code === 'history_gone';
   });
+  const expired = await http(forgetful, `kv/range?prefix=a:&limit=2&cursor=${cursor}`);
+  assert.match(expired.detail!, /no longer in the history.*; to continue .* pass the cursor as after/);
+  assert.ok(expired.minRevision! > ofRange.revision);
+  assert.doesNotMatch((await http(forgetful, `kv/range?prefix=a:&at=${ofRange.revision}`)).detail!, /as after/);
   assert.equal((await http(forgetful, 'query', { ...query, cursor: ofQuery.cursor })).code, 'history_gone');
   const rest = await cairn.rangePage({ prefix: 'a:', limit: 3, after: ofRange.cursor });
   assert.deepEqual([ids(ofRange), ids(rest), rest.cursor], ['12', '456', null]);

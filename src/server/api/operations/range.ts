@@ -1,3 +1,4 @@
+import { CairnError } from '../../../base/errors.js';
 import { GroupedKeys } from '../../../base/key-groups.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
@@ -177,7 +178,18 @@ function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): 
       scan.close();
     }
   };
-  answerLater(target, (exchange) => withResponseMemory(exchange, retryBytes, (memory) => attempt(exchange, memory)));
+  // With `at`, a request with `after` would read at the same expired revision.
+  const mayUseAfter = query.has('cursor') && !query.has('at');
+  answerLater(target, (exchange) => {
+    const answering = withResponseMemory(exchange, retryBytes, (memory) => attempt(exchange, memory));
+    return mayUseAfter ? answering.catch(suggestAfter) : answering;
+  });
+}
+
+function suggestAfter(error: unknown): never {
+  if (!(error instanceof CairnError) || error.code !== 'history_gone') throw error;
+  const remedy = 'to continue at the newest revision, pass the cursor as after instead of cursor';
+  throw new CairnError(error.code, `${error.message}; ${remedy}`, { extra: { ...error.extra }, cause: error });
 }
 
 const VERSIONS_PARAMETER = /(?:^|&)versions(?:[=&]|$)/;
