@@ -131,7 +131,8 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
     keysOnly: options.keysOnly ?? false,
     progress: true,
     signal: ended.signal,
-    onOutage: ({ message }) => warn(terminal, message),
+    // `StallNotice` reports each outage, so the client's warning would be a duplicate.
+    onOutage: () => undefined,
   };
   try {
     await withClient({ ...options, isStream: true }, async (client) => {

@@ -104,12 +104,13 @@ test('Ctrl-C ends a watch with exit code 0, and it leaves nothing behind', async
   assert.equal(process.listenerCount('SIGINT'), 0);
 });
 
-test('a watch says on stderr that it stands still, and goes on without a gap', async (t) => {
+test('a watch says once on stderr that it stands still, even beyond its timeout, and goes on without a gap', async (t) => {
   let isUp = true;
   const way = await proxy(t, () => (isUp ? node.running.clientPort : 1));
   const client = node.client(t);
   const since = String((await client.put('g:0', 0)).revision);
-  const watching = runCli(['watch', 'g:', '--since', since, '--limit', '2', '--endpoints', `127.0.0.1:${way.port}`]);
+  const connection = ['--endpoints', `127.0.0.1:${way.port}`, '--timeout-ms', '2s'];
+  const watching = runCli(['watch', 'g:', '--since', since, '--limit', '2', ...connection]);
   await node.untilWatches(1);
   await client.put('g:1', 1);
   isUp = false;
