@@ -73,7 +73,7 @@ export class KnownAddresses {
   }
 }
 
-function isSameAddress(one: Endpoint, other: Endpoint): boolean {
+export function isSameAddress(one: Endpoint, other: Endpoint): boolean {
   return one.host === other.host && one.port === other.port;
 }
 

@@ -1,12 +1,13 @@
 import { backOffMs, sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
-import { Channel, type ChannelOptions, type Connecting } from './channel.js';
+import type { Channel, ChannelOptions, Connecting } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import { unavailable, AuthError } from './errors.js';
 import { FirstChannel, type Endpoint } from './first-channel.js';
 import { found } from './found.js';
 import { KnownAddresses } from './known-addresses.js';
 import type { KnownCluster } from './known-cluster.js';
+import { connectWithin } from './learned-channel.js';
 import type { Token } from './options.js';
 
 /**
@@ -20,6 +21,8 @@ const MEMBER_CONNECT_MS = { firstRound: 500, later: 2000 };
 export interface PoolOptions extends Omit<ChannelOptions, keyof ClientPorts | 'host' | 'port' | 'token' | 'isOnly'> {
   readonly token: Token | undefined;
   readonly endpoints: readonly Endpoint[];
+  /** Set if the user has not given the endpoints: the id of the cluster that has named them. */
+  readonly learnedIn?: string;
   readonly cluster: KnownCluster;
   /** If no node of the known cluster answers, the pool takes a node of another cluster. */
   readonly mayChangeCluster: boolean;
@@ -139,7 +142,7 @@ export class EndpointPool implements Channels {
     const memberMs = this.#failedRounds === 1 ? MEMBER_CONNECT_MS.firstRound : MEMBER_CONNECT_MS.later;
     const connectTimeoutMs = Math.min(this.#options.connectTimeoutMs, learnedIn === undefined ? Infinity : memberMs);
     const own = { host, port, token, connectTimeoutMs, isOnly: this.#isOnly };
-    return Channel.connect({ ...this.#options, ...this.#ports, ...own });
+    return connectWithin(learnedIn ?? this.#options.learnedIn, { ...this.#options, ...this.#ports, ...own });
   }
 
   #token(): Promise<string> {

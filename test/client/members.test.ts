@@ -20,6 +20,7 @@ import {
 } from '../../src/encoding/codec/client-protocol.js';
 import { FrameSplitter } from '../../src/encoding/codec/frame.js';
 import type { Connection } from '../../src/ports/network.js';
+import { SourceLink } from '../../src/streams/mirror/link.js';
 
 const PORT = 9090;
 const HOSTS = ['n1', 'n2', 'n3', 'n4'];
@@ -42,6 +43,9 @@ class World {
   readonly locked = new Set<string>();
   /** The hosts that accept connections, but serve no call. */
   readonly refusing = new Set<string>();
+  /** The tokens in the hellos that each host has received. */
+  readonly tokens = new Map(HOSTS.map((host) => [host, new Set<string>()]));
+  needsToken = false;
   isLeaderless = false;
   /** The host that has served the last call, or the last heartbeat of a watch. */
   servedBy = '';
@@ -98,7 +102,8 @@ class World {
 
   #answer(nodeId: string, request: Request): ResponseFields {
     const clusterId = this.strangers.has(nodeId) ? 'other' : 'own';
-    if (this.locked.has(nodeId)) {
+    if (request.hello) this.tokens.get(nodeId)!.add(request.hello.token ?? '');
+    if (this.locked.has(nodeId) || (this.needsToken && request.hello && !request.hello.token)) {
       return { error: { code: 'unauthenticated', message: 'no', extra: [{ name: 'clusterId', text: clusterId }] } };
     }
     const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
@@ -208,6 +213,40 @@ test('another cluster at the address of a member gets no call, and its refusal e
     assert.equal(await world.call(), 'n1');
   }
 });
+
+for (const needsToken of [false, true]) {
+  const nodes = needsToken ? 'require a token' : 'require no token';
+
+  test(`a client sends its token to a learned address only in its own cluster, if nodes ${nodes}`, async () => {
+    const world = new World({ token: 'secret' });
+    world.needsToken = needsToken;
+    world.members = ['n2', 'n1', 'n3'];
+    world.strangers.add('n2');
+    for (const _ of ['fetches the map', 'tries the leader']) assert.equal(await world.call(CALLS.put), 'n1');
+    world.network.crashHost('n1');
+    assert.equal(await world.call(), 'n3');
+    const tokens = ['n1', 'n2', 'n3'].map((host) => [...world.tokens.get(host)!]);
+    assert.deepEqual(tokens, [['secret'], [''], ['', 'secret']]);
+  });
+
+  test(`a mirror sends its token to a learned address only in its source, if nodes ${nodes}`, async () => {
+    const world = new World();
+    world.needsToken = needsToken;
+    world.strangers.add('n2');
+    world.network.crashHost('n1');
+    const addresses = ['n1', 'n2', 'n3'].map((host) => ({ host, port: PORT }));
+    const from = { endpoints: addresses.slice(0, 1), prefixes: [''], standby: 's', maxStalenessMs: Infinity };
+    const link = new SourceLink(
+      { ...from, network: world.network.host('mirror'), token: async () => 'secret' },
+      world.clock,
+      'm1',
+      () => ({ via: `n1:${PORT}`, clusterId: 'own', addresses }),
+    );
+    assert.equal((await world.scheduler.run(link.connect())).endpoint, `n3:${PORT}`);
+    await world.scheduler.run(Promise.allSettled(link.callEach({}, 1000).map(({ answer }) => answer)));
+    assert.deepEqual([...world.tokens.get('n2')!], ['']);
+  });
+}
 
 test('a member that rejects the token ends the call', async () => {
   const world = new World();

@@ -3,8 +3,9 @@
 // source.
 
 import { CairnError } from '../../base/errors.js';
-import { Channel } from '../../client/channel.js';
+import type { Channel } from '../../client/channel.js';
 import type { Endpoint } from '../../client/first-channel.js';
+import { connectWithin } from '../../client/learned-channel.js';
 import {
   encodeRequestFrame,
   errorFromWire,
@@ -208,7 +209,7 @@ export class SourceLink {
 
   /** Resolves when the first call is answered. With `clusterId`, a node of another cluster gets no call. */
   async #open(
-    { host, port }: Endpoint,
+    { host, port, learnedIn }: Endpoint,
     first: MirrorFields,
     timeoutMs: number,
     clusterId?: string,
@@ -222,7 +223,8 @@ export class SourceLink {
       if (this.#isClosed) throw new Error('the node is shutting down');
       const silence = { silenceMs: SILENCE_MS, isOnly: () => false, onSilence: () => {} };
       const names = { host, port, token, clientName: this.#clientName };
-      const connecting = Channel.connect({ network, clock, connectTimeoutMs: CONNECT_MS, ...names, ...silence });
+      const options = { network, clock, connectTimeoutMs: CONNECT_MS, ...names, ...silence };
+      const connecting = connectWithin(learnedIn, options);
       const cancel = (cause: Error): void => (connection === null ? connecting.cancel(cause) : connection.destroy());
       this.#attempts.add(cancel);
       try {
