@@ -1,6 +1,8 @@
 #!/usr/bin/env node
 import module from 'node:module';
 
+const EXIT_WAIT_MS = 100;
+
 // Node.js 22.8 and newer can keep the compiled code of the modules below for the next run.
 const { enableCompileCache } = module as { readonly enableCompileCache?: () => unknown };
 enableCompileCache?.();
@@ -32,5 +34,8 @@ const flushed = [process.stdout, process.stderr]
 await Promise.all(flushed);
 // The error of a last write is emitted by then.
 await new Promise((resolve) => setImmediate(resolve));
-// Without this, abandoned connection attempts keep the process alive for seconds.
-process.exit(exitCode);
+// Abandoned connection attempts would keep the process alive for seconds. But from Node.js 24 on, `process.exit` can
+// deadlock with a compiler thread that waits for a garbage collection (nodejs/node#64274), so the process first gets
+// time to end by itself. In older releases, ending by itself is the path that can deadlock (nodejs/node#54918).
+if (Number.parseInt(process.versions.node) < 24) process.exit(exitCode);
+setTimeout(() => process.exit(exitCode), EXIT_WAIT_MS).unref();

@@ -71,3 +71,16 @@ test('the version and the list of commands load no command', (t) => {
     assert.ok(files.length < 26, `${files.length} files: ${files.join(' ')}`);
   }
 });
+
+test('on Node.js 24 a command calls process.exit only if something keeps the process alive', () => {
+  for (const isKeptAlive of [false, true]) {
+    const preload = `
+      Object.defineProperty(process.versions, 'node', { value: '24.0.0' });
+      const { exit } = process;
+      process.exit = (code) => (console.log('forced'), exit(code));
+      if (${isKeptAlive}) setInterval(() => {}, 1000);`;
+    const flags = ['--import', `data:text/javascript,${encodeURIComponent(preload)}`];
+    const { status, stdout } = spawnSync(process.execPath, [...flags, CAIRN, '--no-such-flag'], { encoding: 'utf8' });
+    assert.deepEqual([status, stdout], [2, isKeptAlive ? 'forced\n' : '']);
+  }
+});
