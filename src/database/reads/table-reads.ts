@@ -33,7 +33,11 @@ export async function readMorsel<T>(
   if (passing !== null) await passing;
   const range = { spaces: readableSpaces(replicas), startKey, endKey: null, at: replicas.revision };
   const morsel = replicas.engine.shareMorsel(range, MORSEL_BYTES_PER_LINE_BYTE * lineBytes);
-  return job(morsel.scan).finally(() => morsel.release());
+  try {
+    return await job(morsel.scan);
+  } finally {
+    morsel.release();
+  }
 }
 
 /** The keys of all partitions at one read timestamp, for the workers that write a full backup. */

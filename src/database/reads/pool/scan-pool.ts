@@ -94,17 +94,18 @@ export class ScanPool {
       if (output !== NO_OUTPUT) this.#spareOutputs.push(output);
     };
     const { scan } = shared;
-    const job =
-      reduction.kind === 'job'
-        ? reduction.run(scan, dropped)
-        : executor.run('reduceScan', { scan, reduction, output }, 'scan');
-    const result = job
-      .catch((error: unknown) => error as Error)
-      .finally(() => {
+    const run = async (): Promise<ReduceScanOutput | Error> => {
+      try {
+        if (reduction.kind === 'job') return await reduction.run(scan, dropped);
+        return await executor.run('reduceScan', { scan, reduction, output }, 'scan');
+      } catch (error) {
+        return error as Error;
+      } finally {
         shared.release();
         release();
-      });
-    return { endKey: scan.range.endKey, bytes, output, result, release };
+      }
+    };
+    return { endKey: scan.range.endKey, bytes, output, result: run(), release };
   }
 
   #takeOutput(): Uint8Array {
