@@ -5,6 +5,7 @@
 // The rows of a restore or of a mirror do not tell whether their key existed. Such a row stops the journal, as does a
 // snapshot.
 
+import { binarySearch } from '../../base/binary-search.js';
 import { equalRanges } from '../../base/bytes.js';
 import { ETCD_KEYS } from '../../base/etcd-keys.js';
 import { detour } from '../../base/failpoints.js';
@@ -111,12 +112,6 @@ export class KeyJournal implements AppliedListener {
   }
 
   #countUpTo(revision: Revision): number {
-    let [low, high] = [0, this.#changes.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#changes[middle]!.revision <= revision) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return binarySearch(this.#changes.length, (i) => this.#changes[i]!.revision <= revision);
   }
 }

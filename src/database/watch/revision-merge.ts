@@ -1,3 +1,4 @@
+import { binarySearch } from '../../base/binary-search.js';
 import type { Revision } from '../../base/times.js';
 
 /** A k-way merge of sorted lists of revisions. Among equal revisions, the earlier list comes first. */
@@ -65,12 +66,5 @@ function revisionAt(revisions: ArrayLike<Revision>, index: number): Revision {
 
 /** The index of the first of the sorted revisions that is above `revision`. */
 export function firstAbove(revisions: ArrayLike<Revision>, revision: Revision): number {
-  let low = 0;
-  let high = revisions.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (revisions[middle]! <= revision) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(revisions.length, (i) => revisions[i]! <= revision);
 }

@@ -5,6 +5,7 @@
 // `create_revision`. An index follows the leader's log, unapplied entries included, and is valid only in one term (rule
 // queue-indexes-follow-the-log). An index is only a cache. Without the index, the next request scans the range.
 
+import { binarySearch } from '../../base/binary-search.js';
 import { compareBytes } from '../../base/bytes.js';
 import { covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
@@ -145,13 +146,7 @@ class QueueIndex implements Queue, TrackedRange {
   }
 
   #countUpTo(createRevision: Revision): number {
-    let [low, high] = [0, this.#sorted.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#sorted[middle]!.createRevision <= createRevision) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return binarySearch(this.#sorted.length, (i) => this.#sorted[i]!.createRevision <= createRevision);
   }
 }
 

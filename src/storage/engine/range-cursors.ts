@@ -1,3 +1,4 @@
+import { binarySearch } from '../../base/binary-search.js';
 import { compareBytes } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../lsm/cursor.js';
@@ -102,14 +103,7 @@ export function mergeSpaces(
 
 /** The index of the first table whose last row is at or after `lower`. */
 export function firstAtOrAfter(tables: readonly OpenTable[], lower: Uint8Array): number {
-  let low = 0;
-  let high = tables.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (compareBytes(tables[middle]!.file.largestRow, lower) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(tables.length, (i) => compareBytes(tables[i]!.file.largestRow, lower) < 0);
 }
 
 /** False if a scan of the bounds can skip the table. */

@@ -4,6 +4,7 @@
 // would also never be at the same revision, which a progress response requires. So a stream reads in *passes*. A pass
 // brings all watchers whose keys have changed to the same resolved revision, and holds one list at a time.
 
+import { binarySearch } from '../../../base/binary-search.js';
 import { compareRanges } from '../../../base/bytes.js';
 import { cached } from '../../../base/cached.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
@@ -242,13 +243,8 @@ function changesIn({ startKey, endKey }: KeyRange, all: readonly Change[]): read
 }
 
 function countBelow(key: Uint8Array, sorted: readonly Change[]): number {
-  let low = 0;
-  let high = sorted.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const { bytes, keyStart, keyLength } = sorted[middle]!;
-    if (compareRanges(bytes, keyStart, keyLength, key, 0, key.length) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(sorted.length, (i) => {
+    const { bytes, keyStart, keyLength } = sorted[i]!;
+    return compareRanges(bytes, keyStart, keyLength, key, 0, key.length) < 0;
+  });
 }

@@ -1,4 +1,5 @@
 import { AssertionFailure } from '../../../base/assert.js';
+import { binarySearch } from '../../../base/binary-search.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { chooseVoters, oddCount } from './voters.js';
 import { zoneQuotas, type ZoneQuota } from './zone-quotas.js';
@@ -132,14 +133,8 @@ function pointsOf({ nodeId, weight }: RingMember): Float64Array {
 
 /** How far it is clockwise from the token to the first of the sorted points. */
 function distanceTo(points: Float64Array, token: number): number {
-  let low = 0;
-  let high = points.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (points[middle]! < token) low = middle + 1;
-    else high = middle;
-  }
-  return low < points.length ? points[low]! - token : points[0]! - token + RING_LENGTH;
+  const next = binarySearch(points.length, (i) => points[i]! < token);
+  return next < points.length ? points[next]! - token : points[0]! - token + RING_LENGTH;
 }
 
 /** `spare` is how many of the `count` replicas remain after each zone has received its minimum. */

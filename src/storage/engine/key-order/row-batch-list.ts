@@ -1,3 +1,4 @@
+import { binarySearch } from '../../../base/binary-search.js';
 import { compareBytes } from '../../../base/bytes.js';
 import { compareBounds, type RowBatch } from './row-batch.js';
 
@@ -65,21 +66,10 @@ export class RowBatchList {
   /** Moves behind the last batch that `isBefore` the bound, within the page of that batch. */
   #seek<Bound>(isBefore: (batch: RowBatch, bound: Bound) => boolean, bound: Bound): void {
     const pages = this.#pages;
-    this.#page = Math.max(0, countLeading(pages, (page) => isBefore(page[0]!, bound)) - 1);
-    this.#index = countLeading(pages[this.#page] ?? [], (batch) => isBefore(batch, bound));
+    this.#page = Math.max(0, binarySearch(pages.length, (i) => isBefore(pages[i]![0]!, bound)) - 1);
+    const page = pages[this.#page] ?? [];
+    this.#index = binarySearch(page.length, (i) => isBefore(page[i]!, bound));
   }
-}
-
-/** A binary search for the number of items that match, all of which precede the other items. */
-function countLeading<T>(items: readonly T[], matches: (item: T) => boolean): number {
-  let low = 0;
-  let high = items.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (matches(items[middle]!)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 function beginsBy({ low }: RowBatch, key: Uint8Array): boolean {

@@ -1,5 +1,6 @@
 import { assert } from '../../../base/assert.js';
-import { compareRanges } from '../../../base/bytes.js';
+import { binarySearch } from '../../../base/binary-search.js';
+import { compareBytes } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { LoadBatch } from '../load-batch.js';
@@ -52,32 +53,18 @@ export class LevelCursor implements Cursor {
 
   seek(rowKey: Uint8Array, revision: Revision): boolean {
     // The first table whose last entry is at or after the target.
-    let low = 0;
-    let high = this.#tables.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const table = this.#tables[middle]!;
-      if (order(table.largestRowKey, table.largestRevision, rowKey, revision) < 0) low = middle + 1;
-      else high = middle;
-    }
-    if (low === this.#tables.length) return this.#leave();
-    const cursor = this.#cursorOn(low);
-    return this.#arrive(cursor, low, cursor.seek(rowKey, revision));
+    const index = binarySearch(this.#tables.length, (i) => endsBefore(this.#tables[i]!, rowKey, revision));
+    if (index === this.#tables.length) return this.#leave();
+    const cursor = this.#cursorOn(index);
+    return this.#arrive(cursor, index, cursor.seek(rowKey, revision));
   }
 
   seekBefore(rowKey: Uint8Array, revision: Revision): boolean {
     // The last table whose first entry is before the target.
-    let low = 0;
-    let high = this.#tables.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const table = this.#tables[middle]!;
-      if (order(table.smallestRowKey, table.smallestRevision, rowKey, revision) < 0) low = middle + 1;
-      else high = middle;
-    }
-    if (low === 0) return this.#leave();
-    const cursor = this.#cursorOn(low - 1);
-    return this.#arrive(cursor, low - 1, cursor.seekBefore(rowKey, revision));
+    const index = binarySearch(this.#tables.length, (i) => beginsBefore(this.#tables[i]!, rowKey, revision)) - 1;
+    if (index < 0) return this.#leave();
+    const cursor = this.#cursorOn(index);
+    return this.#arrive(cursor, index, cursor.seekBefore(rowKey, revision));
   }
 
   seekToFirst(): boolean {
@@ -174,8 +161,10 @@ export class LevelCursor implements Cursor {
   }
 }
 
-/** Cursor order of two positions. */
-function order(a: Uint8Array, aRevision: Revision, b: Uint8Array, bRevision: Revision): number {
-  const rows = compareRanges(a, 0, a.length, b, 0, b.length);
-  return rows !== 0 ? rows : bRevision - aRevision;
+function beginsBefore(table: TableReader, rowKey: Uint8Array, revision: Revision): boolean {
+  return (compareBytes(table.smallestRowKey, rowKey) || revision - table.smallestRevision) < 0;
+}
+
+function endsBefore(table: TableReader, rowKey: Uint8Array, revision: Revision): boolean {
+  return (compareBytes(table.largestRowKey, rowKey) || revision - table.largestRevision) < 0;
 }

@@ -3,6 +3,7 @@
 // they lie, which costs a cache miss for each, and the other thread reads them in place.
 
 import { assert } from '../../../base/assert.js';
+import { binarySearch } from '../../../base/binary-search.js';
 import { compareRanges, copyBytes } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
@@ -139,16 +140,11 @@ export class RowListCursor implements Cursor {
 
   /** The position of the first entry at or after (rowKey, revision). */
   #find(rowKey: Uint8Array, revision: Revision): number {
-    let low = 0;
-    let high = this.#count;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      this.#show(middle);
+    return binarySearch(this.#count, (position) => {
+      this.#show(position);
       const order = compareRanges(this.key, this.keyStart, this.keyLength, rowKey, 0, rowKey.length);
-      if (order < 0 || (order === 0 && this.revision > revision)) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+      return order < 0 || (order === 0 && this.revision > revision);
+    });
   }
 
   #show(position: number): boolean {

@@ -1,4 +1,5 @@
 import { assert } from '../../../base/assert.js';
+import { binarySearch } from '../../../base/binary-search.js';
 import { compareRanges } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Block } from './block.js';
@@ -211,14 +212,7 @@ export class BlockCursor {
   #decodeRunAroundPosition(): BlockRun {
     const block = this.#held;
     const offset = this.#offset;
-    let low = 0;
-    let high = block.restartCount - 1;
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1;
-      if (block.restart(middle) <= offset) low = middle;
-      else high = middle - 1;
-    }
-    const run = this.#decodeRun(low);
+    const run = this.#decodeRun(binarySearch(block.restartCount - 1, (i) => block.restart(i + 1) <= offset));
     let position = 0;
     while (position + 1 < run.count && run.offset(position + 1) <= offset) position++;
     this.#moveInRun(run, position);
