@@ -13,8 +13,6 @@ export class Arena {
   entryTail: number;
   /** Lowest word of the nodes. */
   nodeHead: number;
-  /** Counts resets, to detect the use of a cursor that predates a reset. */
-  generation = 0;
 
   constructor(buffer: SharedArrayBuffer) {
     const words = arenaWords(buffer);
@@ -24,12 +22,6 @@ export class Arena {
     this.start = entriesStart(words);
     // Nodes end on a cache line.
     this.end = words - (words % 16);
-    this.entryTail = this.start;
-    this.nodeHead = this.end;
-  }
-
-  clear(): void {
-    this.generation++;
     this.entryTail = this.start;
     this.nodeHead = this.end;
   }

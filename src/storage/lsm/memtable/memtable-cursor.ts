@@ -24,7 +24,6 @@ export class MemtableCursor implements Cursor {
   readonly #words: Int32Array;
   readonly #tree: RowTree;
   readonly #chains: VersionChains;
-  readonly #generation: number;
   #leaf = 0;
   #slot = 0;
   #row = 0;
@@ -35,13 +34,11 @@ export class MemtableCursor implements Cursor {
     this.#words = arena.words;
     this.#tree = tree;
     this.#chains = chains;
-    this.#generation = arena.generation;
     this.key = arena.bytes;
     this.value = arena.bytes;
   }
 
   seek(rowKey: Uint8Array, revision: Revision): boolean {
-    this.#checkGeneration();
     const equal = this.#seekRow(rowKey);
     if (this.#row === 0) return this.#end();
     const newest = this.#words[this.#row]!;
@@ -51,7 +48,6 @@ export class MemtableCursor implements Cursor {
   }
 
   seekBefore(rowKey: Uint8Array, revision: Revision): boolean {
-    this.#checkGeneration();
     const equal = this.#seekRow(rowKey);
     if (this.#row === 0) return this.seekToLast();
     if (!equal) return this.#showPreviousRow();
@@ -62,7 +58,6 @@ export class MemtableCursor implements Cursor {
   }
 
   seekToFirst(): boolean {
-    this.#checkGeneration();
     const leaf = this.#tree.firstLeaf;
     if (leaf === 0) return this.#end();
     this.#moveTo(leaf, 0);
@@ -70,7 +65,6 @@ export class MemtableCursor implements Cursor {
   }
 
   seekToLast(): boolean {
-    this.#checkGeneration();
     const leaf = this.#tree.lastLeaf;
     if (leaf === 0) return this.#end();
     this.#moveTo(leaf, this.#tree.count(leaf) - 1);
@@ -79,14 +73,12 @@ export class MemtableCursor implements Cursor {
 
   next(): boolean {
     assert(this.valid, 'next on a cursor without an entry');
-    this.#checkGeneration();
     const older = this.#chains.older(this.#version);
     return older === 0 ? this.#showNextRow() : this.#show(older);
   }
 
   previous(): boolean {
     assert(this.valid, 'previous on a cursor without an entry');
-    this.#checkGeneration();
     const newer = this.#chains.newer(this.#row, this.#version);
     return newer === 0 ? this.#showPreviousRow() : this.#show(newer);
   }
@@ -97,10 +89,6 @@ export class MemtableCursor implements Cursor {
 
   close(): void {
     this.#end();
-  }
-
-  #checkGeneration(): void {
-    assert(this.#generation === this.#arena.generation, 'cursor of a memtable that has been reset since');
   }
 
   /** Moves to the first row at or after the key (0: none). True when its key is equal. */

@@ -41,8 +41,8 @@ const NATIVE_COPY_BYTES = 256;
  * layout.ts.
  *
  * Lifecycle: `create` -> inserts and reads on the writer's thread -> `freeze` -> `attach` and reads on any thread ->
- * when no thread reads it any more, `zero` in a worker -> `reset` or `createIn`. A handle is the word number of a
- * version (never 0); it is valid until the reset.
+ * when no thread reads it any more, `zero` in a worker -> `createIn`. A handle is the word number of a version
+ * (never 0). Handles and cursors are valid until `zero`.
  */
 export class Memtable {
   readonly buffer: SharedArrayBuffer;
@@ -93,9 +93,8 @@ export class Memtable {
   }
 
   /**
-   * Makes a frozen memtable's buffer ready for `createIn` or `reset`, on any thread. Nobody may
-   * read it any more. Only the header and the hash index are cleared (6% of the buffer), because
-   * everything else is written before it is read.
+   * Makes a frozen memtable's buffer ready for `createIn`, on any thread. Nobody may read it any more. Only the
+   * header and the hash index are cleared (6% of the buffer), because everything else is written before it is read.
    */
   static zero(buffer: SharedArrayBuffer): void {
     const words = new Int32Array(buffer, 0, arenaWords(buffer));
@@ -256,25 +255,6 @@ export class Memtable {
     Atomics.store(words, AT_STATE, STATE_FROZEN);
   }
 
-  /**
-   * Empties the memtable for its writer. This is quick after `Memtable.zero` in a worker. Earlier
-   * handles and cursors are invalid.
-   */
-  reset(): void {
-    const state = Atomics.load(this.#words, AT_STATE);
-    if (state === STATE_ACTIVE) this.freeze();
-    if (state !== STATE_ZEROED) Memtable.zero(this.buffer);
-    this.arena.clear();
-    this.tree.clear();
-    this.#rowCount = 0;
-    this.#versionCount = 0;
-    this.#minRevision = 0;
-    this.#maxRevision = 0;
-    this.maxDataRevision = 0;
-    this.maxDeletionRevision = 0;
-    this.#activate();
-  }
-
   get frozen(): boolean {
     return this.#frozen;
   }
@@ -309,7 +289,6 @@ export class Memtable {
   #activate(): void {
     const found = Atomics.compareExchange(this.#words, AT_STATE, STATE_ZEROED, STATE_ACTIVE);
     if (found !== STATE_ZEROED) throw new AssertionFailure(`memtable buffer: expected it zeroed, found state ${found}`);
-    this.#frozen = false;
   }
 
   #restore(): void {

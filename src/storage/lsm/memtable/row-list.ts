@@ -13,7 +13,7 @@ import { recordWord, VersionChains } from './version-chains.js';
 
 /** Some rows of a memtable in their order, each with one version. */
 export interface RowList {
-  /** The arena. It must not be reset while the list is read. */
+  /** The arena. It must not be zeroed while the list is read. */
   readonly buffer: SharedArrayBuffer;
   /** Pairs of a row and its version, as word numbers. */
   readonly handles: Int32Array;

@@ -53,13 +53,6 @@ export class RowTree {
     this.#search = arena.search;
   }
 
-  clear(): void {
-    this.#height = 0;
-    this.#root = 0;
-    this.#firstLeaf = 0;
-    this.#lastLeaf = 0;
-  }
-
   save(): void {
     const words = this.#words;
     words[AT_ROOT] = this.#root;

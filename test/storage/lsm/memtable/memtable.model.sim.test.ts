@@ -190,12 +190,14 @@ test('memtable: keys with equal hashes stay different rows', () => {
   );
 });
 
-test('memtable: an arena that runs full keeps what it took, and holds nothing of it after a reset', () => {
-  const memtable = Memtable.create(16 * 1024);
+test('memtable: an arena that runs full keeps what it took, and holds nothing of it after it is zeroed', () => {
+  let memtable = Memtable.create(16 * 1024);
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 200, size: 'max' }), (steps) => {
       checkAll(memtable, runSteps(steps, memtable, trueHash));
-      memtable.reset();
+      memtable.freeze();
+      Memtable.zero(memtable.buffer);
+      memtable = Memtable.createIn(memtable.buffer);
       checkAll(memtable, new Oracle());
       assert.equal(memtable.usedBytes, 0);
     }),

@@ -54,10 +54,10 @@ test('memtable: a worker reads a frozen memtable in place, and zeroes it for its
   assert.deepEqual(contents.backward, oracle.versions.toReversed());
   assert.ok(contents.found.every(Boolean));
   assert.deepEqual(contents.counts, [400, 1000, 2 ** 40, 2 ** 40 + 999, usedBytes]);
-  memtable.reset();
-  assert.equal(memtable.rowCount, 0);
-  assert.deepEqual(readForward(memtable.cursor()), []);
-  assert.ok(keys.every((key) => read(memtable, key, LATEST) === undefined));
+  const next = Memtable.createIn(buffer);
+  assert.equal(next.rowCount, 0);
+  assert.deepEqual(readForward(next.cursor()), []);
+  assert.ok(keys.every((key) => read(next, key, LATEST) === undefined));
 });
 
 test('Rule shared-buffers-have-one-owner: a memtable that its writer may still change is neither attached nor zeroed', () => {
@@ -93,20 +93,14 @@ test('memtable: a zeroed buffer starts a new memtable without a trace of the old
   assert.equal(oracle.versions.length, 1000);
 });
 
-test('memtable: a buffer whose zeroing was cut off is zeroed by the reset', () => {
+test('memtable: a buffer whose zeroing was cut off is refused until it is zeroed again', () => {
   const { memtable, keys } = filled(100);
   memtable.freeze();
   new Int32Array(memtable.buffer).fill(0, 1, 500);
-  memtable.reset();
-  assert.ok(keys.every((key) => read(memtable, key, LATEST) === undefined));
-});
-
-test('memtable: a cursor from before a reset is refused', () => {
-  const { memtable } = filled(10);
-  const cursor = memtable.cursor();
-  cursor.seekToFirst();
-  memtable.reset();
-  assert.throws(() => cursor.next(), AssertionFailure);
+  assert.throws(() => Memtable.createIn(memtable.buffer), AssertionFailure);
+  Memtable.zero(memtable.buffer);
+  const next = Memtable.createIn(memtable.buffer);
+  assert.ok(keys.every((key) => read(next, key, LATEST) === undefined));
 });
 
 test('memtable: prefaulting a buffer that is in use changes nothing', () => {
