@@ -369,18 +369,6 @@ export class Engine {
     this.#compactor.wake();
   }
 
-  /**
-   * Drops a replica and its group's state. Readers lose its rows at once; later compactions remove
-   * them from the disk.
-   */
-  async dropReplica(replicaId: number): Promise<void> {
-    await this.#versions.commit((version) => {
-      const removedGroups = [...version.groups.values()].filter((state) => state.replicaId === replicaId);
-      return { droppedReplicas: [replicaId], removedGroups: removedGroups.map((state) => state.groupId) };
-    });
-    this.#compactor.wake();
-  }
-
   // --- Splits.
 
   /** The approximate size of the replica's rows in tables, from this namespace on. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
+import { emptyGroupState } from '../../../src/storage/lsm/version/version-edit.js';
 import { SimNode } from './sim-node.js';
 
 test('lonely small writes, whose records fill the log faster than the memtable, flush it and give segments back', async () => {
@@ -36,7 +37,12 @@ test('Rule shared-log-keeps-tails: a live replica that no flush has covered keep
   );
   const { segmentCount } = log;
   assert.ok(segmentCount >= 3, `${segmentCount} segments`);
-  await node.run(engine.dropReplica(replicaId));
+  await node.run(
+    engine.replaceReplica(
+      (id) => emptyGroupState(500, id),
+      () => {},
+    ),
+  );
   await fill();
   assert.ok(log.segmentCount < 3, `${log.segmentCount} segments are left`);
 });

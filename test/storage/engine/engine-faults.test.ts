@@ -404,18 +404,20 @@ test('Rule old-versions-stay-covered: the history floor is durable before a comp
   await engine.close();
 });
 
-test('a dropped replica is gone from the disk after the next compaction, its group at once', async () => {
+test('a dropped replica is gone from the disk after the next compaction', async () => {
   const { engine, disk } = await openHarness();
   const [first, second] = await engine.createReplicas([1, 2]);
   write(engine, first!, bytesOf('a'), 5, putRecord('a'));
   await engine.flush();
   write(engine, second!, bytesOf('b'), 5, putRecord('b'));
   await engine.flush();
-  await engine.dropReplica(first!);
+  await engine.replaceReplica(
+    (id) => emptyGroupState(1, id),
+    () => {},
+  );
   await engine.settled();
   assert.equal(tables(disk).length, 1, 'a table of the dead alone needs no merge');
-  assert.deepEqual([...engine.groupStates().keys()], [2]);
-  const third = await engine.createReplica(1);
+  const third = engine.groupStates().get(1)!.replicaId;
   assert.ok(third > second!, 'Rule numbers-never-reused: replica ids are never reused');
   assert.equal(await readAt(engine, third, bytesOf('a'), LATEST), null);
   await engine.close();

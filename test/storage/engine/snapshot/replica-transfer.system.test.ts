@@ -6,6 +6,7 @@ import { Prng } from '../../../../sim/prng.js';
 import type { Revision } from '../../../../src/base/times.js';
 import type { Engine } from '../../../../src/storage/engine/engine.js';
 import { BEFORE_FIRST_CHUNK, readChunkHeader } from '../../../../src/storage/engine/snapshot/chunk-format.js';
+import { emptyGroupState } from '../../../../src/storage/lsm/version/version-edit.js';
 import { DiskError } from '../../../../src/ports/disk.js';
 import {
   bytesOf,
@@ -478,7 +479,10 @@ test('a snapshot of a replica that is dropped while it is read ends with an erro
   for (let i = 0; i < 100; i++) write(engine, replicaId, bytesOf(`${i}`), 100 + i, putRecord('x'));
   const snapshot = engine.openReplicaSnapshot({ replicaId, floor: 0, revision: 199, chunkBytes: 64 });
   await snapshot.next();
-  await engine.dropReplica(replicaId);
+  await engine.replaceReplica(
+    (id) => emptyGroupState(GROUP, id),
+    () => {},
+  );
   await engine.compact();
   // The reader was slow: its cursor was given up meanwhile.
   await new Promise((resolve) => setImmediate(resolve));
