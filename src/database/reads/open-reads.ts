@@ -11,9 +11,9 @@ import { PART, ReplicaReads, type ReplicaReadsOptions } from './replica-reads/re
 import { ReplicaReadServer } from './replica-reads/replica-read-server.js';
 import type { ScanJobs } from './pool/scan-job.js';
 import { ScanPool, type ScanPoolLimits, type ScanPoolOptions } from './pool/scan-pool.js';
-import { ChunkReads } from './backup-chunks/chunk-reads.js';
-import { RUN } from './backup-chunks/chunk-rpc.js';
+import { CHUNK_RESPONSE_MS, RUN } from './backup-chunks/chunk-rpc.js';
 import { ChunkServer, type ChunkJobs } from './backup-chunks/chunk-server.js';
+import type { TableReadsOptions } from './table-reads.js';
 import { TIMEOUT_MS } from './timestamps/all-reached.js';
 import { CommitFences } from './timestamps/commit-fences.js';
 import { ReadTimestamps } from './timestamps/read-timestamps.js';
@@ -29,13 +29,12 @@ export interface ReadsOptions extends ClusterContext, RemoteGetsOptions, Pick<Sc
   };
 }
 
-export interface Reads {
+export interface Reads extends Pick<TableReadsOptions, 'readChunk'> {
   readonly fences: CommitFences;
   readonly timestamps: ReadTimestamps;
   readonly replicaReads: ReplicaReads;
   /** The caller serves PART with it, after a check of the reader's rights. */
   readonly replicaReadServer: ReplicaReadServer;
-  readonly backupChunks: ChunkReads;
   readonly quorumReads: QuorumReads;
   readonly remoteGets: RemoteGets;
   readonly scanPool: ScanPool;
@@ -64,7 +63,6 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     ...options.tuning?.replicaReads,
   });
   const chunkServer = new ChunkServer({ ...options, gate });
-  const backupChunks = new ChunkReads({ ...options, replicaReads, server: chunkServer });
   serve(TIMESTAMP, (request) => {
     host.readElsewhere();
     return fences.handle(request);
@@ -79,7 +77,8 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
     replicaReadServer,
     remoteGets: new RemoteGets(options, peerRanks, schedule),
     quorumReads: new QuorumReads(options, transactions.records, peerRanks, schedule),
-    backupChunks,
+    readChunk: (nodeId, request) =>
+      nodeId === options.nodeId ? chunkServer.handle(request) : ask(RUN, nodeId, request, CHUNK_RESPONSE_MS),
     scanPool: pool,
   };
 }

@@ -19,21 +19,18 @@ import type { ReplicaReads, WantedKey } from './replica-reads/replica-reads.js';
 import { ReplicaScan } from './replica-reads/replica-scan.js';
 import { ReplicaSource } from './replica-reads/replica-source.js';
 import { readVersion } from './read-version.js';
-import type { ChunkReads } from './backup-chunks/chunk-reads.js';
-import { TableReads } from './table-reads.js';
+import { TableReads, type TableReadsOptions } from './table-reads.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
 import { keyName } from '../commands/key.js';
 
-export interface SnapshotReadsOptions {
+export interface SnapshotReadsOptions extends Pick<TableReadsOptions, 'readChunk'> {
   readonly groups: readonly Group[];
   readonly engine: Engine;
   readonly clock: Clock;
   readonly timestamps: TimestampPins;
   /** Reads partitions from other nodes. */
   readonly replicaReads: ReplicaReads;
-  /** Reads large morsels for a full backup. */
-  readonly backupChunks: ChunkReads;
   /** Makes the read wait for the intents of transactions. */
   readonly gate: Gate;
 }

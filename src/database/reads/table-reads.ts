@@ -2,21 +2,23 @@ import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { SharedScan } from '../../storage/engine/shared-scan.js';
 import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
-import { indexesOf } from './replica-reads/replica-reads.js';
+import { indexesOf, type ReplicaReads } from './replica-reads/replica-reads.js';
 import { passLocks, readableSpaces, type ReadReplicas } from './replica-checks.js';
-import type { BackupChunk } from './backup-chunks/chunk-rpc.js';
-import type { ChunkReads } from './backup-chunks/chunk-reads.js';
+import type { BackupChunk, ChunkRequest } from './backup-chunks/chunk-rpc.js';
 
 /** A job stops when it has enough lines. A larger morsel thus costs little, and saves the seeks of a second morsel. */
 const MORSEL_BYTES_PER_LINE_BYTE = 4;
+/** A deadline that has passed: the caller does not wait, as it can scan the cluster instead. */
+const NO_WAIT = 0;
 
 export interface MorselReplicas extends ReadReplicas {
   readonly engine: Pick<Engine, 'shareMorsel' | 'keptFrom'>;
 }
 
 export interface TableReadsOptions extends Pick<MorselReplicas, 'engine' | 'groups' | 'gate'> {
-  /** Reads what other nodes have. */
-  readonly backupChunks: ChunkReads;
+  readonly replicaReads: ReplicaReads;
+  /** Reads a chunk from the replicas of this node or another node. */
+  readonly readChunk: (nodeId: string, request: ChunkRequest) => Promise<BackupChunk>;
 }
 
 /**
@@ -64,9 +66,18 @@ export class TableReads {
     return hasAll ? { engine, groups, gate, indexes, revision: this.revision } : null;
   }
 
-  /** About `maxBytes` of lines with the keys from `startKey` on, from this node and others. See `ChunkReads.read`. */
+  /**
+   * Chunks that together have all partitions, and about `maxBytes` of lines from `startKey` on. Rejects at once when a
+   * partition has no node left.
+   */
   chunks(startKey: Uint8Array, maxBytes: number): Promise<readonly BackupChunk[]> {
-    return this.#options.backupChunks.read(this.#timestamp, this.#partitions, startKey, maxBytes);
+    const { replicaReads, readChunk } = this.#options;
+    const bytesEach = Math.ceil(maxBytes / this.#partitions.length);
+    const read = (nodeId: string, partitions: readonly number[]): Promise<BackupChunk> => {
+      const replicas = { revision: this.revision, partitions, indexes: indexesOf(this.#timestamp, partitions) };
+      return readChunk(nodeId, { ...replicas, startKey, maxBytes: partitions.length * bytesEach });
+    };
+    return replicaReads.fromReplicas(this.#timestamp, this.#partitions, read, NO_WAIT);
   }
 
   close(): void {

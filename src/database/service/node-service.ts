@@ -39,7 +39,7 @@ import { RecordView } from '../reads/record-view.js';
 import type { TableReads } from '../reads/table-reads.js';
 
 export interface NodeServiceOptions
-  extends TimestampPinsOptions, Pick<Reads, 'quorumReads' | 'replicaReads' | 'backupChunks'> {
+  extends TimestampPinsOptions, Pick<Reads, 'quorumReads' | 'replicaReads' | 'readChunk'> {
   readonly nodeId: string;
   readonly revisionClock: RevisionClock;
   readonly historyBegin: HistoryBegin;

@@ -18,6 +18,8 @@ export interface BackupChunk {
   readonly next: Uint8Array | null;
 }
 
+/** A chunk waits for a worker, which may be busy with compactions. */
+export const CHUNK_RESPONSE_MS = 10_000;
 const NO_BYTES = new Uint8Array(0);
 
 /** The peer protocol calls a chunk a `SortedRun`. */
