@@ -134,14 +134,6 @@ export class TimestampPins {
     });
   }
 
-  /**
-   * Serves a read at `now` that met a version that expired at `expiry`. Resolves when
-   * every write from before the expiry is decided and applied here.
-   */
-  async complete(partition: number, expiry: Revision, now: Revision): Promise<void> {
-    await this.#timestamps.complete(partition, expiry, now);
-  }
-
   #leadsAlone(partitions: readonly number[]): boolean {
     return partitions.every((partition) => this.#host.leadsAlone(this.#host.groups[partition]!));
   }

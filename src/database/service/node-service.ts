@@ -83,7 +83,6 @@ export class NodeService implements LocalService {
   readonly #groups: readonly Group[];
   readonly #writer: Writer;
   readonly #transactions: Transactions;
-  readonly #pins: TimestampPins;
   readonly #snapshotReads: SnapshotReads;
   readonly #mirrorView: MirrorView | undefined;
   readonly #freshness: Freshness<Group>;
@@ -102,9 +101,9 @@ export class NodeService implements LocalService {
     this.#groups = options.host.groups;
     this.#transactions = options.transactions;
     this.#writer = options.writer;
-    this.#pins = new TimestampPins(options);
+    const timestamps = new TimestampPins(options);
     const { gate } = options.transactions;
-    this.#snapshotReads = new SnapshotReads({ ...options, groups: this.#groups, timestamps: this.#pins, gate });
+    this.#snapshotReads = new SnapshotReads({ ...options, groups: this.#groups, timestamps, gate });
     this.#mirrorView = options.mirrorView;
     this.#freshness = new Freshness(options.host, options.clock, this.#roundTrips, () => this.#engine.clockSteps);
     this.#quorumReads = options.quorumReads;
@@ -228,7 +227,7 @@ export class NodeService implements LocalService {
     const expiry = version === null ? 0 : recordExpiresAt(version.record, 0);
     if (expiry > complete && expiry <= now && !bugPlanted('server-expired-before-decided')) {
       failpoint('server-expiry-met');
-      await this.#pins.complete(group.partition, expiry, now);
+      await this.#options.timestamps.complete(group.partition, expiry, now);
       // A transaction that has found the value may have locked it just before.
       const passingAgain = passLocks();
       if (passingAgain !== null) await passingAgain;

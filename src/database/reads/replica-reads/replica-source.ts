@@ -1,6 +1,6 @@
 import { bugPlanted } from '../../../base/mutations.js';
 import { PartItems } from '../../../encoding/codec/part-items.js';
-import type { PartRange } from '../../../encoding/codec/part-protocol.js';
+import type { PartPage, PartRange, PartResponse } from '../../../encoding/codec/part-protocol.js';
 import { scanReplicas } from '../pool/pooled-scan.js';
 import type { TakeItem } from '../scan.js';
 import { rangeAfter } from '../user-keys.js';
@@ -99,7 +99,11 @@ export class ReplicaSource implements EncodedSource {
   #openOn(nodeId: string): NodeSource {
     this.#nodeId = nodeId;
     const { nodeId: self, engine, clock, host, gate, pool } = this.#reads.options;
-    if (nodeId !== self) return new RemotePages(this.#reads, nodeId, this.#timestamp, this.#partitions, this.#range);
+    if (nodeId !== self) {
+      return new RemotePages(this.#range, (page, maxBytes) =>
+        this.#reads.readPart(nodeId, this.#timestamp, this.#partitions, page, maxBytes),
+      );
+    }
     const groups = this.#partitions.map((partition) => host.groups[partition]!);
     const indexes = indexesOf(this.#timestamp, this.#partitions);
     return scanReplicas(pool, {
@@ -115,30 +119,20 @@ export class ReplicaSource implements EncodedSource {
   }
 }
 
+type ReadPage = (page: PartPage, maxBytes: number) => Promise<PartResponse>;
+
 /** A range in partitions of another node, page by page. */
 class RemotePages implements NodeSource {
   done = false;
   #isLater = false;
-  readonly #reads: ReplicaReads;
-  readonly #nodeId: string;
-  readonly #timestamp: ReplicaTimestamp;
-  readonly #partitions: readonly number[];
+  readonly #readPage: ReadPage;
   #range: PartRange;
   /** The last page, until `#range` excludes its keys. Most ranges need no second page. */
   #page: Uint8Array | null = null;
 
-  constructor(
-    reads: ReplicaReads,
-    nodeId: string,
-    timestamp: ReplicaTimestamp,
-    partitions: readonly number[],
-    range: PartRange,
-  ) {
-    this.#reads = reads;
-    this.#nodeId = nodeId;
-    this.#timestamp = timestamp;
-    this.#partitions = partitions;
+  constructor(range: PartRange, readPage: ReadPage) {
     this.#range = range;
+    this.#readPage = readPage;
   }
 
   get rest(): PartRange {
@@ -149,8 +143,7 @@ class RemotePages implements NodeSource {
   }
 
   async read(limit: number, maxBytes: number, take: TakeItem, takePage?: TakePage): Promise<void> {
-    const read = { range: this.rest, limit, isLater: this.#isLater };
-    const { page, done } = await this.#reads.readPart(this.#nodeId, this.#timestamp, this.#partitions, read, maxBytes);
+    const { page, done } = await this.#readPage({ range: this.rest, limit, isLater: this.#isLater }, maxBytes);
     this.done = done;
     this.#isLater = true;
     this.#page = page;
