@@ -18,8 +18,8 @@ const MAX_STEPS = 16_384;
 export type SortedRuns = readonly (readonly AttachedTable[])[];
 
 /**
- * Merges the sorted runs of many spaces into a page. All pages reuse the same cursors and the same heap. The common
- * `Merge` is measurably slower here: it needs new cursors for each page, and compares more keys in full for each row.
+ * Merges the sorted runs of many spaces into a page. All pages reuse the same cursors and the same heap. A
+ * `MergingCursor` is measurably slower: it needs new cursors for each page, and compares more keys in full per row.
  */
 export class PageMerge {
   readonly #blocks: PageBlocks;

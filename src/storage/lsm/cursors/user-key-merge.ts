@@ -2,7 +2,7 @@ import { compareRanges } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { LATEST, readSpace, SPACE_BYTES, writeSpace } from '../row-key.js';
-import { FORWARD, Merge, type Direction, type SeekKind } from './merge.js';
+import { FORWARD, MergingCursor, type Direction, type SeekKind } from './merging-cursor.js';
 
 const EMPTY = new Uint8Array(0);
 
@@ -13,7 +13,7 @@ const EMPTY = new Uint8Array(0);
  * Child i contributes the rows of `spaces[i]`, and may hold rows of others. Several children may
  * contribute to one space, newest first. All keys here are without their space.
  */
-export class UserKeyMerge extends Merge {
+export class UserKeyMerge extends MergingCursor {
   readonly #spaces: readonly number[];
   readonly #startKey: Uint8Array;
   readonly #endKey: Uint8Array | null;

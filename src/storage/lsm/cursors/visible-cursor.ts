@@ -6,7 +6,7 @@ import type { Cursor } from '../cursor.js';
 import { isAbsentAt, recordExpiresAt } from '../record.js';
 import { retainRecord } from '../record-copy.js';
 import { LATEST, MAX_ROW_KEY_BYTES } from '../row-key.js';
-import type { SeekKind } from './merge.js';
+import type { SeekKind } from './merging-cursor.js';
 
 export interface VisibleOptions {
   /** Only versions at or below this revision count. */
