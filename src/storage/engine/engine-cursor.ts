@@ -13,20 +13,20 @@ import type { TreeView, VersionSet } from './tree/version-set.js';
 const SCAN_STEPS_PER_TURN = 512;
 
 /** Pins the current memtables and tables until `release` (rule readers-pin-files). */
-class PinnedSources {
+export class PinnedSources {
+  /** Newest first. */
+  readonly held: readonly HeldMemtable[];
+  readonly view: TreeView;
   readonly #memtables: MemtableSet;
   readonly #versions: VersionSet;
-  /** Newest first. */
-  readonly #held: readonly HeldMemtable[];
-  readonly #view: TreeView;
   #isReleased = false;
 
   constructor(memtables: MemtableSet, versions: VersionSet) {
     this.#memtables = memtables;
     this.#versions = versions;
-    this.#view = versions.pin();
-    this.#held = [memtables.active, ...memtables.frozen.toReversed()];
-    for (const memtable of this.#held) memtables.pin(memtable);
+    this.view = versions.pin();
+    this.held = [memtables.active, ...memtables.frozen.toReversed()];
+    for (const memtable of this.held) memtables.pin(memtable);
   }
 
   /**
@@ -34,8 +34,8 @@ class PinnedSources {
    * also show rows outside of them.
    */
   open(bounds: RowBounds, cursors: Cursor[]): void {
-    for (const { memtable } of this.#held) if (memtable.versionCount > 0) cursors.push(memtable.cursor());
-    openTables(this.#view.levels, bounds, cursors);
+    for (const { memtable } of this.held) if (memtable.versionCount > 0) cursors.push(memtable.cursor());
+    openTables(this.view.levels, bounds, cursors);
   }
 
   /** Merges the sources by user key. For each key, the result includes at least the version that `range` reads. */
@@ -45,8 +45,8 @@ class PinnedSources {
       return mergeSpaces(range, (bounds, cursors) => this.open(bounds, cursors));
     }
     const sources: Cursor[] = [];
-    for (const { memtable } of this.#held) orders.openMemtable(memtable, range, sources);
-    orders.openTables(this.#view, range, sources);
+    for (const { memtable } of this.held) orders.openMemtable(memtable, range, sources);
+    orders.openTables(this.view, range, sources);
     if (sources.length === 1) return sources[0]!;
     const isOverlay = sources.length === 2 && sources[0] instanceof KeyOrderCursor;
     return isOverlay ? new OverlayCursor(sources[0]!, sources[1]!, range.at) : new MergingCursor(sources);
@@ -56,8 +56,8 @@ class PinnedSources {
   release(): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
-    this.#versions.unpin(this.#view);
-    for (const memtable of this.#held) this.#memtables.unpin(memtable);
+    this.#versions.unpin(this.view);
+    for (const memtable of this.held) this.#memtables.unpin(memtable);
   }
 }
 
@@ -68,16 +68,12 @@ class PinnedSources {
 export class EngineCursor extends MergingCursor {
   readonly #pinned: PinnedSources;
 
-  private constructor(children: readonly Cursor[], pinned: PinnedSources) {
-    super(children);
-    this.#pinned = pinned;
-  }
-
-  static open(memtables: MemtableSet, versions: VersionSet, bounds: RowBounds): EngineCursor {
+  constructor(memtables: MemtableSet, versions: VersionSet, bounds: RowBounds) {
     const pinned = new PinnedSources(memtables, versions);
     const children: Cursor[] = [];
     pinned.open(bounds, children);
-    return new EngineCursor(children, pinned);
+    super(children);
+    this.#pinned = pinned;
   }
 
   override close(): void {

@@ -36,7 +36,7 @@ import { BlockCache } from './cache/block-cache.js';
 import { newDamageNote } from './damage/read-errors.js';
 import { TableDamage } from './damage/table-damage.js';
 import { patchTable, type RepairSource } from './damage/table-patcher.js';
-import { EngineCursor, ScanCursor, SkippingScanCursor, type ScanSources } from './engine-cursor.js';
+import { EngineCursor, PinnedSources, ScanCursor, SkippingScanCursor, type ScanSources } from './engine-cursor.js';
 import {
   CONCURRENT_BLOCK_READS,
   DEFAULT_LEVEL0_LIMITS,
@@ -617,7 +617,7 @@ export class Engine {
   /** All versions of all rows; must be closed. */
   cursor(bounds: RowBounds = {}): EngineCursor {
     this.#shortLived.moveToMemtable();
-    return EngineCursor.open(this.#memtables, this.#versions, bounds);
+    return new EngineCursor(this.#memtables, this.#versions, bounds);
   }
 
   /**
@@ -637,17 +637,11 @@ export class Engine {
    * memtables and tables are pinned until `release`.
    */
   shareMorsel(wanted: ScanRange, maxBytes: number): { readonly scan: SharedScan; release(): void } {
-    const view = this.#versions.pin();
+    const pinned = new PinnedSources(this.#memtables, this.#versions);
     const note = newDamageNote();
-    const all = [this.#memtables.active, ...this.#memtables.frozen.toReversed()];
-    const held = bugPlanted('scan-piece-without-frozen') ? all.slice(0, 1) : all;
-    for (const each of held) this.#memtables.pin(each);
-    const { range, memtables, levels } = firstMorsel(
-      held.map(({ memtable }) => memtable),
-      view.levels,
-      wanted,
-      maxBytes,
-    );
+    const all = pinned.held.map(({ memtable }) => memtable);
+    const listed = bugPlanted('scan-piece-without-frozen') ? all.slice(0, 1) : all;
+    const { range, memtables, levels } = firstMorsel(listed, pinned.view.levels, wanted, maxBytes);
     const tables = levels.map((level) =>
       level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber), note)),
     );
@@ -657,8 +651,7 @@ export class Engine {
         // A worker may end after the engine.
         if (this.#isClosing) return;
         this.damage.takeNote(note);
-        this.#versions.unpin(view);
-        for (const each of held) this.#memtables.unpin(each);
+        pinned.release();
       },
     };
   }

@@ -251,7 +251,7 @@ export class ReplicaSnapshot {
     }
     const isFirst = this.#rowLength === 0;
     const lower = isFirst ? this.#lower : this.#row.slice(0, this.#rowLength);
-    const cursor = EngineCursor.open(memtables, versions, { lower, upper: this.#upper });
+    const cursor = new EngineCursor(memtables, versions, { lower, upper: this.#upper });
     this.#cursor = cursor;
     this.#openedMs = clock.monotonicMs();
     this.#oldestMemtable = memtables.oldestNumber;
