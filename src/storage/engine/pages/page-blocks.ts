@@ -3,8 +3,9 @@ import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
 import { readExactlySync } from '../../../ports/file-io.js';
 import { Block, MAX_REUSED_BLOCK_BYTES } from '../../lsm/table/block.js';
 import { decodeBlock, type TableIdentity } from '../../lsm/table/block-codec.js';
+import type { PrefixFilter } from '../../lsm/table/key-prefixes.js';
 import type { TableIndex } from '../../lsm/table/table-index.js';
-import type { PageTable } from './page-protocol.js';
+import type { TableFile } from '../../lsm/version/table-file.js';
 
 /** The memory for the decoded blocks of one page. */
 const MEMORY_BYTES = 8 * 1024 * 1024;
@@ -16,7 +17,8 @@ const DEVICE_READ_MS = 0.05;
 const MAX_DEVICE_READS = 8;
 
 /** A table on a page reader's thread. */
-export interface AttachedTable extends TableIdentity, Omit<PageTable, 'keyId' | 'index'> {
+export interface AttachedTable extends TableIdentity, PrefixFilter, Pick<TableFile, 'smallestRow' | 'largestRow'> {
+  readonly path: string;
   readonly index: TableIndex;
 }
 

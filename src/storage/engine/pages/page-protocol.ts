@@ -1,10 +1,8 @@
 // The messages between the main thread and a page reader's thread. The thread handles them in order.
 
-import type { KeyId } from '../../../base/key-id.js';
 import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
 import type { StartThread } from '../../../ports/message-thread.js';
-import type { PrefixFilter } from '../../lsm/table/key-prefixes.js';
-import type { IndexArrays } from '../../lsm/table/table-index.js';
+import type { SharedTable } from '../jobs/sync-block-source.js';
 import type { BatchBounds, BatchLimits, PackedRows } from '../key-order/row-batch.js';
 
 export interface PageRequest extends BatchBounds, BatchLimits {
@@ -16,20 +14,10 @@ export interface Page extends PackedRows {
   readonly blocksRead: number;
 }
 
-/** The index and the filter are in shared memory. */
-export interface PageTable extends PrefixFilter {
-  readonly fileNumber: number;
-  readonly path: string;
-  readonly keyId: KeyId;
-  readonly smallestRow: Uint8Array;
-  readonly largestRow: Uint8Array;
-  readonly index: IndexArrays;
-}
-
 export type PageMessage =
   | { readonly kind: 'keys'; readonly keys: DirectoryKeys }
   /** Sets the file numbers of each level for the following reads. `added` has the tables that the thread lacks. */
-  | { readonly kind: 'tree'; readonly levels: readonly (readonly number[])[]; readonly added: readonly PageTable[] }
+  | { readonly kind: 'tree'; readonly levels: readonly (readonly number[])[]; readonly added: readonly SharedTable[] }
   /** Closes a table. The next read must be preceded by a `tree` message. */
   | { readonly kind: 'forget'; readonly fileNumber: number }
   /** The only message with a reply. The reply is null if the thread declines the page. */

@@ -4,9 +4,10 @@ import { DiskError, type SyncDisk } from '../../../ports/disk.js';
 import { readSpace } from '../../lsm/row-key.js';
 import { tableIdentity } from '../../lsm/table/block-codec.js';
 import { TableIndex } from '../../lsm/table/table-index.js';
+import type { SharedTable } from '../jobs/sync-block-source.js';
 import { PageBlocks, PageDeclined, type AttachedTable } from './page-blocks.js';
 import { PageMerge, type SortedRuns } from './page-merge.js';
-import type { Page, PageMessage, PageRequest, PageTable } from './page-protocol.js';
+import type { Page, PageMessage, PageRequest } from './page-protocol.js';
 
 /** The work of a page reader's thread. It keeps the tables open between pages. */
 export class PageReader {
@@ -52,7 +53,8 @@ export class PageReader {
     this.#blocks.closeFiles();
   }
 
-  #attach({ fileNumber, path, keyId, smallestRow, largestRow, filter, properties, index: arrays }: PageTable): void {
+  #attach({ file, path, keyId, filter, properties, index: arrays }: SharedTable): void {
+    const { fileNumber, smallestRow, largestRow } = file;
     const { cipher } = tableIdentity(this.#keyring, fileNumber, keyId);
     const index = new TableIndex(arrays);
     this.#tables.set(fileNumber, { fileNumber, cipher, path, smallestRow, largestRow, filter, properties, index });

@@ -1,13 +1,15 @@
-import { copyBytes } from '../../../base/bytes.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { MessageThread } from '../../../ports/message-thread.js';
 import type { TableReader } from '../../lsm/table/table-reader.js';
-import type { OpenTable, TableStore } from '../tree/table-store.js';
+import { shareTable } from '../shared-scan.js';
+import type { TableStore } from '../tree/table-store.js';
 import type { TreeView } from '../tree/version-set.js';
-import type { Page, PageMessage, PageRequest, PageTable, PageThreads } from './page-protocol.js';
+import type { Page, PageMessage, PageRequest, PageThreads } from './page-protocol.js';
 
 /** If the thread completes no page in such an interval, its waiting pages are declined. */
 const STALL_MS = 100;
+/** The thread notes no damage. It declines the page, and the cursors report the damage. */
+const NO_NOTE = new Float64Array(0);
 
 export interface PageThreadOptions extends PageThreads {
   readonly store: Pick<TableStore, 'keys' | 'path'>;
@@ -77,21 +79,9 @@ export class PageThread {
     const added = view.levels.flat().filter(({ reader }) => this.#tables.get(reader.fileNumber) !== reader);
     for (const { reader } of added) this.#tables.set(reader.fileNumber, reader);
     const levels = view.levels.map((level) => level.map(({ file }) => file.fileNumber));
-    this.#thread.send({ kind: 'tree', levels, added: added.map((table) => this.#describe(table)) });
+    const shared = added.map((table) => shareTable(table, this.#options.store.path(table.file.fileNumber), NO_NOTE));
+    this.#thread.send({ kind: 'tree', levels, added: shared });
     this.#view = view;
-  }
-
-  #describe({ file: { fileNumber, smallestRow, largestRow }, reader }: OpenTable): PageTable {
-    return {
-      fileNumber,
-      path: this.#options.store.path(fileNumber),
-      keyId: reader.keyId,
-      smallestRow: copyBytes(smallestRow),
-      largestRow: copyBytes(largestRow),
-      filter: reader.meta.filter,
-      properties: { keyPrefixDepth: reader.meta.properties.keyPrefixDepth },
-      index: reader.meta.index.arrays,
-    };
   }
 
   /** A single read that hangs must not hold up the pages behind it. */
