@@ -2,11 +2,11 @@ import type { ClockSteps } from '../../base/clock-steps.js';
 import { compareBytes, copyBytes } from '../../base/bytes.js';
 import type { SharedScan } from '../../storage/engine/shared-scan.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
+import { KeyBuffer } from '../../storage/lsm/key-buffer.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { CursorItem } from '../reads/record-view.js';
 import type { Reducer, Summary } from '../reads/pool/reductions.js';
 import { reduceMorsel, type ReduceScanOutput } from '../reads/pool/scan-job.js';
-import { LastKey } from '../reads/scan-items.js';
 import { collectorOf, type Collector, type Task } from './collector.js';
 import type { Rank } from './rank.js';
 
@@ -36,7 +36,7 @@ class MorselCollector implements Reducer {
   readonly #dropped: Int32Array;
   readonly #clockSteps: ClockSteps;
   readonly #item = new CursorItem();
-  readonly #last = new LastKey();
+  readonly #last = new KeyBuffer();
   #lastKey: Uint8Array = new Uint8Array(0);
 
   constructor({ scan, task, bound, dropped }: QueryMorselInput) {
@@ -53,7 +53,7 @@ class MorselCollector implements Reducer {
       this.#last.keep(item);
       if (!this.#collector.offer(item) && this.#isByKey) break;
     }
-    if (compareBytes(this.#last.bytes, this.#lastKey) > 0) this.#lastKey = copyBytes(this.#last.bytes);
+    if (compareBytes(this.#last.view(), this.#lastKey) > 0) this.#lastKey = copyBytes(this.#last.view());
   }
 
   finish(): Summary[] {

@@ -3,10 +3,10 @@ import { invalidRequest, CairnError } from '../../base/errors.js';
 import { without, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
+import { KeyBuffer } from '../../storage/lsm/key-buffer.js';
 import type { Command, Outcome } from '../commands/command.js';
 import { deletedBy } from '../commands/delete-unchanged.js';
 import { hashKey, type Key } from '../commands/key.js';
-import { LastKey } from '../reads/scan-items.js';
 import type { Service } from './service.js';
 import type { Caller, Scan, ScanOptions } from '../reads/scan.js';
 
@@ -129,7 +129,7 @@ async function readPage(
 ): Promise<Page | null> {
   const keys: Key[] = [];
   const revisions: Revision[] = [];
-  const newer = new LastKey();
+  const newer = new KeyBuffer();
   let passed = 0;
   let endsWithNewer = false;
   while (passed === 0) {
@@ -142,7 +142,7 @@ async function readPage(
       revisions.push(item.revision);
     });
   }
-  return { keys, revisions, passed, lastKey: endsWithNewer ? newer.bytes : keys.at(-1)!.bytes };
+  return { keys, revisions, passed, lastKey: endsWithNewer ? newer.view() : keys.at(-1)!.bytes };
 }
 
 /** The first key of a range that has not changed since `upTo`, if there is one. */

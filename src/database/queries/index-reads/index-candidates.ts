@@ -15,12 +15,12 @@ import { IndexRows, keyOfIndexRow, type Index } from '../../commands/index-rows.
 import { BLOCKED, FOUND } from '../../../storage/engine/engine.js';
 import type { Indexes } from '../../indexes/indexes.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
+import { KeyBuffer } from '../../../storage/lsm/key-buffer.js';
 import { isAbsentAt } from '../../../storage/lsm/record.js';
 import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import { CursorItem } from '../../reads/record-view.js';
 import { InvisibleRun } from '../../reads/invisible-run.js';
 import { passLocks, readableSpaces } from '../../reads/replica-checks.js';
-import { LastKey } from '../../reads/scan-items.js';
 import { indexUnreadable, type Candidates, type IndexPlan, type PlanRead } from '../plan.js';
 import { AccessPath, joined, wantedOf } from '../planner/access-path.js';
 import { RowCursor } from './row-cursor.js';
@@ -52,7 +52,7 @@ export class IndexCandidates implements Candidates {
   readonly #plan: IndexPlan;
   readonly #read: PlanRead;
   readonly #item = new CursorItem();
-  readonly #lastRow = new LastKey();
+  readonly #lastRow = new KeyBuffer();
   readonly #waiting = new WaitingRows();
   #path: AccessPath | null;
   /** The spaces INDEXES of the replicas that were found readable. Null before that. */
@@ -76,7 +76,7 @@ export class IndexCandidates implements Candidates {
   }
 
   get position(): Uint8Array {
-    return joined([Uint8Array.of(this.#range), this.#lastRow.bytes]);
+    return joined([Uint8Array.of(this.#range), this.#lastRow.view()]);
   }
 
   async read(maxKeys: number): Promise<void> {
@@ -164,7 +164,7 @@ export class IndexCandidates implements Candidates {
     const path = this.#path!;
     const source = { engine, spaces: this.#spaces!, at: revision };
     for (; this.#range < path.ranges.length; this.#leaveRange()) {
-      const last = this.#lastRow.bytes;
+      const last = this.#lastRow.view();
       const from = last.length === 0 ? null : path.isBackward ? copyBytes(last) : immediateSuccessor(last);
       const rows = RowCursor.open(source, path, path.ranges[this.#range]!, { from, after, bound: sink.bound });
       if (rows !== null) return rows;
@@ -182,7 +182,7 @@ export class IndexCandidates implements Candidates {
   #leaveRange(): void {
     this.#closeCursor();
     this.#range++;
-    this.#lastRow.clear();
+    this.#lastRow.length = 0;
   }
 
   #closeCursor(): void {

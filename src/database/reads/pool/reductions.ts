@@ -7,8 +7,8 @@ import { copyShared } from '../../../base/shared-copy.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
+import { KeyBuffer } from '../../../storage/lsm/key-buffer.js';
 import { CursorItem } from '../record-view.js';
-import { LastKey } from '../scan-items.js';
 
 export type Reduction =
   | { readonly kind: 'count' }
@@ -52,12 +52,12 @@ class Counter implements Reducer {
   #lastKey: Uint8Array = new Uint8Array(0);
 
   take(cursor: Cursor): void {
-    const last = new LastKey();
+    const last = new KeyBuffer();
     for (; cursor.valid; cursor.next()) {
       last.keep(cursor);
       this.#count++;
     }
-    if (compareBytes(last.bytes, this.#lastKey) > 0) this.#lastKey = copyBytes(last.bytes);
+    if (compareBytes(last.view(), this.#lastKey) > 0) this.#lastKey = copyBytes(last.view());
   }
 
   finish(): Summary[] {
@@ -72,7 +72,7 @@ class LineFormatter implements Reducer {
   readonly #output: Uint8Array;
   readonly #clockSteps: ClockSteps;
   readonly #summaries: Summary[] = [];
-  readonly #last = new LastKey();
+  readonly #last = new KeyBuffer();
   /** The lines of the next summary, their number, and their offset in the output. */
   readonly #lines: ByteWriter;
   #count = 0;
@@ -111,7 +111,7 @@ class LineFormatter implements Reducer {
   #summarize(): void {
     const { length } = this.#lines;
     copyShared(this.#output, this.#start, this.#lines.view());
-    this.#summaries.push({ lastKey: copyBytes(this.#last.bytes), count: this.#count, start: this.#start, length });
+    this.#summaries.push({ lastKey: copyBytes(this.#last.view()), count: this.#count, start: this.#start, length });
     this.#start += length;
     this.#count = 0;
     this.#lines.reset();

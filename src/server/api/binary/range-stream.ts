@@ -6,7 +6,7 @@ import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
 import { MAX_VARINT_BYTES, varintBytes, writeVarint } from '../../../encoding/codec/varint.js';
 import type { ItemView, StoredItem } from '../../../encoding/codec/versions.js';
-import { countItems, giveItem, LastKey } from '../../../database/reads/scan-items.js';
+import { countItems, giveItem } from '../../../database/reads/scan-items.js';
 import type { Scan, ScanOptions, TakeItem } from '../../../database/reads/scan.js';
 import { shortBound } from '../../../database/reads/user-keys.js';
 import type { Service } from '../../../database/service/service.js';
@@ -18,6 +18,7 @@ import {
   type Recipient,
   type ResponseMemory,
 } from '../../../ports/response-memory.js';
+import { KeyBuffer } from '../../../storage/lsm/key-buffer.js';
 import { takeWithin } from '../budgeted-reads.js';
 import type { TcpLimits } from './limits.js';
 import { PageStream, type PageFrame, type StreamOwner, type Workload } from './page-stream.js';
@@ -149,7 +150,7 @@ class PageLines {
   large: StoredItem | null = null;
   readonly #writer: ByteWriter;
   readonly #keysOnly: boolean;
-  readonly #lastKey = new LastKey();
+  readonly #lastKey = new KeyBuffer();
 
   /** `writer` is empty. */
   constructor(writer: ByteWriter, keysOnly: boolean) {
@@ -176,7 +177,7 @@ class PageLines {
     const writer = this.#writer;
     if (this.count === 0) return writer.view().subarray(HEAD_BYTES);
     const linesBytes = writer.length - HEAD_BYTES;
-    const key = this.#lastKey.bytes;
+    const key = this.#lastKey.view();
     const target = writer.room(2 * HEAD_BYTES + key.length);
     const start = HEAD_BYTES - 1 - varintBytes(linesBytes);
     writeField(target, start, TAG_LINES, linesBytes);

@@ -3,9 +3,10 @@ import { compareRanges, copyBytes } from '../../../base/bytes.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
+import { KeyBuffer } from '../key-buffer.js';
 import { isAbsentAt, recordExpiresAt } from '../record.js';
 import { retainRecord } from '../record-copy.js';
-import { LATEST, MAX_ROW_KEY_BYTES } from '../row-key.js';
+import { LATEST } from '../row-key.js';
 import type { SeekKind } from './merging-cursor.js';
 
 export interface VisibleOptions {
@@ -53,36 +54,6 @@ type Move = 'stay' | 'step' | SeekKind;
  */
 type Standing = 'at' | 'before' | 'unknown';
 
-/** Most keys are short. */
-const FIRST_KEY_BYTES = 64;
-
-class RowKeyBuffer {
-  bytes = new Uint8Array(FIRST_KEY_BYTES);
-  length = 0;
-
-  take(cursor: Cursor): void {
-    const { key, keyStart, keyLength } = cursor;
-    if (keyLength > this.bytes.length) this.bytes = new Uint8Array(MAX_ROW_KEY_BYTES);
-    const bytes = this.bytes;
-    for (let i = 0; i < keyLength; i++) bytes[i] = key[keyStart + i]!;
-    this.length = keyLength;
-  }
-
-  equals(cursor: Cursor): boolean {
-    const length = this.length;
-    if (cursor.keyLength !== length) return false;
-    const { key, keyStart } = cursor;
-    const bytes = this.bytes;
-    // From the end, because neighbouring keys differ there.
-    for (let i = length - 1; i >= 0; i--) if (bytes[i] !== key[keyStart + i]) return false;
-    return true;
-  }
-
-  view(): Uint8Array {
-    return this.bytes.subarray(0, this.length);
-  }
-}
-
 /**
  * Shows what a reader at a revision sees of a child cursor: for each row the newest version at or
  * below the revision, unless that is a tombstone or expired. An older version is never shown
@@ -119,8 +90,8 @@ export class VisibleCursor implements Cursor {
    * The row of the current entry, and the row that the running call looks at. They swap when it
    * completes.
    */
-  #current = new RowKeyBuffer();
-  #looking = new RowKeyBuffer();
+  #current = new KeyBuffer();
+  #looking = new KeyBuffer();
   #standing: Standing = 'unknown';
 
   #operation: Operation = 'none';
@@ -131,7 +102,7 @@ export class VisibleCursor implements Cursor {
   #targetKey: Uint8Array = EMPTY;
   #targetRevision: Revision = LATEST;
   /** Forward: the row whose remaining entries are skipped. */
-  #passing: RowKeyBuffer | undefined;
+  #passing: KeyBuffer | undefined;
   #steps = 0;
   /** Going backwards: whether the row in `#looking` has begun, and its newest visible version so far. */
   #inRow = false;
@@ -251,7 +222,7 @@ export class VisibleCursor implements Cursor {
 
   /** Makes the current key independent of the child. */
   #copyKey(): void {
-    this.#current.take(this);
+    this.#current.keep(this);
     this.key = this.#current.bytes;
     this.keyStart = 0;
   }
@@ -372,14 +343,14 @@ export class VisibleCursor implements Cursor {
         this.#move = 'step';
         if (++this.#steps === STEPS_BEFORE_SEEK) {
           this.#steps = 0;
-          this.#looking.take(child);
+          this.#looking.keep(child);
           this.#seekChild('seek', this.#looking.view(), this.#at);
         }
         continue;
       }
       const isAbsent = this.#isAbsent(child.value, child.valueStart, child.revision);
       if (isAbsent || this.#isBeforeTarget()) {
-        this.#looking.take(child);
+        this.#looking.keep(child);
         this.#passing = this.#looking;
         this.#steps = 0;
         this.#move = 'step';
@@ -389,7 +360,7 @@ export class VisibleCursor implements Cursor {
         if (shortcut !== 'step') this.#seekChild('seek', shortcut, LATEST);
         continue;
       }
-      this.#looking.take(child);
+      this.#looking.keep(child);
       this.#arrive('at', child.revision, child.value, child.valueStart, child.valueLength);
       return true;
     }
@@ -424,7 +395,7 @@ export class VisibleCursor implements Cursor {
         }
       }
       if (!child.valid) return this.#leave();
-      this.#looking.take(child);
+      this.#looking.keep(child);
       this.#inRow = true;
       this.#found = false;
       this.#steps = 0;
