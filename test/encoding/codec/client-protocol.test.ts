@@ -30,6 +30,16 @@ test('64-bit fields are numbers, 0 when absent', () => {
   );
 });
 
+test('a frame has the same bytes whether its message is copied or moved in place', () => {
+  for (const bytes of [1 << 20, (2 << 20) - 8, 2 << 20, 5 << 20]) {
+    const response = { id: 1, query: { json: Buffer.alloc(bytes, 'a pattern of 23 letters') } };
+    const message = wire.Response.encode(response).finish();
+    const frame = Buffer.from(encodeResponseFrame(response));
+    assert.equal(frame.readUInt32LE(0), message.length);
+    assert.ok(frame.subarray(FRAME_HEADER_BYTES).equals(message));
+  }
+});
+
 test('lists of 64-bit fields are numbers', () => {
   const revisions = [0, 1, 2 ** 52, Number.MAX_SAFE_INTEGER];
   const frame = encodeRequestFrame({ id: 1, delete: { key: Uint8Array.of(1), condition: { revisions } } });
