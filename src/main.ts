@@ -190,6 +190,7 @@ export async function startNode(
     if (foreignKeys !== null) open.push(() => foreignKeys.close());
     // The block reader's thread would take as much memory as the whole cache of such an edge.
     const isSmall = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
+    const memory = new MemoryBudget(budgetBytes, clock, queuePool);
     const gate = new RequestGate(clock, queuePool);
     const nodeOptions: Omit<NodeOptions, 'logWriter' | 'onReopen'> = {
       ...options,
@@ -209,7 +210,7 @@ export async function startNode(
       compactionThreads: Math.max(1, config.workers - 1),
       concurrentReads: concurrentDiskReads(process.env),
       memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
-      memory: new MemoryBudget(budgetBytes, clock, queuePool),
+      memory,
       queuePool,
       tableMetas: new Map(),
       isHolding: () => gate.isHolding,
@@ -277,7 +278,7 @@ export async function startNode(
     directoryToken.open(node.current.access.known.hasUsers);
     descriptors.start();
     if (isEdge(config)) open.push(collectWhenIdle());
-    open.push(collectUnderPressure(machine.memoryBytes));
+    open.push(collectUnderPressure(machine.memoryBytes, memory));
     const httpOptions = { certificate: tls?.forClients ?? null, descriptors };
     const served = await serveClients(node.current, {
       ...config,

@@ -42,10 +42,11 @@ let idleTimer: NodeJS.Timeout | undefined;
  * V8 does not count the blocks that LZ4 allocates, because they lie outside of its heap. So it sees no reason to
  * collect the small objects that hold them, and the worker has to. A full collection between two jobs also discards
  * their optimized code, so a busy worker collects rarely. Near the memory limit it collects after each job, because
- * its garbage also keeps flushed memtables in memory.
+ * its garbage also keeps flushed memtables in memory. The collection follows the answer, because the pool holds the
+ * job's input until then.
  */
 function collected(answer: JobAnswer): JobAnswer {
-  if (++uncollectedJobs >= MAX_UNCOLLECTED_JOBS || isNearLimit(memoryBytes)) collectAll();
+  if (++uncollectedJobs >= MAX_UNCOLLECTED_JOBS || isNearLimit(memoryBytes)) void setImmediate().then(collectAll);
   collectWhenIdle();
   return answer;
 }

@@ -133,6 +133,8 @@ export class MemoryBudget {
   readonly queues: Readonly<Record<MemoryStage, AdmissionQueue>>;
   overdraftBytes = 0;
   evictions = 0;
+  /** Called when a large share grows, which is usually just before its work allocates. Must not use the budget. */
+  onLargeGrowth: ((addedBytes: number) => void) | null = null;
   readonly #clock: BudgetClock;
   /** In order of arrival. */
   readonly #waiters = new Map<MemoryShare, Waiter>();
@@ -273,6 +275,7 @@ export class MemoryBudget {
   }
 
   #account(share: MemoryShare, bytes: number, hasOverdraft: boolean): void {
+    if (bytes > SMALL_MESSAGE_BYTES && bytes > share.bytes) this.onLargeGrowth?.(bytes - share.bytes);
     this.#count(share, -share.bytes);
     share.bytes = bytes;
     share.hasOverdraft = hasOverdraft;

@@ -47,6 +47,16 @@ test('with the budget of a node with 2 GiB, a burst of 2,600 requests of 100 KB 
   assert.ok(budget.queues.request.outcomes.admitted > 1000);
 });
 
+test('the budget reports each growth of a large share, so that garbage can be collected within a turn', () => {
+  const budget = new MemoryBudget(8 * MIB, new ManualClock());
+  const growths: number[] = [];
+  budget.onLargeGrowth = (bytes) => growths.push(bytes);
+  const share = budget.share('response');
+  for (const bytes of [1000, MIB, 20 * MIB]) share.tryGrow(bytes);
+  for (const bytes of [2 * MIB, 3 * MIB, 0]) share.resize(bytes);
+  assert.deepEqual(growths, [MIB - 1000, 19 * MIB, MIB]);
+});
+
 test('small shares pass while large shares wait', () => {
   const { budget, inside } = exhausted();
   inside.resize(20 * MIB);

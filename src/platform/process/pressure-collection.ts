@@ -2,8 +2,12 @@
 // without regard to a container's limit, so a burst of large values can fill a small container with garbage. Near its
 // limit, the process therefore collects by itself. The check follows V8's own collections, so it costs nothing while
 // the process is idle.
+//
+// V8 reports a collection only in the next turn of the event loop, but one turn can handle several messages of 16 MiB,
+// and copies each of them a few times. So the check also runs within a turn, as large work draws on the memory budget.
 
 import { PerformanceObserver } from 'node:perf_hooks';
+import type { MemoryBudget } from '../../ports/memory-budget.js';
 import { garbageCollector, type CollectGarbage } from './garbage-collector.js';
 
 /** A larger limit has room for the garbage, and a larger heap makes the pause longer. */
@@ -19,6 +23,7 @@ const MIN_GROWTH_SHARE = 1 / 32;
 /** V8 may allocate 32 MB of buffers between two collections. Near the limit, further checks follow each collection. */
 const FURTHER_CHECKS = 25;
 const CHECK_INTERVAL_MS = 20;
+const BUDGET_BYTES_PER_CHECK = 4 << 20;
 
 export function isNearLimit(limitBytes: number, rss: number = memoryUsage().rss): boolean {
   return rss >= PRESSURE_SHARE * limitBytes;
@@ -51,7 +56,7 @@ export class MemoryPressure {
 }
 
 /** Returns a function that ends the checks. */
-export function collectUnderPressure(limitBytes: number): () => void {
+export function collectUnderPressure(limitBytes: number, budget: Pick<MemoryBudget, 'onLargeGrowth'>): () => void {
   if (limitBytes > MAX_LIMIT_BYTES) return () => undefined;
   const pressure = new MemoryPressure(limitBytes);
   let collect: CollectGarbage | null = null;
@@ -71,7 +76,15 @@ export function collectUnderPressure(limitBytes: number): () => void {
   };
   const observer = new PerformanceObserver(() => check(FURTHER_CHECKS));
   observer.observe({ entryTypes: ['gc'] });
+  let uncheckedBytes = 0;
+  budget.onLargeGrowth = (addedBytes) => {
+    uncheckedBytes += addedBytes;
+    if (uncheckedBytes < BUDGET_BYTES_PER_CHECK) return;
+    uncheckedBytes = 0;
+    check(FURTHER_CHECKS);
+  };
   return () => {
+    budget.onLargeGrowth = null;
     observer.disconnect();
     clearTimeout(timer);
   };
