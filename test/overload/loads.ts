@@ -190,6 +190,7 @@ const idleUploaders: Load = async (clients) => {
 };
 
 const multiGet = (index: number): RequestFields => ({ multiGet: { keys: largeKeys(index).map(bytes) } });
+const largePut = (index: number) => ({ put: { key: bytes(`upload/${index}`), value: json(LARGE) } });
 const gets = (index: number): object[] => largeKeys(index).map((key) => ({ op: 'get', key }));
 const placedGets = (index: number): object[] => times(15, (i) => ({ op: 'get', key: placedKey(15 * index + i) }));
 const BATCH = json(Object.fromEntries(times(15, (i) => [`upload/${i}`, LARGE])));
@@ -236,7 +237,8 @@ export const LOADS: Readonly<Record<string, Load>> = {
   'http-uploads': http(500, (i) => [`${KV}/upload/${i}`, LARGE_BODY, 'PUT']),
   'http-batch-uploads': http(40, () => [`${KV}/batch`, BATCH]),
   'management-batch-uploads': http(40, () => [`${KV}/batch`, BATCH, 'POST', 'management']),
-  'binary-uploads': binary(100, 5, (i) => ({ put: { key: bytes(`upload/${i}`), value: json(LARGE) } })),
+  'binary-uploads': binary(100, 5, largePut),
+  'binary-batch-uploads': binary(40, 1, () => ({ batch: { operations: times(15, largePut) } })),
   'binary-idle-uploaders': idleUploaders,
   'etcd-uploads': etcd(500, PUT, etcdPut('upload', LARGE)),
 };

@@ -60,6 +60,8 @@ export class Exchange implements AnswerTarget {
   #isCounted = false;
   /** Called when the client goes away before the answer is complete. */
   onAborted: (() => void) | null = null;
+  /** Called when the exchange ends in any way. */
+  onFinished: (() => void) | null = null;
 
   constructor(target: AnswerTarget) {
     this.context = target.context;
@@ -203,6 +205,7 @@ export class Exchange implements AnswerTarget {
     this.onAborted = null;
     this.context.exchanges.delete(this);
     this.context.end();
+    this.onFinished?.();
   }
 
   #abort(): void {

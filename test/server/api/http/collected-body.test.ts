@@ -20,15 +20,19 @@ function smallNode() {
   memory.share('request').tryGrow(20 * MIB);
   const gate = new RequestGate(clock);
 
-  function upload() {
+  /** The request is answered at once, unless it `isSlow`. */
+  function upload({ isSlow = false } = {}) {
     const state = { isPaused: false, resumes: 0, outcome: '', bytes: Buffer.alloc(0) };
     const response = {
       pause: () => (state.isPaused = true),
       resume: () => Object.assign(state, { isPaused: false, resumes: state.resumes + 1 }),
     };
     const fail = ({ message }: Error) => (state.outcome = message);
-    const exchange = { context: { memory, clock, gate }, response, isOpen: true, fail };
-    const use = (bytes: Uint8Array) => Object.assign(state, { outcome: 'executed', bytes: Buffer.from(bytes) });
+    const exchange = { context: { memory, clock, gate }, response, isOpen: true, fail, onFinished: () => {} };
+    function use(bytes: Uint8Array): void {
+      Object.assign(state, { outcome: 'executed', bytes: Buffer.from(bytes) });
+      if (!isSlow) exchange.onFinished();
+    }
     const body = new CollectedBody(exchange as unknown as Exchange, 8 * MIB, 16 * MIB, use);
     let sentBytes = 0;
     function send(bytes = 8 * MIB - sentBytes): void {
@@ -52,7 +56,7 @@ const CONTENT = Buffer.alloc(8 * MIB, 'a pattern of 23 letters');
 
 test('Rule memory-is-budgeted: bodies that arrive whole in one turn wait, as far as the queue has room', () => {
   const { memory, upload, endTurn } = smallNode();
-  const uploads = Array.from({ length: 9 }, upload);
+  const uploads = Array.from({ length: 9 }, () => upload());
   for (const each of uploads) each.send();
   assert.match(uploads.pop()!.outcome + uploads.pop()!.outcome, /^the queue .* is full.*the queue .* is full/);
   for (let executed = 1; executed <= uploads.length; executed++) {
@@ -62,6 +66,23 @@ test('Rule memory-is-budgeted: bodies that arrive whole in one turn wait, as far
   }
   assert.ok(uploads.every(({ bytes, isPaused }) => bytes.equals(CONTENT) && !isPaused));
   assert.equal(memory.usedBytes, memory.overdraftBytes);
+});
+
+test('a body keeps its share until its request is answered, but not for so long that the next body times out', () => {
+  const { upload, endTurn, pass } = smallNode();
+  const uploads = Array.from({ length: 3 }, () => upload({ isSlow: true }));
+  function executed(): number {
+    endTurn();
+    endTurn();
+    return uploads.filter(({ outcome }) => outcome === 'executed').length;
+  }
+  for (const each of uploads) each.send();
+  pass(1);
+  assert.equal(executed(), 1);
+  uploads[0]!.exchange.onFinished();
+  assert.equal(executed(), 2);
+  pass(3);
+  assert.equal(executed(), 3);
 });
 
 test('a body that waits at the gate keeps its share, so that the next body waits in its socket', async () => {

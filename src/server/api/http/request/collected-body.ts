@@ -5,7 +5,8 @@
 // - A fast client's body reserves its whole length at once. The kernel's buffer for a new connection is then still
 //   small, so the pause takes effect, and the body waits outside the node's memory.
 // - Chunks that arrive during a wait count against the queue, and the body waits even if its last chunk has arrived.
-// - A large body keeps its share until the turn ends, because only then can its copies be collected.
+// - A large body keeps its share until its request is answered. A write is copied into a log entry and a memtable, so
+//   the next bodies must wait in their sockets meanwhile.
 
 import { MAX_MEMORY_WAIT_MS, SMALL_MESSAGE_BYTES } from '../../../../ports/memory-budget.js';
 import { BodyShare } from '../../body-share.js';
@@ -16,6 +17,8 @@ import { GrowingBuffer } from './growing-buffer.js';
 const FAST_CHUNK_BYTES = 30 << 10;
 /** One wait for a reservation replaces the waits of several steps. */
 const MAX_RESERVATION_WAIT_MS = 3 * MAX_MEMORY_WAIT_MS;
+/** A slower request may be waiting for a quorum, or for a plugin's own request. Other bodies must not time out then. */
+const MAX_EXECUTING_MS = MAX_MEMORY_WAIT_MS / 2;
 /** Shorter than the 4 seconds between two checks of uWebSockets.js. */
 const RESTART_INTERVAL_MS = 3000;
 
@@ -137,12 +140,22 @@ export class CollectedBody {
 
   #deliver(): void {
     const body = this.#body;
-    const share = this.#share;
     this.#exchange.onAborted = null;
-    if (body.length <= SMALL_MESSAGE_BYTES) share.giveBack();
-    else this.#exchange.context.clock.defer(() => share.giveBack());
+    if (body.length <= SMALL_MESSAGE_BYTES) this.#share.giveBack();
+    else this.#keepShareWhileExecuting();
     this.#use(body.bytes);
     body.free();
+  }
+
+  #keepShareWhileExecuting(): void {
+    const { clock } = this.#exchange.context;
+    const share = this.#share;
+    const timer = clock.setTimer(MAX_EXECUTING_MS, () => share.giveBack());
+    this.#exchange.onFinished = () => {
+      timer.cancel();
+      // The copies of a request that is answered at once can be collected only after this turn.
+      clock.defer(() => share.giveBack());
+    };
   }
 
   /**
