@@ -37,6 +37,7 @@ const OF_ORDINARY_RUNS = [
   'batches',
   'scans',
   'scans of the past',
+  'seeks that waited for memory',
   'writes repeated with an Idempotency-Key',
   'reused Idempotency-Keys refused',
   'transaction in several partitions committed',

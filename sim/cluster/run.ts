@@ -29,6 +29,7 @@ import { ADMINISTRATOR, SimCluster } from './sim-cluster.js';
 import { asSmallCluster } from './small-cluster.js';
 import { checkLogsShrink } from './standing/flushed-logs.js';
 import { checkSharesReleased, scheduleLargeReads } from './standing/memory-shares.js';
+import { checkSeeksReleased } from './standing/seek-reservations.js';
 import { SchemaChanges } from './schema-changes.js';
 import { canSplit, drawSplitPlan, type SplitPlan } from './splits/split-plan.js';
 import { Splitting } from './splits/splitting.js';
@@ -103,6 +104,7 @@ const AUTH_AGE_POLL_MS = 1000;
 /** The seed offset for the client that uses its idempotency keys twice. */
 const KEY_REUSE_SEEDS = 2 ** 46;
 const HOT_KEY_SEEDS = 2 ** 47;
+const RESERVED_SEEKS_EVERY = 7;
 const LARGE_READ_SEEDS = 2 ** 37;
 const FILLED_DISK_SEEDS = 2 ** 33;
 const BROKEN_LINK_SEEDS = 2 ** 31;
@@ -203,6 +205,7 @@ export async function runCluster({
   cluster.discovery = seed % DISCOVERY_EVERY === 3 ? 'after the first start' : 'never';
   cluster.usesIdempotencyKeys = seed % IDEMPOTENCY_KEYS_EVERY === 4 && !changesAccess(seed);
   cluster.exportsWithWorkers = seed % EXPORTS_EVERY === 1 && !features.backups;
+  cluster.reservesEverySeek = seed % RESERVED_SEEKS_EVERY === 5;
   const oracle = new ClientOracle(cluster, scheduler, history);
   const attached = new AttachedFeatures({ cluster, scheduler, oracle, features, seed, slowness: 1 });
   const splitting = splits && new Splitting({ cluster, scheduler, plan: splits, slowness: 1 });
@@ -530,6 +533,7 @@ async function live(
   if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
   await checkLogsShrink(cluster, scheduler);
   await checkSharesReleased(cluster, scheduler);
+  await checkSeeksReleased(cluster, scheduler);
 }
 
 export function shortened<Planned extends PlannedFault>(

@@ -40,6 +40,7 @@ import { BACKUP_TUNING } from './shared-target.js';
 import { SimClient } from './sim-client.js';
 import { Lineage } from './splits/lineage.js';
 import { SplitWatch } from './splits/split-watch.js';
+import { TINY_SEEKS, waitedSeeks } from './standing/seek-reservations.js';
 import { MIN_KEPT_ENTRIES, type Swarm } from './swarm.js';
 import { roundTripMs, zoneOf, type ZoneLayout } from './zones/zone-layout.js';
 
@@ -184,6 +185,8 @@ export class SimCluster {
   discovery: 'never' | 'after the first start' | 'always' = 'never';
   /** Most scans are exports and counts, and workers read all but their first key. */
   exportsWithWorkers = false;
+  /** Every block counts as large, so scans wait for each other as they do among large values. */
+  reservesEverySeek = false;
   /**
    * Whether nodes look for steps of the wall clock. Most checkers compute expiries from revisions alone. So by default
    * nodes look only as long as the faults allow no step, and a node that finds a step fails the run.
@@ -459,6 +462,7 @@ export class SimCluster {
         ...(this.#swarm.faults.has('flipped-table-byte') && { scrubPassMs: SCRUB_PASS_MS }),
         // A simulation has few keys, so each deleted key begins a tombstone run.
         tombstoneRuns: { lookRows: 1, runScanRows: 1 },
+        ...(this.reservesEverySeek && { seeks: TINY_SEEKS }),
         maxUncommittedBytes: MAX_UNCOMMITTED_BYTES,
         raft: {
           maxSentBytes: limits.inFlightBytes,
@@ -740,6 +744,7 @@ export class SimCluster {
     const done: Readonly<Record<string, number>> = {
       instants: timestamps.rounds - timestamps.failedRounds,
       'instants given up': timestamps.failedRounds,
+      'seeks that waited for memory': waitedSeeks(engine),
       'tables flushed': flushedTables,
       compactions,
       'snapshots sent': host.snapshots.sent,

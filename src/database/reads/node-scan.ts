@@ -64,7 +64,7 @@ export class NodeScan implements Scan {
   #isGiven = false;
   /** The group of that item, if it has one. */
   #group: Uint8Array | null = null;
-  /** When the cursor's first seek ended. The cursor's age excludes that seek, so that slow seeks cannot starve a scan. */
+  /** When the cursor's first seek ended. Its age excludes that seek and the wait before, which could starve a scan. */
   #positionedMs = 0;
   /** Pages that follow each other at once share slices. Null before the first. */
   #slice: TimeSlice | null;
@@ -105,7 +105,10 @@ export class NodeScan implements Scan {
         if (slice.startedMs - this.#positionedMs > OLDEST_CURSOR_MS && !this.#isQueryCursorNew) this.#closeCursor();
         if (this.#cursor === null) {
           const preparing = this.#prepareCursor();
-          if (preparing !== null) await preparing;
+          if (preparing !== null) {
+            await preparing;
+            this.#positionedMs = this.#clock.monotonicMs();
+          }
           if (this.#closed) return this.#releaseSeek();
           this.#cursor = this.#openCursor(limit - count, maxBytes);
         } else {
@@ -125,7 +128,7 @@ export class NodeScan implements Scan {
           if (slice.isOver) await slice.turn();
           if (this.#closed) return;
         }
-        if (!this.#isGiven) this.#positionedMs = slice.startedMs;
+        if (!this.#isGiven) this.#positionedMs = Math.max(this.#positionedMs, slice.startedMs);
         this.#isGiven = false;
         this.done = !cursor.valid;
         // A whole page of large values may have too few steps for a slice to read the clock.

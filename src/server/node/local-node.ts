@@ -125,7 +125,7 @@ export interface LocalNodeOptions {
   /** Sizes and limits that users have no option for; the simulator makes them tiny. */
   readonly tuning?: Pick<
     EngineOptions,
-    'targetTableSizeBytes' | 'levelBaseSizeBytes' | 'level0' | 'tombstoneRuns' | 'createBlockCache'
+    'targetTableSizeBytes' | 'levelBaseSizeBytes' | 'level0' | 'tombstoneRuns' | 'seeks' | 'createBlockCache'
   > &
     Pick<LogOptions, 'ringBytes'> & {
       readonly garbageIntervalMs?: number;

@@ -13,6 +13,7 @@ import type { BlockCache } from './cache/block-cache.js';
 import type { EngineJobs } from './jobs/jobs.js';
 import type { PageThreads } from './pages/page-protocol.js';
 import type { TableMeta } from '../lsm/table/table-meta.js';
+import type { SeekLimits } from './seek-memory.js';
 import type { TombstoneRunLimits } from './tombstone-runs/run-scan.js';
 
 /** The applied state that a memtable covers. Always captured between two entries (rule data-and-index-together). */
@@ -56,6 +57,7 @@ export interface EngineOptions {
   readonly levelBaseSizeBytes?: number;
   readonly level0?: Partial<Level0Limits>;
   readonly tombstoneRuns?: TombstoneRunLimits;
+  readonly seeks?: SeekLimits;
   /** The number of workers that may share one compaction. Default: 1. */
   readonly compactionThreads?: number;
   /** Default: CONCURRENT_BLOCK_READS. */

@@ -60,7 +60,7 @@ import { PagePool } from './pages/page-pool.js';
 import { Hit, lookupTables, PointRead, TableWalk, type FoundRecord, type PointReads } from './point-read.js';
 import { RecordCopies } from './record-copies.js';
 import { isUserScan, type RowBounds, type ScanRange } from './range-cursors.js';
-import { SeekMemory } from './seek-memory.js';
+import { seekLimits, SeekMemory } from './seek-memory.js';
 import { Retry } from './retry.js';
 import { firstMorsel } from './morsel.js';
 import { shareTable, type SharedScan } from './shared-scan.js';
@@ -227,7 +227,7 @@ export class Engine {
     this.#pages = pageThreads === undefined ? null : new PagePool({ ...pageThreads, store, clock, logger, cache });
     store.onClose = (fileNumber) => this.#pages?.forget(fileNumber);
     this.#scanSources = { memtables: this.#memtables, versions, orders: new KeyOrders(cache, this.#pages) };
-    this.seekMemory = new SeekMemory(versions, cache.capacityBytes, clock);
+    this.seekMemory = new SeekMemory(versions, options.seeks ?? seekLimits(cache.capacityBytes), clock);
     this.#runScans = {
       runs: this.#tombstoneRuns,
       limits: options.tombstoneRuns ?? DEFAULT_TOMBSTONE_RUN_LIMITS,

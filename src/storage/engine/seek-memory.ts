@@ -36,6 +36,17 @@ export type SeekRange = Pick<ScanRange, 'spaces' | 'startKey' | 'endKey'> & { re
  */
 export type ScanKind = 'pages' | 'query';
 
+export interface SeekLimits {
+  readonly maxBytes: number;
+  readonly largeBlockBytes: number;
+  readonly minSeekBytes: number;
+}
+
+export function seekLimits(cacheBytes: number): SeekLimits {
+  const maxBytes = Math.max(cacheBytes, MIN_SEEK_BYTES);
+  return { maxBytes, largeBlockBytes: LARGE_BLOCK_BYTES, minSeekBytes: MIN_SEEK_BYTES };
+}
+
 export class SeekReservation {
   /** Null if there is no need to wait. Rejects with `overloaded`. */
   readonly granted: Promise<void> | null;
@@ -73,15 +84,17 @@ export class SeekReservation {
 }
 
 export class SeekMemory {
-  readonly #budgets: Readonly<Record<ScanKind, MemoryBudget>>;
+  readonly budgets: Readonly<Record<ScanKind, MemoryBudget>>;
+  readonly #limits: SeekLimits;
   readonly #versions: { readonly current: TreeView };
   readonly #largeRuns = new WeakMap<TreeView, Runs>();
   readonly #waiting = new Map<string, SeekReservation>();
 
-  constructor(versions: { readonly current: TreeView }, cacheBytes: number, clock: Clock) {
-    const maxBytes = Math.max(cacheBytes, MIN_SEEK_BYTES);
+  constructor(versions: { readonly current: TreeView }, limits: SeekLimits, clock: Clock) {
+    const { maxBytes } = limits;
+    this.#limits = limits;
     this.#versions = versions;
-    this.#budgets = {
+    this.budgets = {
       pages: new MemoryBudget((1 - QUERY_SHARE) * maxBytes, clock),
       query: new MemoryBudget(QUERY_SHARE * maxBytes, clock),
     };
@@ -93,13 +106,13 @@ export class SeekMemory {
   }
 
   needsReservation(range: SeekRange): boolean {
-    return seekBytes(this.#runs(), range) >= MIN_SEEK_BYTES;
+    return seekBytes(this.#runs(), range, this.#limits) > 0;
   }
 
   /** Returns null for a small seek. The holder must not wait for an intent, nor for a client without `tryPause`. */
   reserve(range: SeekRange, kind: ScanKind, maxWaitMs: number): SeekReservation | null {
-    const bytes = seekBytes(this.#runs(), range);
-    if (bytes < MIN_SEEK_BYTES) return null;
+    const bytes = seekBytes(this.#runs(), range, this.#limits);
+    if (bytes === 0) return null;
     const name = [kind, maxWaitMs, range.reverse, range.spaces, range.reverse ? range.endKey : range.startKey].join(
       ' ',
     );
@@ -108,7 +121,7 @@ export class SeekMemory {
       same.holders++;
       return same;
     }
-    const reservation = new SeekReservation(this.#budgets[kind], bytes, maxWaitMs);
+    const reservation = new SeekReservation(this.budgets[kind], bytes, maxWaitMs);
     if (reservation.granted === null) return reservation;
     this.#waiting.set(name, reservation);
     const forget = (): boolean => this.#waiting.get(name) === reservation && this.#waiting.delete(name);
@@ -120,7 +133,8 @@ export class SeekMemory {
     const view = this.#versions.current;
     let runs = this.#largeRuns.get(view);
     if (runs === undefined) {
-      const [levelZero = [], ...deeper] = view.levels.map((tables) => tables.filter(hasLargeBlocks));
+      const isLarge = (table: OpenTable): boolean => typicalBlockBytes(table) >= this.#limits.largeBlockBytes;
+      const [levelZero = [], ...deeper] = view.levels.map((tables) => tables.filter(isLarge));
       runs = [...levelZero.map((table) => [table]), ...deeper.filter((tables) => tables.length > 0)];
       this.#largeRuns.set(view, runs);
     }
@@ -128,22 +142,23 @@ export class SeekMemory {
   }
 }
 
-const largeTables = new WeakMap<TableMeta, boolean>();
+const typicalSizes = new WeakMap<TableMeta, number>();
 
 /** Weights each block by its size, because the small values of a table would hide its large values in a plain mean. */
-function hasLargeBlocks({ reader: { meta } }: OpenTable): boolean {
-  const known = largeTables.get(meta);
+function typicalBlockBytes({ reader: { meta } }: OpenTable): number {
+  const known = typicalSizes.get(meta);
   if (known !== undefined) return known;
   const { count, dataBytes, arrays } = meta.index;
   let squares = 0;
   for (let i = 0; i < count; i++) squares += (arrays.offsets[i + 1]! - arrays.offsets[i]!) ** 2;
   // A lost table has no data.
-  const isLarge = dataBytes > 0 && rawBytesOf(meta, squares / dataBytes) >= LARGE_BLOCK_BYTES;
-  largeTables.set(meta, isLarge);
-  return isLarge;
+  const bytes = dataBytes === 0 ? 0 : rawBytesOf(meta, squares / dataBytes);
+  typicalSizes.set(meta, bytes);
+  return bytes;
 }
 
-function seekBytes(runs: Runs, { spaces, startKey, endKey, reverse }: SeekRange): number {
+/** Returns 0 for a small seek. */
+function seekBytes(runs: Runs, { spaces, startKey, endKey, reverse }: SeekRange, limits: SeekLimits): number {
   const lower = makeRowKey(0, startKey);
   const upper = makeRowKey(0, endKey ?? new Uint8Array(0));
   const bounds = { lower, upper, prefix: RangePrefix.of(startKey, endKey) };
@@ -156,19 +171,18 @@ function seekBytes(runs: Runs, { spaces, startKey, endKey, reverse }: SeekRange)
     for (const run of runs) {
       const at = firstAtOrAfter(run, target);
       const table = [run[at], run[at - 1]].find((each) => each !== undefined && mayHaveRows(each, bounds));
-      if (table !== undefined) bytes += bytesAround(table, target);
+      const blockBytes = table === undefined ? 0 : bytesAround(table, target);
+      if (blockBytes >= limits.largeBlockBytes) bytes += blockBytes;
     }
   }
-  return bytes;
+  return bytes < limits.minSeekBytes ? 0 : bytes;
 }
 
-/** Returns 0 for small blocks. */
 function bytesAround({ reader: { meta } }: OpenTable, target: Uint8Array): number {
   const { index } = meta;
   const { offsets } = index.arrays;
   const first = Math.max(0, index.find(target, 0, target.length, LATEST));
-  const bytes = rawBytesOf(meta, offsets[Math.min(index.count, first + BLOCKS_PER_SEEK)]! - offsets[first]!);
-  return bytes < LARGE_BLOCK_BYTES ? 0 : bytes;
+  return rawBytesOf(meta, offsets[Math.min(index.count, first + BLOCKS_PER_SEEK)]! - offsets[first]!);
 }
 
 /** The index has only the stored sizes, so this assumes that all blocks of the table are equally compressed. */

@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Prng } from '../../../sim/prng.js';
 import { NodeScan, type NodeScanOptions } from '../../../src/database/reads/node-scan.js';
 import type { Engine } from '../../../src/storage/engine/engine.js';
+import { seekLimits } from '../../../src/storage/engine/seek-memory.js';
 import { keysOf, orderKey, query, QueryWorld } from '../../database/queries/query-world.js';
 import { leadingGroup } from '../../replication/groups/leading-group.js';
 import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write } from './engine-harness.js';
@@ -13,8 +14,17 @@ const LARGE_BYTES = 70_000;
 const QUERY = { kind: 'query' } as const;
 
 /** Each prefix has values of this size, in this number in each replica. The limit has room for no large seek. */
-async function openTables(t: TestContext, prefixes: Record<string, readonly [number, number]>): Promise<Engine> {
-  const options = { memtableSizeBytes: 32 << 20, blockCacheSizeBytes: 0, targetTableSizeBytes: 32 << 20 };
+async function openTables(
+  t: TestContext,
+  prefixes: Record<string, readonly [number, number]>,
+  blockCacheSizeBytes = 0,
+): Promise<Engine> {
+  const options = {
+    memtableSizeBytes: 32 << 20,
+    blockCacheSizeBytes,
+    targetTableSizeBytes: 32 << 20,
+    seeks: seekLimits(0),
+  };
   const { engine } = await openHarness(newDisk(), { ...options, clock: new StandingClock(), nowRevision: () => 2 });
   t.after(() => engine.close());
   const prng = new Prng(1);
@@ -141,6 +151,24 @@ test('a scan whose replica is replaced while it waits for memory checks the inte
   await Promise.all(reads);
   assert.equal(pass.mock.callCount(), 2);
   for (const scan of scans) scan.close();
+});
+
+test('a long wait for memory does not count against the age of the cursor', async (t) => {
+  const engine = await openTables(t, { b: [LARGE_BYTES, 1] }, 32 << 20);
+  await read(scanOf(engine, 'b'), 100);
+  const cursors = countCursors(engine);
+  const clock = new StandingClock();
+  let nowMs = 0;
+  clock.monotonicMs = () => nowMs;
+  const scan = scanOf(engine, 'b', { clock });
+  const reservation = engine.seekMemory.budgets.pages.share('response');
+  reservation.tryGrow(100 << 20);
+  const reading = read(scan, 10);
+  nowMs += 30_000;
+  reservation.release();
+  await reading;
+  assert.equal(cursors.opened, 1);
+  scan.close();
 });
 
 test('a scan that is closed while it waits returns its memory', async (t) => {
