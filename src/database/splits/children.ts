@@ -74,8 +74,9 @@ export class Children {
   /** Damage may have hit the children, and a full disk needs their space. */
   get #storageProblem(): string | null {
     const { host, engine } = this.#options;
-    const isDamaged = engine.damage.replicas.size > 0 || host.allGroups.some(({ raft }) => raft.repairing);
-    if (isDamaged) return 'damaged data must be repaired first';
+    // A damaged log also marks the groups that this node has no replica of, and no leader ever repairs those.
+    const lacksEntries = host.allGroups.some(({ isPresent, raft }) => isPresent && raft.repairing);
+    if (lacksEntries || engine.damage.replicas.size > 0) return 'damaged data must be repaired first';
     return host.proposing.isUnable || engine.isInReserve || engine.pressureReason === 'disk_full'
       ? 'the disk is full'
       : null;

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FlippedRecord } from '../../../../sim/cluster/flipped-record.js';
 import type { Host } from '../../../../sim/cluster/host.js';
+import { Prng } from '../../../../sim/prng.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { nodesOf, requestSplit, untilSplit } from '../../../database/splits/splitting.js';
 import { DamagedWorld } from '../table-repair/damaged-world.js';
@@ -38,6 +40,18 @@ test('Rule children-equal-their-parent: a node whose copy is damaged copies agai
   goOn();
   await untilSplit(world, 8);
   assert.notEqual(world.group(host, 0).replicaId, damagedChild);
+  await world.finish();
+});
+
+test('a damaged log does not hold up the split of a partition that the node has no replica of', async () => {
+  const world = await new DamagedWorld({ nodes: 4, groups: 4, replicationFactor: 3 }).fill();
+  const host = world.cluster.hosts.find((each) => !world.group(each, 0).isPresent)!;
+  world.cluster.kill(host, 'power-loss');
+  assert.ok(FlippedRecord.inNeighbours(host.machine.disk, new Prng(2)) !== null);
+  await world.run(world.cluster.start(host));
+  assert.ok(world.group(host, 0).raft.repairing);
+  await requestSplit(world, 8);
+  await untilSplit(world, 8);
   await world.finish();
 });
 
