@@ -300,6 +300,7 @@ export class Engine {
       flushesWaiting,
       table,
       onInstalled: (captured, added) => {
+        this.hit.clear();
         if (added !== null && added.reader.meta.properties.tombstoneCount > 0) this.#purge.resetBackoff();
         options.onFlushed?.(captured.groups);
         this.#reserve.update();

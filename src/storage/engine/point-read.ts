@@ -22,6 +22,11 @@ export class Hit {
   blockedTable: TableReader | null = null;
   blockedOn = -1;
 
+  /** Until the next read, `bytes` would keep a flushed memtable in memory. */
+  clear(): void {
+    this.bytes = new Uint8Array(0);
+  }
+
   takeFrom(table: TableReader): void {
     this.bytes = table.takeFoundBytes();
     this.start = table.foundStart;

@@ -144,7 +144,9 @@ export class MemtableSet {
   }
 
   #newMemtable(leastBytes: number): Memtable {
-    const spare = leastBytes > this.#sizeBytes ? undefined : this.#spares.pop();
+    // The spares are too small for such entries, and a node with small memtables is short of memory.
+    if (leastBytes > this.#sizeBytes) this.#arenaBytes -= this.#spares.splice(0).length * this.#sizeBytes;
+    const spare = this.#spares.pop();
     if (spare !== undefined) return Memtable.createIn(spare);
     const sizeBytes = Math.max(leastBytes, this.#sizeBytes);
     this.#arenaBytes += sizeBytes;

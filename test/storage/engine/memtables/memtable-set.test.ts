@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { bytesOf, newDisk, openHarness, putRecord, write } from '../engine-harness.js';
+import { setImmediate } from 'node:timers/promises';
+import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from '../engine-harness.js';
 
 test('later writes fill the enlarged memtable of a large entry only up to the configured size', async (t) => {
   const { engine } = await openHarness(newDisk(), { memtableSizeBytes: 1 << 20 });
@@ -14,4 +15,20 @@ test('later writes fill the enlarged memtable of a large entry only up to the co
   assert.equal(engine.activeMemtable, enlarged);
   for (const revision of [5, 6]) put(revision);
   assert.equal(engine.activeMemtable, enlarged + 1);
+});
+
+test('a node keeps neither spare memtables beside an enlarged one, nor the flushed memtable of its last read', async (t) => {
+  const { engine } = await openHarness(newDisk(), { memtableSizeBytes: 1 << 20 });
+  t.after(() => engine.close());
+  const id = await engine.createReplica(1);
+  write(engine, id, bytesOf('key'), 1, putRecord('1'));
+  await readAt(engine, id, bytesOf('key'), 1);
+  assert.ok(engine.hit.bytes.length > 0);
+  await engine.flush();
+  assert.equal(engine.hit.bytes.length, 0);
+  await setImmediate();
+  write(engine, id, bytesOf('key'), 2, putRecord('2'));
+  engine.prepare(8 << 20, 1);
+  // The frozen memtable, and the enlarged memtable with its index.
+  assert.equal(Math.floor(engine.stats().memtableArenaBytes / 2 ** 20), 1 + 8);
 });
