@@ -140,7 +140,7 @@ export class NodeHttpConnection extends Duplex implements ResponseConnection {
     // `push` would emit the same event, and then spend a tick on asking for more.
     if (this.readableFlowing === true && this.readableLength === 0) this.emit('data', bytes);
     else this.#isParserFull = !this.push(bytes);
-    this.#throttle();
+    this.throttle();
   }
 
   /** The rest of a body that was refused is no progress. */
@@ -165,8 +165,11 @@ export class NodeHttpConnection extends Duplex implements ResponseConnection {
     return Buffer.concat([Buffer.from(line, 'latin1'), chunk.subarray(end)]);
   }
 
-  #throttle(): void {
-    const isBusy = this.#isParserFull || this.#waiting.length > 0;
+  /** A paused body stops the socket at once. Each stream on the way would otherwise buffer up to 128 KiB more. */
+  throttle(): void {
+    const message = this.#serving?.message;
+    const isBodyPaused = message?.complete === false && message.isPaused();
+    const isBusy = isBodyPaused || this.#isParserFull || this.#waiting.length > 0;
     if (isBusy && !this.writableEnded) this.socket.pause();
     else if (this.socket.isPaused()) this.socket.resume();
   }
@@ -174,7 +177,7 @@ export class NodeHttpConnection extends Duplex implements ResponseConnection {
   #serveNext(): void {
     if (this.#serving !== null || this.writableEnded || this.destroyed) return;
     const next = this.#waiting.shift();
-    this.#throttle();
+    this.throttle();
     if (next === undefined) return;
     this.#stalledMs = 0;
     this.#bodyBytes = 0;
@@ -204,7 +207,7 @@ export class NodeHttpConnection extends Duplex implements ResponseConnection {
 
   override _read(): void {
     this.#isParserFull = false;
-    this.#throttle();
+    this.throttle();
   }
 
   /** Takes refusals and `100 Continue`. They must not wait here, or a response could overtake them. */

@@ -17,6 +17,8 @@ export interface ResponseConnection {
   readonly socket: Socket;
   readonly address: string;
   restartTimeout(): void;
+  /** Pauses or resumes the socket, as the state of the request requires. */
+  throttle(): void;
   /** The system has taken the last byte of the response. */
   responseSent(keepsAlive: boolean): void;
   destroy(): void;
@@ -124,7 +126,7 @@ export class NodeResponse implements HttpResponse {
     const hasLength = this.#missingBytes > 0;
     message.on('data', (chunk: Buffer) => {
       if (hasLength) this.#missingBytes -= chunk.length;
-      if (this.#isOpen) handler(new Uint8Array(chunk).buffer, hasLength && this.#missingBytes === 0);
+      if (this.#isOpen) handler(bufferOf(chunk), hasLength && this.#missingBytes === 0);
     });
     message.on('end', () => {
       if (this.#isOpen && !hasLength) handler(new ArrayBuffer(0), true);
@@ -138,10 +140,12 @@ export class NodeResponse implements HttpResponse {
 
   pause(): void {
     this.#message.pause();
+    this.#connection.throttle();
   }
 
   resume(): void {
     this.#message.resume();
+    this.#connection.throttle();
     this.#connection.restartTimeout();
   }
 
@@ -256,4 +260,9 @@ function addressBytes(address: string): Uint8Array<ArrayBuffer> {
     .map((half) => (half === '' ? [] : half.split(':')));
   const groups = [...head, ...Array<string>(8 - head.length - tail.length).fill('0'), ...tail];
   return new Uint8Array(Buffer.from(groups.map((group) => group.padStart(4, '0')).join(''), 'hex'));
+}
+
+/** The parser normally gives each chunk a buffer of its own, which needs no copy. */
+function bufferOf(chunk: Buffer): ArrayBuffer {
+  return chunk.length === chunk.buffer.byteLength ? (chunk.buffer as ArrayBuffer) : new Uint8Array(chunk).buffer;
 }
