@@ -54,6 +54,8 @@ type EndWait = (outcome: QueueOutcome, refusal: CairnError | null) => void;
 
 export class AdmissionQueue implements QueueStats {
   readonly outcomes: Record<QueueOutcome, number> = { admitted: 0, full: 0, timeout: 0, cancelled: 0 };
+  /** Lowers the queue's limit for further requests. */
+  usableShare = 1;
   readonly #permits: Semaphore;
   readonly #clock: Pick<Clock, 'setTimer'>;
   readonly #waiters = new Set<EndWait>();
@@ -121,7 +123,8 @@ export class AdmissionQueue implements QueueStats {
   }
 
   #checkRoom(bytes: number, user: string): void {
-    const refusal = this.#quota.refusal(bytes, this.#permits.hasWaitersIn(user) ? 1 - RESERVED_SHARE : 1);
+    const shareOfUser = this.#permits.hasWaitersIn(user) ? 1 - RESERVED_SHARE : 1;
+    const refusal = this.#quota.refusal(bytes, this.usableShare * shareOfUser);
     if (refusal === null) return;
     this.outcomes.full++;
     throw refusal;

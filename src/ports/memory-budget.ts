@@ -32,6 +32,10 @@ const RESERVED_SHARE = 1 / 8;
 /** Stalled clients that together hold less of the budget are not the reason why work waits. */
 const MAX_STALLED_SHARE = 1 / 8;
 const MAX_OVERCOMMIT = 2;
+/** A write is in memory as the body, the command, the log entry, and rows of a memtable. */
+const COPIES_OF_REQUEST = 4;
+/** Request bodies keep this part of the budget and of their queue, however little memory the process has left. */
+const MIN_USABLE_SHARE = 1 / 4;
 /** A waiting request holds its first bytes. A node with more memory lets a larger burst wait, up to this size. */
 const MAX_QUEUED_REQUEST_BYTES = 256 << 20;
 /** Bounds the search for a waiter that fits, which follows each release. */
@@ -133,7 +137,7 @@ export class MemoryBudget {
   readonly queues: Readonly<Record<MemoryStage, AdmissionQueue>>;
   overdraftBytes = 0;
   evictions = 0;
-  /** Called when a large share grows, which is usually just before its work allocates. Must not use the budget. */
+  /** Called when a large share grows, which is usually just before its work allocates. Must not change a share. */
   onLargeGrowth: ((addedBytes: number) => void) | null = null;
   readonly #clock: BudgetClock;
   /** In order of arrival. */
@@ -142,6 +146,7 @@ export class MemoryBudget {
   readonly #smallWaiters = new Map<MemoryShare, Waiter>();
   readonly #transfers = new Map<MemoryShare, Transfer>();
   readonly #bytes: Record<Pool, number> = { smallRequests: 0, smallOthers: 0, large: 0 };
+  #maxLargeRequestBytes = Infinity;
   #evictionTimer: Timer | null = null;
 
   constructor(maxBytes: number, clock: BudgetClock, queuePool?: QueuePool) {
@@ -180,6 +185,16 @@ export class MemoryBudget {
       `the node is short of memory: ${this.usedBytes} bytes of responses are queued for clients that read slowly; ` +
         'retry',
     );
+  }
+
+  /**
+   * Reports the memory that the process has left. The allocator may retain so much that the usual limits do not fit any
+   * more. Fewer request bodies are then admitted and queued.
+   */
+  setHeadroom(bytes: number): void {
+    this.#maxLargeRequestBytes = Math.max(MIN_USABLE_SHARE * this.maxBytes, bytes / COPIES_OF_REQUEST);
+    const queueShare = bytes / queuedRequestBytes(this.maxBytes);
+    this.queues.request.usableShare = Math.max(MIN_USABLE_SHARE, Math.min(1, queueShare));
   }
 
   share(stage: MemoryStage): MemoryShare {
@@ -263,9 +278,11 @@ export class MemoryBudget {
     const reserve = this.#reserveOfPool;
     const pool = poolOf(share.stage, bytes);
     if (pool !== 'large' && this.#bytesAfter(pool, share, bytes) <= reserve) return true;
+    const largeBytes = this.#bytesAfter('large', share, bytes);
+    if (pool === 'large' && share.stage === 'request' && largeBytes > this.#maxLargeRequestBytes) return false;
     const smallRequests = Math.max(reserve, this.#bytesAfter('smallRequests', share, bytes));
     const smallOthers = Math.max(reserve, this.#bytesAfter('smallOthers', share, bytes));
-    return smallRequests + smallOthers + this.#bytesAfter('large', share, bytes) <= this.maxBytes;
+    return smallRequests + smallOthers + largeBytes <= this.maxBytes;
   }
 
   /** The size that the pool would have if the share had `bytes` and no overdraft. */

@@ -60,7 +60,7 @@ export class QueueQuota {
     const wantedBytes = (this.bytes + bytes) / share;
     if (this.length >= this.#maxLength) return this.#full(`its limit is ${this.#maxLength} requests`);
     const isTooLarge = wantedBytes > this.#maxBytes && this.length > 0;
-    if (isTooLarge) return this.#full(`its limit is ${(share * this.#maxBytes) / MEBIBYTE} MiB`);
+    if (isTooLarge) return this.#full(`its limit is ${Math.round((share * this.#maxBytes) / MEBIBYTE)} MiB`);
     if (this.#pool.hasRoom(this, wantedBytes)) return null;
     return this.#full(`the pool of ${this.#pool.maxBytes / MEBIBYTE} MiB that the node's queues share has no room`);
   }

@@ -57,6 +57,28 @@ test('the budget reports each growth of a large share, so that garbage can be co
   assert.deepEqual(growths, [MIB - 1000, 19 * MIB, MIB]);
 });
 
+test('a process near its memory limit admits and queues fewer request bodies, until it has room again', () => {
+  const budget = new MemoryBudget(32 * MIB, new ManualClock());
+  function burst(): [admitted: number, queued: number] {
+    const shares = Array.from({ length: 100 }, () => budget.share('request'));
+    const refused = shares.filter((share) => !share.tryGrow(MIB));
+    for (const share of refused) share.grow(MIB, { ...WAIT, bytes: MIB })!.catch(() => undefined);
+    const queued = budget.queues.request.length;
+    for (const share of shares.reverse()) share.release();
+    return [shares.length - refused.length, queued];
+  }
+  const bursts = [300, 48, 0, 300].map((headroomMb) => {
+    budget.setHeadroom(headroomMb * MIB);
+    return burst();
+  });
+  assert.deepEqual(bursts, [
+    [29, 55],
+    [13, 41],
+    [9, 13],
+    [29, 55],
+  ]);
+});
+
 test('small shares pass while large shares wait', () => {
   const { budget, inside } = exhausted();
   inside.resize(20 * MIB);

@@ -56,22 +56,25 @@ export class MemoryPressure {
 }
 
 /** Returns a function that ends the checks. */
-export function collectUnderPressure(limitBytes: number, budget: Pick<MemoryBudget, 'onLargeGrowth'>): () => void {
+export function collectUnderPressure(limitBytes: number, budget: MemoryBudget): () => void {
   if (limitBytes > MAX_LIMIT_BYTES) return () => undefined;
   const pressure = new MemoryPressure(limitBytes);
   let collect: CollectGarbage | null = null;
   let timer: NodeJS.Timeout | undefined;
   const check = (checksLeft: number): void => {
     clearTimeout(timer);
-    const usage = memoryUsage();
+    let usage = memoryUsage();
+    const isNear = isNearLimit(limitBytes, usage.rss);
     if (pressure.needsCollection(usage)) {
       collect ??= garbageCollector();
       collect();
       // Another thread frees the buffers, and may fall behind. The next collection waits for that thread.
       collect({ type: 'minor' });
-      pressure.collected(memoryUsage().arrayBuffers);
+      usage = memoryUsage();
+      pressure.collected(usage.arrayBuffers);
     }
-    if (checksLeft === 0 || !isNearLimit(limitBytes, usage.rss)) return;
+    budget.setHeadroom(limitBytes - usage.rss);
+    if (checksLeft === 0 || !isNear) return;
     timer = setTimeout(check, CHECK_INTERVAL_MS, checksLeft - 1).unref();
   };
   const observer = new PerformanceObserver(() => check(FURTHER_CHECKS));
