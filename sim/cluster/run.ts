@@ -533,7 +533,7 @@ async function live(
   if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
   await checkLogsShrink(cluster, scheduler);
   await checkSharesReleased(cluster, scheduler);
-  await checkSeeksReleased(cluster, scheduler);
+  await checkSeeksReleased(cluster.hosts, scheduler);
 }
 
 export function shortened<Planned extends PlannedFault>(

@@ -5,7 +5,7 @@
 import type { Engine } from '../../../src/storage/engine/engine.js';
 import type { SeekLimits } from '../../../src/storage/engine/seek-memory.js';
 import type { Scheduler } from '../../ports/scheduler.js';
-import type { SimCluster } from '../sim-cluster.js';
+import type { Host } from '../host.js';
 
 /** A cursor over a few rows may pause, and larger cursors need the overdraft. */
 export const TINY_SEEKS: SeekLimits = { maxBytes: 2048, largeBlockBytes: 1, minSeekBytes: 1 };
@@ -16,9 +16,9 @@ export function waitedSeeks({ seekMemory }: Engine): number {
 }
 
 /** Call this when all clients have stopped. */
-export async function checkSeeksReleased(cluster: SimCluster, scheduler: Scheduler): Promise<void> {
+export async function checkSeeksReleased(hosts: readonly Host[], scheduler: Scheduler): Promise<void> {
   const holders = (): string[] =>
-    cluster.hosts.flatMap(({ name, running }) => (running !== null && isReserved(running.node.engine) ? [name] : []));
+    hosts.flatMap(({ name, running }) => (running !== null && isReserved(running.node.engine) ? [name] : []));
   if (await scheduler.runUntil(() => holders().length === 0, RELEASED_MS)) return;
   throw new Error(`rule cursors-are-budgeted: a reservation has leaked on ${holders().join(', ')}`);
 }
