@@ -24,7 +24,8 @@ const MIN_SEEK_BYTES = 1 << 20;
 const SAMPLED_SPACES = 16;
 /** The cursors of queries stay open and drift apart, so only a few may share a reservation. */
 const MAX_SHARING_QUERIES = 4;
-const QUERY_SHARE = 1 / 4;
+/** The limit of queries, as a share of the limit of ranges and exports. */
+const QUERY_SHARE = 1 / 2;
 
 /** The tables of a run are sorted, and do not overlap. */
 type Runs = readonly (readonly OpenTable[])[];
@@ -32,7 +33,7 @@ export type SeekRange = Pick<ScanRange, 'spaces' | 'startKey' | 'endKey'> & { re
 
 /**
  * A scan of `pages` pauses while its client reads. A `query` waits for no client, but may read for minutes. Each kind
- * has its own share of the limit, so that a page never waits for a query.
+ * has its own limit, so that a page never waits for a query.
  */
 export type ScanKind = 'pages' | 'query';
 
@@ -95,7 +96,7 @@ export class SeekMemory {
     this.#limits = limits;
     this.#versions = versions;
     this.budgets = {
-      pages: new MemoryBudget((1 - QUERY_SHARE) * maxBytes, clock),
+      pages: new MemoryBudget(maxBytes, clock),
       query: new MemoryBudget(QUERY_SHARE * maxBytes, clock),
     };
   }
