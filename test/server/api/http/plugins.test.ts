@@ -153,6 +153,17 @@ test('a large answer is not kept while too many bytes wait for slow readers', as
   assert.equal((await send('GET', '/bank/a')).status, 504);
 });
 
+test("Rule memory-is-budgeted: a plugin's own requests do not wait for the share of the body that the plugin handles", async (t) => {
+  const memory = new MemoryBudget(100_000, new NodeClock());
+  const { send, process } = await start(t, { memory });
+  process.onCall = ({ id }) => {
+    const answer = (): void => process.say({ type: 'answer', id, json: String(memory.usedBytes) });
+    setImmediate(() => setImmediate(answer));
+  };
+  const { json } = await send('PUT', '/bank/a', new Uint8Array(2 << 20), { 'Content-Type': 'image/png' });
+  assert.equal(json, 0);
+});
+
 test('a caller needs the right on the key of the path that the plugin routes', async (t) => {
   const access = peopledAccess();
   allow(access, 'plugins/bank/öffentlich/', 'read');

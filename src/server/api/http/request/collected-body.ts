@@ -6,7 +6,8 @@
 //   small, so the pause takes effect, and the body waits outside the node's memory.
 // - Chunks that arrive during a wait count against the queue, and the body waits even if its last chunk has arrived.
 // - A large body keeps its share until its request is answered. A write is copied into a log entry and a memtable, so
-//   the next bodies must wait in their sockets meanwhile.
+//   the next bodies must wait in their sockets meanwhile. A call of a plugin keeps its share only until the turn ends,
+//   because the plugin's own requests need the same budget. The plugin's quota counts the body instead.
 
 import { MAX_MEMORY_WAIT_MS, SMALL_MESSAGE_BYTES } from '../../../../ports/memory-budget.js';
 import { BodyShare } from '../../body-share.js';
@@ -17,7 +18,7 @@ import { GrowingBuffer } from './growing-buffer.js';
 const FAST_CHUNK_BYTES = 30 << 10;
 /** One wait for a reservation replaces the waits of several steps. */
 const MAX_RESERVATION_WAIT_MS = 3 * MAX_MEMORY_WAIT_MS;
-/** A slower request may be waiting for a quorum, or for a plugin's own request. Other bodies must not time out then. */
+/** A slower request may be waiting for a quorum or for locked keys. Other bodies must not time out then. */
 const MAX_EXECUTING_MS = MAX_MEMORY_WAIT_MS / 2;
 /** Shorter than the 4 seconds between two checks of uWebSockets.js. */
 const RESTART_INTERVAL_MS = 3000;
@@ -141,21 +142,25 @@ export class CollectedBody {
   #deliver(): void {
     const body = this.#body;
     this.#exchange.onAborted = null;
-    if (body.length <= SMALL_MESSAGE_BYTES) this.#share.giveBack();
-    else this.#keepShareWhileExecuting();
+    const endExecution = body.length > SMALL_MESSAGE_BYTES ? this.#keepShareWhileExecuting() : null;
+    if (endExecution === null) this.#share.giveBack();
     this.#use(body.bytes);
     body.free();
+    if (this.#exchange.stage === 'detached') endExecution?.();
   }
 
-  #keepShareWhileExecuting(): void {
+  /** Returns a function that gives the share back before the request is answered. */
+  #keepShareWhileExecuting(): () => void {
     const { clock } = this.#exchange.context;
     const share = this.#share;
     const timer = clock.setTimer(MAX_EXECUTING_MS, () => share.giveBack());
-    this.#exchange.onFinished = () => {
+    const endExecution = (): void => {
       timer.cancel();
       // The copies of a request that is answered at once can be collected only after this turn.
       clock.defer(() => share.giveBack());
     };
+    this.#exchange.onFinished = endExecution;
+    return endExecution;
   }
 
   /**
