@@ -295,6 +295,7 @@ async function startServices(
     indexSet,
     access,
     routed,
+    localService,
     historyBegin,
     timelines,
     watches,

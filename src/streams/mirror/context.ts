@@ -4,6 +4,7 @@ import type { Timelines } from '../../replication/cluster/timelines.js';
 import type { HistoryBegin } from '../../database/reads/history-begin.js';
 import type { ReadTimestamps } from '../../database/reads/timestamps/read-timestamps.js';
 import type { RoutedService } from '../../database/service/routing/routed-service.js';
+import type { LocalService } from '../../database/service/service.js';
 import type { Watches } from '../../database/watch/watches.js';
 import type { CopiedSettings, CopiedSettingsOptions } from './copied-settings.js';
 import type { SourceLink, MirrorFrom } from './link.js';
@@ -22,6 +23,7 @@ export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions 
   readonly queuePool: QueuePool;
   readonly access: Access;
   readonly routed: RoutedService;
+  readonly localService: Pick<LocalService, 'get'>;
   readonly timestamps: ReadTimestamps;
   readonly historyBegin: HistoryBegin;
   readonly timelines: Timelines;

@@ -153,12 +153,16 @@ export class MirrorService implements Service {
 
   /**
    * A stale read must not wait for a majority to confirm the role. Its staleness bound holds unless a fence has sealed
-   * the replica, because the new source accepts writes only after that seal.
+   * the replica, because the new source accepts writes only after that seal. The read is not routed, because the
+   * replica of another node may be sealed although the local replica is not.
    */
   async #getUnconfirmed(key: Key, group: Group, options: ReadOptions): Promise<StoredVersion | null> {
     let stalenessMs = 0;
-    const version = await this.#routed.get(key, { ...options, onStaleness: (ms) => (stalenessMs = ms) });
-    if (!(await this.#role.isSourceAt(group, group.appliedRevision))) return this.#getAnywhere(key, options);
+    const reading = this.#context.localService.get(key, { ...options, onStaleness: (ms) => (stalenessMs = ms) });
+    const version = await reading.catch(errorOrThrow);
+    if (version instanceof CairnError || !(await this.#role.isSourceAt(group, group.appliedRevision))) {
+      return this.#getAnywhere(key, options);
+    }
     options.onStaleness?.(stalenessMs);
     return version;
   }

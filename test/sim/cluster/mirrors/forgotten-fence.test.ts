@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Promises } from '../../../../sim/cluster/faults/promises.js';
 import { staged } from '../../../../sim/cluster/mirrors/mirror-world.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import { hashKey } from '../../../../src/database/commands/key.js';
 import { PAIR } from './promotion-stories.js';
 
@@ -71,4 +72,24 @@ test('a node that has not learned of the fence serves no stale read from a seale
     await assert.rejects(world.run(mirror.service.get(hashKey(Buffer.from('a/1'), 1), STALE)), { code: 'unavailable' });
     await assert.rejects(world.run(etcd.keyspace.position(true)), { code: 'unavailable' });
     dropsMessages.mock.restore();
+  }));
+
+test('a node that has not learned of the fence passes no stale read on to the sealed replica of another node', (t) =>
+  staged({ ...PAIR, sourceNodes: 3, sourcePartitions: 1 }, async (world) => {
+    const { cluster } = world.a;
+    await world.put('a/1', 'before');
+    await world.catchUp();
+    const host = cluster.hosts.find((each) => each !== world.a.metaLeader && each !== cluster.leaderOf(0))!;
+    cluster.kill(host, 'exit');
+    await world.promote({ force: true });
+    await world.until('the other nodes are sealed', () => world.a.mark > 0);
+    await world.run(cluster.start(host));
+    const { mirror, localService, host: groups } = host.running!.node;
+    for (const { raft } of groups.allGroups) t.mock.method(raft, 'step', () => {});
+    await world.pass(3000);
+    const get = () => world.run(mirror.service.get(hashKey(Buffer.from('a/1'), 1), STALE));
+    await assert.doesNotReject(get());
+    t.mock.method(localService, 'get', () => Promise.reject(new CairnError('corruption', 'a block is damaged')));
+    await assert.rejects(get(), { code: 'unavailable' });
+    t.mock.restoreAll();
   }));
