@@ -767,7 +767,10 @@ export class BinaryClient {
   async connect(): Promise<{ clusterId: string }> {
     if (this.#calls.isClosed) throw closedError();
     try {
-      const { server } = this.#calls.pool.ready ?? (await this.#calls.pool.connect());
+      const { ready } = this.#calls.pool;
+      const { server } = ready ?? (await this.#calls.pool.connect());
+      // The node may be gone before the first call, which then needs the other members.
+      if (ready === null) this.#calls.refreshMap();
       return { clusterId: server.clusterId ?? '' };
     } catch (error) {
       throw atCaller(error);

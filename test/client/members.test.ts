@@ -317,3 +317,10 @@ test('a partition without a leader is an outage too, and an onOutage that throws
   }
   assert.match(String(ended.error), /no leader of partition 7/);
 });
+
+test('a client that has only connected knows the other members', async () => {
+  const world = new World();
+  await world.call((client) => client.connect());
+  world.network.crashHost('n1');
+  assert.equal(await world.call(), 'n2');
+});
