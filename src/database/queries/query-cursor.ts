@@ -52,7 +52,10 @@ export function decodeQueryCursor(text: string, request: QueryRequest): QueryCur
   if (token.length < ORDER_AT || token[0] !== VERSION || token.toString('base64url') !== text)
     throw notACursor(request);
   if (readUint32(token, 1) !== checksumOf(token, request)) {
-    throw invalidCursor(request, 'the prefix, filter and sort must be the same as for the previous page');
+    throw invalidCursor(
+      request,
+      'the prefix, filter and sort must be the same as for the previous page, and the cursor must be complete',
+    );
   }
   const revision = readUint53(token, REVISION_AT);
   const fieldsAt = ORDER_AT + readUint32(token, ORDER_AT - 4) + 4;

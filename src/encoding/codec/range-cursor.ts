@@ -48,7 +48,10 @@ export function encodeAfter(position: CursorPosition, parameters: string): strin
 export function decodeCursor(text: string, parameters: string, range: KeyRange): CursorPosition {
   const token = tokenOf(text, 'cursor');
   if (readUint32(token, 1) !== check(token, parameters)) {
-    throw new CairnError('invalid_cursor', 'cursor: the other parameters must be the same as for the previous page');
+    throw new CairnError(
+      'invalid_cursor',
+      'cursor: the other parameters must be the same as for the previous page, and the cursor must be complete',
+    );
   }
   return { revision: readUint53(token, 5), lastKey: lastKeyOf(token, range, 'cursor') };
 }
