@@ -20,8 +20,8 @@ export async function runCli(
   commandLine: readonly string[],
   input: string | Uint8Array = '',
   environment: Readonly<Record<string, string>> = {},
+  stdout = new PassThrough(),
 ): Promise<Ran> {
-  const stdout = new PassThrough();
   const stderr = new PassThrough();
   const [out, err] = [collected(stdout), collected(stderr)];
   const code = await run(commandLine, {

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import type { CairnClient } from '../../../../src/client/index.js';
 import { WatchedNode } from '../../../server/node/watched-node.js';
@@ -110,9 +112,10 @@ test('a watch says once on stderr that it stands still, even beyond its timeout,
   const client = node.client(t);
   const since = String((await client.put('g:0', 0)).revision);
   const connection = ['--endpoints', `127.0.0.1:${way.port}`, '--timeout-ms', '2s'];
-  const watching = runCli(['watch', 'g:', '--since', since, '--limit', '2', ...connection]);
-  await node.untilWatches(1);
-  await client.put('g:1', 1);
+  const stdout = new PassThrough();
+  const watching = runCli(['watch', 'g:', '--since', since, '--limit', '2', ...connection], '', {}, stdout);
+  // The timeout still applies to a watch that has received nothing.
+  await Promise.all([once(stdout, 'data'), client.put('g:1', 1)]);
   isUp = false;
   way.cut();
   await client.put('g:2', 2);
