@@ -114,7 +114,7 @@ export class ReplicaReads {
       if (typeof choice !== 'number') return choice;
       const errors = [self, ...directory.holdersOf(choice)].flatMap((nodeId) => failures.get(nodeId) ?? []);
       const final = errors.find(({ code }) => FINAL.has(code));
-      if (final !== undefined && !(final.code === 'corruption' && this.#hasUnknownHolders(choice))) throw final;
+      if (final !== undefined && !(final.code === 'corruption' && this.#mayPassDamage(choice, errors))) throw final;
       if (clock.monotonicMs() + PAUSE_MS >= deadlineMs) {
         const why = errors.at(-1)?.message ?? 'no node is known to have a replica';
         throw new CairnError('unavailable', `no replica of partition ${choice} could be read: ${why}`);
@@ -123,6 +123,14 @@ export class ReplicaReads {
       directory.hurry();
       await sleep(clock, PAUSE_MS);
     }
+  }
+
+  /**
+   * A replica that is being repaired serves the read later. So may the replica that has reported `corruption`, whose
+   * repair may have ended while the read still used the damaged table.
+   */
+  #mayPassDamage(partition: number, errors: readonly CairnError[]): boolean {
+    return errors.some(({ code }) => code === 'not_ready') || this.#hasUnknownHolders(partition);
   }
 
   /** A node that has all partitions does not ask the other nodes for theirs until it needs them. */

@@ -59,6 +59,7 @@ test('three nodes with one partition that have each lost another block serve eve
   const paths = members.map((name, i) => flipBit(cluster.directory(name), 0.2 + 0.3 * i));
   const readAll = async (name: string): Promise<void> => {
     const range = await cluster.call(name, 'GET', '/api/v1/kv/range?prefix=key');
+    assert.equal(range.status, 200, range.body);
     assert.equal((JSON.parse(range.body) as { items: unknown[] }).items.length, 40);
     for (let i = 0; i < 40; i++) assert.equal((await cluster.call(name, 'GET', `/api/v1/kv/key${i}`)).status, 200);
   };
