@@ -22,8 +22,8 @@ export interface PartitionMap {
   hasReplica(partition: number): boolean;
   /** Whether this node has any state of the partition, however far behind. */
   hasData(partition: number): boolean;
-  /** See `Group.hasTemporaryDamage`. */
-  hasTemporaryDamage(partition: number): boolean;
+  /** Whether this node's replica is being repaired, or is intact and can take over from a damaged leader. */
+  mayOutlastDamage(partition: number): boolean;
   /** The other nodes that are known to have a replica, the leader first. */
   holdersOf(partition: number): readonly string[];
   /**
@@ -63,7 +63,11 @@ export function partitionMap(
     isLed: (partition) => host.leaderOf(host.groups[partition]!) !== null,
     hasReplica: (partition) => host.groups[partition]!.isCurrent,
     hasData: (partition) => host.groups[partition]!.isPresent && host.groups[partition]!.appliedRevision > 0,
-    hasTemporaryDamage: (partition) => host.groups[partition]!.hasTemporaryDamage,
+    mayOutlastDamage: (partition) => {
+      const { hasTemporaryDamage, isCurrent, raft } = host.groups[partition]!;
+      const mayTakeOver = isCurrent && !raft.isDamaged && raft.role !== 'leader';
+      return hasTemporaryDamage || (mayTakeOver && raft.configuration.voters.includes(raft.id));
+    },
     holdersOf: (partition) => directory.holdersOf(partition),
     refused: (partition, refusedBy, leader) => {
       if (!host.groups[partition]!.isCurrent) directory.refused(partition, refusedBy, leader);

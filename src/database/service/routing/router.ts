@@ -224,7 +224,7 @@ export class Router {
     const tried = (call.triedNodes ??= new Set()).add(nodeId);
     const other = this.#map.holdersOf(partition).find((holder) => !tried.has(holder));
     // A repair or a compaction may also have replaced the damaged table during the read.
-    const maySucceedLater = isFirstDamage || this.#map.hasTemporaryDamage(partition);
+    const maySucceedLater = isFirstDamage || this.#map.mayOutlastDamage(partition);
     if (other === undefined) return maySucceedLater ? this.#wait(call) : call.fail(error);
     tried.add(other);
     this.#forward(other, call);

@@ -40,7 +40,7 @@ async function threeNodes(machine: SimMachine): Promise<Member[]> {
       leaderOf: (partition) => leaders[partition % nodes.length]!,
       isLed: () => true,
       hasReplica: (partition) => partition % nodes.length === self,
-      hasTemporaryDamage: () => false,
+      mayOutlastDamage: () => false,
       hasData: (partition) => partition % nodes.length === self,
       holdersOf: () => [],
       refused: () => {},

@@ -214,7 +214,7 @@ export class RoutingNode implements PartitionMap {
     return this.replicas;
   }
 
-  hasTemporaryDamage(): boolean {
+  mayOutlastDamage(): boolean {
     return false;
   }
 
