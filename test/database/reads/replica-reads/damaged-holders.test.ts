@@ -2,14 +2,13 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { CairnError, type ErrorCode } from '../../../../src/base/errors.js';
 import { ReplicaReads, type ReplicaReadsOptions } from '../../../../src/database/reads/replica-reads/replica-reads.js';
-import { NodeClock } from '../../../../src/platform/node-clock.js';
 
 /** Chooses a node for a read that has failed on all three replicas, with these errors. */
 function chooseAfter(...codes: readonly ErrorCode[]): Promise<unknown> {
   const nodes = ['n1', 'n2', 'n3'];
   const reads = new ReplicaReads({
     nodeId: 'n1',
-    clock: new NodeClock(),
+    clock: { monotonicMs: () => 0, setTimer: (_ms: number, fire: () => void) => queueMicrotask(fire) },
     requestTimeoutMs: 60_000,
     host: { groups: [{ appliedIndex: 1, awaitsRepair: false }] },
     directory: { holdersOf: () => nodes, hurry: () => undefined },
