@@ -21,15 +21,16 @@ const [PARTITION_GB, QUICK_PARTITION_GB] = [8, 0.3];
 const USAGE = `npm run bench [-- OPTION...]
 
   --targets         one node against the targets of 10,000 writes and 50,000 reads a second; needs
-                    only Node.js, and takes less than a minute
+                    only Node.js, and takes about a minute
   --only NAME       only rows whose name contains NAME; separate several by commas
   --against COMMIT  run that commit and today's build at the same time, and compare their CPU time
                     for a GET, a range, a PUT and a batch; other rows run only with --only.
                     With --only partitions or nine-nodes, that commit is the side with 64 partitions
+  --other-node FILE the Node.js executable that runs the built-in server in the row node-http-get
   --partitions N    start all nodes with N partitions. By default the nodes choose, but --against and the
                     rows of transactions and moves use 64. The row "partitions" compares N (1) with 64
   --figures NAMES   rows skip figures whose names contain none of these words, where this saves time
-  --page            only the figures of docs/benchmarks.md, without the row capacity
+  --page            only the figures of docs/benchmarks.md, without the rows capacity and node-http-get
   --publish FILES   run nothing; write the tables of docs/benchmarks.md and the README's figures and
                     chart from files of --json, separated by commas
   --long            also long rows, which otherwise run only when --only names them
@@ -37,6 +38,7 @@ const USAGE = `npm run bench [-- OPTION...]
   --partition-gb N  GB of the partition in the row join-partition (8; with --quick 0.3)
   --keys N          keys of the rows large-* (3000000), capacity (30000000) and etcd-kubernetes-* (10000)
   --seconds N       length of a round (3; with --targets 2)
+  --rounds N        number of rounds (3)
   --json FILE       write every round of every figure as JSON, after each row
   --chart FILE      draw the comparisons with etcd and MongoDB as SVG
   --list            print the names of the rows
@@ -62,6 +64,8 @@ interface Options {
   readonly partitionGigabytes: number;
   readonly keys: number | undefined;
   readonly seconds: number;
+  readonly rounds: number;
+  readonly otherNode: string | undefined;
 }
 
 function options(): Options {
@@ -83,6 +87,8 @@ function options(): Options {
         'partition-gb': { type: 'string' },
         keys: { type: 'string' },
         seconds: { type: 'string' },
+        rounds: { type: 'string' },
+        'other-node': { type: 'string' },
         quick: { type: 'boolean', default: false },
         help: { type: 'boolean', short: 'h', default: false },
       },
@@ -115,6 +121,8 @@ function options(): Options {
         sizeOf('--partition-gb', values['partition-gb']) ?? (values.quick ? QUICK_PARTITION_GB : PARTITION_GB),
       keys: integerOf('--keys', values.keys, 1000, 1e9),
       seconds: integerOf('--seconds', values.seconds, 1, 30) ?? defaultSeconds(values),
+      rounds: integerOf('--rounds', values.rounds, 1, 15) ?? (values.quick ? 1 : 3),
+      otherNode: nodeExecutableOf(values['other-node']),
     };
   } catch (error) {
     process.stderr.write(`${(error as Error).message}\n\n${USAGE}\n`);
@@ -140,6 +148,13 @@ function integerOf(flag: string, text: string | undefined, min: number, max: num
   throw new Error(`${flag}: expected an integer from ${min} to ${max}, found "${text}"`);
 }
 
+function nodeExecutableOf(file: string | undefined): string | undefined {
+  if (file === undefined) return undefined;
+  const { status, stdout } = spawnSync(file, ['--print', 'process.execPath'], { encoding: 'utf8' });
+  if (status !== 0) throw new Error(`--other-node: expected an executable of Node.js, found "${file}"`);
+  return stdout.trim();
+}
+
 function hashOf(commit: string): string {
   const args = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${commit}^{commit}`];
   const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8' });
@@ -153,7 +168,7 @@ function say(text: string): void {
 
 /** Calls `save` with the result so far whenever the row reports a figure, and at its end. */
 async function runRow(row: Row, chosen: Options, save: (result: RowResult) => void): Promise<void> {
-  const { quick, seconds, fillGigabytes, partitionGigabytes, keys, partitions, against } = chosen;
+  const { quick, rounds, seconds, fillGigabytes, partitionGigabytes, keys, partitions, against, otherNode } = chosen;
   const folder = path.join(DATA_FOLDER, row.group ?? row.name);
   fs.mkdirSync(folder, { recursive: true });
   const figures: Figure[] = [];
@@ -168,8 +183,8 @@ async function runRow(row: Row, chosen: Options, save: (result: RowResult) => vo
   process.stderr.write(`${row.name}: ${row.title}\n`);
   const start = performance.now();
   try {
-    const sizes = { quick, rounds: quick ? 1 : 3, seconds, fillGigabytes, partitionGigabytes, keys, partitions };
-    const bench = { ...sizes, against, folder, wants, report, say };
+    const sizes = { quick, rounds, seconds, fillGigabytes, partitionGigabytes, keys, partitions };
+    const bench = { ...sizes, against, otherNode, folder, wants, report, say };
     for (const figure of await row.run(bench)) report(figure);
     save(result);
   } catch (error) {

@@ -3,8 +3,13 @@
 import { numberText, seriesText, type SavedRun } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { median, spread } from '../runner/statistics.js';
-import { targetsPageLines, targetsReadmeLines } from '../server/targets/report.js';
-import { HEADLINES, TABLES, type PageTable } from './contents.js';
+import {
+  targetsByRuntime,
+  targetsPageLines,
+  targetsReadmeLines,
+  type TargetsByRuntime,
+} from '../server/targets/report.js';
+import { HEADLINES, HTTP_SERVERS, TABLES, type PageTable } from './contents.js';
 
 const BLOCK = /(<!-- figures: (\S+) -->\n).*?(<!-- end -->)/gs;
 const NOT_MEASURED = 'not measured';
@@ -12,23 +17,34 @@ const NOT_MEASURED = 'not measured';
 type Find = (name: string) => Figure | undefined;
 
 /** `run` describes the machine, unless it is null. A block stays as it is if none of its figures was measured. */
-export function fillBlocks(page: string, run: SavedRun | null, find: Find): string {
-  return page.replace(BLOCK, (block, start: string, name: string, end: string) => {
-    if (name === 'machine') return run === null ? block : `${start}${machineLines(run).join('\n')}\n${end}`;
+export function fillBlocks(
+  page: string,
+  run: SavedRun | null,
+  find: Find,
+  targets: TargetsByRuntime = new Map(),
+): string {
+  const newLines = (block: string): string[] => {
+    if (block === 'machine') return run === null ? [] : machineLines(run);
+    if (block === 'runtime') return run === null ? [] : [`These rates are from ${runtimeText(run)}.`];
+    if (block === 'target-rates') return targetsReadmeLines(targets);
+    if (block === 'targets') return targetsPageLines(targets);
     const found: boolean[] = [];
-    const lines = linesOf(name, (figureName) => {
-      const figure = find(figureName);
+    const lines = linesOf(block, (name) => {
+      const figure = find(name);
       found.push(figure !== undefined);
       return figure;
     });
-    return found.includes(true) ? `${start}${lines.join('\n')}\n${end}` : block;
+    return found.includes(true) ? lines : [];
+  };
+  return page.replace(BLOCK, (block, start: string, name: string, end: string) => {
+    const lines = newLines(name);
+    return lines.length === 0 ? block : `${start}${lines.join('\n')}\n${end}`;
   });
 }
 
 function linesOf(block: string, find: Find): string[] {
   if (block === 'headlines') return headlines(find);
-  if (block === 'target-rates') return targetsReadmeLines(find);
-  if (block === 'targets') return targetsPageLines(find);
+  if (block === 'http-servers') return httpServerLines(find);
   if (block === 'generator') return generatorLines(find);
   if (block === 'tenths') return tenthsLines(find);
   const table = TABLES[block];
@@ -44,11 +60,17 @@ function headlines(find: Find): string[] {
   });
 }
 
-function machineLines({ machine, seconds }: SavedRun): string[] {
-  const { cpus, cpu, platform, memoryGigabytes, node } = machine;
+/** The row `targets`, which is part of `--page`, records the HTTP server that the nodes of a run choose. */
+function runtimeText(run: SavedRun): string {
+  const [runtime = `Node.js ${run.machine.node.slice(1)}`] = targetsByRuntime([run]).keys();
+  return runtime;
+}
+
+function machineLines(run: SavedRun): string[] {
+  const { cpus, cpu, platform, memoryGigabytes } = run.machine;
   return [
     `The machine has ${cpus} cores (${cpu ?? platform}) and ${memoryGigabytes} GiB of memory.`,
-    `Cairn runs on Node.js ${node.slice(1)}, and a round lasts ${seconds} s.`,
+    `Unless a table says otherwise, Cairn runs on ${runtimeText(run)}. A round lasts ${run.seconds} s.`,
   ];
 }
 
@@ -72,8 +94,15 @@ function tenthsLines(find: Find): string[] {
   return ['Keys loaded per second, from the first tenth to the last:', `${texts.join('; ')}.`];
 }
 
-function tableLines({ heading, peers, lines }: PageTable, find: Find): string[] {
-  const head = [heading, 'Cairn', ...(peers.length === 0 ? ['note'] : peers.flatMap((peer) => [peer, 'ratio']))];
+/** The heads of the columns name the Node.js and the server that were measured. */
+function httpServerLines(find: Find): string[] {
+  const first = HTTP_SERVERS.map(([, name]) => find(name)).find((figure) => figure !== undefined);
+  if (first === undefined) return [];
+  return tableLines({ heading: 'one node', peers: [first.against], lines: HTTP_SERVERS }, find, first.ours.name);
+}
+
+function tableLines({ heading, peers, lines }: PageTable, find: Find, ours = 'Cairn'): string[] {
+  const head = [heading, ours, ...(peers.length === 0 ? ['note'] : peers.flatMap((peer) => [peer, 'ratio']))];
   const alignments = head.map((cell, column) => (column === 0 || cell === 'note' ? '---' : '---:'));
   const body = lines.map(([label, ...names]) => {
     const figures = names.map(find);
@@ -90,7 +119,7 @@ function comparisonCells(figure: Figure | undefined): string[] {
   if (figure === undefined) return [NOT_MEASURED, ''];
   if (figure.reference === null) return ['', ''];
   const { lowest, highest } = spread(figure);
-  const isCost = figure.bar?.better === 'lower' || figure.ours.unit === 'ms';
+  const isCost = figure.bar?.better === 'lower' || ['ms', 'µs'].includes(figure.ours.unit);
   const [ratio, worst, best] = isCost ? [1 / figure.value, 1 / highest, 1 / lowest] : [figure.value, lowest, highest];
   const range = figure.ours.rounds.length > 1 ? ` (${numberText(worst)} to ${numberText(best)})` : '';
   return [seriesText(figure.reference), `${ratio < 1 ? `**${numberText(ratio)}**` : numberText(ratio)}${range}`];

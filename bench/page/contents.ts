@@ -42,6 +42,18 @@ export const HEADLINES: readonly (readonly [label: string, figure: string, peer:
   ['Half reads and half updates (YCSB A) on one node with 3 million keys', 'large-ycsb-a-mongodb', 'MongoDB'],
 ];
 
+/** The figures of the row `node-http-get`. `--page` does not run that row, because the table needs a second Node.js. */
+export const HTTP_SERVERS: readonly (readonly [label: string, figure: string])[] = [
+  ['CPU time of a GET', 'node-http-get-uws'],
+  ['CPU time of a PUT', 'node-http-put-uws'],
+  ['rate of GETs', 'node-http-get-uws-rate'],
+  ['rate of PUTs', 'node-http-put-uws-rate'],
+  ['CPU time of a GET, with TLS', 'node-http-get-tls'],
+  ['CPU time of a PUT, with TLS', 'node-http-put-tls'],
+  ['rate of GETs, with TLS', 'node-http-get-tls-rate'],
+  ['rate of PUTs, with TLS', 'node-http-put-tls-rate'],
+];
+
 const NINE_NODE_CALLS: readonly (readonly [label: string, name: string])[] = [
   ['GET by the TypeScript client', 'client-get'],
   ['HTTP GET at any node', 'http-get'],

@@ -4,8 +4,9 @@ import { chart } from '../runner/chart.js';
 import { root } from '../runner/child.js';
 import type { SavedRun } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
-import { hasTargets } from '../server/targets/report.js';
+import { targetsByRuntime } from '../server/targets/report.js';
 import { fillBlocks } from './blocks.js';
+import { HTTP_SERVERS } from './contents.js';
 
 const PAGE = path.join(root, 'docs/benchmarks.md');
 const README = path.join(root, 'README.md');
@@ -14,7 +15,8 @@ const CHART = path.join(root, 'docs/images/speed.svg');
 /**
  * Writes the tables of the page, the README's figures and the chart from the files of `--json`, and returns warnings.
  * The first file describes the machine. If several files have a figure, the last file wins.
- * A run of `--targets` alone changes only the tables of the targets.
+ * The targets are shown once for each Node.js and HTTP server among the files.
+ * A run of `--targets` or of the row `node-http-get` changes only its own tables.
  */
 export function publish(files: readonly string[]): string[] {
   const runs = files.map(readRun);
@@ -29,15 +31,19 @@ export function publish(files: readonly string[]): string[] {
   }
   const find = (name: string): Figure | undefined => figures.get(name);
   const image = chart([...figures.values()]);
-  if (image === null && !hasTargets(find)) {
-    throw new Error('expected the figures of a run with --page or --targets, found none');
+  const targets = targetsByRuntime(runs);
+  if (targets.size === 1)
+    warnings.add('the targets show only one Node.js; add a file of --targets from another version');
+  if (image === null && targets.size === 0 && !HTTP_SERVERS.some(([, name]) => figures.has(name))) {
+    throw new Error('expected the figures of a run with --page, --targets or --only node-http-get, found none');
   }
   const pageRun = image === null ? null : runs[0]!;
-  const page = fillBlocks(fs.readFileSync(PAGE, 'utf8'), pageRun, (name) => {
+  const findOrWarn = (name: string): Figure | undefined => {
     if (pageRun !== null && !figures.has(name)) warnings.add(`no run has the figure ${name}`);
     return find(name);
-  });
-  const readme = fillBlocks(fs.readFileSync(README, 'utf8'), pageRun, find);
+  };
+  const page = fillBlocks(fs.readFileSync(PAGE, 'utf8'), pageRun, findOrWarn, targets);
+  const readme = fillBlocks(fs.readFileSync(README, 'utf8'), pageRun, find, targets);
   fs.writeFileSync(PAGE, page);
   fs.writeFileSync(README, readme);
   if (image !== null) fs.writeFileSync(CHART, image);

@@ -19,12 +19,17 @@ const COMMAND = 'dist/src/cli/cairn.js';
 const SETTLED_POLLS = 10;
 const POLL_MS = 200;
 
-/** `build` is the folder with the dist/ to run. */
-export async function startCairn(folder: string, flags: readonly string[] = [], build = root): Promise<CairnNode> {
+/** `build` is the folder with the dist/ to run, and `executable` is the Node.js that runs it. */
+export async function startCairn(
+  folder: string,
+  flags: readonly string[] = [],
+  build = root,
+  executable = process.execPath,
+): Promise<CairnNode> {
   const http = await localPort(4);
   const [management, client, peer] = [http + 1, http + 2, http + 3];
   const start = performance.now();
-  const child = new Child('cairn', process.execPath, [
+  const child = new Child('cairn', executable, [
     path.join(build, COMMAND),
     'serve',
     `--data-dir=${path.join(folder, 'cairn')}`,
@@ -43,6 +48,19 @@ export async function startCairn(folder: string, flags: readonly string[] = [], 
     peerPort: peer,
     startedInMs: performance.now() - start,
   };
+}
+
+/** Names the Node.js and the HTTP server of a node that has just started: "Node.js 20.20.2, uWebSockets.js 20.30.0". */
+export function runtimeOf({ child }: CairnNode): Promise<string> {
+  return child.line(runtimeInLogLine);
+}
+
+/** Only the built-in server logs its Node.js. The benchmarks run uWebSockets.js on the Node.js of this process. */
+export function runtimeInLogLine(line: string): string | null {
+  const found = /the HTTP port uses (?:node:\w+ of Node\.js ([\d.]+)|(\S+ [\d.]+))/.exec(line);
+  if (found === null) return null;
+  const [, version = process.versions.node, server = 'built-in server'] = found;
+  return `Node.js ${version}, ${server}`;
 }
 
 /** Runs the `cairn` command against the node, and resolves with its output. */

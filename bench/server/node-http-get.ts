@@ -1,20 +1,31 @@
-// The CPU time of a GET on systems where no build of uWebSockets.js runs. All servers get their load at the same time,
-// so they meet the same noise.
+// What the built-in HTTP server (`--http-server node`) costs beside uWebSockets.js. The newest Node.js may have no
+// build of uWebSockets.js, so the built-in server can run on another executable (`--other-node`). The servers take
+// turns within one run, so they meet similar noise.
+import fs from 'node:fs';
 import path from 'node:path';
 import { findUws } from '../../src/platform/http/uws-library.js';
-import { startCairn } from '../runner/cairn-node.js';
+import { runCommand, runtimeOf, startCairn } from '../runner/cairn-node.js';
 import { Child, isInstalled, root } from '../runner/child.js';
-import { preload } from '../runner/data-set.js';
+import { preload, userKeyOf } from '../runner/data-set.js';
 import { sendLoad } from '../runner/http-load.js';
 import { localPort } from '../runner/loopback.js';
 import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../runner/row.js';
-import { ratioFigure } from '../runner/statistics.js';
+import { interleave, ratioFigure } from '../runner/statistics.js';
 
-const BAR: Bar = { reach: 1.4, aim: 1, better: 'lower' };
+/** The bars are multiples of the reference's CPU time, without TLS. */
+const UWS_BARS: Readonly<Record<Method, Bar>> = {
+  GET: { reach: 1.7, aim: 1.2, better: 'lower' },
+  PUT: { reach: 1.35, aim: 1, better: 'lower' },
+};
+const BARE_BAR: Bar = { reach: 1.4, aim: 1, better: 'lower' };
 const CONNECTIONS = 64;
 /** V8 has compiled the hot code after this many requests. A busy machine needs longer for them. */
-const WARM_UP_REQUESTS = 100_000;
-const MAX_WARM_UP_MS = 30_000;
+const WARM_UP_REQUESTS = 50_000;
+const MAX_WARM_UP_MS = 10_000;
+/** wrk opens new connections for each round. On a busy machine, their TLS handshakes can fill a short round. */
+const MIN_TLS_SECONDS = 5;
+
+type Method = 'GET' | 'PUT';
 
 interface Server {
   readonly name: string;
@@ -22,63 +33,106 @@ interface Server {
   readonly httpUrl: string;
 }
 
-async function startFilled(folder: string, httpServer: 'node' | 'uws'): Promise<Server> {
-  const node = await startCairn(path.join(folder, httpServer), [`--http-server=${httpServer}`]);
-  await preload(node);
-  return { ...node, name: `--http-server ${httpServer}` };
+interface Measured {
+  readonly cpu: Series;
+  readonly rate: Series;
 }
 
-async function startBare(): Promise<Server> {
+async function startFilled(bench: Bench, httpServer: 'node' | 'uws', hasTls: boolean): Promise<Server> {
+  const folder = fs.mkdtempSync(path.join(bench.folder, `${httpServer}-`));
+  const executable = httpServer === 'node' ? bench.otherNode : undefined;
+  const flags = [`--http-server=${httpServer}`];
+  const plain = await startCairn(folder, flags, root, executable);
+  const name = await runtimeOf(plain);
+  await preload(plain);
+  if (!hasTls) return { ...plain, name };
+
+  // `preload` does not trust a new authority, so the node gets its certificate by a restart.
+  await runCommand(plain, 'cert', 'ca', '--dir', folder);
+  await runCommand(plain, 'cert', 'node', 'n1', '--host', '127.0.0.1', '--dir', folder);
+  await plain.child.stop('SIGKILL');
+  flags.push(`--tls-cert=${folder}/node-n1.crt`, `--tls-key=${folder}/node-n1.key`);
+  const secure = await startCairn(folder, flags, root, executable);
+  // This read waits until the node has applied its log.
+  await runCommand(secure, 'get', userKeyOf(0), `--tls-ca=${folder}/ca.crt`);
+  return { name, child: secure.child, httpUrl: secure.httpUrl.replace('http:', 'https:') };
+}
+
+async function startBare({ otherNode = process.execPath }: Bench): Promise<Server> {
   const name = 'bare node:http';
   const port = await localPort();
   const program = path.join(root, 'dist/bench/ceilings/node-http-get.js');
-  const child = new Child(name, process.execPath, [program], { PORT: String(port) });
+  const child = new Child(name, otherNode, [program], { PORT: String(port) });
   await child.line((line) => (line === 'ready' ? true : null));
   return { name, child, httpUrl: `http://127.0.0.1:${port}` };
 }
 
-async function microsecondsOf({ child, httpUrl }: Server, seconds: number): Promise<number> {
-  const before = child.cpuMs();
-  if (Number.isNaN(before)) throw new Unavailable('CPU time is read from /proc, which is not here');
-  const { requests } = await sendLoad('GET', httpUrl, CONNECTIONS, seconds);
-  return ((child.cpuMs() - before) * 1000) / requests;
+function load(method: Method, url: string, seconds: number): ReturnType<typeof sendLoad> {
+  return sendLoad(method, url, CONNECTIONS, url.startsWith('https:') ? Math.max(seconds, MIN_TLS_SECONDS) : seconds);
 }
 
-async function warmUp({ httpUrl }: Server): Promise<void> {
+async function warmUp({ httpUrl }: Server, method: Method): Promise<void> {
   const endMs = performance.now() + MAX_WARM_UP_MS;
   let answered = 0;
   while (answered < WARM_UP_REQUESTS && performance.now() < endMs) {
-    answered += (await sendLoad('GET', httpUrl, CONNECTIONS, 2)).requests;
+    answered += (await load(method, httpUrl, 2)).requests;
   }
 }
 
-async function loadTogether(sides: readonly [Server, Server], bench: Bench): Promise<[Series, Series]> {
-  const [ours, theirs]: [number[], number[]] = [[], []];
-  if (!bench.quick) await Promise.all(sides.map(warmUp));
-  for (let round = 0; round < bench.rounds; round++) {
-    const [own = 0, other = 0] = await Promise.all(sides.map((side) => microsecondsOf(side, bench.seconds)));
-    ours.push(own);
-    theirs.push(other);
-    bench.say(`${own.toFixed(1)} µs, ${sides[1].name} ${other.toFixed(1)} µs (round ${round + 1} of ${bench.rounds})`);
+async function measure(
+  bench: Bench,
+  method: Method,
+  servers: readonly [Server, Server],
+): Promise<[Measured, Measured]> {
+  if (Number.isNaN(servers[0].child.cpuMs())) throw new Unavailable('CPU time is read from /proc, which is not here');
+  if (!bench.quick) await Promise.all(servers.map((server) => warmUp(server, method)));
+  const microseconds: [number[], number[]] = [[], []];
+  const contestants = servers.map(({ name, child, httpUrl }, i) => ({
+    name: `${method}, ${name}`,
+    run: async (seconds: number): Promise<number> => {
+      const beforeMs = child.cpuMs();
+      const { requests, perSecond } = await load(method, httpUrl, seconds);
+      microseconds[i]!.push(((child.cpuMs() - beforeMs) * 1000) / requests);
+      return perSecond;
+    },
+  }));
+  const rates = await interleave(bench.rounds, bench.seconds, contestants, bench.say);
+  const measured = (i: 0 | 1): Measured => ({
+    // The slice drops the warm-up round of `interleave`.
+    cpu: { name: servers[i].name, unit: 'µs', rounds: microseconds[i].slice(-bench.rounds) },
+    rate: { name: servers[i].name, unit: '/s', rounds: rates[i]! },
+  });
+  return [measured(0), measured(1)];
+}
+
+async function compareWithUws(bench: Bench, hasTls: boolean): Promise<void> {
+  const nameOf = (method: Method): string => `node-http-${method.toLowerCase()}-${hasTls ? 'tls' : 'uws'}`;
+  // The GETs come first, so that the flushes and compactions of the PUTs do not count as their CPU time.
+  const methods = (['GET', 'PUT'] as const).filter((method) => bench.wants(`${nameOf(method)}-rate`));
+  if (methods.length === 0) return;
+  const servers = await Promise.all([startFilled(bench, 'node', hasTls), startFilled(bench, 'uws', hasTls)]);
+  for (const method of methods) {
+    const [ours, uws] = await measure(bench, method, servers);
+    const title = `built-in server, ${method}${hasTls ? ' with TLS' : ''}`;
+    bench.report(
+      ratioFigure(nameOf(method), `${title}: CPU time`, hasTls ? null : UWS_BARS[method], ours.cpu, uws.cpu),
+    );
+    bench.report(ratioFigure(`${nameOf(method)}-rate`, `${title}: rate`, null, ours.rate, uws.rate));
   }
-  return [
-    { name: sides[0].name, unit: 'µs', rounds: ours },
-    { name: sides[1].name, unit: 'µs', rounds: theirs },
-  ];
+  await Promise.all(servers.map(({ child }) => child.stop()));
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
   if (!isInstalled('wrk')) throw new Unavailable('an equal load on two servers needs wrk, found none');
-  const title = 'CPU time of a GET with --http-server node';
-  const node = await startFilled(bench.folder, 'node');
-  bench.report(ratioFigure('node-http-get', title, BAR, ...(await loadTogether([node, await startBare()], bench))));
-  if (findUws().library === null) return [];
-  const uws = await startFilled(bench.folder, 'uws');
-  return [ratioFigure('node-http-get-uws', title, null, ...(await loadTogether([node, uws], bench)))];
+  if (findUws().library === null) bench.say('no build of uWebSockets.js runs here, so only node:http is compared');
+  else for (const hasTls of [false, true]) await compareWithUws(bench, hasTls);
+  if (!bench.wants('node-http-get')) return [];
+  const [ours, bare] = await measure(bench, 'GET', [await startFilled(bench, 'node', false), await startBare(bench)]);
+  return [ratioFigure('node-http-get', 'built-in server, GET: CPU time', BARE_BAR, ours.cpu, bare.cpu)];
 }
 
 export const nodeHttpGet: Row = {
   name: 'node-http-get',
-  title: 'the CPU time of a GET with --http-server node, against bare node:http and uWebSockets.js',
+  title: 'GETs and PUTs with --http-server node, also with TLS, against uWebSockets.js and bare node:http',
   run,
 };

@@ -41,6 +41,7 @@ import { restart } from './restart.js';
 import { retries } from './retries.js';
 import { scaling } from './scaling.js';
 import { besideWork, tailLatency } from './tail-latency.js';
+import { leanGenerator } from './targets/lean-generator.js';
 import { targets } from './targets/targets.js';
 import { threeNodes } from './three-nodes.js';
 import { transactions } from './transactions.js';
@@ -50,6 +51,7 @@ import { writeAmplification } from './write-amplification.js';
 /** In the order in which they run. */
 export const rows: readonly Row[] = [
   targets,
+  leanGenerator,
   ...largeStore,
   shortPrefix,
   httpGet,

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fillBlocks } from '../../bench/page/blocks.js';
+import { runtimeInLogLine } from '../../bench/runner/cairn-node.js';
 import { json, type SavedRun } from '../../bench/runner/report.js';
 import type { Figure } from '../../bench/runner/row.js';
 import { plainFigure } from '../../bench/runner/statistics.js';
-import { targetsText } from '../../bench/server/targets/report.js';
+import { targetsByRuntime, targetsText } from '../../bench/server/targets/report.js';
 
 function figure(name: string, target: number, rate: number, generatorBusyShare: number): Figure {
   return {
@@ -21,7 +22,22 @@ const FIGURES = [
   figure('read-http', 50_000, 20_000, 0.99),
 ];
 const find = (name: string): Figure | undefined => FIGURES.find((each) => each.name === name);
-const run = JSON.parse(json([], { quick: false, seconds: 2, keys: undefined })) as SavedRun;
+const UWS = 'Node.js 20.20.2, uWebSockets.js 20.30.0';
+const BUILT_IN = 'Node.js 26.1.0, built-in server';
+
+function runOn(runtime: string, leanRate: number, others = FIGURES): SavedRun {
+  const figures = [...others, figure('read-http-lean', 50_000, leanRate, 0.5)].map((each) => ({
+    ...each,
+    load: { ...each.load!, setup: `2 cores (EPYC), ${runtime}` },
+  }));
+  const rows = [{ name: 'targets', figures, skipped: null, failed: null }];
+  return JSON.parse(json(rows, { quick: false, seconds: 2, keys: undefined })) as SavedRun;
+}
+
+function published(block: string, ...runs: SavedRun[]): string[] {
+  const page = `<!-- figures: ${block} -->\nstale\n<!-- end -->`;
+  return fillBlocks(page, runs[0]!, find, targetsByRuntime(runs)).split('\n').slice(1, -1);
+}
 
 test('the report says of each rate whether it is short, and whether the load generator was the limit', () => {
   const lines = targetsText(find)!.replace(/ {2,}/g, '|').split('\n');
@@ -33,10 +49,31 @@ test('the report says of each rate whether it is short, and whether the load gen
   ]);
 });
 
-test('the README has both targets and both protocols, and marks a rate that is short', () => {
-  const lines = fillBlocks('<!-- figures: target-rates -->\n<!-- end -->', run, find).split('\n');
-  assert.deepEqual(lines.slice(3, 5), [
-    '| durable writes | 10,000 /s | **10,000 /s** | **9,999 /s** (short) |',
-    '| linearizable reads | 50,000 /s | **80,000 /s** | **20,000 /s** (short; the load generator was the limit) |',
-  ]);
+test('the README has a column for the last run on each runtime, and marks a rate that is short', () => {
+  const lines = published('target-rates', runOn(UWS, 1), runOn(BUILT_IN, 40_000), runOn(UWS, 60_000));
+  assert.equal(lines[0], `| one node | target | ${UWS} | ${BUILT_IN} |`);
+  assert.equal(lines.at(-2), '| read-http-lean | 50,000 /s | **60,000 /s** | **40,000 /s** (short) |');
+  assert.ok(lines.at(-1)!.endsWith('| **20,000 /s** (short; the load generator was the limit) |'));
+});
+
+test('the page has a table for each runtime', () => {
+  const captions = published('targets', runOn(UWS, 1), runOn(BUILT_IN, 1)).filter((line) => line.endsWith(':'));
+  assert.deepEqual(captions, [`On 2 cores (EPYC), ${UWS}:`, `On 2 cores (EPYC), ${BUILT_IN}:`]);
+});
+
+test('an interrupted run does not replace the published targets', () => {
+  for (const block of ['targets', 'target-rates']) assert.deepEqual(published(block, runOn(UWS, 1, [])), ['stale']);
+});
+
+test('the headlines name the runtime of their own run', () => {
+  assert.deepEqual(published('runtime', runOn(UWS, 1), runOn(BUILT_IN, 1)), [`These rates are from ${UWS}.`]);
+});
+
+test('the runtime is read from the log of the node', () => {
+  const runtime = (server: string): string | null => runtimeInLogLine(`{"msg":"the HTTP port uses ${server}"}`);
+  assert.equal(runtime('node:net of Node.js 26.1.0'), BUILT_IN);
+  assert.equal(
+    runtime('uWebSockets.js 20.30.0 (for glibc 2.27)'),
+    `Node.js ${process.versions.node}, uWebSockets.js 20.30.0`,
+  );
 });

@@ -1,8 +1,9 @@
-// The two load generators of `--targets`. Both run in this process, so they need nothing but Node.js.
+// The load generators of `--targets`. All run in this process, so they need nothing but Node.js.
 import autocannon from 'autocannon';
 import { CairnClient } from '../../../src/client/index.js';
 import type { CairnNode } from '../../runner/cairn-node.js';
 import { KEY_COUNT, userKeyOf, valueOf } from '../../runner/data-set.js';
+import { requestsForAllKeys, sendLeanLoad } from '../../runner/lean-load.js';
 
 export const CALLS_IN_FLIGHT = 256;
 export const HTTP_CONNECTIONS = 64;
@@ -43,6 +44,11 @@ export const clientLoad: Load = async (node, operation, onResponse, signal) => {
   } finally {
     await client.close();
   }
+};
+
+export const leanLoad: Load = ({ httpUrl }, operation, onResponse, signal) => {
+  const requests = requestsForAllKeys(operation === 'read' ? 'GET' : 'PUT');
+  return sendLeanLoad({ httpUrl, requests, connections: HTTP_CONNECTIONS }, onResponse, signal);
 };
 
 function httpRequest(operation: Operation): autocannon.Request {

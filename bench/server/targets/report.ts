@@ -1,5 +1,5 @@
 // The figures of `--targets` as text: for the terminal, for docs/benchmarks.md and for the README.
-import { alignedTable, numberText, seriesText } from '../../runner/report.js';
+import { alignedTable, numberText, seriesText, type SavedRun } from '../../runner/report.js';
 import type { Figure, LoadDetails } from '../../runner/row.js';
 import { verdict } from '../../runner/statistics.js';
 
@@ -7,7 +7,11 @@ export const OPERATIONS = {
   write: { title: 'durable writes', target: 10_000 },
   read: { title: 'linearizable reads', target: 50_000 },
 } as const;
-export const PROTOCOLS = { binary: 'binary protocol', http: 'HTTP' } as const;
+export const PROTOCOLS = {
+  binary: 'binary protocol',
+  'http-lean': 'HTTP (lean generator)',
+  http: 'HTTP (autocannon)',
+} as const;
 
 /** A generator whose event loop is busy for this share of the time hardly ever waits for the node. */
 const SATURATED_SHARE = 0.9;
@@ -20,16 +24,30 @@ export function targetFigureName(operation: string, protocol: string): string {
   return `targets-${operation}-${protocol}`;
 }
 
-/** For each operation the figure of each protocol. Empty unless all figures were measured. */
-function figuresOf(find: Find): TargetFigure[][] {
-  const figures = Object.keys(OPERATIONS).map((operation) =>
-    Object.keys(PROTOCOLS).map((protocol) => find(targetFigureName(operation, protocol))),
-  );
-  return figures.flat().every((figure) => figure?.load !== undefined) ? (figures as TargetFigure[][]) : [];
+const FIGURE_NAMES = Object.keys(OPERATIONS).flatMap((operation) =>
+  Object.keys(PROTOCOLS).map((protocol) => targetFigureName(operation, protocol)),
+);
+/** A run that lacks this figure has failed or was interrupted. */
+const LAST_MEASURED = targetFigureName('write', 'http');
+
+/** The figures of one run. Empty unless the run was completed. */
+function figuresOf(find: Find): TargetFigure[] {
+  if (find(LAST_MEASURED) === undefined) return [];
+  return FIGURE_NAMES.map(find).filter((figure): figure is TargetFigure => figure?.load !== undefined);
 }
 
-export function hasTargets(find: Find): boolean {
-  return figuresOf(find).length > 0;
+/** The figures of the last run on each runtime. A runtime is a version of Node.js and an HTTP server. */
+export type TargetsByRuntime = ReadonlyMap<string, readonly TargetFigure[]>;
+
+export function targetsByRuntime(runs: readonly SavedRun[]): TargetsByRuntime {
+  const byRuntime = new Map<string, TargetFigure[]>();
+  for (const { rows } of runs) {
+    const all = rows.flatMap((row) => row.figures);
+    const figures = figuresOf((name) => all.find((figure) => figure.name === name));
+    const setup = figures[0]?.load.setup;
+    if (setup !== undefined) byRuntime.set(setup.slice(setup.indexOf('Node.js')), figures);
+  }
+  return byRuntime;
 }
 
 function isGeneratorLimit({ generatorBusyShare }: LoadDetails): boolean {
@@ -74,27 +92,31 @@ function setupLine({ load }: TargetFigure): string {
   return `The node and the load generator share ${load.setup}.`;
 }
 
-/** Null if a figure is missing. */
+/** Null unless the run was completed. */
 export function targetsText(find: Find): string | null {
-  const figures = figuresOf(find).flat();
+  const figures = figuresOf(find);
   if (figures.length === 0) return null;
   return `${alignedTable(detailedCells(figures))}\n\n${setupLine(figures[0]!)}`;
 }
 
-export function targetsPageLines(find: Find): string[] {
-  const figures = figuresOf(find).flat();
-  if (figures.length === 0) return ['not measured'];
-  return [...markdownTable(detailedCells(figures)), '', setupLine(figures[0]!)];
+/** One table for each runtime. */
+export function targetsPageLines(targets: TargetsByRuntime): string[] {
+  return [...targets.values()]
+    .flatMap((figures) => ['', `On ${figures[0]!.load.setup}:`, '', ...markdownTable(detailedCells(figures))])
+    .slice(1);
 }
 
-export function targetsReadmeLines(find: Find): string[] {
-  const figures = figuresOf(find);
-  if (figures.length === 0) return ['not measured'];
-  const cell = (figure: TargetFigure): string =>
-    `**${seriesText(figure.ours)}**${verdict(figure) === 'short' ? ` (${resultText(figure)})` : ''}`;
-  const body = Object.values(OPERATIONS).map(({ title }, i) => {
-    const byProtocol = figures[i]!;
-    return [title, targetText(byProtocol[0]!), ...byProtocol.map(cell)];
+/** One column for each runtime. */
+export function targetsReadmeLines(targets: TargetsByRuntime): string[] {
+  const body = FIGURE_NAMES.flatMap((name) => {
+    const figures = [...targets.values()].map((all) => all.find((figure) => figure.name === name));
+    const first = figures.find((figure) => figure !== undefined);
+    return first === undefined ? [] : [[first.title, targetText(first), ...figures.map(rateCell)]];
   });
-  return markdownTable([['one node', 'target', 'binary protocol (TypeScript client)', 'HTTP (autocannon)'], ...body]);
+  return body.length === 0 ? [] : markdownTable([['one node', 'target', ...targets.keys()], ...body]);
+}
+
+function rateCell(figure: TargetFigure | undefined): string {
+  if (figure === undefined) return 'not measured';
+  return `**${seriesText(figure.ours)}**${verdict(figure) === 'short' ? ` (${resultText(figure)})` : ''}`;
 }

@@ -3,15 +3,19 @@
 import os from 'node:os';
 import { createHistogram } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { metric, startCairn, type CairnNode } from '../../runner/cairn-node.js';
+import { metric, runtimeOf, startCairn, type CairnNode } from '../../runner/cairn-node.js';
 import { preload } from '../../runner/data-set.js';
 import type { Bench, Figure, LoadDetails, Row } from '../../runner/row.js';
 import { plainFigure } from '../../runner/statistics.js';
-import { autocannonLoad, clientLoad, type Load, type Operation } from './loads.js';
+import { autocannonLoad, clientLoad, leanLoad, type Load, type Operation } from './loads.js';
 import { detailsText, OPERATIONS, PROTOCOLS, targetFigureName } from './report.js';
 
 const WARM_UP_MS = 3000;
-const LOADS: Readonly<Record<keyof typeof PROTOCOLS, Load>> = { binary: clientLoad, http: autocannonLoad };
+const LOADS: Readonly<Record<keyof typeof PROTOCOLS, Load>> = {
+  binary: clientLoad,
+  'http-lean': leanLoad,
+  http: autocannonLoad,
+};
 
 interface Measured extends Omit<LoadDetails, 'setup'> {
   readonly rates: readonly number[];
@@ -58,10 +62,9 @@ async function measure(node: CairnNode, load: Load, operation: Operation, bench:
   return measured;
 }
 
-async function setupOf({ child }: CairnNode): Promise<string> {
-  const server = await child.line((line) => /the HTTP port uses (node:http|\S+ [\d.]*\d)/.exec(line)?.[1] ?? null);
+async function setupOf(node: CairnNode): Promise<string> {
   const cpu = os.cpus()[0]?.model ?? os.arch();
-  return `${os.availableParallelism()} cores (${cpu}), Node.js ${process.versions.node}, ${server}`;
+  return `${os.availableParallelism()} cores (${cpu}), ${await runtimeOf(node)}`;
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
@@ -70,7 +73,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   await preload(node);
   // The reads come first, so that the flushes and compactions of the writes do not count as their CPU time.
   for (const operation of ['read', 'write'] as const) {
-    for (const protocol of ['binary', 'http'] as const) {
+    for (const protocol of ['binary', 'http-lean', 'http'] as const) {
       const { rates, ...measured } = await measure(node, LOADS[protocol], operation, bench);
       const { title, target } = OPERATIONS[operation];
       const load = { ...measured, setup };
