@@ -1,10 +1,17 @@
 /**
- * An HTTP/1.1 server: uWebSockets.js or `node:http`. `test/ports/http-conformance.ts` runs on both.
+ * An HTTP/1.1 server: uWebSockets.js or the built-in server. `test/ports/http-conformance.ts` runs on both.
  *
  * `HttpRequest` and `HttpResponse` are a subset of the objects of uWebSockets.js, so that its
  * requests need no wrapper. The rules of that library therefore hold for every user of this port.
  */
 export interface Http {
+  /**
+   * A line break and the `Keep-Alive` header that each response must have, so that a client does not send a request
+   * while the server closes the idle connection. '' if the server waits for `IDLE_TIMEOUT_MS`.
+   */
+  readonly keepAliveHeader: string;
+  /** False: a request that arrives while a response is pending closes the connection. */
+  readonly queuesPipelinedRequests: boolean;
   /** Rejects with `configuration` when the port is taken. Port 0 picks a free one. */
   listen(host: string, port: number, routes: readonly HttpRoute[]): Promise<HttpListener>;
 }
@@ -40,13 +47,16 @@ export interface HttpRoute {
 }
 
 export type RouteHandler = (response: HttpResponse, request: HttpRequest) => void;
+/** `chunk` is valid only until the handler returns. */
+export type BodyHandler = (chunk: ArrayBuffer | Uint8Array, isLast: boolean) => void;
 
 /**
- * A connection is closed when a head takes this long, counted from the last answer, or when the
- * socket stays full for this long. A request that waits for its answer has no time-out.
- * uWebSockets.js can't change this time, and looks at it every 4 seconds.
+ * A connection is closed when a head takes this long, or when the socket stays full for this long. A request that waits
+ * for its response has no timeout. uWebSockets.js checks this time every 4 seconds, and applies it to idle connections.
  */
 export const HTTP_TIMEOUT_MS = 10_000;
+/** The time between a response and the next request. Load balancers reuse an idle connection for 60 seconds. */
+export const IDLE_TIMEOUT_MS = 75_000;
 /** How long a response may wait for room in its socket. Until the response ends, that takes calls of `resume`. */
 export const READER_TIMEOUT_MS = 600_000;
 /** So much of a body must arrive within each `HTTP_TIMEOUT_MS`. */
@@ -91,7 +101,8 @@ export interface HttpRequest {
 export interface HttpResponse {
   /**
    * Takes a text such as "404 Not Found", and must come before the headers. Default: 200. As UTF-8
-   * bytes, header lines may follow the status, each after CRLF.
+   * bytes, header lines may follow the status, each after CRLF. Bytes are sent unchecked, and must
+   * describe a response that has a body and keeps the connection.
    */
   writeStatus(status: string | Uint8Array): HttpResponse;
   /** Further header lines may follow in `value`, each after CRLF. */
@@ -121,8 +132,8 @@ export interface HttpResponse {
   onWritable(handler: (offset: number) => boolean): HttpResponse;
   /** The connection was closed before the response has ended. */
   onAborted(handler: () => void): HttpResponse;
-  /** Must be called inside the route's handler. `chunk` is valid only until `handler` returns. */
-  onData(handler: (chunk: ArrayBuffer, isLast: boolean) => void): HttpResponse;
+  /** Must be called inside the route's handler. */
+  onData(handler: BodyHandler): HttpResponse;
   /** Drops the connection with its unsent bytes. The handler of `onAborted` runs, perhaps within this call. */
   close(): void;
   /** Stops reading the request's body. Chunks may still follow, in uWebSockets.js 20.57 up to the last. */

@@ -36,7 +36,7 @@ async function statusOnNewConnection(port: number, path: string): Promise<number
   );
 }
 
-test('where no uWebSockets.js runs, a node serves with node:http and says why, unless it is told not to', async (t) => {
+test('where no uWebSockets.js runs, a node serves with node:net and says why, unless it is told not to', async (t) => {
   const directory = temporaryDirectory(t);
   const run = (...args: string[]) =>
     spawnSync(process.execPath, [CAIRN, ...args], { encoding: 'utf8', env: { ...process.env, ...STRANGE_NODE } });
@@ -48,12 +48,12 @@ test('where no uWebSockets.js runs, a node serves with node:http and says why, u
   assert.deepEqual([refused.status, readdirSync(directory)], [1, []]);
 
   const doctor = run('doctor', '--syncs', '1', '--data-dir', directory);
-  assert.match(doctor.stderr, /The HTTP port will use node:http .*: no build of uWebSockets\.js runs/);
+  assert.match(doctor.stderr, /The HTTP port will use node:net .*: no build of uWebSockets\.js runs/);
   assert.equal(doctor.status, 0);
 
   const server = await startServer(directory, SMALL, STRANGE_NODE);
   afterwards(t, () => server.stop('SIGKILL'));
-  assert.match(String(logged(server, 'the HTTP port uses node:http')?.['reason']), /^no build of uWebSockets\.js runs/);
+  assert.match(String(logged(server, 'the HTTP port uses node:net')?.['reason']), /^no build of uWebSockets\.js runs/);
   const agent = new Agent();
   await put(agent, server.httpPort, 'a', 'one');
   assert.match((await call(agent, server.httpPort, 'GET', '/api/v1/kv/a')).body, /"value":"one"/);

@@ -35,7 +35,7 @@ export class LoadedCluster {
     this.host = host;
   }
 
-  /** The second node uses `node:http`. */
+  /** The second node uses the built-in HTTP server. */
   static async start(t: TestContext, count: number, flags: readonly string[]): Promise<LoadedCluster> {
     const folder = temporaryDirectory(t);
     writeFileSync(join(folder, 'password'), PASSWORD);

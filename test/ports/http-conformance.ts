@@ -322,7 +322,6 @@ export function httpConformance(server: TestedServer): void {
       }
     });
 
-    // Node.js does not document that the `finish` of a response lets its parser go on to the next response.
     it('a pipelined request gets its 100 Continue after the earlier responses', async (t) => {
       const { port } = await listen(t, echo);
       const socket = await server.connect(port);

@@ -66,7 +66,7 @@ const { library } = findUws();
 /** Without uWebSockets.js where no build of it runs. */
 export const SERVERS: readonly TestedServer[] = [null, CERTIFICATE].flatMap((certificate) => {
   const hasTls = certificate !== null;
-  const node = tested('node', 'node:http', new NodeHttp({ certificate }), hasTls);
+  const node = tested('node', 'node:net', new NodeHttp({ certificate }), hasTls);
   if (library === null) return [node];
   const uws = new UwsHttp(library.uws, { certificate });
   return [node, tested(library.isOld ? 'old uws' : 'uws', library.description, uws, hasTls)];

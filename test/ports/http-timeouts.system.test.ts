@@ -28,10 +28,11 @@ async function outlast(t: TestContext, server: TestedServer): Promise<void> {
   );
   const withoutHandshake = connect(port, '127.0.0.1').on('error', () => {});
   deaf!.pause().write(get('/large'));
+  const idle = converse(answered!, [get('/')]);
   const closed = Promise.all([
     converse(silent!, []),
     converse(withoutHandshake, []),
-    converse(answered!, [get('/')]),
+    server.kind === 'node' || idle,
     converse(slowHead!, ['GET / HTTP/1.1\r\nX: ']),
     converse(slowBody!, [put(1000)]),
     unread.promise,
@@ -44,6 +45,7 @@ async function outlast(t: TestContext, server: TestedServer): Promise<void> {
   t.after(() => clearInterval(dripping));
   await closed;
   deaf!.destroy();
+  assert.equal(answered!.closed, server.kind !== 'node', server.name);
   assert.equal(steady.resume().closed, false, server.name);
   response.cork(() => response.end('at last'));
   assert.match(await waiting, /^HTTP\/1\.1 200/, server.name);

@@ -7,7 +7,7 @@ import { findUws, glibcVersion, MAKERS_PACKAGE, type UwsLibrary, type UwsSearch 
 
 /** The server of the data port. */
 export interface ChosenServer {
-  /** Names the server, for example "uWebSockets.js 20.57.0" or "node:http of Node.js 22.12.0". */
+  /** Names the server, for example "uWebSockets.js 20.57.0" or "node:net of Node.js 22.12.0". */
   readonly description: string;
   readonly reason: string;
   /** What this server gets wrong, and the remedy; '' if nothing is known. */
@@ -47,7 +47,7 @@ export function chooseServer(
 }
 
 function nodeServer(reason: string): ChosenServer {
-  const description = `node:http of Node.js ${process.versions.node}`;
+  const description = `node:net of Node.js ${process.versions.node}`;
   return { description, reason, caveat: '', make: (options) => new NodeHttp(options) };
 }
 

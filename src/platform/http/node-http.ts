@@ -1,23 +1,25 @@
-import type { ServerResponse } from 'node:http';
 import net from 'node:net';
-import type { Duplex } from 'node:stream';
-import { MAX_HEAD_BYTES, type Http, type HttpListener, type HttpRoute } from '../../ports/http.js';
+import type { Http, HttpListener, HttpRoute } from '../../ports/http.js';
+import type { ConnectionGate } from '../disk/descriptor-reserve.js';
+import { probeHandles, withReader } from '../network/plain-sockets.js';
 import { secureServer } from '../network/secure-sockets.js';
 import type { HttpOptions } from './http-options.js';
 import { NodeHttpConnection } from './node-http-connection.js';
-import { createServer } from './node-http-library.js';
-import { ParsedRequest } from './node-request.js';
 import { portTaken } from './port-taken.js';
 import { Router } from './router.js';
 
 const SWEEP_MS = 1000;
 const BACKLOG = 1024;
+/** Each read is parsed or copied before the next read begins, so all sockets without TLS share this buffer. */
+const READ_BUFFER = Buffer.allocUnsafeSlow(64 << 10);
 
 /**
- * HTTP over `node:http`, and HTTPS with the handshakes of the other ports. It runs wherever Node.js
- * does.
+ * The built-in server: HTTP/1.1 on `node:net`, and HTTPS with the handshakes of the other ports. It runs wherever
+ * Node.js does. It does not use `node:http`, whose streams and objects cost several times the rest of a GET.
  */
 export class NodeHttp implements Http {
+  readonly keepAliveHeader = '';
+  readonly queuesPipelinedRequests = true;
   readonly #options: HttpOptions;
 
   constructor(options: HttpOptions = {}) {
@@ -25,6 +27,7 @@ export class NodeHttp implements Http {
   }
 
   async listen(host: string, port: number, routes: readonly HttpRoute[]): Promise<HttpListener> {
+    if (!this.#options.certificate) await probeHandles();
     const listener = new NodeHttpListener(this.#options, new Router(routes));
     await listener.open(host, port);
     return listener;
@@ -37,26 +40,21 @@ class NodeHttpListener implements HttpListener {
   /** All sockets, including those in their TLS handshake. */
   readonly #sockets = new Set<net.Socket>();
   readonly #connections = new Set<NodeHttpConnection>();
+  readonly #router: Router;
+  readonly #admits: ConnectionGate | undefined;
   #sweeper: NodeJS.Timeout | undefined;
 
   constructor({ certificate = null, descriptors }: HttpOptions, router: Router) {
-    const parse = makeParser();
-    const serve = (socket: net.Socket): void => {
-      const connection = new NodeHttpConnection(socket, router);
-      this.#connections.add(connection);
-      connection.once('close', () => this.#connections.delete(connection));
-      parse(connection);
-    };
-    const accept =
-      certificate === null
-        ? serve
-        : secureServer({ credentials: () => certificate.credentials, isMutual: false }, serve);
-    const admits = descriptors?.gate();
+    this.#router = router;
+    this.#admits = descriptors?.gate();
+    if (certificate === null) {
+      this.#acceptor = net.createServer({ noDelay: true, pauseOnConnect: true }, (socket) => this.#acceptPlain(socket));
+      return;
+    }
+    const tls = { credentials: () => certificate.credentials, isMutual: false };
+    const secure = secureServer(tls, (socket) => void this.#serve(socket));
     this.#acceptor = net.createServer({ noDelay: true }, (socket) => {
-      if (admits?.(socket) === false) return;
-      this.#sockets.add(socket);
-      socket.once('close', () => this.#sockets.delete(socket));
-      accept(socket);
+      if (this.#admit(socket)) secure(socket);
     });
   }
 
@@ -82,7 +80,7 @@ class NodeHttpListener implements HttpListener {
   }
 
   async flushed(): Promise<void> {
-    await Promise.all([...this.#connections].map((connection) => connection.served()));
+    await Promise.all([...this.#connections].map((connection) => connection.flushed()));
   }
 
   close(): void {
@@ -92,32 +90,32 @@ class NodeHttpListener implements HttpListener {
     for (const socket of this.#sockets) socket.destroy();
   }
 
+  #acceptPlain(accepted: net.Socket): void {
+    const callback = (length: number): boolean => {
+      connection.receive(READ_BUFFER, length);
+      return true;
+    };
+    const socket = withReader(accepted, { buffer: READ_BUFFER, callback });
+    if (!this.#admit(socket)) return;
+    const connection = this.#serve(socket);
+  }
+
+  /** Returns false if the socket was closed for lack of descriptors. */
+  #admit(socket: net.Socket): boolean {
+    if (this.#admits?.(socket) === false) return false;
+    this.#sockets.add(socket);
+    socket.once('close', () => this.#sockets.delete(socket));
+    return true;
+  }
+
+  #serve(socket: net.Socket): NodeHttpConnection {
+    const connection = new NodeHttpConnection(socket, this.#router);
+    this.#connections.add(connection);
+    socket.once('close', () => this.#connections.delete(connection));
+    return connection;
+  }
+
   #sweep(): void {
     for (const connection of this.#connections) connection.passTime(SWEEP_MS);
   }
-}
-
-/**
- * A server that never listens: it only parses requests. Whatever it would
- * answer or time by itself is left to the connection, which keeps the answers in order.
- */
-function makeParser(): (connection: NodeHttpConnection) => void {
-  const server = createServer({
-    IncomingMessage: ParsedRequest,
-    maxHeaderSize: MAX_HEAD_BYTES,
-    requireHostHeader: false,
-    insecureHTTPParser: false,
-  });
-  server.keepAliveTimeout = 0;
-  // Otherwise it hides the headers behind a limit, where the connection refuses the request.
-  server.maxHeadersCount = 0;
-  const take = (message: ParsedRequest, answer: ServerResponse): void =>
-    (message.socket as Duplex as NodeHttpConnection).addRequest(message, answer);
-  server.on('request', take).on('checkExpectation', take);
-  server.on('checkContinue', (message, answer) => {
-    answer.writeContinue();
-    take(message, answer);
-  });
-  server.on('clientError', (error, connection) => (connection as NodeHttpConnection).fail(error));
-  return (connection) => server.emit('connection', connection);
 }

@@ -1,95 +1,117 @@
-import { isIPv4, isIPv6, type Socket } from 'node:net';
-import type { HttpResponse } from '../../ports/http.js';
-import type { ParsedRequest } from './node-request.js';
-import { dateHeader, headLines, joinHead } from './response-head.js';
+import { isIPv4, isIPv6 } from 'node:net';
+import type { BodyHandler, HttpResponse } from '../../ports/http.js';
+import type { RequestHead } from './request-head.js';
+import { endOfHead, headLines } from './response-head.js';
+import { MAX_PIECE_BYTES, type SocketOutput } from './socket-output.js';
 
-/**
- * Node.js buffers without a limit. A response takes no more while this much waits for the client.
- */
-const MAX_BUFFERED_BYTES = 64 << 10;
 const NO_BYTES = new Uint8Array(0);
-const CRLF = Buffer.from('\r\n');
-const LAST_CHUNK = Buffer.from('0\r\n\r\n');
+const VERSION = Buffer.from('HTTP/1.1 ');
+const LENGTH_HEADER = Buffer.from('\r\nContent-Length: ');
+const KEEP_ALIVE_HEADER = Buffer.from('\r\nConnection: keep-alive');
 const CLOSE_HEADER = '\r\nConnection: close';
 
 /** What a response needs of its connection. */
 export interface ResponseConnection {
-  readonly socket: Socket;
+  readonly output: SocketOutput;
   readonly address: string;
   restartTimeout(): void;
   /** Pauses or resumes the socket, as the state of the request requires. */
   throttle(): void;
-  /** The system has taken the last byte of the response. */
-  responseSent(keepsAlive: boolean): void;
+  /** The output has the last byte of the response. */
+  responseEnded(keepsAlive: boolean): void;
   destroy(): void;
 }
 
-/**
- * The response to a request that `node:http` has parsed. The response writes its bytes straight to the socket, because
- * `ServerResponse` takes each header apart, and needs three writes for a small body. The response copies what it is
- * given, as Node.js keeps the memory until it is sent.
- */
+/** A response of the built-in server. Each call appends its bytes to the connection's output. */
 export class NodeResponse implements HttpResponse {
-  /** True once the socket has the last bytes of the response. */
-  isFlushing = false;
-  readonly #message: ParsedRequest;
+  /** True once the status line is written. */
+  hasBegun = false;
+  isBodyPaused = false;
+  /** Called when the output has the last byte. */
+  onEnded: (() => void) | null = null;
+  readonly #request: RequestHead;
   readonly #connection: ResponseConnection;
+  readonly #output: SocketOutput;
   #keepsAlive: boolean;
-  /** The part of the request's declared length that `onData` has not delivered. */
-  #missingBytes: number;
-  /** Header lines may follow the status. */
-  #status = '200 OK';
-  /** Each header follows a line break. */
-  #headers = '';
-  /** How the client finds the end of the body. Null until the head is written. */
+  #hasCloseHeader = false;
+  #mayHaveBody: boolean;
+  /** How the client finds the end of the body. Null until the head is complete. */
   #framing: 'length' | 'chunks' | 'close' | 'no body' | null = null;
   #offset = 0;
+  /** The bytes of a stream since the output was last seen empty. */
   #bufferedBytes = 0;
+  #awaitsOutput = false;
   #isFull = false;
+  /** False after the end or the abort. The output may then belong to the next response. */
   #isOpen = true;
+  #onData: BodyHandler | null = null;
   #onWritable: ((offset: number) => boolean) | null = null;
   #onAborted: (() => void) | null = null;
 
-  constructor(message: ParsedRequest, connection: ResponseConnection, keepsAlive: boolean) {
-    this.#message = message;
+  constructor(request: RequestHead, connection: ResponseConnection) {
+    this.#request = request;
     this.#connection = connection;
-    this.#keepsAlive = keepsAlive;
-    this.#missingBytes = Number(message.headers['content-length'] ?? 0);
+    this.#output = connection.output;
+    this.#keepsAlive = request.keepsAlive;
+    this.#mayHaveBody = request.method !== 'head';
   }
 
   writeStatus(status: string | Uint8Array): this {
-    this.#status = headLines(status);
+    if (this.hasBegun || !this.#isOpen) return this;
+    this.hasBegun = true;
+    this.#output.append(VERSION);
+    if (typeof status === 'string') {
+      if (status.startsWith('204') || status.startsWith('304')) this.#mayHaveBody = false;
+      this.#output.appendLatin1(headLines(status));
+    } else {
+      this.#output.append(status);
+    }
     return this;
   }
 
   writeHeader(name: string, value: string): this {
-    this.#headers += `\r\n${headLines(`${name}: ${value}`)}`;
+    if (this.#framing !== null || !this.#isOpen) return this;
+    const lines = `\r\n${headLines(`${name}: ${value}`)}`;
+    this.#hasCloseHeader ||= lines.includes(CLOSE_HEADER);
+    this.writeStatus('200 OK');
+    this.#output.appendLatin1(lines);
     return this;
   }
 
   write(chunk: string | Uint8Array): boolean {
-    const head = this.#takeHead('unknown');
-    this.#send(this.#frame(head, bytesOf(chunk)));
+    if (!this.#isOpen) return false;
+    const bytes = bytesOf(chunk);
+    this.#endHead('unknown');
+    this.#appendBody(bytes);
+    this.#bufferedBytes += bytes.length;
+    this.#isFull ||= this.#bufferedBytes >= MAX_PIECE_BYTES;
+    this.#awaitOutput();
     return !this.#isFull;
   }
 
   end(body: string | Uint8Array = NO_BYTES, closeConnection = false): this {
+    if (!this.#isOpen) return this;
     const bytes = bytesOf(body);
     if (closeConnection) this.#keepsAlive = false;
-    const framed = this.#frame(this.#takeHead(bytes.length), bytes);
-    this.#endInPieces(this.#framing === 'chunks' ? Buffer.concat([framed, LAST_CHUNK]) : framed);
+    this.#endHead(bytes.length);
+    this.#isOpen = false;
+    // The caller may reuse its memory before the later pieces leave.
+    this.#endInPieces(bytes.length > MAX_PIECE_BYTES && bytes === body ? Buffer.from(bytes) : bytes);
     return this;
   }
 
   tryEnd(body: string | Uint8Array, totalBytes: number): [boolean, boolean] {
+    if (!this.#isOpen) return [false, true];
     const bytes = bytesOf(body);
-    const piece = bytes.length > MAX_BUFFERED_BYTES ? bytes.subarray(0, MAX_BUFFERED_BYTES) : bytes;
-    const framed = this.#frame(this.#takeHead(totalBytes), piece);
+    const piece = bytes.length > MAX_PIECE_BYTES ? bytes.subarray(0, MAX_PIECE_BYTES) : bytes;
+    this.#endHead(totalBytes);
+    this.#appendBody(piece);
     this.#offset += piece.length;
-    const isWhole = this.#offset === totalBytes;
-    if (isWhole) this.#endWith(framed);
-    else this.#send(framed);
-    return [piece.length === bytes.length, isWhole];
+    // Until the response is whole, the caller waits for `onWritable`, however little was written.
+    this.#isFull = this.#offset < totalBytes;
+    if (this.#isFull) this.#awaitOutput();
+    else this.#finish();
+    return [piece.length === bytes.length, !this.#isFull];
   }
 
   getWriteOffset(): number {
@@ -97,9 +119,8 @@ export class NodeResponse implements HttpResponse {
   }
 
   endWithoutBody(): this {
-    if (this.#framing !== null) return this.end();
-    this.#endWith(joinHead(this.#takeHead('no body'), NO_BYTES));
-    return this;
+    if (this.#isOpen) this.#endHead('no body');
+    return this.end();
   }
 
   getRemoteAddress(): ArrayBuffer {
@@ -116,21 +137,8 @@ export class NodeResponse implements HttpResponse {
     return this;
   }
 
-  onData(handler: (chunk: ArrayBuffer, isLast: boolean) => void): this {
-    const message = this.#message;
-    if (!message.hasBody) {
-      process.nextTick(() => this.#isOpen && handler(new ArrayBuffer(0), true));
-      return this;
-    }
-    // With a length the last chunk is known, so a body in one chunk needs no second call.
-    const hasLength = this.#missingBytes > 0;
-    message.on('data', (chunk: Buffer) => {
-      if (hasLength) this.#missingBytes -= chunk.length;
-      if (this.#isOpen) handler(bufferOf(chunk), hasLength && this.#missingBytes === 0);
-    });
-    message.on('end', () => {
-      if (this.#isOpen && !hasLength) handler(new ArrayBuffer(0), true);
-    });
+  onData(handler: BodyHandler): this {
+    this.#onData = handler;
     return this;
   }
 
@@ -139,108 +147,95 @@ export class NodeResponse implements HttpResponse {
   }
 
   pause(): void {
-    this.#message.pause();
+    this.isBodyPaused = true;
     this.#connection.throttle();
   }
 
   resume(): void {
-    this.#message.resume();
+    this.isBodyPaused = false;
     this.#connection.throttle();
     this.#connection.restartTimeout();
   }
 
   cork(write: () => void): this {
-    const { socket } = this.#connection;
-    socket.cork();
+    this.#output.cork();
     try {
       write();
     } finally {
-      socket.uncork();
+      this.#output.uncork();
     }
     return this;
   }
 
-  /** The connection has closed. */
+  /** Passes a piece of the request's body to the handler. */
+  deliver(piece: Uint8Array, isLast: boolean): void {
+    if (this.#isOpen) this.#onData?.(piece, isLast);
+  }
+
+  /** The connection closes. */
   abort(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     this.#onAborted?.();
   }
 
-  /** Decides on the framing, and returns the head. Later calls return ''. */
-  #takeHead(length: number | 'unknown' | 'no body'): string {
-    if (this.#framing !== null) return '';
-    const { complete, headers, method, httpVersionMinor } = this.#message;
-    const status = Number.parseInt(this.#status, 10);
-    if (length === 'no body' || method === 'HEAD' || status === 204 || status === 304) this.#framing = 'no body';
+  /** Decides on the framing, and writes the last headers. Later calls do nothing. */
+  #endHead(length: number | 'unknown' | 'no body'): void {
+    if (this.#framing !== null) return;
+    this.writeStatus('200 OK');
+    if (length === 'no body' || !this.#mayHaveBody) this.#framing = 'no body';
     else if (length !== 'unknown') this.#framing = 'length';
-    else this.#framing = httpVersionMinor === 0 ? 'close' : 'chunks';
+    else this.#framing = this.#request.isHttp10 ? 'close' : 'chunks';
+    if (this.#hasCloseHeader || this.#framing === 'close') this.#keepsAlive = false;
 
-    // After an offer to upgrade, the parser drops a request that arrives together with the end of this body.
-    const mayDropRequest = !complete && this.#missingBytes > 0 && headers.upgrade !== undefined;
-    const saysClose = this.#headers.includes(CLOSE_HEADER);
-    if (mayDropRequest || saysClose || this.#framing === 'close') this.#keepsAlive = false;
-
-    let head = `HTTP/1.1 ${this.#status}${this.#headers}`;
-    if (typeof length === 'number') head += `\r\nContent-Length: ${length}`;
-    if (this.#framing === 'chunks') head += '\r\nTransfer-Encoding: chunked';
-    if (!saysClose) head += this.#keepsAlive ? '\r\nConnection: keep-alive' : CLOSE_HEADER;
-    return `${head}${dateHeader()}\r\n\r\n`;
+    const output = this.#output;
+    if (typeof length === 'number') {
+      output.append(LENGTH_HEADER);
+      output.appendLatin1(String(length));
+    }
+    if (this.#framing === 'chunks') output.appendLatin1('\r\nTransfer-Encoding: chunked');
+    if (this.#keepsAlive) output.append(KEEP_ALIVE_HEADER);
+    else if (!this.#hasCloseHeader) output.appendLatin1(CLOSE_HEADER);
+    output.append(endOfHead());
   }
 
-  #frame(head: string, body: Uint8Array): Buffer {
+  #appendBody(bytes: Uint8Array): void {
     // An empty chunk would end the body.
-    if (this.#framing === 'no body' || body.length === 0) return joinHead(head, NO_BYTES);
-    if (this.#framing !== 'chunks') return joinHead(head, body);
-    return Buffer.concat([Buffer.from(`${head}${body.length.toString(16)}\r\n`, 'latin1'), body, CRLF]);
+    if (this.#framing === 'no body' || bytes.length === 0) return;
+    const isChunk = this.#framing === 'chunks';
+    if (isChunk) this.#output.appendLatin1(`${bytes.length.toString(16)}\r\n`);
+    this.#output.append(bytes);
+    if (isChunk) this.#output.appendLatin1('\r\n');
   }
 
-  #send(bytes: Buffer): void {
-    // The socket may already belong to the next response.
-    if (!this.#isOpen) return;
-    this.#bufferedBytes += bytes.length;
-    // After a `tryEnd` that has not ended the response, the caller waits for `onWritable`, however little was written.
-    this.#isFull ||= this.#bufferedBytes >= MAX_BUFFERED_BYTES || this.#offset > 0;
-    this.#writeToSocket(bytes, () => {
-      this.#bufferedBytes -= bytes.length;
-      if (this.#bufferedBytes > 0 || !this.#isFull) return;
+  #awaitOutput(): void {
+    this.#output.flushUnlessCorked();
+    if (this.#awaitsOutput) return;
+    this.#awaitsOutput = true;
+    this.#output.whenSent(() => {
+      this.#awaitsOutput = false;
+      this.#bufferedBytes = 0;
+      if (!this.#isFull) return;
       this.#isFull = false;
       // The system may take bytes as fast as they come. Other connections must get their turn.
       setImmediate(() => this.#isOpen && !this.#isFull && this.#onWritable?.(this.#offset));
     });
   }
 
-  /**
-   * The time-out sees progress only when a whole write is taken, so a large body must not be one
-   * write.
-   */
-  #endInPieces(bytes: Buffer): void {
-    this.#isOpen = false;
-    if (bytes.length <= MAX_BUFFERED_BYTES) {
-      this.#endWith(bytes);
-      return;
-    }
-    const rest = bytes.subarray(MAX_BUFFERED_BYTES);
-    this.#writeToSocket(bytes.subarray(0, MAX_BUFFERED_BYTES), () => this.#endInPieces(rest));
+  /** The timeout sees progress only when a whole write is taken, so a large body must not be one write. */
+  #endInPieces(bytes: Uint8Array): void {
+    this.#appendBody(bytes.subarray(0, MAX_PIECE_BYTES));
+    if (bytes.length <= MAX_PIECE_BYTES) return this.#finish();
+    this.#output.flushUnlessCorked();
+    this.#output.whenSent(() => this.#endInPieces(bytes.subarray(MAX_PIECE_BYTES)));
   }
 
-  #endWith(bytes: Buffer): void {
-    if (this.isFlushing) return;
+  #finish(): void {
     this.#isOpen = false;
-    this.isFlushing = true;
-    this.#writeToSocket(bytes, () => this.#connection.responseSent(this.#keepsAlive));
-  }
-
-  #writeToSocket(bytes: Buffer, onTaken: () => void): void {
-    const connection = this.#connection;
-    connection.socket.write(bytes, (error) => {
-      if (error) {
-        connection.destroy();
-        return;
-      }
-      connection.restartTimeout();
-      onTaken();
-    });
+    if (this.#framing === 'chunks') this.#output.appendLatin1('0\r\n\r\n');
+    this.#output.flushUnlessCorked();
+    this.#connection.responseEnded(this.#keepsAlive);
+    this.onEnded?.();
   }
 }
 
@@ -260,9 +255,4 @@ function addressBytes(address: string): Uint8Array<ArrayBuffer> {
     .map((half) => (half === '' ? [] : half.split(':')));
   const groups = [...head, ...Array<string>(8 - head.length - tail.length).fill('0'), ...tail];
   return new Uint8Array(Buffer.from(groups.map((group) => group.padStart(4, '0')).join(''), 'hex'));
-}
-
-/** The parser normally gives each chunk a buffer of its own, which needs no copy. */
-function bufferOf(chunk: Buffer): ArrayBuffer {
-  return chunk.length === chunk.buffer.byteLength ? (chunk.buffer as ArrayBuffer) : new Uint8Array(chunk).buffer;
 }

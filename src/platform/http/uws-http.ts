@@ -6,6 +6,12 @@ import type { App, ListenSocket, UwsModule } from './uws-library.js';
 
 /** HTTP over uWebSockets.js. The handlers get the library's own objects. */
 export class UwsHttp implements Http {
+  /**
+   * The library has one timeout for idle connections and for slow heads, so it cannot keep idle connections for longer.
+   * It closes them after 8 to 12 seconds.
+   */
+  readonly keepAliveHeader = '\r\nKeep-Alive: timeout=5';
+  readonly queuesPipelinedRequests = false;
   readonly #uws: UwsModule;
   readonly #options: HttpOptions;
 

@@ -46,7 +46,7 @@ export class ChunkReader implements OnReadOpts {
  * Returns the paused socket that takes the place of an accepted one. `createServer` has no option
  * `onread`, so a new socket takes over the handle.
  */
-export function withReader(accepted: Socket, onread: ChunkReader): Socket {
+export function withReader(accepted: Socket, onread: OnReadOpts): Socket {
   const holder = accepted as WithHandle;
   const handle = holder._handle;
   if (descriptorOf(accepted) === NO_DESCRIPTOR) return accepted;
@@ -71,9 +71,9 @@ function isSocket(descriptor: number): boolean {
 }
 
 /** Returns how many bytes the system has taken. The socket is non-blocking, so this never waits. */
-export function writeAtOnce(descriptor: number, bytes: Uint8Array): number {
+export function writeAtOnce(descriptor: number, bytes: Uint8Array, length = bytes.length): number {
   try {
-    return writeSync(descriptor, bytes, 0, bytes.length);
+    return writeSync(descriptor, bytes, 0, length);
   } catch {
     // The socket is full or broken. The stream gets the bytes next, and waits or reports the error.
     return 0;

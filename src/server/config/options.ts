@@ -26,7 +26,7 @@ import { parsePlugins } from './plugins.js';
 /** TLS between nodes. `optional` accepts both, while the nodes of a running cluster change over. */
 const PEER_TLS = ['off', 'optional', 'required'] as const;
 
-/** The servers of the HTTP port. The management port always uses node:http. */
+/** The servers of the HTTP port. The management port always uses the built-in server. */
 export const HTTP_SERVERS = ['auto', 'uws', 'node'] as const;
 export type HttpServerName = (typeof HTTP_SERVERS)[number];
 
@@ -83,7 +83,7 @@ export const OPTIONS = {
     placeholder: '<server>',
     defaultText: 'auto',
     help:
-      'HTTP server library for the HTTP port: "uws" (uWebSockets.js, faster), "node" (node:http), or "auto", ' +
+      'HTTP server library for the HTTP port: "uws" (uWebSockets.js, faster), "node" (built in), or "auto", ' +
       'which uses "uws" if it loads on this machine',
     parse: oneOf(HTTP_SERVERS),
     hasCommonName: true,

@@ -21,12 +21,12 @@ test('auto takes uWebSockets.js unless none runs, or an old one would have to sp
     (version) => () => findUws([installed(t, 'uWebSockets.js', version)]),
   );
   for (const [wanted, hasTls, find, expected, hasCaveat] of [
-    ['auto', false, none, /^node:http .*: no build of uWebSockets\.js runs with Node\.js \d+/, false],
+    ['auto', false, none, /^node:net .*: no build of uWebSockets\.js runs with Node\.js \d+/, false],
     ['auto', false, old, /^uWebSockets\.js 20\.30\.0: it is the faster/, true],
-    ['auto', true, old, /^node:http .*: only uWebSockets\.js 20\.30\.0 runs here, which is too old for TLS/, false],
+    ['auto', true, old, /^node:net .*: only uWebSockets\.js 20\.30\.0 runs here, which is too old for TLS/, false],
     ['auto', true, current, /^uWebSockets\.js 20\.67\.0: /, false],
     ['uws', true, old, /^uWebSockets\.js 20\.30\.0: --http-server uws/, true],
-    ['node', false, current, /^node:http .*: --http-server node/, false],
+    ['node', false, current, /^node:net .*: --http-server node/, false],
   ] as const) {
     const { description, reason, caveat } = chooseServer(wanted, hasTls, find);
     assert.match(`${description}: ${reason}`, expected);

@@ -1,6 +1,4 @@
 import assert from 'node:assert/strict';
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import type { Socket } from 'node:net';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { NodeHttp } from '../../../src/platform/http/node-http.js';
@@ -9,10 +7,6 @@ import type { HttpResponse } from '../../../src/ports/http.js';
 const READ_BYTES = 64 << 10;
 
 test('a paused body stops its socket at once, and arrives whole after it is resumed', async (t) => {
-  let socket: Socket | undefined;
-  const onSocket = (message: unknown): void => void ({ socket } = message as { socket: Socket });
-  subscribe('net.server.socket', onSocket);
-  t.after(() => unsubscribe('net.server.socket', onSocket));
   const chunks: Buffer[] = [];
   let paused: HttpResponse | undefined;
   function handler(response: HttpResponse): void {
@@ -27,10 +21,11 @@ test('a paused body stops its socket at once, and arrives whole after it is resu
 
   const body = Buffer.alloc(4 << 20, 'a pattern of 23 letters');
   const answered = fetch(`http://127.0.0.1:${listener.port}/`, { method: 'PUT', body });
-  while (socket?.isPaused() !== true) await setImmediate();
-  const passedBytes = socket.bytesRead - socket.readableLength;
+  while (chunks.length === 0) await setImmediate();
+  for (let turn = 0; turn < 100; turn++) await setImmediate();
+  const passedBytes = Buffer.concat(chunks).length;
   paused!.resume();
   assert.equal(await (await answered).text(), 'done');
-  assert.ok(passedBytes <= READ_BYTES + 1024, `${passedBytes} bytes have left the socket's buffer`);
+  assert.ok(passedBytes <= READ_BYTES, `${passedBytes} bytes have left the socket's buffer`);
   assert.ok(Buffer.concat(chunks).equals(body));
 });

@@ -6,6 +6,7 @@ import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import type { Metrics } from '../../observability/metrics.js';
 import type { Clock } from '../../../ports/clock.js';
+import type { Http } from '../../../ports/http.js';
 import type { Random } from '../../../ports/random.js';
 import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../ports/memory-budget.js';
 import type { Service } from '../../../database/service/service.js';
@@ -14,6 +15,7 @@ import { OpenRequests, type ListedRequest } from '../open-requests.js';
 import { RequestGate, type GatedPort } from '../request-gate.js';
 import { WriterPool } from '../writer-pool.js';
 import { BrowserGuard, type BrowserGuardOptions } from './browser-guard.js';
+import { PipeliningDetector } from './pipelining-detector.js';
 import { KeyDecoder } from './request/key.js';
 import { Mistakes } from './request/mistakes.js';
 import { RequestHeaders } from './request/request-headers.js';
@@ -48,6 +50,7 @@ interface OpenExchange extends ListedRequest {
 /** The defaults of the limits are 1 MiB for a value, and 16 MiB for a body. */
 export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOptions, Partial<HttpLimits> {
   readonly service: Service;
+  readonly http: Omit<Http, 'listen'>;
   /** Default: the server has its own budget. */
   readonly memory?: MemoryBudget;
   /** Default: no request is ever held. */
@@ -85,6 +88,8 @@ export class HttpContext implements GatedPort {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly mistakes: Mistakes;
+  readonly pipelining: PipeliningDetector;
+  readonly keepAliveHeader: string;
   readonly requestIds: RequestIds;
   readonly limits: HttpLimits;
   readonly guard: BrowserGuard;
@@ -114,8 +119,14 @@ export class HttpContext implements GatedPort {
     this.clock = options.clock;
     this.logger = options.logger;
     this.mistakes = new Mistakes(options.logger);
+    this.pipelining = new PipeliningDetector(options.http, options.clock, this.mistakes);
+    this.keepAliveHeader = options.http.keepAliveHeader;
     this.requestIds = new RequestIds(options.random);
-    this.revisionHead = new RevisionHead((partition) => this.jsonHead(partition), this.requestIds.prefix);
+    this.revisionHead = new RevisionHead(
+      (partition) => this.jsonHead(partition),
+      this.requestIds.prefix,
+      this.keepAliveHeader,
+    );
     const { maxValueBytes = 1 << 20, maxBodyBytes = 16 << 20 } = options;
     this.limits = { maxValueBytes, maxBodyBytes };
     this.memory = options.memory ?? new MemoryBudget(DEFAULT_MEMORY_BUDGET_BYTES, options.clock);

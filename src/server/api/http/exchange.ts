@@ -10,14 +10,14 @@ import type { Revision } from '../../../base/times.js';
 import type { Command, Done } from '../../../database/commands/command.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
 import type { RequestSeries } from '../../observability/request-metrics.js';
-import type { HttpResponse } from '../../../ports/http.js';
+import type { BodyHandler, HttpResponse } from '../../../ports/http.js';
 import type { MemoryShare } from '../../../ports/memory-budget.js';
 import type { Service } from '../../../database/service/service.js';
 import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
 import type { AuditedCall, Right } from '../admission.js';
 import { interrupted } from '../request-gate.js';
 import type { HttpContext, RequestStage } from './context.js';
-import type { BodyState, ChunkListener } from './request/discard-body.js';
+import type { BodyState } from './request/discard-body.js';
 import type { RequestId } from './request/request-id.js';
 import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type AnswerTarget } from './response/answer.js';
 
@@ -43,7 +43,7 @@ export class Exchange implements AnswerTarget {
   readonly cors: string;
   readonly isLast: boolean;
   bodyState: BodyState;
-  onDiscardedChunk: ChunkListener | null = null;
+  onDiscardedChunk: BodyHandler | null = null;
   /** A copy, because the context has the headers of another request by the time the body arrives. */
   readonly idempotencyKey: string;
   /** The request has `Prefer: return=representation`. */
@@ -85,6 +85,7 @@ export class Exchange implements AnswerTarget {
     this.wantsValue = target.context.headers.wantsValue;
     this.context.begin();
     this.context.exchanges.add(this);
+    if (this.bodyState === 'complete') this.context.pipelining.pending(this.response);
     this.response.onAborted(() => this.#abort());
   }
 
@@ -210,6 +211,7 @@ export class Exchange implements AnswerTarget {
 
   #abort(): void {
     if (!this.#isOpen) return;
+    this.context.pipelining.aborted(this);
     const callback = this.onAborted;
     this.#finish();
     if (!this.#isCounted) requestEnded(this, 'aborted');

@@ -45,6 +45,7 @@ class SlowSocket {
 function contextWith(clock: Pick<HttpContextOptions['clock'], 'monotonicMs' | 'defer'>): HttpContext {
   return new HttpContext({
     service: new MemoryService(),
+    http: { keepAliveHeader: '', queuesPipelinedRequests: true },
     metrics: new Metrics(),
     clock: { ...clock, wallMs: () => 0, setTimer: () => ({ cancel() {} }) },
     random: { uint32: () => 1 },

@@ -74,10 +74,7 @@ test('a request whose end is in doubt is answered when nothing hides behind it',
   for (const lines of ['Content-Length: 2\r\nContent-Length: 3\r\n', 'Content-Length: 2\r\nContent-Length: 2\r\n']) {
     const { text, closed } = await rawExchange(Number(call.url.port), [head(call, lines), '{}']);
     assert.ok(closed);
-    assert.match(
-      text,
-      /^HTTP\/1\.1 400 [^]*Connection: close[^]*(a request must have only one Content-Length header|Duplicate Content-Length)/,
-    );
+    assert.match(text, /^HTTP\/1\.1 400 [^]*Connection: close[^]*a request must have only one Content-Length header/);
   }
 });
 

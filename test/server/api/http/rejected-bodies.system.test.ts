@@ -43,10 +43,11 @@ for (const server of SERVERS) {
   });
 }
 
-test('node:http closes a connection that offers an upgrade only if a response precedes the end of the body', async (t) => {
+test('the built-in server serves the request behind an offer to upgrade whose response precedes the end of its body', async (t) => {
   const server = SERVERS.find(({ kind }) => kind === 'node')!;
   const socket = await server.connect((await startFixture(t, { http: server.http })).port);
   const offer = head('/nowhere', 'Connection: Upgrade\r\nUpgrade: h2c\r\nContent-Length: 2\r\n\r\n');
   assert.doesNotMatch(await converse(socket, [`${offer}12`], /route_not_found/), /Connection: close/);
-  assert.match(await converse(socket, [`${offer}1`]), /Connection: close[^]*route_not_found/);
+  await converse(socket, [`${offer}1`], /route_not_found/);
+  assert.match(await converse(socket, [`2${offer}12`], /route_not_found/), /^HTTP\/1.1 404 /);
 });

@@ -18,6 +18,8 @@ interface Api {
 /** A server that notes its routes. */
 function noting(registered: string[]): Http {
   return {
+    keepAliveHeader: '',
+    queuesPipelinedRequests: true,
     listen(host, port, routes) {
       for (const { method, pattern } of routes.filter((route) => route.method !== 'any')) {
         const path = pattern

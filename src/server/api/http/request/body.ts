@@ -28,21 +28,25 @@ export function readBody(exchange: Exchange, limitBytes: number, use: (body: Uin
   exchange.stage = 'waiting';
   exchange.response.onData((chunk, isLast) => {
     if (!exchange.isOpen) return exchange.onDiscardedChunk?.(chunk, isLast);
-    if (isLast) exchange.bodyState = 'complete';
+    if (isLast) {
+      exchange.bodyState = 'complete';
+      exchange.context.pipelining.pending(exchange.response);
+    }
+    const bytes = chunk instanceof Uint8Array ? chunk : new Uint8Array(chunk);
     const before = received;
-    received += chunk.byteLength;
+    received += bytes.length;
     if (received > limitBytes) {
       (collected ?? exchange).fail(tooLarge(limitBytes, isLast ? received : -1));
       return;
     }
     if (isLast && before === 0 && !exchange.context.gate.isHolding) {
-      run(exchange, use, new Uint8Array(chunk), contentEncoding, isRaw);
+      run(exchange, use, bytes, contentEncoding, isRaw);
       return;
     }
     collected ??= new CollectedBody(exchange, declaredBytes, limitBytes, (body) =>
       run(exchange, use, body, contentEncoding, isRaw),
     );
-    collected.add(new Uint8Array(chunk), isLast);
+    collected.add(bytes, isLast);
     if (!isLast && exchange.isOpen && exchange.context.turnLimit.isExceededBy(1)) exchange.response.close();
   });
 }

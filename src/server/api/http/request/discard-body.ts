@@ -3,7 +3,7 @@
 // request is chunked or has `Connection: close`, and otherwise at the idle timeout. So an error response waits until the
 // rest of the body has been read and discarded.
 
-import type { HttpResponse } from '../../../../ports/http.js';
+import type { BodyHandler, HttpResponse } from '../../../../ports/http.js';
 import type { HttpContext } from '../context.js';
 
 const MAX_DISCARDED_BYTES = 256 << 20;
@@ -12,14 +12,13 @@ const SILENCE_MS = 1000;
 
 /** `unread`: the body has no listener. `reading`: `readBody` listens. `complete`: there is nothing to wait for. */
 export type BodyState = 'unread' | 'reading' | 'complete';
-export type ChunkListener = (chunk: ArrayBuffer, isLast: boolean) => void;
 
 export interface IncomingBody {
   readonly context: HttpContext;
   readonly response: HttpResponse;
   bodyState: BodyState;
   /** `readBody` passes on the chunks of a rejected request, as uWebSockets.js cannot replace a running listener. */
-  onDiscardedChunk?: ChunkListener | null;
+  onDiscardedChunk?: BodyHandler | null;
 }
 
 /** Calls `respond` when the body has ended, stalls or exceeds the limit. Calls `onAborted` if the client leaves first. */
@@ -43,7 +42,7 @@ export function discardBody(request: IncomingBody, respond: () => void, onAborte
     timer = context.clock.setTimer(SILENCE_MS, checkProgress);
   }
 
-  function discard(chunk: ArrayBuffer, isLast: boolean): void {
+  function discard(chunk: ArrayBuffer | Uint8Array, isLast: boolean): void {
     discardedBytes += chunk.byteLength;
     if (isLast || discardedBytes > MAX_DISCARDED_BYTES) finish(respond);
     else if (request.bodyState !== 'complete' && context.turnLimit.isExceededBy(1)) response.close();

@@ -9,11 +9,15 @@ const WARNINGS = {
   contentEncoding:
     'a request has a Content-Encoding; its body is not decompressed, and reads return the value without that header',
   revisionZero: 'If-Match: "0" never matches; to write only if there is no such key, send If-None-Match: *',
+  pipelining:
+    'a connection was closed before its response, probably because the client pipelines requests (as autocannon -p ' +
+    'does), which uWebSockets.js does not support; send one request at a time on each connection, or start the node ' +
+    'with --http-server node',
 } as const;
 
 export type Mistake = keyof typeof WARNINGS;
 
-/** Warns about requests that are served although they are probably mistakes, once for each kind of mistake. */
+/** Warns about requests that are probably mistakes, once for each kind of mistake. */
 export class Mistakes {
   readonly #logger: Logger;
   readonly #seen = new Set<Mistake>();

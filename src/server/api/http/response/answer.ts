@@ -111,8 +111,8 @@ export function writeLastAnswer(
 }
 
 /** The headers that every answer has. */
-export function commonHeaders({ requestId, cors, allowance }: AnswerTarget): string {
-  return `\r\nX-Request-Id: ${requestId}${cors}${allowance === null ? '' : allowance.headers}`;
+export function commonHeaders({ context, requestId, cors, allowance }: AnswerTarget): string {
+  return `\r\nX-Request-Id: ${requestId}${cors}${allowance === null ? '' : allowance.headers}${context.keepAliveHeader}`;
 }
 
 /** Counts and times a request, and reports a slow one. Called exactly once for each request. */
@@ -153,7 +153,11 @@ function sendRest(target: AnswerTarget, body: string | Uint8Array, sizeBytes: nu
     context.end();
   };
   context.begin();
-  response.onAborted(finish);
+  context.pipelining.pending(response);
+  response.onAborted(() => {
+    context.pipelining.aborted(target);
+    finish();
+  });
   response.onWritable((offset) => {
     const [, isSent] = response.tryEnd(rest.subarray(offset - sentBytes), sizeBytes);
     if (isSent) finish();

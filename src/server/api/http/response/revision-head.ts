@@ -29,6 +29,7 @@ export interface HeadFields {
  */
 export class RevisionHead {
   readonly #jsonHead: (partition: number) => string;
+  readonly #keepAliveHeader: string;
   readonly #writer = new ByteWriter(HEAD_BYTES, HEAD_BYTES);
   readonly #views = new ShortViews(this.#writer);
   /** The bytes before the revision, indexed by partition + 1. */
@@ -36,8 +37,9 @@ export class RevisionHead {
   /** The bytes between the revision and the number of the request. */
   readonly #beforeNumber: Uint8Array;
 
-  constructor(jsonHead: (partition: number) => string, requestIdPrefix: string) {
+  constructor(jsonHead: (partition: number) => string, requestIdPrefix: string, keepAliveHeader: string) {
     this.#jsonHead = jsonHead;
+    this.#keepAliveHeader = keepAliveHeader;
     this.#beforeNumber = Buffer.from(BEFORE_ID + requestIdPrefix);
   }
 
@@ -64,7 +66,7 @@ export class RevisionHead {
   }
 
   #beginningOf(partition: number): Uint8Array {
-    const text = `200 OK\r\nContent-Type: ${this.#jsonHead(partition)}`;
+    const text = `200 OK${this.#keepAliveHeader}\r\nContent-Type: ${this.#jsonHead(partition)}`;
     return (this.#beginnings[partition + 1] = Buffer.from(text));
   }
 

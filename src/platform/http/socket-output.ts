@@ -1,0 +1,108 @@
+// A system call costs more than a small response. So the pieces of a response, and the responses to pipelined requests,
+// are collected in a slab and leave in one write. The slab is empty between two callbacks of the event loop, so all
+// connections share it. Only bytes that the system does not take at once are copied into the socket's queue.
+
+import type { Socket } from 'node:net';
+import { descriptorOf, NO_DESCRIPTOR, writeAtOnce } from '../network/plain-sockets.js';
+
+/** Node.js queues without a limit, so a response writes only this much before it waits for the socket. */
+export const MAX_PIECE_BYTES = 64 << 10;
+
+/** The slab has room for one piece and a usual head. */
+const SLAB = Buffer.allocUnsafeSlow(MAX_PIECE_BYTES + (20 << 10));
+/** For a text up to this length, a loop is faster than a call of native code. */
+const SHORT_TEXT = 32;
+
+export class SocketOutput {
+  /** The output whose bytes are in the slab. */
+  static #owner: SocketOutput | null = null;
+
+  readonly #socket: Socket;
+  readonly #descriptor: number;
+  readonly #onProgress: () => void;
+  #slabBytes = 0;
+  #corks = 0;
+  #waiting: (() => void)[] = [];
+
+  /** `onProgress` runs whenever the system has taken a whole write. */
+  constructor(socket: Socket, onProgress: () => void) {
+    this.#socket = socket;
+    this.#descriptor = descriptorOf(socket);
+    this.#onProgress = onProgress;
+  }
+
+  /** The socket's queue has bytes that the system has not taken yet. */
+  get isSending(): boolean {
+    return this.#socket.writableLength > 0;
+  }
+
+  /** Copies the bytes. */
+  append(bytes: Uint8Array): void {
+    if (bytes.length <= SLAB.length) return SLAB.set(bytes, this.#reserve(bytes.length));
+    for (let at = 0; at < bytes.length; at += SLAB.length) this.append(bytes.subarray(at, at + SLAB.length));
+  }
+
+  appendLatin1(text: string): void {
+    if (text.length > SLAB.length) return this.append(Buffer.from(text, 'latin1'));
+    const start = this.#reserve(text.length);
+    if (text.length > SHORT_TEXT) SLAB.write(text, start, 'latin1');
+    else for (let i = 0; i < text.length; i++) SLAB[start + i] = text.charCodeAt(i);
+  }
+
+  cork(): void {
+    this.#corks++;
+  }
+
+  uncork(): void {
+    this.#corks--;
+    this.flushUnlessCorked();
+  }
+
+  flushUnlessCorked(): void {
+    if (this.#corks === 0) this.flush();
+  }
+
+  flush(): void {
+    const length = this.#slabBytes;
+    if (length === 0) return;
+    this.#slabBytes = 0;
+    SocketOutput.#owner = null;
+    // The descriptor of a destroyed socket may already belong to another connection or to a file.
+    if (!this.#socket.writable) return;
+    const isDirect = this.#descriptor !== NO_DESCRIPTOR && !this.isSending;
+    const takenBytes = isDirect ? writeAtOnce(this.#descriptor, SLAB, length) : 0;
+    if (takenBytes === length) return this.#onProgress();
+    const rest = Buffer.allocUnsafe(length - takenBytes);
+    SLAB.copy(rest, 0, takenBytes, length);
+    this.#socket.write(rest, this.#onWritten);
+  }
+
+  /** Calls back in a later tick, when the system has taken all bytes. If the socket closes, the call may never come. */
+  whenSent(callback: () => void): void {
+    if (this.#waiting.push(callback) === 1) process.nextTick(this.#notify);
+  }
+
+  /** Returns the position of the next `length` bytes in the slab. */
+  #reserve(length: number): number {
+    if (SocketOutput.#owner !== this || this.#slabBytes + length > SLAB.length) {
+      SocketOutput.#owner?.flush();
+      SocketOutput.#owner = this;
+    }
+    this.#slabBytes += length;
+    return this.#slabBytes - length;
+  }
+
+  /** The socket emits an error also as an event. */
+  readonly #onWritten = (error?: Error | null): void => {
+    if (error) return;
+    this.#onProgress();
+    this.#notify();
+  };
+
+  readonly #notify = (): void => {
+    const waiting = this.#waiting;
+    if (waiting.length === 0 || this.isSending) return;
+    this.#waiting = [];
+    for (const callback of waiting) callback();
+  };
+}
