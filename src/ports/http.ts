@@ -73,7 +73,7 @@ export const MAX_HEADERS = 98;
  */
 export const MAX_CORKED_BYTES = 16 << 10;
 
-/** Valid only until the handler returns. */
+/** Valid only until the handler returns. Each string may keep the whole head in memory, so large caches copy it. */
 export interface HttpRequest {
   /**
    * The first one of that name, or ''. A name in bytes is looked up faster than a string. Only

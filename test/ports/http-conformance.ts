@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes, X509Certificate } from 'node:crypto';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { test, type TestContext } from 'node:test';
 import type { TLSSocket } from 'node:tls';
@@ -329,6 +329,19 @@ export function httpConformance(server: TestedServer): void {
       const text = await converse(socket, [get('/') + get('/') + put], /100 Continue\r\n\r\n$/);
       assert.deepEqual(text.match(/HTTP\/1\.1 \d+/g), ['HTTP/1.1 200', 'HTTP/1.1 200', 'HTTP/1.1 100']);
       assert.match(await converse(socket, ['ok'], /ok$/), /^HTTP\/1\.1 200 OK\r\n/);
+    });
+
+    it('a request is aborted when its client leaves, also with a pipelined request behind it', async (t) => {
+      const events = new EventEmitter();
+      const { port } = await listen(t, (response) => response.onAborted(() => events.emit('aborted')));
+      (await server.connect(port)).end(get('/') + get('/'));
+      await once(events, 'aborted');
+    });
+
+    it('a client that closes its half behind a long pipeline gets all responses', async (t) => {
+      const socket = await server.connect((await listen(t, ok)).port);
+      const text = await converse(socket.end(get('/').repeat(1000)), []);
+      assert.equal(text.match(/200 OK/g)!.length, 1000);
     });
 
     it('the answer to HEAD has no body, whatever the handler writes', async (t) => {

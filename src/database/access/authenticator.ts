@@ -206,9 +206,11 @@ export class Authenticator implements IdentitySource {
   identify(token: string): Identity {
     const known = this.#identities.get(token);
     if (known !== undefined) return known;
-    const identity = this.#verify(token);
+    // The token may be a slice that keeps the whole head of its request in memory.
+    const copy = structuredClone(token);
+    const identity = this.#verify(copy);
     if (this.#identities.size === MAX_TOKENS) this.#identities.delete(this.#identities.keys().next().value!);
-    this.#identities.set(token, identity);
+    this.#identities.set(copy, identity);
     return identity;
   }
 

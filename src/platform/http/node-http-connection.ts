@@ -1,7 +1,7 @@
 /**
  * One connection of the built-in HTTP server.
- * - Pipelined requests are served one after the other, and the socket is not read while a request waits. So responses
- *   do not pile up, and nothing is executed behind a response that closes the connection.
+ * - Pipelined requests are served one after the other, and the socket is not read while many wait. So responses do not
+ *   pile up, and nothing is executed behind a response that closes the connection.
  * - Timeouts count progress, so a slow client may take as long as it needs, and a silent client may not.
  */
 import type { Socket } from 'node:net';
@@ -16,6 +16,8 @@ import { SocketOutput } from './socket-output.js';
 
 /** After so many pipelined requests, other connections and Raft get their turn. */
 const MAX_REQUESTS_AT_ONCE = 128;
+/** A paused socket does not notice a disconnect, so it is read until this much input waits. */
+const MAX_WAITING_BYTES = 16 << 10;
 
 export class NodeHttpConnection implements ResponseConnection {
   readonly output: SocketOutput;
@@ -43,8 +45,8 @@ export class NodeHttpConnection implements ResponseConnection {
     this.output = new SocketOutput(socket, () => this.restartTimeout());
     this.address = socket.remoteAddress ?? '';
     socket.on('data', (chunk: Buffer) => this.receive(chunk, chunk.length));
-    // As in uWebSockets.js, a client that closes its half does not wait for a pending response.
-    socket.on('end', () => (this.#response === null ? this.#close() : this.destroy()));
+    socket.allowHalfOpen = true;
+    socket.on('end', () => this.#endOfInput());
     socket.on('error', () => this.destroy()).on('close', () => this.destroy());
     // Otherwise `resume` does this a tick later, which undoes a `pause` in between.
     socket.read(0);
@@ -96,8 +98,8 @@ export class NodeHttpConnection implements ResponseConnection {
 
   throttle(): void {
     const response = this.#response;
-    const hasWaitingRequest = this.#parser.hasUnreadBytes && (response !== null || this.#isDeferred);
-    const pauses = this.#parser.isInBody ? response?.isBodyPaused === true : hasWaitingRequest;
+    const isQueueFull = this.#parser.unreadBytes > MAX_WAITING_BYTES && (response !== null || this.#isDeferred);
+    const pauses = this.#parser.isInBody ? response?.isBodyPaused === true : isQueueFull;
     if (pauses === this.#isSocketPaused) return;
     this.#isSocketPaused = pauses;
     if (pauses) this.#socket.pause();
@@ -176,9 +178,16 @@ export class NodeHttpConnection implements ResponseConnection {
     const proceed = (): void => {
       this.#isDeferred = false;
       this.#advance();
+      if (this.#socket.readableEnded) this.#endOfInput();
     };
     if (how === 'until sent') this.output.whenSent(proceed);
     else setImmediate(proceed);
+  }
+
+  /** As in uWebSockets.js, a client that closes its half gets only the responses that are ready at once. */
+  #endOfInput(): void {
+    if (this.#response !== null) this.destroy();
+    else if (!this.#isDeferred) this.#close();
   }
 
   #serve(head: RequestHead): void {
@@ -205,6 +214,7 @@ export class NodeHttpConnection implements ResponseConnection {
     const response = this.#response;
     this.#response = null;
     response?.abort();
+    response?.onEnded?.();
   }
 
   #closeWith(status: number, detail: string): void {

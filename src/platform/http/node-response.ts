@@ -27,7 +27,7 @@ export class NodeResponse implements HttpResponse {
   /** True once the status line is written. */
   hasBegun = false;
   isBodyPaused = false;
-  /** Called when the output has the last byte. */
+  /** Called when the output has the last byte, or after the abort. */
   onEnded: (() => void) | null = null;
   readonly #request: RequestHead;
   readonly #connection: ResponseConnection;

@@ -59,6 +59,10 @@ export class RequestParser {
     return this.#next === 'nothing';
   }
 
+  get unreadBytes(): number {
+    return this.#end - this.#start;
+  }
+
   get hasUnreadBytes(): boolean {
     return this.#start < this.#end;
   }
@@ -66,7 +70,7 @@ export class RequestParser {
   /** Borrows the first `length` bytes until `release`. */
   feed(bytes: Buffer, length: number): void {
     if (this.hasUnreadBytes) {
-      if (this.#end + length > this.#input.length) this.#moveUnread(2 * (this.#end - this.#start) + length);
+      if (this.#end + length > this.#input.length) this.#moveUnread(2 * this.unreadBytes + length);
       this.#end += bytes.copy(this.#input, this.#end, 0, length);
       return;
     }
@@ -81,7 +85,7 @@ export class RequestParser {
     if (this.#next === 'head') this.#skipEmptyLines();
     if (this.#next === 'nothing') this.#start = this.#end;
     if (!this.hasUnreadBytes) this.#input = NO_INPUT;
-    else if (this.#isBorrowed) this.#moveUnread(this.#end - this.#start);
+    else if (this.#isBorrowed) this.#moveUnread(this.unreadBytes);
   }
 
   /** Ignores all further input. */
@@ -113,7 +117,7 @@ export class RequestParser {
     if (this.#next === 'chunk size' && !this.#readChunkSize()) return null;
     if (this.#next === 'trailers') return this.#readTrailers() ? NO_BYTES : null;
 
-    const length = Math.min(this.#missingBytes, this.#end - this.#start);
+    const length = Math.min(this.#missingBytes, this.unreadBytes);
     if (length === 0 && this.#missingBytes > 0) return null;
     const input = this.#input;
     const piece = length === 0 ? NO_BYTES : new Uint8Array(input.buffer, input.byteOffset + this.#start, length);
@@ -126,7 +130,7 @@ export class RequestParser {
   }
 
   #readChunkEnd(): boolean {
-    if (this.#end - this.#start < 2) return false;
+    if (this.unreadBytes < 2) return false;
     if (this.#input[this.#start] !== CR || this.#input[this.#start + 1] !== LF) {
       throw new MalformedRequest('a chunk must end with CRLF, after as many bytes as its size states');
     }

@@ -1,6 +1,6 @@
 // A system call costs more than a small response. So the pieces of a response, and the responses to pipelined requests,
-// are collected in a slab and leave in one write. The slab is empty between two callbacks of the event loop, so all
-// connections share it. Only bytes that the system does not take at once are copied into the socket's queue.
+// are collected in a slab and leave in one write. All connections share the slab: a connection that appends first
+// flushes the bytes of the previous owner. Only bytes that the system does not take at once are copied into a queue.
 
 import type { Socket } from 'node:net';
 import { descriptorOf, NO_DESCRIPTOR, writeAtOnce } from '../network/plain-sockets.js';

@@ -69,14 +69,14 @@ test('a long pipeline is served over several turns of the event loop', async () 
   const { send, socket, statuses } = connect();
   send(get('/').repeat(1000));
   assert.ok(statuses().length < 200 && socket.isPaused());
-  while (socket.isPaused()) await setImmediate();
-  assert.equal(statuses().length, 1000);
+  while (statuses().length < 1000) await setImmediate();
+  assert.equal(socket.isPaused(), false);
 });
 
 test('a client that reads no responses gets no further requests served', async () => {
   let count = 0;
   const { send, socket, secondsSurvived } = connect((response) => response.end(String(count++).repeat(30_000)), false);
-  send(get('/').repeat(100));
+  send(get('/').repeat(1000));
   await setImmediate();
   assert.ok(count <= 4 && socket.isPaused(), `${count} requests`);
   assert.equal(secondsSurvived(), 600);

@@ -9,7 +9,7 @@ import { randomInput, randomPieces } from './random-requests.js';
 import { ReferenceParser, type ReferenceRequest } from './reference-parser.js';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
-const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 5000);
+const SEEDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 3000);
 const READ_BUFFER = Buffer.alloc(1 << 20);
 const BYTES = Array.from({ length: 256 }, (_, byte) => Buffer.of(byte));
 

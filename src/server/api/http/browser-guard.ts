@@ -109,7 +109,7 @@ export class BrowserGuard {
       );
     }
     if (this.#acceptedHosts.size === MAX_KNOWN_HOSTS) this.#acceptedHosts.clear();
-    this.#acceptedHosts.add(host);
+    this.#acceptedHosts.add(structuredClone(host));
     this.#lastAcceptedHost = host;
     return null;
   }
@@ -117,9 +117,11 @@ export class BrowserGuard {
   #nameOf(host: string): string {
     const known = this.#names.get(host);
     if (known !== undefined) return known;
-    const name = hostName(host);
+    // The header may be a slice that keeps the whole head of its request in memory.
+    const copy = structuredClone(host);
+    const name = hostName(copy);
     if (this.#names.size === MAX_KNOWN_HOSTS) this.#names.clear();
-    if (host.length <= MAX_HOST_LENGTH) this.#names.set(host, name);
+    if (host.length <= MAX_HOST_LENGTH) this.#names.set(copy, name);
     return name;
   }
 }

@@ -85,7 +85,7 @@ export class Exchange implements AnswerTarget {
     this.wantsValue = target.context.headers.wantsValue;
     this.context.begin();
     this.context.exchanges.add(this);
-    if (this.bodyState === 'complete') this.context.pipelining.pending(this.response);
+    if (target.isArriving && this.bodyState === 'complete') this.context.pipelining.pending(this.response);
     this.response.onAborted(() => this.#abort());
   }
 

@@ -280,6 +280,7 @@ class HandledRequest implements AnswerTarget {
   readonly series: RequestSeries;
   readonly startedMs: number;
   readonly id: RequestId;
+  readonly isArriving = true;
   identity: Identity | null = null;
   service: Service;
   allowance: Allowance | null = null;

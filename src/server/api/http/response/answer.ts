@@ -35,6 +35,8 @@ export interface AnswerTarget extends AdmittedRequest, HeadFields, IncomingBody 
    * begins. The answer then closes the connection.
    */
   readonly isLast: boolean;
+  /** True during the route's handler, unless the request has waited at the gate. */
+  readonly isArriving?: boolean;
   /** The memory that was reserved for the response. */
   readonly share?: MemoryShare | null;
 }
@@ -153,7 +155,7 @@ function sendRest(target: AnswerTarget, body: string | Uint8Array, sizeBytes: nu
     context.end();
   };
   context.begin();
-  context.pipelining.pending(response);
+  if (target.isArriving) context.pipelining.pending(response);
   response.onAborted(() => {
     context.pipelining.aborted(target);
     finish();
