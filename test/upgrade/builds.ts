@@ -30,7 +30,7 @@ export async function buildOf(release: Release): Promise<Build> {
   return { name: release.name, root, version: release.version, Client: client.CairnClient };
 }
 
-export function hasFeature({ version }: Build, feature: Feature): boolean {
+export function hasFeature({ version }: Pick<Build, 'version'>, feature: Feature): boolean {
   return version !== null && featuresOf(version).has(feature);
 }
 

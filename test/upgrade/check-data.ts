@@ -8,6 +8,7 @@ import { TODAY } from './builds.js';
 import { checkEtcdKeys, checkLeaseRevocation } from './etcd.js';
 import { checkIndexes } from './indexes.js';
 import type { Nodes } from './nodes.js';
+import { readLayout } from './partition-counts.js';
 import { LATER, newestRevision, readEach, readState } from './stored-state.js';
 import { checkRestoredUsers, checkUsers } from './users.js';
 import { send, type Features, type Written } from './write-data.js';
@@ -15,6 +16,7 @@ import { send, type Features, type Written } from './write-data.js';
 export async function checkData(nodes: Nodes, written: Written): Promise<void> {
   const client = nodes.client(TODAY);
   await checkState(client, written);
+  if (written.layout !== undefined) assert.deepEqual(await readLayout(nodes), written.layout);
   await checkHistory(client, written);
   await checkWritesGoOn(client, written);
   if (written.features !== undefined) {

@@ -8,7 +8,7 @@ import type { TestContext } from 'node:test';
 import { revisionToMs } from '../../src/base/times.js';
 import { startReceiver } from '../platform/sinks/receiver.js';
 import { projectRoot } from '../tidy/source-tree.js';
-import { buildOf, TODAY, type Build } from './builds.js';
+import { buildOf, hasFeature, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData } from './check-data.js';
 import { checkEdge, hasEdge } from './edge.js';
 import { keyFlags, segmentText } from './encryption.js';
@@ -17,21 +17,24 @@ import { checkFeed } from './feeds.js';
 import { Nodes, nodesOf } from './nodes.js';
 import { RELEASES, type Release } from './releases.js';
 import { newestRevision } from './stored-state.js';
-import { writeData, type Written } from './write-data.js';
+import { writeData, type WriteOptions, type Written } from './write-data.js';
 
 const FOLDER = join(projectRoot(), 'test/fixtures');
 const END = '.tar.gz';
+const SPLIT_SUFFIX = '-split';
 /** Tokens, locks, history and idempotency keys are all alive so long after they were written. */
 const AGE_MS = 3_600_000;
 
-export function fixtureName({ version }: Pick<Release, 'version'>): string {
-  return version === null ? 'format-1' : `version-${version}`;
+/** The archives that a build writes. A build with splits has a second archive, from a node that has split. */
+export function fixturesOf(build: Pick<Release, 'version'>): string[] {
+  const name = build.version === null ? 'format-1' : `version-${build.version}`;
+  return hasFeature(build, 'splits') ? [name, name + SPLIT_SUFFIX] : [name];
 }
 
 /** Those that are there, and those that must be there. */
 export function fixtureNames(): string[] {
   const files = fs.readdirSync(FOLDER).filter((file) => file.endsWith(END));
-  const names = [...files.map((file) => file.slice(0, -END.length)), ...[...RELEASES, TODAY].map(fixtureName)];
+  const names = [...files.map((file) => file.slice(0, -END.length)), ...[...RELEASES, TODAY].flatMap(fixturesOf)];
   return [...new Set(names)].sort();
 }
 
@@ -43,6 +46,7 @@ export async function checkFixture(t: TestContext, name: string): Promise<void> 
   execFileSync('tar', ['-xzf', archive, '--no-same-owner', '-C', nodes.folder]);
   const written = JSON.parse(fs.readFileSync(join(nodes.folder, 'written.json'), 'utf8')) as Written;
   nodes.clockShiftMs = Math.round(revisionToMs(newestRevision(written.state))) + AGE_MS - Date.now();
+  if (name.endsWith(SPLIT_SUFFIX)) nodes.partitions = null;
   nodes.token = written.features?.users.adminToken ?? '';
   const receiver = await startReceiver(t);
   nodes.flags = ['--feed-allow', receiver.url, ...keyFlags('--encryption-key-file', nodes.folder)];
@@ -64,18 +68,22 @@ export async function checkFixture(t: TestContext, name: string): Promise<void> 
 
 /** The first release that has the version writes the fixture, or else today's build. Returns its file. */
 export async function makeFixture(name: string): Promise<string> {
-  const release = RELEASES.find((one) => fixtureName(one) === name);
-  assert.ok(release !== undefined || name === fixtureName(TODAY), `expected a release that writes ${name}, found none`);
+  const release = RELEASES.find((one) => fixturesOf(one).includes(name));
+  assert.ok(
+    release !== undefined || fixturesOf(TODAY).includes(name),
+    `expected a release that writes ${name}, found none`,
+  );
   const build = release === undefined ? TODAY : await buildOf(release);
   const archive = join(FOLDER, name + END);
-  for (let attempt = 0; attempt < 10; attempt++) if (await writeArchive(build, archive)) return archive;
+  const options = { splits: name.endsWith(SPLIT_SUFFIX) };
+  for (let attempt = 0; attempt < 10; attempt++) if (await writeArchive(build, archive, options)) return archive;
   assert.fail('expected that a kill leaves the lock of a transaction open, found none in ten attempts');
 }
 
-async function writeArchive(build: Build, archive: string): Promise<boolean> {
+async function writeArchive(build: Build, archive: string, options: WriteOptions): Promise<boolean> {
   const nodes = await Nodes.claim(fs.mkdtempSync(join(tmpdir(), 'cairn-fixture-')), ['n1']);
   try {
-    const written = await writeData(nodes, build, ['n1']);
+    const written = await writeData(nodes, build, ['n1'], options);
     if (written.features !== undefined && !hasOpenLock(nodes.directory('n1'))) return false;
     fs.writeFileSync(join(nodes.folder, 'written.json'), JSON.stringify(written, null, 1));
     execFileSync('tar', ['-czf', archive, '-C', nodes.folder, ...fs.readdirSync(nodes.folder)]);

@@ -8,14 +8,14 @@ import { temporaryDirectory } from '../integration/data-directory.js';
 import { NoBuildError } from '../../bench/runner/commit-build.js';
 import { buildOf, hasFeature, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData, checkState } from './check-data.js';
-import { checkFixture, fixtureName } from './fixtures.js';
+import { checkFixture, fixturesOf } from './fixtures.js';
 import { mirrorAcrossBuilds } from './mirrors.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { checkOldSurface, runOldClient, runOldCommand } from './old-programs.js';
 import { foundWithMixedReleases } from './partition-counts.js';
 import { RELEASES, type Release } from './releases.js';
 import { rollUnderLoad } from './rolling-upgrade.js';
-import { writeData, type Written } from './write-data.js';
+import { writeData, type WriteOptions, type Written } from './write-data.js';
 
 /** It ends a run that hangs. */
 const LIMIT_MS = 1_800_000;
@@ -25,6 +25,8 @@ setTimeout(() => {
 }, LIMIT_MS).unref();
 
 const chosen = process.argv.slice(2);
+/** A run without arguments skips these tests. It rolls only one cluster: that of the newest release, after a split. */
+const ON_REQUEST: TestOptions = { skip: chosen.length === 0 && 'run `npm run test:upgrade -- all`' };
 const releases = RELEASES.filter(
   ({ name, commit }) =>
     chosen.length === 0 || chosen.includes('all') || chosen.some((word) => word === name || commit.startsWith(word)),
@@ -38,7 +40,16 @@ const builds = await Promise.all(releases.map(buildOrSayWhyNot));
 // Nodes mostly wait, for elections and backups. So clusters run side by side, the longest first.
 describe('releases', { concurrency: 4 }, () => {
   const built = builds.filter((build) => build !== null).reverse();
-  for (const old of built) test(`three nodes of ${old.name}`, slowTestOptions(old), (t) => upgradeThree(t, old));
+  const withSplits = built.filter((build) => hasFeature(build, 'splits'));
+  for (const old of withSplits) {
+    test(`three nodes of ${old.name} that have split`, slowTestOptions(old), (t) =>
+      upgradeThree(t, old, { splits: true }),
+    );
+  }
+  for (const old of built) test(`three nodes of ${old.name}`, ON_REQUEST, (t) => upgradeThree(t, old));
+  for (const old of withSplits) {
+    test(`one node of ${old.name} that has split`, (t) => upgradeOne(t, old, { splits: true }));
+  }
   for (const old of built) test(`one node of ${old.name}`, (t) => upgradeOne(t, old));
   for (const old of built.filter((build) => build.version !== null && !hasFeature(build, 'splits'))) {
     const title = `rule founders-agree-on-the-count: ${old.name} and today's build found a cluster`;
@@ -50,15 +61,15 @@ describe('releases', { concurrency: 4 }, () => {
     test(`the public surface has every line of ${old.name}`, () => checkOldSurface(old));
   }
   for (const release of releases.filter((_, i) => builds[i] === null)) {
-    const name = fixtureName(release);
-    test(`${release.name} was NOT BUILT: only its fixture ${name} opens`, (t) => checkFixture(t, name));
+    for (const name of fixturesOf(release)) {
+      test(`${release.name} was NOT BUILT: only its fixture ${name} opens`, (t) => checkFixture(t, name));
+    }
   }
 });
 
 /** Rolling upgrades of clusters and of mirrors take most of the time, so by default only the newest release has them. */
 function slowTestOptions({ name }: Build): TestOptions {
-  const isSkipped = chosen.length === 0 && name !== RELEASES.at(-1)!.name;
-  return { skip: isSkipped && 'run `npm run test:upgrade -- all`' };
+  return name === RELEASES.at(-1)!.name ? {} : ON_REQUEST;
 }
 
 async function buildOrSayWhyNot(release: Release): Promise<Build | null> {
@@ -71,12 +82,14 @@ async function buildOrSayWhyNot(release: Release): Promise<Build | null> {
   }
 }
 
-async function upgradeOne(t: TestContext, old: Build): Promise<void> {
+async function upgradeOne(t: TestContext, old: Build, options: WriteOptions = {}): Promise<void> {
   const nodes = await nodesOf(t, ['n1']);
-  const written = await writeData(nodes, old, ['n1']);
+  if (hasFeature(old, 'splits')) nodes.partitions = null;
+  const written = await writeData(nodes, old, ['n1'], options);
   await openAfterKillAndStop(t, nodes, ['n1'], old, written);
   await t.test('the old client works with the new node', () => runOldClient(nodes, old));
-  await t.test('the old command works with the new node', () => runOldCommand(nodes, old));
+  // Each command starts a process, so the commands run with only one layout.
+  if (!options.splits) await t.test('the old command works with the new node', () => runOldCommand(nodes, old));
   if (written.features === undefined) return;
   await t.test('the old backup is restored into the default layout, where the old client works', async (t) => {
     const restored = await nodesOf(t, ['n1']);
@@ -86,13 +99,13 @@ async function upgradeOne(t: TestContext, old: Build): Promise<void> {
   });
 }
 
-async function upgradeThree(t: TestContext, old: Build): Promise<void> {
+async function upgradeThree(t: TestContext, old: Build, options: WriteOptions = {}): Promise<void> {
   const founders = ['n1', 'n2', 'n3'];
   const names = ['n1', 'n2', 'n4'];
   const nodes = await nodesOf(t, founders);
-  // Most users have the default count, which costs more CPU time. So only the newest release runs with it.
-  if (old.name === RELEASES.at(-1)!.name) nodes.partitions = null;
-  const written = await writeData(nodes, old, founders);
+  // Most users have the default count. Up to 0.4.0 that is 64, which costs more CPU time, so older releases run with fewer.
+  if (old.name === '0.4.0' || hasFeature(old, 'splits')) nodes.partitions = null;
+  const written = await writeData(nodes, old, founders, options);
   if (old.version === null) return await openAfterKillAndStop(t, nodes, names, old, written);
   const putBackKilled = keepCopy(t, nodes);
   await t.test('the data opens after kill -9', () => openToday(nodes, names, old, written));

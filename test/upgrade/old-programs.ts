@@ -41,6 +41,30 @@ export async function runOldClient(nodes: Nodes, build: Build): Promise<void> {
   assert.equal((await client.delete(b, { ifExists: true })).deleted, true);
   if (build.version !== null) await runCallsOfVersion5(client, prefix, revision);
   if (hasFeature(build, 'indexes')) await runQueries(client, `${LATER}query:`);
+  if (hasFeature(build, 'expiring-increments')) await runWebCalls(client, `${LATER}web:`);
+}
+
+async function runWebCalls(client: CairnClient, prefix: string): Promise<void> {
+  await client.setSchema(prefix, { type: 'object' });
+  assert.ok((await client.listSchemas()).some((schema) => schema.prefix === prefix));
+  await client.createIndex('by-visits', { prefix, fields: ['stats.visits'] });
+  for (const by of [1, 2, 3]) {
+    assert.equal(await client.increment(prefix + by, { path: 'stats.visits', by, ttlSeconds: 3600 }), by);
+  }
+  assert.equal((await client.waitForIndex('by-visits')).state, 'ready');
+  assert.equal((await client.count({ prefix, filter: { 'stats.visits': { $gt: 1 } } })).count, 2);
+  const range = { prefix, limit: 2 };
+  const query = { ...range, sort: ['-stats.visits'] };
+  const secondPages = [
+    await client.rangePage({ ...range, after: (await client.rangePage(range)).cursor }),
+    await client.queryPage({ ...query, after: (await client.queryPage(query)).cursor }),
+  ];
+  assert.deepEqual(
+    secondPages.map(({ items }) => items.map(({ key }) => key)),
+    [[`${prefix}3`], [`${prefix}1`]],
+  );
+  assert.equal((await client.deleteIndex('by-visits')).deleted, true);
+  assert.equal((await client.deleteSchema(prefix)).deleted, true);
 }
 
 async function runQueries(client: CairnClient, prefix: string): Promise<void> {
@@ -100,4 +124,5 @@ export async function runOldCommand(nodes: Nodes, build: Build): Promise<void> {
   assert.match(await cairn(['feed', 'list']), /accounts.*paused/);
   assert.match(await cairn(['key', 'status']), new RegExp(FIXTURE_KEY_NAME));
   assert.match(await cairn(['mirror', 'status']), /source/);
+  if (hasFeature(build, 'splits')) assert.match(await cairn(['cluster', 'split']), /partition/);
 }

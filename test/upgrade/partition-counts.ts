@@ -2,22 +2,46 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import type { SplitStatus } from '../../src/base/split-json.js';
 import { until } from '../integration/data-directory.js';
-import { TODAY, type Build } from './builds.js';
-import type { CheckedLoad } from './checked-load.js';
+import { hasFeature, TODAY, type Build } from './builds.js';
 import { nodesOf, type Nodes } from './nodes.js';
 
 const EARLIER_DEFAULT = 64;
 
-/** Doubles the partitions of a cluster that an earlier release has founded. */
-export async function splitUnderLoad(nodes: Nodes, load: CheckedLoad): Promise<void> {
-  const before = await nodes.ask<SplitStatus>('management', 'GET', '/cluster/split');
-  assert.deepEqual([before.partitions, before.automatic], [nodes.partitions ?? EARLIER_DEFAULT, false]);
-  const partitions = 2 * before.partitions;
+export type Layout = Pick<SplitStatus, 'partitions' | 'automatic'>;
+
+export async function readLayout(nodes: Nodes): Promise<Layout> {
+  const { partitions, automatic } = await nodes.ask<SplitStatus>('management', 'GET', '/cluster/split');
+  return { partitions, automatic };
+}
+
+/** Resolves when the split has ended on every node. */
+export async function splitInto(nodes: Nodes, partitions: number): Promise<void> {
   await nodes.ask('management', 'POST', '/cluster/split', { body: { partitions } });
   for (const node of nodes.names) {
     await until(`${node} has ${partitions} partitions`, async () => (await partitionsOf(nodes, node)) === partitions);
   }
-  await load.goesOn();
+  await until('the split has ended', async () => {
+    return (await nodes.ask<SplitStatus>('management', 'GET', '/cluster/split')).split === null;
+  });
+}
+
+/**
+ * Doubles the partitions of a cluster that a release has founded, and returns the new layout. `before` is undefined if
+ * the release has no splits.
+ */
+export async function doublePartitions(nodes: Nodes, before: Layout | undefined): Promise<Layout> {
+  const { partitions, automatic } = before ?? { partitions: nodes.partitions ?? EARLIER_DEFAULT, automatic: false };
+  assert.deepEqual(await readLayout(nodes), { partitions, automatic });
+  await splitInto(nodes, 2 * partitions);
+  return { partitions: 2 * partitions, automatic };
+}
+
+/** A fourth node starts an automatic split after 15 s, so the count would depend on the speed of the machine. */
+export async function withoutAutomaticSplits(nodes: Nodes, build: Build, work: () => Promise<void>): Promise<void> {
+  if (!hasFeature(build, 'splits') || !(await readLayout(nodes)).automatic) return await work();
+  await nodes.ask('management', 'POST', '/cluster/split', { body: { automatic: false } });
+  await work();
+  await nodes.ask('management', 'POST', '/cluster/split', { body: { automatic: true } });
 }
 
 /** No founder has `--partitions`, and the founders of today's build have chosen their count before the release starts. */

@@ -12,7 +12,7 @@ import { checkFeedsAndZonesBeforeUpgrade, RunningFeeds } from './feeds.js';
 import { checkIndexes, checkQueriesBeforeUpgrade, writeIndexes } from './indexes.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { checkQueryOptionsInMixedCluster, checkReleaseRejectsQueryOptions } from './query-options.js';
-import { splitUnderLoad } from './partition-counts.js';
+import { doublePartitions } from './partition-counts.js';
 import { LATER, newestRevision, readState } from './stored-state.js';
 import { checkWebCallsBeforeUpgrade } from './web-calls.js';
 import type { Written } from './write-data.js';
@@ -64,12 +64,13 @@ export async function rollUnderLoad(
   await upgradeCluster(nodes, old, load);
   if (old.version !== TODAY.version) await checkRollbackIsRefused(nodes, old, load);
   await writeIndexes(nodes, nodes.client(TODAY), LATER);
-  if (!hasFeature(old, 'splits')) await splitUnderLoad(nodes, load);
+  const layout = await doublePartitions(nodes, written.layout);
+  await load.goesOn();
   await checkIndexes(nodes, LATER);
   await load.finish();
   await feeds?.write();
   await feeds?.checkDelivered();
-  await checkData(nodes, written);
+  await checkData(nodes, { ...written, layout });
 
   await backUpTo(nodes, load.lastRevision);
   const restored = await nodesOf(t, ['n1']);

@@ -14,6 +14,7 @@ import { enableWithLease, writeEtcdKeys, type EtcdKeys } from './etcd.js';
 import { writeFeed } from './feeds.js';
 import { writeIndexes } from './indexes.js';
 import type { Nodes } from './nodes.js';
+import { readLayout, splitInto, withoutAutomaticSplits, type Layout } from './partition-counts.js';
 import { newestRevision, readState, type State, type Stored } from './stored-state.js';
 import { writeUsers, type Users } from './users.js';
 
@@ -28,6 +29,13 @@ export interface Written {
   readonly expiredRevision: number;
   /** Data format 1 has none of these. */
   readonly features?: Features;
+  /** Versions below 16 do not report their layout. */
+  readonly layout?: Layout;
+}
+
+export interface WriteOptions {
+  /** The cluster starts with one partition, and splits between the two halves of the data. */
+  readonly splits?: boolean;
 }
 
 export interface Features {
@@ -55,6 +63,7 @@ interface Answered {
   readonly answer: unknown;
 }
 
+const PARTITIONS_AFTER_SPLIT = 4;
 /** 31 years. */
 const LONG_TTL = { ttlSeconds: 1e9 };
 /** They lie in several partitions. */
@@ -67,7 +76,13 @@ const HOLDER = fileURLToPath(new URL('./dying-holder.js', import.meta.url));
  * Starts the founders and leaves the nodes killed. Of three founders, n3 gives its partitions to n4
  * on the way. A node alone keeps a backup in `backup` beside its directory, if its build can.
  */
-export async function writeData(nodes: Nodes, build: Build, founders: readonly string[]): Promise<Written> {
+export async function writeData(
+  nodes: Nodes,
+  build: Build,
+  founders: readonly string[],
+  { splits = false }: WriteOptions = {},
+): Promise<Written> {
+  if (splits) nodes.partitions = null;
   const isAlone = founders.length === 1;
   const hasFeed = isAlone && hasFeature(build, 'feeds');
   if (hasFeed) nodes.flags = ['--zone', 'a', '--feed-allow', UNUSED_URL];
@@ -87,13 +102,15 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   const hasEtcd = hasFeature(build, 'etcd');
   if (hasEtcd) await enableWithLease(nodes);
   if (hasEtcd) await writeEtcdKeys(nodes, 'table:');
-  if (!isAlone) await replaceNode(nodes, build);
+  if (!isAlone) await withoutAutomaticSplits(nodes, build, () => replaceNode(nodes, build));
   await flush(nodes);
   const hasBackup = isAlone && users !== null;
   if (hasBackup) await startBackup(nodes, join(nodes.folder, 'backup'), isEncrypted ? FIXTURE_KEY_NAME : undefined);
 
   if (hasFeed) await nodes.ask('management', 'PUT', '/cluster/leader-zone', { body: { zone: 'a' } });
   const feedSecret = hasFeed ? await writeFeed(nodes, UNUSED_URL) : null;
+  // The backup and the feed span the split. No compaction follows, so the tables are those that the split has written.
+  if (splits) await splitAfterWrite(nodes, client);
 
   await writeValues(client, 'log:');
   history.push(...(await writeHistory(client, [null, 'third'])));
@@ -119,6 +136,7 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
   const backupRevision = hasBackup ? newestRevision(state) : null;
   if (hasBackup) await backUpSettings(nodes, join(nodes.folder, 'backup'), ['log:user:', 'log:draft:']);
   if (backupRevision !== null) await backUpTo(nodes, backupRevision);
+  const layout = hasFeature(build, 'splits') ? await readLayout(nodes) : null;
   const last = await dieInTransaction(nodes, client);
   const features = {
     users,
@@ -130,7 +148,14 @@ export async function writeData(nodes: Nodes, build: Build, founders: readonly s
     ...(feedSecret !== null && { feedSecret }),
     ...(etcdKeys !== null && { etcdKeys }),
   };
-  return { state: { ...state, ...last }, absent, history, expiredRevision, features };
+  return {
+    state: { ...state, ...last },
+    absent,
+    history,
+    expiredRevision,
+    features,
+    ...(layout !== null && { layout }),
+  };
 }
 
 /** The client of data format 1 does not repeat a write whose answer was lost with a leader. */
@@ -223,6 +248,13 @@ async function replaceNode(nodes: Nodes, build: Build): Promise<void> {
   });
   await nodes.stop('SIGKILL', ['n3']);
   fs.rmSync(nodes.directory('n3'), { recursive: true });
+}
+
+/** The write gives the incremental backup a change from the parent partition. */
+async function splitAfterWrite(nodes: Nodes, client: CairnClient): Promise<void> {
+  assert.equal((await readLayout(nodes)).partitions, 1);
+  await client.put('before-split', true);
+  await splitInto(nodes, PARTITIONS_AFTER_SPLIT);
 }
 
 async function flush(nodes: Nodes): Promise<void> {

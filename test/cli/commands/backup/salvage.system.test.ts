@@ -15,7 +15,7 @@ import { assertRestored, restore } from '../../../upgrade/backups.js';
 import { TODAY } from '../../../upgrade/builds.js';
 import { checkBackup } from '../../../upgrade/check-data.js';
 import { keyFlags } from '../../../upgrade/encryption.js';
-import { fixtureName } from '../../../upgrade/fixtures.js';
+import { fixturesOf } from '../../../upgrade/fixtures.js';
 import { nodesOf } from '../../../upgrade/nodes.js';
 import { RELEASES } from '../../../upgrade/releases.js';
 import { newestRevision, readState } from '../../../upgrade/stored-state.js';
@@ -36,7 +36,7 @@ function fingerprint(folder: string): string[] {
   });
 }
 
-for (const name of new Set(RELEASES.map(fixtureName))) {
+for (const name of new Set(RELEASES.flatMap(fixturesOf))) {
   test(`the directory of the fixture ${name} is salvaged unchanged, and restores whole`, async (t) => {
     const folder = unpack(name, temporaryDirectory(t));
     const [dataDir, saved] = [join(folder, 'n1'), join(folder, 'saved')];
@@ -66,7 +66,7 @@ for (const name of new Set(RELEASES.map(fixtureName))) {
   });
 }
 
-for (const name of new Set(RELEASES.map(fixtureName))) {
+for (const name of new Set(RELEASES.flatMap(fixturesOf))) {
   test(`the directory of the fixture ${name} yields the same keys without its manifest`, async (t) => {
     const folder = unpack(name, temporaryDirectory(t));
     const dataDir = join(folder, 'n1');
