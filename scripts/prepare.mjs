@@ -263,6 +263,9 @@ function build() {
   for (const file of list(GENERATED, () => true)) copyInto('dist', file);
   run(process.execPath, ['scripts/bundle.mjs'], 'The command could not be bundled.');
   writeEntries();
+  // The package leaves out source maps. A pattern in `files` of package.json would make packing take minutes, because
+  // npm 12 expands it to one rule for each file, and checks every file against all rules.
+  fs.writeFileSync(path.join(root, 'dist/src/.npmignore'), '*.map\n');
   // An executable bit, since `linkCommand` and the image link the command straight to this file.
   const command = path.join(root, 'dist/src/cli/cairn.js');
   if (fs.existsSync(command)) fs.chmodSync(command, 0o755);
