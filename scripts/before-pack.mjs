@@ -1,7 +1,7 @@
 // The script `prepare` of package.json: builds what a package holds, since git has no build output.
 // It is the only script that npm runs both for `npm pack` and for a git URL. Whose settings decide:
 //
-//   command                   npm 10                      npm 11
+//   command                   npm 10                      npm 11 and 12
 //   npm pack                  runs it always              runs it unless .npmrc here has ignore-scripts
 //   npm install [-g] GIT_URL  runs it always              runs it unless the user has ignore-scripts
 //
@@ -26,7 +26,7 @@ if (!isAfterInstall && !isForNpx) {
 if (!isSecondNpm && env.npm_config_global === 'true' && isCloneOfNpm) replaceGlobalLink();
 
 /**
- * The second npm inherits `--global`, so it links the clone into the global folder. The first one
+ * Before npm 12, the second npm can inherit `--global`, and then links the clone into the global folder. The first one
  * would unpack through that link into the clone that it then removes, and report success.
  */
 function replaceGlobalLink() {

@@ -170,6 +170,8 @@ function pack(name) {
   });
   if (status !== 0) process.exit(1);
   const file = path.join(BUILD, name);
-  fs.renameSync(path.join(BUILD, JSON.parse(stdout)[0].filename), file);
+  // npm 12 prints an object keyed by package name, and older versions print an array.
+  const [{ filename }] = Object.values(JSON.parse(stdout));
+  fs.renameSync(path.join(BUILD, filename), file);
   return file;
 }

@@ -11,7 +11,7 @@ process.argv = [process.execPath, command, 'serve', ...process.argv.slice(2)];
 await import(pathToFileURL(command).href);
 
 // `npm start --data-dir=x`, without the two dashes in front: npm takes the flag for one of its own,
-// and the node would start without it.
+// and the node would start without it. npm 12 rejects such a flag itself.
 async function refuseTakenFlags() {
   const { OPTIONS } = await import(pathToFileURL(path.join(root, 'dist/src/server/config/options.js')).href);
   const taken = Object.values(OPTIONS)

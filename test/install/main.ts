@@ -43,8 +43,9 @@ const env = {
   npm_config_audit: 'false',
   npm_config_update_notifier: 'false',
 };
+const npmVersion = (await npm(shared, '--version')).trim();
 
-describe('installing', { concurrency: true }, () => {
+describe(`installing with npm ${npmVersion} on Node.js ${process.versions.node}`, { concurrency: true }, () => {
   after(() => {
     registry.close();
     fs.rmSync(shared, { recursive: true, force: true });
@@ -56,9 +57,23 @@ describe('installing', { concurrency: true }, () => {
     const folder = await install(t, tarball);
     const command = path.join(folder, 'node_modules/.bin/cairn');
     await checkInstalled(t, command, folder);
+    await t.test('the package has no source maps and no tests', () => {
+      const files = fs.readdirSync(path.join(folder, 'node_modules/cairn-kv/dist'), {
+        recursive: true,
+        encoding: 'utf8',
+      });
+      assert.deepEqual(
+        files.filter((file) => /\.(?:map|test\.js)$/.test(file)),
+        [],
+      );
+    });
     await t.test('a cluster that pnpm has installed works', (t) => checkWithPnpm(t, tarball, env));
     await t.test('a plugin in TypeScript compiles and runs', (t) => checkTypedPlugin(t, command, folder));
     await t.test('the project is told how to get the ONNX runtime', (t) => checkModels(t, command, env));
+    await t.test('npm run pack:client makes a package that installs', async (t) => {
+      const client = await npm(cloned, 'run', '--silent', 'pack:client');
+      await run(process.execPath, ['--eval', "require('cairn-kv/client')"], { cwd: await install(t, client.trim()) });
+    });
     await t.test('the clone has no large package, is told how to get one, and keeps it', async (t) => {
       const large = (): string[] =>
         fs.readdirSync(path.join(cloned, 'node_modules')).filter((name) => /duckdb|onnx/.test(name));
@@ -69,14 +84,34 @@ describe('installing', { concurrency: true }, () => {
     });
   });
 
+  // A package of one file takes only seconds, so this test also runs with --without-git-urls.
+  test('with the documented flags, npm accepts a git URL and runs its prepare script', async (t) => {
+    const [source, prefix] = [temporaryDirectory(t), temporaryDirectory(t)];
+    const manifest = { name: 'small', version: '1.0.0', scripts: { prepare: 'touch built' } };
+    fs.writeFileSync(path.join(source, 'package.json'), JSON.stringify(manifest));
+    const withScript = path.join(shared, 'with-script');
+    commitSnapshot(source, withScript);
+    const folder = await install(t, ...documentedGitFlags('project'), `git+file://${withScript}`);
+    assert.ok(fs.existsSync(path.join(folder, 'node_modules/small/built')));
+
+    // Before npm 12, a global install with a prepare script needs the repair in scripts/before-pack.mjs.
+    fs.writeFileSync(path.join(source, 'package.json'), JSON.stringify({ ...manifest, scripts: {} }));
+    const withoutScript = path.join(shared, 'without-script');
+    commitSnapshot(source, withoutScript);
+    await npm(prefix, 'install', ...documentedGitFlags('global'), '--prefix', prefix, `git+file://${withoutScript}`);
+    assert.ok(fs.existsSync(path.join(prefix, 'lib/node_modules/small/package.json')));
+  });
+
   test('npm install of a git URL gives a package that works', GIT_URL, async (t) => {
-    const folder = await install(t, url);
-    await checkInstalled(t, path.join(folder, 'node_modules/.bin/cairn'), folder);
+    const folder = await install(t, ...documentedGitFlags('project'), url);
+    const command = path.join(folder, 'node_modules/.bin/cairn');
+    await checkInstalled(t, command, folder);
+    await t.test('it is told how to get the ONNX runtime', (t) => checkModels(t, command, env));
   });
 
   test('npm install --global of a git URL gives a package that works', GIT_URL, async (t) => {
     const prefix = temporaryDirectory(t);
-    await npm(prefix, 'install', '--global', '--prefix', prefix, url);
+    await npm(prefix, 'install', ...documentedGitFlags('global'), '--prefix', prefix, url);
     await checkInstalled(t, path.join(prefix, 'bin/cairn'), path.join(prefix, 'lib'));
     await t.test('it is told how to get the ONNX runtime', (t) => checkModels(t, path.join(prefix, 'bin/cairn'), env));
   });
@@ -105,8 +140,7 @@ describe('installing', { concurrency: true }, () => {
     const output = await npm(cloned, 'install', '--foreground-scripts');
     assert.ok(fs.existsSync(path.join(cloned, 'node_modules/bufferutil/binding.gyp')));
     assert.ok(!fs.existsSync(path.join(cloned, 'dist')));
-    const version = (await npm(cloned, '--version')).trim();
-    if (/^11\.(?:[6-9]|1[0-5])\./.test(version)) t.diagnostic(`npm ${version} has no allowScripts`);
+    if (/^11\.(?:[6-9]|1[0-5])\./.test(npmVersion)) t.diagnostic(`npm ${npmVersion} has no allowScripts`);
     else assert.doesNotMatch(output, /^> bufferutil@/m);
   });
 
@@ -122,6 +156,16 @@ async function npm(cwd: string, ...args: string[]): Promise<string> {
   return (await run('npm', args, { cwd, env, timeout: LIMIT_MS, maxBuffer: 1 << 26 })).stdout;
 }
 
+/** Returns the flags that the manual gives for `npm install` of a git URL. */
+function documentedGitFlags(scope: 'global' | 'project'): string[] {
+  const page = fs.readFileSync(path.join(projectRoot(), 'docs/operate/install.md'), 'utf8');
+  const flags = [...page.matchAll(/`npm install ([^`]*)git\+<URL/g)]
+    .map(([, text]) => text!.split(' ').filter((flag) => flag !== ''))
+    .find((each) => each.includes('--global') === (scope === 'global'));
+  assert.ok(flags !== undefined, `docs/operate/install.md has no ${scope} install of a git URL`);
+  return flags;
+}
+
 async function clone(t: TestContext): Promise<string> {
   const folder = temporaryDirectory(t);
   await run('git', ['clone', '--quiet', repository, folder], { env });
@@ -133,10 +177,10 @@ async function pack(folder: string): Promise<string> {
   return path.join(folder, (await npm(folder, 'pack', '--silent')).trim());
 }
 
-/** Returns the folder of a new program that depends on `source`. */
-async function install(t: TestContext, source: string): Promise<string> {
+/** Returns the folder of a new project, after `npm install` has run there with `args`. */
+async function install(t: TestContext, ...args: string[]): Promise<string> {
   const folder = temporaryDirectory(t);
   fs.writeFileSync(path.join(folder, 'package.json'), '{}');
-  await npm(folder, 'install', source);
+  await npm(folder, 'install', ...args);
   return folder;
 }

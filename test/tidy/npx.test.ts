@@ -6,7 +6,7 @@ import { projectRoot } from './source-tree.js';
 
 /** Where Cairn is not installed, these fetch and run the package `cairn` of the registry, which is not ours. */
 const FETCHES_BY_NAME =
-  /\b(?:npx|bunx|dlx|npm (?:exec|x|install|i|add))(?:\s+-[\w-]*)*\s+cairn(?![\w./-]*\.tgz)(?![\w-])/;
+  /\b(?:npx|bunx|dlx|npm (?:exec|x|install|i|add))(?:\s+-[\w-]*|\s+--allow-git=\w+)*\s+cairn(?![\w./-]*\.tgz)(?![\w-])/;
 
 const ALLOWED = new Set([
   // Says where it is safe.

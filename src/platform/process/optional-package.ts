@@ -32,7 +32,8 @@ export function installRemedy(root: string, name: string, version: string): stri
   const modules = folders.indexOf('node_modules');
   if (modules === -1) return `Install it in this clone:\n  cd ${shellWord(root)} && npm run build -- --with ${name}`;
   if (folders.includes('_npx')) {
-    return `Let npx install it beside Cairn:\n  npx --package=${wanted} --package=<URL or file of Cairn> cairn ...`;
+    const command = `npx --package=${wanted} --package=<git URL or file of Cairn> --allow-git=all cairn ...`;
+    return `Let npx install it beside Cairn:\n  ${command}`;
   }
   const owner = folders.slice(0, modules).join(path.sep) || path.sep;
   if (existsSync(path.join(owner, 'package.json'))) {

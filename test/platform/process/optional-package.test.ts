@@ -13,7 +13,7 @@ test('the remedy fits a clone, a project, a global install and npx', (t) => {
   assert.match(remedy("Ann's cairn"), /cd '.*Ann'\\''s cairn' && npm run build -- --with duck$/);
   assert.match(remedy('shop/node_modules/cairn-kv'), /cd .*\/shop'? && npm install duck@1$/);
   assert.match(remedy('local/lib/node_modules/cairn-kv'), /npm install --global --prefix .*\/local'? duck@1$/);
-  assert.match(remedy('.npm/_npx/1f/node_modules/cairn-kv'), /npx --package=duck@1 /);
+  assert.match(remedy('.npm/_npx/1f/node_modules/cairn-kv'), /npx --package=duck@1 .* --allow-git=all cairn /);
 });
 
 test('a package counts as installed only if Cairn can import it', () => {
