@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { test, type TestContext } from 'node:test';
+import { localPort } from '../../../../bench/runner/loopback.js';
 import { run } from '../../../../src/cli/program.js';
 import { schemaTypes, typeName } from '../../../../src/cli/commands/data/schema-types.js';
 import { startFixture } from '../../../server/api/http/http-fixture.js';
@@ -60,10 +61,11 @@ test('a wrong schema and a wrong address are told in one line', async (t) => {
   const wrong = await cairn(['set', 'a'], '{"minimum":"1"}');
   assert.deepEqual([wrong.code, wrong.err], [2, 'error: /minimum: expected a number, found "1"\n']);
   assert.deepEqual((await cairn(['set', ''], '{}')).code, 2);
-  const nowhere = await cairn(['get', '--http', '127.9.9.9:8080']);
+  const address = `127.0.0.1:${await localPort()}`;
+  const nowhere = await cairn(['get', '--http', address]);
   assert.deepEqual(
     [nowhere.code, nowhere.err],
-    [6, 'error: 127.9.9.9:8080: nothing is listening there; name the HTTP port of a node with --http or CAIRN_HTTP\n'],
+    [6, `error: ${address}: nothing is listening there; name the HTTP port of a node with --http or CAIRN_HTTP\n`],
   );
   assert.match((await cairn(['get', '--http', 'a b'])).err, /expected host:port of an HTTP port, found "a b"/);
 });
