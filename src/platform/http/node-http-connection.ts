@@ -6,6 +6,7 @@
  */
 import type { Socket } from 'node:net';
 import { HTTP_TIMEOUT_MS, IDLE_TIMEOUT_MS, MIN_BODY_PROGRESS_BYTES, READER_TIMEOUT_MS } from '../../ports/http.js';
+import type { AcceptBurst } from './accept-burst.js';
 import { STATUS_CODES } from './node-http-library.js';
 import { NodeRequest } from './node-request.js';
 import { NodeResponse, type ResponseConnection } from './node-response.js';
@@ -25,6 +26,7 @@ export class NodeHttpConnection implements ResponseConnection {
   readonly address: string;
   readonly #socket: Socket;
   readonly #router: Router;
+  readonly #burst: AcceptBurst;
   readonly #parser = new RequestParser();
   /** The current response, from the start of its handler until the output has its last byte. */
   #response: NodeResponse | null = null;
@@ -39,7 +41,8 @@ export class NodeHttpConnection implements ResponseConnection {
   #bodyBytes = 0;
 
   /** A socket with the option `onread` emits no data. Its owner calls `receive` instead. */
-  constructor(socket: Socket, router: Router) {
+  constructor(socket: Socket, router: Router, burst: AcceptBurst) {
+    this.#burst = burst;
     this.#socket = socket;
     this.#router = router;
     this.output = new SocketOutput(socket, () => this.restartTimeout());
@@ -58,8 +61,11 @@ export class NodeHttpConnection implements ResponseConnection {
     if (this.#isClosing) return;
     const wasIdle = this.#isIdle;
     if (this.#parser.isInBody) this.#countBody(length);
+    if (wasIdle && this.#burst.isHolding && !this.#isDeferred) this.#burst.hold(this.#defer());
     this.#parser.feed(bytes, length);
+    this.output.cork();
     this.#advance();
+    this.output.uncorkAtEndOfTurn();
     // The time for a head begins with its first byte.
     if (wasIdle && !this.#isIdle) this.restartTimeout();
   }
@@ -92,7 +98,7 @@ export class NodeHttpConnection implements ResponseConnection {
     if (!keepsAlive || this.#parser.isFinished) return this.#close();
     if (this.#isAdvancing) return;
     // The caller may still use the scratch objects that all handlers share.
-    if (this.#parser.hasUnreadBytes && !this.#parser.isInBody) this.#defer('until sent');
+    if (this.#parser.hasUnreadBytes && !this.#parser.isInBody) this.output.whenSent(this.#defer());
     this.throttle();
   }
 
@@ -165,23 +171,22 @@ export class NodeHttpConnection implements ResponseConnection {
       if (this.#response !== null || this.#isDeferred) return;
       if (parser.isFinished) return this.#close();
       if (!parser.hasUnreadBytes) return;
-      if (this.output.isSending) return this.#defer('until sent');
-      if (count === MAX_REQUESTS_AT_ONCE) return this.#defer('to next turn');
+      if (this.output.isSending) return this.output.whenSent(this.#defer());
+      if (count === MAX_REQUESTS_AT_ONCE) return void setImmediate(this.#defer());
       const head = parser.readHead();
       if (head === null) return;
       this.#serve(head);
     }
   }
 
-  #defer(how: 'until sent' | 'to next turn'): void {
+  /** No further request is served until the returned function is called. */
+  #defer(): () => void {
     this.#isDeferred = true;
-    const proceed = (): void => {
+    return () => {
       this.#isDeferred = false;
       this.#advance();
       if (this.#socket.readableEnded) this.#endOfInput();
     };
-    if (how === 'until sent') this.output.whenSent(proceed);
-    else setImmediate(proceed);
   }
 
   /** As in uWebSockets.js, a client that closes its half gets only the responses that are ready at once. */

@@ -3,6 +3,7 @@ import type { Http, HttpListener, HttpRoute } from '../../ports/http.js';
 import type { ConnectionGate } from '../disk/descriptor-reserve.js';
 import { probeHandles, withReader } from '../network/plain-sockets.js';
 import { secureServer } from '../network/secure-sockets.js';
+import { AcceptBurst } from './accept-burst.js';
 import type { HttpOptions } from './http-options.js';
 import { NodeHttpConnection } from './node-http-connection.js';
 import { portTaken } from './port-taken.js';
@@ -40,6 +41,7 @@ class NodeHttpListener implements HttpListener {
   /** All sockets, including those in their TLS handshake. */
   readonly #sockets = new Set<net.Socket>();
   readonly #connections = new Set<NodeHttpConnection>();
+  readonly #burst = new AcceptBurst();
   readonly #router: Router;
   readonly #admits: ConnectionGate | undefined;
   #sweeper: NodeJS.Timeout | undefined;
@@ -103,13 +105,14 @@ class NodeHttpListener implements HttpListener {
   /** Returns false if the socket was closed for lack of descriptors. */
   #admit(socket: net.Socket): boolean {
     if (this.#admits?.(socket) === false) return false;
+    this.#burst.accepted();
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
     return true;
   }
 
   #serve(socket: net.Socket): NodeHttpConnection {
-    const connection = new NodeHttpConnection(socket, this.#router);
+    const connection = new NodeHttpConnection(socket, this.#router, this.#burst);
     this.#connections.add(connection);
     socket.once('close', () => this.#connections.delete(connection));
     return connection;

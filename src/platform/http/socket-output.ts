@@ -1,6 +1,6 @@
 // A system call costs more than a small response. So the pieces of a response, and the responses to pipelined requests,
-// are collected in a slab and leave in one write. All connections share the slab: a connection that appends first
-// flushes the bytes of the previous owner. Only bytes that the system does not take at once are copied into a queue.
+// are collected in a slab and leave in one write. All connections share the slab, and each has at most one span of it.
+// Only bytes that the system does not take at once are copied into the socket's queue.
 
 import type { Socket } from 'node:net';
 import { descriptorOf, NO_DESCRIPTOR, writeAtOnce } from '../network/plain-sockets.js';
@@ -14,13 +14,17 @@ const SLAB = Buffer.allocUnsafeSlow(MAX_PIECE_BYTES + (20 << 10));
 const SHORT_TEXT = 32;
 
 export class SocketOutput {
-  /** The output whose bytes are in the slab. */
-  static #owner: SocketOutput | null = null;
+  /** The outputs that may have a span in the slab, in the order of the spans. Only the last span can grow. */
+  static readonly #owners: SocketOutput[] = [];
+  static #usedBytes = 0;
+  static #isFlushScheduled = false;
 
   readonly #socket: Socket;
   readonly #descriptor: number;
   readonly #onProgress: () => void;
-  #slabBytes = 0;
+  /** This output's span of the slab. */
+  #start = 0;
+  #end = 0;
   #corks = 0;
   #waiting: (() => void)[] = [];
 
@@ -58,22 +62,37 @@ export class SocketOutput {
     this.flushUnlessCorked();
   }
 
+  /** Serving all reads of a turn first, and then making all writes, takes a fifth less CPU time than alternating. */
+  uncorkAtEndOfTurn(): void {
+    this.#corks--;
+    if (this.#start === this.#end || SocketOutput.#isFlushScheduled) return;
+    SocketOutput.#isFlushScheduled = true;
+    setImmediate(() => {
+      SocketOutput.#isFlushScheduled = false;
+      SocketOutput.#flushAll();
+    });
+  }
+
   flushUnlessCorked(): void {
     if (this.#corks === 0) this.flush();
   }
 
   flush(): void {
-    const length = this.#slabBytes;
-    if (length === 0) return;
-    this.#slabBytes = 0;
-    SocketOutput.#owner = null;
+    const start = this.#start;
+    const end = this.#end;
+    if (start === end) return;
+    this.#end = start;
+    if (end === SocketOutput.#usedBytes) {
+      SocketOutput.#owners.pop();
+      SocketOutput.#usedBytes = start;
+    }
     // The descriptor of a destroyed socket may already belong to another connection or to a file.
     if (!this.#socket.writable) return;
     const isDirect = this.#descriptor !== NO_DESCRIPTOR && !this.isSending;
-    const takenBytes = isDirect ? writeAtOnce(this.#descriptor, SLAB, length) : 0;
-    if (takenBytes === length) return this.#onProgress();
-    const rest = Buffer.allocUnsafe(length - takenBytes);
-    SLAB.copy(rest, 0, takenBytes, length);
+    const restStart = isDirect ? start + writeAtOnce(this.#descriptor, SLAB, start, end) : start;
+    if (restStart === end) return this.#onProgress();
+    const rest = Buffer.allocUnsafe(end - restStart);
+    SLAB.copy(rest, 0, restStart, end);
     this.#socket.write(rest, this.#onWritten);
   }
 
@@ -84,12 +103,20 @@ export class SocketOutput {
 
   /** Returns the position of the next `length` bytes in the slab. */
   #reserve(length: number): number {
-    if (SocketOutput.#owner !== this || this.#slabBytes + length > SLAB.length) {
-      SocketOutput.#owner?.flush();
-      SocketOutput.#owner = this;
+    if (SocketOutput.#usedBytes + length > SLAB.length) SocketOutput.#flushAll();
+    const position = SocketOutput.#usedBytes;
+    if (this.#start === this.#end || this.#end !== position) {
+      this.flush();
+      this.#start = position;
+      SocketOutput.#owners.push(this);
     }
-    this.#slabBytes += length;
-    return this.#slabBytes - length;
+    this.#end = SocketOutput.#usedBytes = position + length;
+    return position;
+  }
+
+  static #flushAll(): void {
+    SocketOutput.#usedBytes = 0;
+    for (const owner of SocketOutput.#owners.splice(0)) owner.flush();
   }
 
   /** The socket emits an error also as an event. */
@@ -101,7 +128,9 @@ export class SocketOutput {
 
   readonly #notify = (): void => {
     const waiting = this.#waiting;
-    if (waiting.length === 0 || this.isSending) return;
+    if (waiting.length === 0) return;
+    this.flush();
+    if (this.isSending) return;
     this.#waiting = [];
     for (const callback of waiting) callback();
   };

@@ -71,9 +71,9 @@ function isSocket(descriptor: number): boolean {
 }
 
 /** Returns how many bytes the system has taken. The socket is non-blocking, so this never waits. */
-export function writeAtOnce(descriptor: number, bytes: Uint8Array, length = bytes.length): number {
+export function writeAtOnce(descriptor: number, bytes: Uint8Array, start = 0, end = bytes.length): number {
   try {
-    return writeSync(descriptor, bytes, 0, length);
+    return writeSync(descriptor, bytes, start, end - start);
   } catch {
     // The socket is full or broken. The stream gets the bytes next, and waits or reports the error.
     return 0;

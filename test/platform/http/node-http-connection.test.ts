@@ -3,6 +3,8 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { Prng } from '../../../sim/prng.js';
+import { AcceptBurst } from '../../../src/platform/http/accept-burst.js';
 import { NodeHttpConnection } from '../../../src/platform/http/node-http-connection.js';
 import { Router } from '../../../src/platform/http/router.js';
 import type { RouteHandler } from '../../../src/ports/http.js';
@@ -20,8 +22,13 @@ function connect(handler: RouteHandler = echo, isRead = true) {
       if (isRead) done();
     },
   });
-  const connection = new NodeHttpConnection(socket as Socket, new Router([{ method: 'any', pattern: '/*', handler }]));
-  const send = (text: string): void => connection.receive(Buffer.from(text), text.length);
+  const burst = new AcceptBurst();
+  const router = new Router([{ method: 'any', pattern: '/*', handler }]);
+  const connection = new NodeHttpConnection(socket as Socket, router, burst);
+  function send(text: string, flushes = true): void {
+    connection.receive(Buffer.from(text), text.length);
+    if (flushes) connection.output.flush();
+  }
   function secondsSurvived(sentEachSecond = ''): number {
     let seconds = 0;
     for (connection.passTime(1000); !socket.destroyed && seconds < 1000; connection.passTime(1000)) {
@@ -31,7 +38,7 @@ function connect(handler: RouteHandler = echo, isRead = true) {
     return seconds;
   }
   const statuses = (): number[] => (writes.join('').match(/(?<=HTTP\/1\.1 )\d+/g) ?? []).map(Number);
-  return { connection, socket, writes, send, secondsSurvived, statuses };
+  return { burst, connection, socket, writes, send, secondsSurvived, statuses };
 }
 
 test('an idle connection stays for 75 seconds after a response, and empty lines do not prolong that', () => {
@@ -117,4 +124,35 @@ test('a handler that writes to another connection does not mix the bytes of both
   writer.send(get('/'));
   assert.match(watcher.writes.join(''), /^HTTP\/1\.1 200 OK(\r\n.+){3}\r\n\r\nevent$/);
   assert.match(writer.writes.join(''), /^HTTP\/1\.1 201 Created(\r\n.+){3}\r\n\r\nwritten$/);
+});
+
+test('connections that share the slab each get their own bytes in order, whenever they are flushed', async () => {
+  const random = new Prng(1);
+  const clients = Array.from({ length: 5 }, () => ({ ...connect(), expected: [] as string[] }));
+  for (let i = 0; i < 2000; i++) {
+    const { send, expected } = random.pick(clients);
+    const body = `<${i}${'x'.repeat(random.chance(0.05) ? random.below(60_000) : 0)}>`;
+    expected.push(body);
+    send(get('/', `Content-Length: ${body.length}\r\n`) + body, random.chance(0.3));
+    if (random.chance(0.05)) await setImmediate();
+  }
+  await setImmediate();
+  for (const { writes, expected } of clients) {
+    assert.deepEqual(writes.join('').split(/HTTP\/1\.1 200 OK(?:\r\n.+){3}\r\n\r\n/), ['', ...expected]);
+  }
+});
+
+test('while each turn accepts a connection, a request is held, but not until the connections stop', async () => {
+  const { burst, send, statuses } = connect();
+  const acceptForOneTurn = (): Promise<void> => setImmediate(burst.accepted());
+  send(get('/'));
+  await acceptForOneTurn();
+  send(get('/'));
+  await acceptForOneTurn();
+  send(get('/'));
+  assert.equal(statuses().length, 2);
+  while (statuses().length < 3) await acceptForOneTurn();
+  await setImmediate();
+  send(get('/'));
+  assert.equal(statuses().length, 4);
 });
