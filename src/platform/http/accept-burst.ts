@@ -1,14 +1,13 @@
 // libuv accepts one connection in each turn of the event loop, and each busy connection makes a turn longer. The last of
 // 1,000 busy clients would thus wait for many seconds. So while every turn brings a new connection, requests are held
-// for a few milliseconds. The turns in between are short, and empty the system's queue of connections.
+// and served only now and then. The turns between are short, and empty the system's queue of connections.
 
-const MAX_HOLD_MS = 5;
+const MAX_HELD_TURNS = 16;
 
 export class AcceptBurst {
   /** The number of consecutive turns that have accepted a connection. */
   #turns = 0;
   #hasAccepted = false;
-  #releasedAtMs = 0;
   readonly #held: (() => void)[] = [];
 
   /** A single new connection holds no request. */
@@ -30,8 +29,6 @@ export class AcceptBurst {
     this.#turns = this.#hasAccepted ? this.#turns + 1 : 0;
     this.#hasAccepted = false;
     if (this.#turns > 0) setImmediate(this.#endTurn);
-    if (this.isHolding && performance.now() - this.#releasedAtMs < MAX_HOLD_MS) return;
-    for (const proceed of this.#held.splice(0)) proceed();
-    this.#releasedAtMs = performance.now();
+    if (this.#turns % MAX_HELD_TURNS === 0) for (const proceed of this.#held.splice(0)) proceed();
   };
 }
