@@ -1,6 +1,6 @@
 import { CairnError } from '../../src/base/errors.js';
 import type { Prng } from '../prng.js';
-import type { Command } from '../../src/database/commands/command.js';
+import type { Command, Outcome } from '../../src/database/commands/command.js';
 import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.js';
 import { deletionOf, putOf, write } from '../writing.js';
 import type { Scheduler } from '../ports/scheduler.js';
@@ -12,6 +12,7 @@ const TIMEOUT_MS = 1_000;
 const LONGEST_PAUSE_MS = 300;
 const KINDS = ['put', 'patch', 'delete', 'batch', 'txn'] as const;
 const REQUESTS_OF_KEY = 3;
+const KEYS_OF_BATCH = 4;
 /** How many idempotency keys are sent again at the end, and how many attempts each gets. */
 const REPEATED_KEYS = 12;
 const LAST_ATTEMPTS = 3;
@@ -41,12 +42,15 @@ interface Use {
 /**
  * A client that gives one idempotency key to several requests, and checks rule one-request-for-a-key. The
  * requests name absent keys and store no value, so that other checkers need not know them. Their answers are
- * recorded all the same.
+ * recorded all the same, and each retry must get the first answer (rule retries-meet-their-record).
  */
 export class KeyReuse {
   readonly #options: KeyReuseOptions;
   readonly #calls: OperatorCalls;
   readonly #uses: Use[] = [];
+  /** The revision in the first result for each key. */
+  readonly #revisions = new Map<string, number>();
+  #changedAnswer: string | null = null;
   #isStopped = false;
   #running: Promise<void> = Promise.resolve();
 
@@ -59,19 +63,19 @@ export class KeyReuse {
     this.#running = this.#run();
   }
 
-  /** Retries requests whose responses were lost. Throws if two requests with one key were executed. */
+  /** Retries some requests. Throws if an answer has changed, or if two requests with one key were executed. */
   async check(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
-    const repeating = this.#uses
-      .filter(({ isUncertain }) => isUncertain)
-      .slice(0, REPEATED_KEYS)
-      .map(async (use) => {
-        for (const request of use.requests.toReversed()) {
-          for (let i = 0; i < LAST_ATTEMPTS; i++) if (await this.#send(use, request)) break;
-        }
-      });
+    const uncertain = this.#uses.filter(({ isUncertain }) => isUncertain).slice(0, REPEATED_KEYS);
+    // The oldest records are the most likely to have passed through a split.
+    const repeating = [...new Set([...uncertain, ...this.#uses.slice(0, REPEATED_KEYS)])].map(async (use) => {
+      for (const request of use.requests.toReversed()) {
+        for (let i = 0; i < LAST_ATTEMPTS; i++) if (await this.#send(use, request)) break;
+      }
+    });
     await Promise.all(repeating);
+    if (this.#changedAnswer !== null) throw new Error(`retries-meet-their-record: ${this.#changedAnswer}`);
     const broken = this.#uses.find(({ executed }) => executed.size > 1);
     if (broken === undefined) return;
     const requests = [...broken.executed].map(({ kind, key }) => `${kind} ${key}`).join(' and ');
@@ -99,6 +103,7 @@ export class KeyReuse {
     const answer = await this.#calls.ask(({ service }) =>
       write(service, withRetry(commandOf(request, service.partitionCount), use.name)),
     );
+    if (answer !== null) this.#compareWithFirst(request, answer);
     const outcome = answer instanceof CairnError || request.kind !== 'batch' ? answer : (answer?.results![0] ?? null);
     const code = outcome instanceof CairnError ? outcome.code : outcome === null ? 'lost' : 'ok';
     if (code === 'ok' || code === 'precondition_failed') use.executed.add(request);
@@ -108,6 +113,20 @@ export class KeyReuse {
       return false;
     }
     return true;
+  }
+
+  #compareWithFirst({ kind, key }: Request, answer: Outcome): void {
+    const results = answer instanceof CairnError ? [answer] : (answer.results ?? [answer]);
+    for (const [i, result] of results.entries()) {
+      const name = `result ${i} of ${kind} ${key}`;
+      if (result instanceof CairnError) {
+        if (result.extra?.['wasAnswered'] === true) this.#changedAnswer ??= `${name} was not kept`;
+        continue;
+      }
+      const first = this.#revisions.get(name) ?? result.revision;
+      this.#revisions.set(name, first);
+      if (first !== result.revision) this.#changedAnswer ??= `${name} had revision ${first}, then ${result.revision}`;
+    }
   }
 }
 
@@ -122,7 +141,10 @@ function commandOf({ kind, key }: Request, partitionCount: number): Command {
     case 'delete':
       return deletion;
     case 'batch':
-      return { kind, operations: [deletion] };
+      return {
+        kind,
+        operations: Array.from({ length: KEYS_OF_BATCH }, (_, i) => deletionOf(partitionCount, `${key}-${i}`)),
+      };
     case 'txn':
       return { kind, compares: [], success: [deletion], failure: [] };
   }

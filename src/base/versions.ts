@@ -174,6 +174,10 @@ const VERSIONS = {
     /** Every leader marks the etcd keys that a restore writes, so replicas can keep the counts of ranges current. */
     'etcd-counts',
   ],
+  /**
+   * Two fields need no feature, because release 0.5.0 skips them. Without `allowance` of a LockRequest, it applies its
+   * own lower limits. Without RecordedBatch in an idempotency record, it still does not repeat the batch.
+   */
   16: [
     /**
      * `split` and `autoSplit` in the cluster map, seal rows, the RPCs SPLIT and SPLIT_STEP, and a partition count in

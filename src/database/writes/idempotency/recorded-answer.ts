@@ -1,11 +1,14 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
+import { partitionOf } from '../../../base/placement.js';
+import { MAX_PARTITIONS } from '../../../base/split-json.js';
 import type { Revision } from '../../../base/times.js';
 import { decodeResponse, errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
+import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
 import { outcomeOf } from '../../commands/command-codec.js';
 import { specOf } from '../../commands/command-table.js';
-import type { Command, Outcome } from '../../commands/command.js';
+import type { Batch, Command, Outcome } from '../../commands/command.js';
 
 const NO_BYTES = new Uint8Array(0);
 const MAX_VIOLATIONS = 10;
@@ -19,9 +22,19 @@ export function answerBytes(command: Command, outcome: Outcome, isChange: boolea
   if (outcome instanceof CairnError)
     return wire.Response.encode({ error: errorToWire(withFewViolations(outcome)) }).finish();
   const spec = specOf(command);
-  return isChange && spec.isPlainAnswer(outcome)
-    ? NO_BYTES
-    : wire.Response.encode(spec.encodeAnswer(outcome, 0)).finish();
+  if (isChange && spec.isPlainAnswer(outcome)) return NO_BYTES;
+  const writer = wire.Response.encode(spec.encodeAnswer(outcome, 0));
+  const partitions = command.kind === 'batch' ? finestPartitionsOf(command) : NO_BYTES;
+  const mayBeDivided = partitions.some((each) => each !== partitions[0]);
+  if (mayBeDivided) peerWire.RecordedBatch.encode({ finestPartitions: partitions }, writer);
+  return writer.finish();
+}
+
+/** The partition of each key after the last possible split. Keys with the same number always share a partition. */
+function finestPartitionsOf({ operations }: Batch): Uint8Array {
+  return new Uint8Array(
+    operations.map(({ key: { bytes, hash } }) => partitionOf(bytes, 0, bytes.length, hash, MAX_PARTITIONS)),
+  );
 }
 
 /** What a record says. `bytes` are those of `answerBytes`, and `revision` is that of its row. */
@@ -39,10 +52,15 @@ export function recordedAnswer(bytes: Uint8Array, revision: Revision): RecordedA
 export function recordedOutcome(command: Command, { bytes, revision }: RecordedAnswer): Outcome | null {
   if (bytes.length === 0) return specOf(command).plainAnswer(command, revision);
   const response = decodeResponse(bytes, 0, bytes.length);
-  // The record is from before a split, and has the results for the keys of all children. It does not name their keys.
-  const isOfParent = command.kind === 'batch' && (response.batch?.results?.length ?? 0) > command.operations.length;
-  if (isOfParent && !bugPlanted('split-batch-repeated')) return answerNotKept('the partitions were split since');
-  return outcomeOf(command, response);
+  const all = response.batch?.results ?? [];
+  const isOfParent = command.kind === 'batch' && all.length > command.operations.length;
+  if (!isOfParent || bugPlanted('split-batch-repeated')) return outcomeOf(command, response);
+  // The record is from before a split, and has the results for the keys of all children.
+  const { finestPartitions } = decodePeerMessage(peerWire.RecordedBatch, bytes);
+  const own = new Set(finestPartitionsOf(command));
+  const results = all.filter((_, i) => own.has(finestPartitions[i] ?? -1));
+  // A record of release 0.5.0 or earlier does not say where its keys belong.
+  return outcomeOf(command, { batch: { results } }) ?? answerNotKept('the partitions were split since');
 }
 
 /** Tells the client that the write was already executed, but that its result is not known any more. */

@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
-import { deletionOf, placed, putOf, putOperation, write } from '../../../../sim/writing.js';
+import { deletionOf, placed, putOf, putOperation, write, written } from '../../../../sim/writing.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import type { Answer, Command, Outcome } from '../../../../src/database/commands/command.js';
 import { withRetry } from '../../../../src/database/writes/idempotency/idempotency-keys.js';
+import { peerWire } from '../../../../src/encoding/codec/peer-protocol.js';
 import { nodesOf, split } from '../../../database/splits/splitting.js';
 import { detects, worldOf, type Story } from './staged-splits.js';
 
@@ -19,8 +20,44 @@ const NAMES = {
   }),
 };
 
-function send(world: StagedCluster, command: Command): Promise<Outcome> {
-  const { service } = nodesOf(world)[0]!;
+const PUT = putOf(1, KEYS[0]!, '1');
+const PLACED_KEYS = KEYS.map((key) => deletionOf(1, key).key);
+const GETS = PLACED_KEYS.map((key) => ({ kind: 'get', key }) as const);
+const PATCH = {
+  kind: 'patch',
+  format: 'merge',
+  key: PUT.key,
+  patch: PUT.value,
+  expiry: null,
+  condition: null,
+} as const;
+const TXN = { kind: 'txn', compares: [], success: [], failure: [] } as const;
+const OTHER_WRITES: Record<string, Command> = {
+  'a put': PUT,
+  'a rejected put': { ...PUT, condition: { exists: true } },
+  'a patch': PATCH,
+  'a delete of an absent key': deletionOf(1, KEYS[0]!),
+  'a transaction of increments': {
+    ...TXN,
+    success: PLACED_KEYS.map((key, by) => ({ kind: 'increment', key, path: '', by })),
+  },
+  'a transaction whose comparison fails': {
+    ...TXN,
+    compares: [{ target: 'exists', key: PUT.key, exists: true }],
+    failure: GETS,
+  },
+  'a rejected transaction': { ...TXN, success: [...GETS, { ...PATCH, format: 'json', patch: Buffer.from('[]') }] },
+};
+
+/** What a client sees of an outcome. */
+function resultsOf(outcome: Outcome): unknown {
+  if (outcome instanceof CairnError) return [outcome.code, outcome.message];
+  const { succeeded, found, results } = outcome;
+  return [written(outcome), succeeded, found && [...found.value], results?.map(resultsOf)];
+}
+
+function send(world: StagedCluster, command: Command, node = 0): Promise<Outcome> {
+  const { service } = nodesOf(world)[node]!;
   return world.run(write(service, placed(command, service.partitionCount)));
 }
 
@@ -52,12 +89,40 @@ for (const [name, withName] of Object.entries(NAMES)) {
     const world = await worldOf(t, { nodes: 1, groups: 1 });
     const operations = KEYS.map((key, i) => (i % 2 === 0 ? deletionOf(1, key) : putOperation(1, key, '1')));
     const batch = withName({ kind: 'batch', operations });
+    const first = resultsOf(await answerOf(world, batch));
+    assert.deepEqual(resultsOf(await retryAfterSplit(world, batch)), first);
+  };
+
+  test(`a batch with ${name} that deletes absent keys gets its first results`, deletesAbsentKeys);
+
+  test(`a batch with ${name} gets its mixed results at every node after each of two splits`, async (t) => {
+    const world = await worldOf(t, { nodes: 3, groups: 2 });
+    await fill(world);
+    const keys = KEYS.flatMap((key, i) => [key, `{${key}}absent`, `absent${i}`]);
+    const batch = withName({ kind: 'batch', operations: keys.map((key) => deletionOf(1, key)) });
+    const first = resultsOf(await answerOf(world, batch));
+    for (const partitions of [4, 16]) {
+      await split(world, partitions);
+      for (const node of [0, 1, 2]) assert.deepEqual(resultsOf(await send(world, batch, node)), first);
+    }
+  });
+
+  test(`a batch with ${name} and a record of release 0.5.0 is not executed again`, async (t) => {
+    const world = await worldOf(t, { nodes: 1, groups: 1 });
+    t.mock.method(peerWire.RecordedBatch, 'encode', () => undefined);
+    const batch = withName({ kind: 'batch', operations: KEYS.map((key) => deletionOf(1, key)) });
     await answerOf(world, batch);
     const { results } = (await retryAfterSplit(world, batch)) as Answer;
     for (const result of results!) assert.match((result as CairnError).message, /already executed/);
-  };
+  });
 
-  test(`a batch with ${name} that deletes absent keys is not executed again`, deletesAbsentKeys);
+  for (const [kind, command] of Object.entries(OTHER_WRITES)) {
+    test(`${kind} with ${name} gets its first response`, async (t) => {
+      const world = await worldOf(t, { nodes: 1, groups: 1 });
+      const first = resultsOf(await send(world, withName(command)));
+      assert.deepEqual(resultsOf(await retryAfterSplit(world, withName(command))), first);
+    });
+  }
 
   test(`the batch with ${name} detects split-batch-repeated`, (t) =>
     detects(t, 'split-batch-repeated', deletesAbsentKeys, /executed again/));
