@@ -5,7 +5,7 @@ import { DEFAULT_TCP_LIMITS } from '../../src/server/api/binary/limits.js';
 import { MAX_NODES, MAX_WEIGHT } from '../../src/replication/cluster/members/cluster-map.js';
 import { MAX_JSON_DEPTH } from '../../src/encoding/codec/json-scan.js';
 import { MAX_TTL_SECONDS } from '../../src/database/commands/command.js';
-import { MAX_COMPARED_BYTES, MAX_READ_BYTES, MAX_PART_READ_BYTES } from '../../src/database/commands/effort.js';
+import { MAX_COMPARED_BYTES, MAX_READ_BYTES, MAX_PATCH_BYTES } from '../../src/database/commands/effort.js';
 import { MAX_ETCD_KEY_BYTES } from '../../src/database/commands/etcd/layout.js';
 import { MAX_LEASE_SECONDS, MAX_LEASES } from '../../src/database/commands/etcd/leases.js';
 import { MAX_ETCD_REQUEST_BYTES } from '../../src/database/commands/etcd/spec.js';
@@ -94,7 +94,7 @@ test('the docs have the limits and defaults of the code', () => {
     'request duration': defaults.requestTimeoutMs / 1000,
     'stored values that a transaction reads': MAX_READ_BYTES,
     'stored values that a transaction compares': MAX_COMPARED_BYTES,
-    'stored values that a transaction reads or patches per participant': MAX_PART_READ_BYTES,
+    'values that a transaction patches': MAX_PATCH_BYTES,
     'unsent changes per connection': DEFAULT_TCP_LIMITS.maxDeferredBytes,
     'running ranges per connection': DEFAULT_TCP_LIMITS.maxRanges,
     'body of a query or an aggregate': MAX_QUERY_BYTES,

@@ -1,17 +1,23 @@
 import { CairnError } from '../../base/errors.js';
 import { partitionLimitFactor } from '../../base/placement.js';
+import type { TxnOperation } from './command.js';
 import type { OperationResult } from './content.js';
 
 /** The limit of the values that a transaction reads. It bounds the answer. */
 export const MAX_READ_BYTES = 16 << 20;
-/** The limit for each of 64 partitions, whose answers are in memory together. */
+/**
+ * Patches count their values before and after. A patch of a value of 1 MiB takes 10 to 50 ms, so a transaction may
+ * patch as much as a single patch of the largest value does.
+ */
+export const MAX_PATCH_BYTES: number = 2 * MAX_READ_BYTES;
+/** The share of each of 64 partitions, whose answers are in memory together. */
 export const MAX_PART_READ_BYTES = 4 << 20;
 /** The limit of the values that a transaction compares. Even the smallest node may load this much from disk for it. */
 export const MAX_COMPARED_BYTES = 48 << 20;
 
 /**
- * The limit for one participant of a transaction across partitions. Its vote and its intent have the values of both
- * branches, and must each fit one message.
+ * The share of one participant of a transaction across partitions (transactions/allowance.ts). Its vote and its intent
+ * have the values of both branches, and must each fit one message.
  */
 export function maxPartReadBytes(partitionCount: number, hasBothBranches: boolean): number {
   const maxBytes = hasBothBranches ? MAX_READ_BYTES / 2 : MAX_READ_BYTES;
@@ -26,11 +32,7 @@ export class Effort {
   #comparedBytes = 0;
   #patchBytes = 0;
 
-  /**
-   * Patches count their values before and after. A patch of a value of 1 MiB takes 10 to 50 ms, so by default a
-   * transaction may patch as much as a single patch of the largest value does.
-   */
-  constructor(maxReadBytes = MAX_READ_BYTES, maxPatchBytes = 2 * MAX_READ_BYTES) {
+  constructor(maxReadBytes = MAX_READ_BYTES, maxPatchBytes = MAX_PATCH_BYTES) {
     this.#maxReadBytes = maxReadBytes;
     this.#maxPatchBytes = maxPatchBytes;
   }
@@ -52,11 +54,15 @@ export class Effort {
     this.#patchBytes += bytes;
     if (this.#patchBytes > this.#maxPatchBytes) throw tooMuch('patches', this.#maxPatchBytes);
   }
+}
 
-  /** Counts what another partition has found. Throws `too_large`. */
-  take(results: readonly OperationResult[]): void {
-    for (const result of results) if (result.kind === 'found') this.read(result.found?.value.length ?? 0);
-  }
+/** The bytes of the values that the gets among `operations` have found. */
+export function readBytesOf(operations: readonly TxnOperation[], results: readonly OperationResult[]): number {
+  return results.reduce(
+    (sum, result, i) =>
+      sum + (result.kind === 'found' && operations[i]!.kind === 'get' ? (result.found?.value.length ?? 0) : 0),
+    0,
+  );
 }
 
 export function readsTooMuch(maxBytes: number): CairnError {

@@ -1,18 +1,19 @@
+import { errorOrThrow } from '../../base/errors.js';
 import type { Answer, Txn } from '../commands/command.js';
 import { TXN } from '../commands/txn.js';
-import { keyName } from '../commands/key.js';
+import { keyName, type Key } from '../commands/key.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { MultiGetResult, ReadOptions } from '../reads/scan.js';
-import { runAll } from '../commands/evaluate-txn.js';
-import { Effort } from '../commands/effort.js';
+import { inList } from '../commands/evaluate-txn.js';
 import { answerOf, TxnView } from '../commands/txn-view.js';
 import type { FoundContent } from '../commands/content.js';
 
-/** Keys that are read at a time, so that too many bytes are noticed early. */
+/** Keys that are read at a time. Only their values and the results are in memory. */
 const KEYS_AT_ONCE = 64;
 
 /**
- * Runs a read-only transaction as an MVCC snapshot read at one read timestamp. It locks nothing.
+ * Runs a read-only transaction as an MVCC snapshot read at one read timestamp. It locks nothing. As within one
+ * partition, only the values that it compares or returns count against its limits (rule limits-survive-a-split).
  */
 export async function readTxn(
   command: Txn,
@@ -21,25 +22,44 @@ export async function readTxn(
   const problem = TXN.validate(command, { maxValueBytes: 0, maxEntryBytes: 0 });
   if (problem !== null) throw problem;
   const txn = TXN.own(command);
-  const names = new Map(TXN.keys(txn).map(({ bytes }) => [keyName(bytes), bytes]));
+  const { memory } = command;
   const found = new Map<string, FoundContent | null>();
   let revision = 0;
-  const effort = new Effort();
-  const keys = [...names];
-  while (found.size < keys.length) {
-    const some = keys.slice(found.size, found.size + KEYS_AT_ONCE);
+  let keptBytes = memory?.bytes ?? 0;
+
+  /** Replaces `found` by the values of the next keys. */
+  async function load(items: readonly { readonly key: Key }[]): Promise<void> {
+    const keys = [...new Map(items.map(({ key }) => [keyName(key.bytes), key.bytes]))];
+    found.clear();
+    if (memory !== undefined) memory.bytes = keptBytes;
     const result = await read(
-      some.map(([, key]) => key),
-      // The first part chooses the read timestamp, also for the partitions of the others.
-      { at: revision, everywhere: keys.length > KEYS_AT_ONCE, memory: command.memory },
+      keys.slice(0, KEYS_AT_ONCE).map(([, key]) => key),
+      // The first read chooses the read timestamp, also for the partitions of the others.
+      { at: revision, everywhere: keys.length > KEYS_AT_ONCE, memory },
     );
     revision = result.revision;
-    result.versions.forEach((version, i) => found.set(some[i]![0], version === null ? null : contentOf(version)));
-    for (const version of result.versions) effort.read(version?.value.length ?? 0);
+    result.versions.forEach((version, i) => found.set(keys[i]![0], version === null ? null : contentOf(version)));
   }
+
+  await load([...txn.compares, ...txn.success, ...txn.failure]);
   const view = new TxnView({ find: ({ bytes }) => found.get(keyName(bytes)) ?? null, violation: () => null }, 0);
-  const succeeded = view.meets(txn.compares);
-  const results = runAll(txn, succeeded, view).map((result) => answerOf(result, revision));
+  let succeeded = true;
+  for (const [i, compare] of txn.compares.entries()) {
+    if (!found.has(keyName(compare.key.bytes))) await load(txn.compares.slice(i));
+    succeeded = view.meets([compare]);
+    if (!succeeded) break;
+  }
+  const branch = succeeded ? 'success' : 'failure';
+  const results: Answer[] = [];
+  for (const [i, get] of txn[branch].entries()) {
+    if (!found.has(keyName(get.key.bytes))) await load(txn[branch].slice(i));
+    try {
+      results.push(answerOf(view.run(get), revision));
+    } catch (error) {
+      throw inList(errorOrThrow(error), branch, i);
+    }
+    keptBytes += results[i]!.found?.value.length ?? 0;
+  }
   return { revision, succeeded, results };
 }
 

@@ -87,7 +87,7 @@ export class ChildRouter implements RowRouter {
 
   /** An idempotency record does not name the keys of its write, so a retry must find the record in every child. */
   #childOfRetryRow(row: RoutedRow): number {
-    // A child has a lower limit of records than its parent, and begins to count anew.
+    // A child counts only the records that it writes itself.
     if (COUNT_PREFIXES.some((prefix) => hasPrefix(row, prefix))) return NO_CHILD;
     if (!hasPrefix(row, RESERVATION_PREFIX)) return ALL_CHILDREN;
     const { length } = RESERVATION_PREFIX;

@@ -44,6 +44,8 @@ export class LiveAttempt {
   isOpen = true;
   /** What its commit record says. The entry of that record may not be committed yet. */
   commitRecord: Committed | null = null;
+  /** How many of its parts have exceeded their share of the limits. */
+  largeParts = 0;
 
   constructor(attempt: Attempt, age: Age) {
     this.attempt = attempt;

@@ -12,7 +12,7 @@ import type { NeedsFetch } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
 import { Step, type Age, type Evaluation } from '../writes/step.js';
 import { tooFarAhead } from './resolve-step.js';
-import { Effort } from '../commands/effort.js';
+import { Effort, readBytesOf } from '../commands/effort.js';
 import { isInMemory, runAll } from '../commands/evaluate-txn.js';
 import { deleteCommitRecords, type CleanupQueue } from './cleanup-queue.js';
 import { keyLocked } from '../writes/lock-table.js';
@@ -121,7 +121,7 @@ export class CommitStep extends Step {
         const { problem } = prepared[branch];
         if (problem !== null) return inWhole(problem, part);
       }
-      for (const { prepared } of others) effort.take(prepared[branch].results);
+      for (const { part, prepared } of others) effort.read(readBytesOf(part.txn[branch], prepared[branch].results));
       const results: Answer[] = [];
       const take = ({ positions, txn }: TxnPart, found: readonly OperationResult[]): void => {
         const operations = txn[branch];

@@ -13,6 +13,7 @@ import type { Group } from '../../replication/groups/group.js';
 import type { Timer } from '../../ports/clock.js';
 import type { Done, Retry, Txn } from '../commands/command.js';
 import type { Writer } from '../writes/writer.js';
+import { withAllowance } from './allowance.js';
 import type { Attempt, Committed, LiveAttempt } from './attempt.js';
 import { ResolveStep } from './resolve-step.js';
 import { CleanupStep, CleanupQueue } from './cleanup-queue.js';
@@ -94,16 +95,19 @@ export class Participants {
    * unless it may queue.
    */
   prepare(
-    { attempt, age }: LiveAttempt,
+    live: LiveAttempt,
     { partition, txn }: TxnPart,
     retry: Retry | undefined,
     mayQueue: boolean,
     deadlineMs: number,
   ): Promise<Vote> {
     const { calls, clock } = this.#options;
-    const request = { partition, attempt, age, txn: txnFields(txn), retry, mayQueue };
-    const prepareHere = (): Promise<Vote> => this.#prepareHere(request, txn, deadlineMs - clock.monotonicMs());
-    return calls.ask(partition, LOCK, request, prepareHere, deadlineMs);
+    const { attempt, age } = live;
+    return withAllowance(live, (allowance) => {
+      const request = { partition, attempt, age, txn: txnFields(txn), retry, mayQueue, allowance };
+      const prepareHere = (): Promise<Vote> => this.#prepareHere(request, txn, deadlineMs - clock.monotonicMs());
+      return calls.ask(partition, LOCK, request, prepareHere, deadlineMs);
+    });
   }
 
   /** Has partitions resolve the intents of an attempt. `committed` is null if it is aborted. */
@@ -149,12 +153,12 @@ export class Participants {
   }
 
   #prepareHere(
-    { partition, attempt, age, retry, mayQueue }: PrepareRequest,
+    { partition, attempt, age, retry, mayQueue, allowance }: PrepareRequest,
     txn: Txn,
     timeoutMs: number,
   ): Promise<Vote> {
     return new Promise((resolve, reject) => {
-      const { host, records, locks, writer } = this.#options;
+      const { host, records, locks, writer, features } = this.#options;
       const group = this.#groupOf(partition);
       const maxWaitMs = Math.max(0, timeoutMs * TIMEOUT_SHARE);
       const { idempotency } = writer;
@@ -166,6 +170,8 @@ export class Participants {
         txn,
         retry,
         mayQueue,
+        allowance,
+        features,
         maxWaitMs,
         idempotency,
         records,

@@ -5,6 +5,7 @@ import { failpoint } from '../../base/failpoints.js';
 import { partitionLimitFactor } from '../../base/placement.js';
 import { SmallMap } from '../../base/small-map.js';
 import type { Revision } from '../../base/times.js';
+import type { Features } from '../../base/versions.js';
 import type { Group } from '../../replication/groups/group.js';
 import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
 import { LATEST, TRANSACTIONS } from '../../storage/lsm/row-key.js';
@@ -17,8 +18,9 @@ import { KEY_BYTES, type Key } from '../commands/key.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
 import { Step, type Age, type Evaluation } from '../writes/step.js';
+import { EXCEEDS_ALLOWANCE, type Allowance } from './allowance.js';
 import type { Attempt } from './attempt.js';
-import { Effort, maxPartReadBytes } from '../commands/effort.js';
+import { Effort, MAX_READ_BYTES, maxPartReadBytes, readBytesOf } from '../commands/effort.js';
 import { isInMemory, runAll } from '../commands/evaluate-txn.js';
 import type { LeaderLocks } from './leader-locks.js';
 import type { OpenRecords } from './open-records.js';
@@ -75,6 +77,8 @@ export interface PrepareStepOptions {
   readonly retry: Retry | undefined;
   /** The attempt has no other intent, so it may wait for older transactions too. */
   readonly mayQueue: boolean;
+  readonly allowance: Allowance;
+  readonly features: Features;
   readonly maxWaitMs: number;
   readonly idempotency: Pick<Idempotency, 'recordOf'>;
   readonly records: OpenRecords;
@@ -126,7 +130,7 @@ export class PrepareStep extends Step {
     try {
       this.vote = recorded ?? this.#prepare(evaluation);
     } catch (error) {
-      if (retry === undefined) return errorOrThrow(error);
+      if (retry === undefined || error === EXCEEDS_ALLOWANCE) return errorOrThrow(error);
       this.vote = this.#prepareRefusal(errorOrThrow(error), evaluation);
     }
     return { revision };
@@ -141,17 +145,23 @@ export class PrepareStep extends Step {
     return recorded instanceof CairnError && recorded.code === 'idempotency_key_reused' ? null : recorded;
   }
 
-  /** Throws if neither branch can be carried out. */
+  /** Throws if neither branch can be carried out, or if the part needs another allowance. */
   #prepare({ state, limits, revision, rows }: Evaluation): PreparedPart {
-    const { txn, group, partitionCount, attempt, age } = this.#options;
+    const { txn, group, partitionCount, attempt, age, allowance, features } = this.#options;
     const maxBytes = maxPartReadBytes(partitionCount, txn.success.length > 0 && txn.failure.length > 0);
+    const effort = (): Effort => (allowance === 'full' ? new Effort() : new Effort(maxBytes, maxBytes));
     const compared = TxnView.over(state, limits);
     const isHolding = compared.meets(txn.compares);
     // If a comparison fails here, the failure branch will certainly run.
     const evaluate = (succeeded: boolean): EvaluatedBranch =>
-      withFixedExpiries(tryBranch(txn, succeeded, state, limits, maxBytes), revision, state);
+      withFixedExpiries(tryBranch(txn, succeeded, state, limits, effort()), revision, state);
     const success = isHolding ? evaluate(true) : NOTHING;
     const failure = evaluate(false);
+    const isTooLarge = success.problem?.code === 'too_large' || failure.problem?.code === 'too_large';
+    if (isTooLarge && allowance === 'first-share') throw EXCEEDS_ALLOWANCE;
+    // The vote must fit one message. Two shares always do.
+    const readBytes = readBytesOf(txn.success, success.results) + readBytesOf(txn.failure, failure.results);
+    if (readBytes > MAX_READ_BYTES) throw EXCEEDS_ALLOWANCE;
     const sizes = [success, failure].map(({ changes }) => resolvedSize(changes, state, revision));
     const record = encodeIntent({
       indexEpoch: sizes.some(({ isIndexed }) => isIndexed) ? state.schemaEpoch : 0,
@@ -164,9 +174,10 @@ export class PrepareStep extends Step {
     // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
     const own = ROW_OVERHEAD_BYTES + key.bytes.length;
     const needed = own + Math.max(record.length, ...sizes.map(({ bytes }) => bytes));
-    // A leader of release 0.4.0 may have to resolve the intent, so the limit of index rows applies.
-    const problem = entryProblem(needed, Math.max(...sizes.map(({ rowCount }) => rowCount)), limits.maxEntryBytes);
-    if (problem !== null) throw problem;
+    // Until the cluster can split, a leader of release 0.4.0 may have to resolve the intent, and it limits index rows.
+    const limitedRows = features.has('splits') ? 0 : Math.max(...sizes.map(({ rowCount }) => rowCount));
+    const problem = entryProblem(needed, limitedRows, limits.maxEntryBytes);
+    if (problem !== null) throw allowance === 'full' ? EXCEEDS_ALLOWANCE : problem;
     // A row that can't be decoded would crash every replica.
     decodeIntent(record, 1);
     rows.put(TRANSACTIONS, key, record, 0, '');
@@ -199,9 +210,9 @@ export class PrepareStep extends Step {
   }
 }
 
-function tryBranch(txn: Txn, succeeded: boolean, state: State, limits: WriteLimits, maxBytes: number): EvaluatedBranch {
+function tryBranch(txn: Txn, succeeded: boolean, state: State, limits: WriteLimits, effort: Effort): EvaluatedBranch {
   if ((succeeded ? txn.success : txn.failure).length === 0) return NOTHING;
-  const view = TxnView.over(state, limits, new Effort(maxBytes, maxBytes));
+  const view = TxnView.over(state, limits, effort);
   try {
     const results = runAll(txn, succeeded, view);
     return { problem: null, results, changes: view.changes, ends: view.ends };

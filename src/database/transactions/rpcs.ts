@@ -19,6 +19,7 @@ import type { Retry, TxnOperation } from '../commands/command.js';
 import type { Attempt, Committed } from './attempt.js';
 import { recordedAnswer } from '../writes/idempotency/recorded-answer.js';
 import { retryFields, retryOf } from '../writes/idempotency/retry-codec.js';
+import { ALLOWANCES } from './allowance.js';
 import { isPrepared, type PrepareStepOptions, type FoundBranch, type Vote } from './prepare-step.js';
 import { ageFields, ageOf, contentFields, contentOf } from './records.js';
 import type { TxnAnswerFields, TxnFields } from '../commands/txn-codec.js';
@@ -28,7 +29,10 @@ import type { OperationResult } from '../commands/content.js';
 // The RPCs of two-phase commit. They have the names of proto/peer.proto: LOCK prepares, END_LOCK
 // resolves.
 
-export interface PrepareRequest extends Pick<PrepareStepOptions, 'attempt' | 'age' | 'retry' | 'mayQueue'> {
+export interface PrepareRequest extends Pick<
+  PrepareStepOptions,
+  'attempt' | 'age' | 'retry' | 'mayQueue' | 'allowance'
+> {
   readonly partition: number;
   /** The part of the transaction in this partition. */
   readonly txn: TxnFields;
@@ -68,7 +72,7 @@ export interface ResolveRequest {
 export const LOCK: Rpc<PrepareRequest, Vote> = {
   number: peerWire.Rpc.LOCK,
   request: {
-    encode: ({ partition, attempt, age, txn, retry, mayQueue }) =>
+    encode: ({ partition, attempt, age, txn, retry, mayQueue, allowance }) =>
       peerWire.LockRequest.encode({
         partition,
         attempt: attemptFields(attempt),
@@ -76,9 +80,13 @@ export const LOCK: Rpc<PrepareRequest, Vote> = {
         txn: wire.Txn.encode(txn).finish(),
         retry: retryFields(retry),
         mayQueue,
+        allowance: ALLOWANCES.indexOf(allowance),
       }).finish(),
     decode: (bytes) => {
-      const { partition, attempt, age, txn, retry, mayQueue } = decodePeerMessage(peerWire.LockRequest, bytes);
+      const { partition, attempt, age, txn, retry, mayQueue, allowance } = decodePeerMessage(
+        peerWire.LockRequest,
+        bytes,
+      );
       return {
         partition,
         attempt: attemptOf(attempt),
@@ -86,6 +94,7 @@ export const LOCK: Rpc<PrepareRequest, Vote> = {
         txn: ownTxnFields(txn),
         retry: retryOf(retry),
         mayQueue,
+        allowance: ALLOWANCES[allowance] ?? 'final-share',
       };
     },
   },

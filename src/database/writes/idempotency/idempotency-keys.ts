@@ -2,7 +2,7 @@ import { copyInto, equalRanges } from '../../../base/bytes.js';
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { bugPlanted } from '../../../base/mutations.js';
-import { partitionLimitFactor, type PartitionLayout } from '../../../base/placement.js';
+import type { PartitionLayout } from '../../../base/placement.js';
 import type { Features } from '../../../base/versions.js';
 import { crc32c } from '../../../encoding/codec/crc32c.js';
 import { ROW_OVERHEAD_BYTES } from '../../../replication/groups/rows.js';
@@ -19,8 +19,11 @@ import { answerBytes, recordedAnswer, type RecordedAnswer } from './recorded-ans
 import { RECORD_COUNTS, RESERVATION_COUNTS, RESERVATION_PREFIX, reservationPartitionOf } from './row-placement.js';
 import type { Evaluation } from '../step.js';
 
-/** The limit for one of 64 partitions within 24 hours. A record takes some 100 bytes. */
-const MAX_RECORDS = 1_000_000;
+/**
+ * The limit for one partition within 24 hours. It does not shrink at a split, because one key may get all writes, and a
+ * batch has a record in each of its partitions. A record takes some 100 bytes on disk.
+ */
+const MAX_RECORDS = 64_000_000;
 /**
  * Reservations are counted apart. Hashes spread them evenly, and each request also has a record, so
  * the limit of records is reached first.
@@ -162,7 +165,7 @@ export class IdempotencyKeys {
     const counts = counted.of(group, revision, state);
     if (counts === null) return 'needs-fetch';
     const total = counts.before + counts.count;
-    if (total >= (isClaim ? MAX_RESERVATIONS : MAX_RECORDS) * partitionLimitFactor(this.#layout.partitionCount)) {
+    if (total >= (isClaim ? MAX_RESERVATIONS : MAX_RECORDS)) {
       rows.clear();
       const what = isClaim ? 'claims of' : 'writes with';
       const found = `${total} ${what} an Idempotency-Key in partition ${group.partition} within a day`;

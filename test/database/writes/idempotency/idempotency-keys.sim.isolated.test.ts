@@ -233,7 +233,7 @@ test('writes that an earlier version stored without reservations keep their answ
   world.cluster.stopAll();
 });
 
-test('reservations do not count among the 64 million records of a cluster, and have a limit of their own', async () => {
+test('reservations do not count among the 64 million records of each partition, and have a limit of their own', async () => {
   const { world, node } = await started(15, 1);
   const setCount = (partition: number, prefix: string, count: number): Promise<Outcome> => {
     class SetCount extends Step {
@@ -245,9 +245,8 @@ test('reservations do not count among the 64 million records of a cluster, and h
     }
     return world.run(node.running!.node.writer.execute(partition, new SetCount()));
   };
-  const millionsEach = Math.ceil(64 / PARTITIONS);
-  await setCount(0, 'count/', millionsEach * 1_000_000 - 1);
-  await setCount(2, 'claims/', millionsEach * 2_000_000);
+  await setCount(0, 'count/', 64_000_000 - 1);
+  await setCount(2, 'claims/', 128_000_000);
   const [nearlyFull, other] = world.keysApart(2) as [string, string];
   let count = 0;
   const send = async (key: string, claimed: number): Promise<string> =>
