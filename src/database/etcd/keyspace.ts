@@ -99,9 +99,19 @@ export class EtcdKeyspace {
     settings.refuseOnMirror('calls of the etcd API');
   }
 
+  /**
+   * Like `requireUsable`, but waits until the request timeout for the role, which a source with mirrors must confirm
+   * after each start and each split. Returns null if the call need not wait.
+   */
+  whenUsable(): Promise<void> | null {
+    if (!this.#options.settings.role.isKnown) return this.#retried(async () => this.requireUsable());
+    this.requireUsable();
+    return null;
+  }
+
   /** It is safe to repeat. Rejects with `precondition_failed` if a key is in the way. */
   async enable(): Promise<Position> {
-    this.requireUsable();
+    await this.whenUsable();
     return this.#retried(() => this.#askLeader('enable'));
   }
 
@@ -120,7 +130,7 @@ export class EtcdKeyspace {
 
   async #stalePosition(): Promise<Position> {
     const { role } = this.#options.settings;
-    if (!role.isUnconfirmedSource) this.requireUsable();
+    if (!role.isUnconfirmedSource) await this.whenUsable();
     const local = await this.readablePosition();
     const isUsable = local !== null && (await role.isSourceAt(this.group, local.revision));
     return isUsable ? local : this.position();
@@ -148,7 +158,7 @@ export class EtcdKeyspace {
   async #positionAfterTurn(): Promise<Position> {
     await nextTurn(this.#options.clock);
     this.#positionOfTurn = null;
-    this.requireUsable();
+    await this.whenUsable();
     return this.#retried(() => (this.group.isCurrent ? this.#confirmedPosition() : this.#askLeader('position')));
   }
 

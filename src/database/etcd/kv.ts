@@ -99,7 +99,8 @@ export class EtcdKv {
   async write(write: EtcdWrite): Promise<EtcdResult> {
     const command: EtcdCommand = { kind: 'etcd', partition: this.#keyspace.group.partition, write };
     for (let backoff: Backoff | null = null; ; await backoff.pause()) {
-      this.#keyspace.requireUsable();
+      const waiting = this.#keyspace.whenUsable();
+      if (waiting !== null) await waiting;
       const outcome = await new Promise<Outcome>((resolve) => this.#service.write(command, resolve));
       if (!(outcome instanceof CairnError)) return this.#keyspace.noteTerm(outcome);
       backoff ??= this.#keyspace.backoff();

@@ -82,11 +82,10 @@ export class Lessor {
   }
 
   /** The response is linearizable. The caller has checked the rights, except those of a renewal's `user`. */
-  ask(request: LessorRequest): Promise<LessorResponse> {
-    this.#keyspace.requireUsable();
-    return this.#keyspace
-      .callLeader(ETCD_LEASE, request, this.#handle)
-      .then((response) => this.#keyspace.noteTerm(response));
+  async ask(request: LessorRequest): Promise<LessorResponse> {
+    const keyspace = this.#keyspace;
+    await keyspace.whenUsable();
+    return keyspace.noteTerm(await keyspace.callLeader(ETCD_LEASE, request, this.#handle));
   }
 
   close(): void {

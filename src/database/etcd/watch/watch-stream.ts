@@ -162,7 +162,7 @@ export class WatchStream implements RequestHandler<WatchRequest> {
 
   async #create(request: WatchCreateRequest): Promise<void> {
     const { keyspace, engine } = this.#options;
-    keyspace.requireUsable();
+    await keyspace.whenUsable();
     await keyspace.requirePromotedReplica();
     // The watch opens first, so that a local replica keeps all changes after the position in memory.
     const opened = await this.#open(request);
@@ -320,7 +320,7 @@ export class WatchStream implements RequestHandler<WatchRequest> {
     if (this.#isClosed) return;
     this.#timer = this.#scheduleNotify();
     const { keyspace } = this.#options;
-    keyspace.requireUsable();
+    await keyspace.whenUsable();
     if (keyspace.group.isCurrent && this.#passes.watchers.size > 0) await this.#requireOpen(this.#openRevision);
     if (this.#owesProgress) await this.#reportProgress();
     const watchers = [...this.#passes.watchers.values()].filter(({ wantsProgress }) => wantsProgress);

@@ -7,6 +7,7 @@ import { IMPORT_ACTION, type EtcdResult, type EtcdWrite } from '../../../../src/
 import { recordEtcdFields } from '../../../../src/storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
 import { changes, complete, LEASE, LIST, listed } from '../../../cli/commands/etcd/keyspace-node.js';
+import { ALL, WatchClient } from '../../../database/etcd/watch/watch-world.js';
 
 function write(world: MirrorWorld, each: EtcdWrite, site = world.source): Promise<EtcdResult> {
   return world.run(site.node.etcd.kv(null).write(each));
@@ -153,9 +154,33 @@ test('a replica serves serializable reads and watches only once it has applied t
 });
 
 test('a node that does not know its role serves no etcd call', async (t) => {
-  const { node } = (await standby(t)).a;
+  const world = await standby(t);
+  const { node } = world.a;
+  t.mock.method(node.mirror.role, 'latest', () => new Promise(() => {}));
   node.mirror.role.isKnown = false;
   assert.throws(() => node.etcd.keyspace.requireUsable(), { code: 'unavailable' });
+  await assert.rejects(write(world, changes({ a: '1' })), { code: 'unavailable' });
+});
+
+test('Rule requests-wait-for-a-reopening: etcd calls wait until a source has confirmed its role', async (t) => {
+  const world = await standby(t, { sourceNodes: 3, sourcePartitions: 1 });
+  const host = world.a.cluster.hosts[0]!;
+  await world.run(world.a.node.splits.request({ kind: 'split', partitions: 2 }));
+  await world.until('the node has reopened', () => host.running?.node.host.groups.length === 2);
+  const { etcd, mirror } = host.running!.node;
+  assert.equal(mirror.role.isKnown, false);
+  const watcher = new WatchClient(host, null);
+  const [renewed] = await world.run(
+    Promise.all([
+      etcd.leases(null).keepAlive({ ID: LEASE }),
+      etcd.kv(null).write(changes({ a: '1' })),
+      etcd.keyspace.position(),
+      etcd.keyspace.position(true),
+      etcd.keyspace.enable(),
+      watcher.create(ALL),
+    ]),
+  );
+  assert.deepEqual([renewed.TTL, watcher.error], [3600, null]);
 });
 
 for (const force of [false, true]) {
