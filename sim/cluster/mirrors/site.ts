@@ -49,6 +49,8 @@ export class Site {
   token = '';
   /** Extra options for the processes that start from now on. */
   moreOptions: Partial<NodeOptions> = {};
+  /** After a split, the ports hold requests for this much longer, as on a busy machine. */
+  extraHoldMs = 0;
   /** Clients do not ask these nodes. */
   avoided: readonly Host[] = [];
   /** The highest revision of a user's row in any log, also in an entry that was never committed. */
@@ -224,7 +226,8 @@ export class Site {
         this.#resume.set(machine, (next) => {
           gate.abortRequests();
           server.switchTo(this.#serverOptions(name, next, gate));
-          hold.release();
+          if (this.extraHoldMs === 0) hold.release();
+          else machine.clock.setTimer(this.extraHoldMs, () => hold.release());
           keepOpen(server, next);
         });
       });

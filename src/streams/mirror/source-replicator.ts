@@ -151,7 +151,9 @@ class Session {
     } catch (error) {
       const reason = this.#ending ?? errorOrThrow(error);
       this.end(reason);
-      this.#connection.end();
+      // A split of the source ends only the stream. Forwarded writes wait on this connection until the split is over,
+      // whereas a new connection would time out. A node that really shuts down ends the connection itself.
+      if (reason.code !== 'shutting_down') this.#connection.end();
       throw reason;
     }
   }

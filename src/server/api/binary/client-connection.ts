@@ -108,6 +108,8 @@ export class ClientConnection implements Session {
   /** Input has arrived since the last sweep. */
   #active = true;
   #framesRead = 0;
+  #helloId = 0;
+  #wantsKeepalive = false;
 
   constructor(stream: Connection, host: ConnectionHost, nowMs: number) {
     this.#stream = stream;
@@ -318,6 +320,7 @@ export class ClientConnection implements Session {
       const response = helloResponse(host, hello, this.identity !== null);
       if (host.draining) throw shuttingDown();
       this.#state = 'open';
+      this.#helloId = request.id;
       this.#splitter.maxFrameBytes = host.limits.maxFrameBytes;
       this.answer({ id: request.id, hello: response });
     } catch (error) {
@@ -559,6 +562,18 @@ export class ClientConnection implements Session {
     this.#serve(this.host.admission.current(this.identity));
   }
 
+  enableKeepalive(): void {
+    this.#wantsKeepalive = true;
+  }
+
+  /**
+   * While the gate holds requests, pings are not read either. A mirror would close the silent connection, and the
+   * outcome of its forwarded writes would be unknown. Mirrors of all releases ignore a second response to their hello.
+   */
+  #sendKeepalive(): void {
+    if (this.#wantsKeepalive && this.host.gate.isHolding) this.answer({ id: this.#helloId, ping: {} });
+  }
+
   gateOpened(): void {
     if (this.#paused) this.#wake();
   }
@@ -656,6 +671,7 @@ export class ClientConnection implements Session {
         ),
       );
     } else {
+      this.#sendKeepalive();
       const timeoutMs = timeouts.streamTimeoutMs(bufferedBytes);
       for (const range of this.#streams.values()) if (range.isAbandoned(nowMs, timeoutMs)) this.#abandon(range);
       if (timeouts.isIdleTooLong(nowMs, !this.#active && this.#isIdle)) this.#close();

@@ -71,6 +71,8 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   leaveUnrecorded(id: number): void;
   /** The client is a mirror, which may take minutes to read what it is sent. */
   allowSlowLink(): void;
+  /** The client is a mirror, which gets keepalive messages while its requests wait for a split. */
+  enableKeepalive(): void;
   /** Answers with the error, and closes the connection. */
   fail(id: number, error: CairnError): void;
 }

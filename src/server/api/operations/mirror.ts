@@ -39,6 +39,7 @@ export const MIRROR: Operation<'mirror'> = {
             'use a node that runs `cairn serve`',
         );
       const caller = source.admit(session.identity, fields);
+      session.enableKeepalive();
       if (fields.write) return forward(source, session, id, caller, MirrorWrite.of(fields.write));
       if (fields.follow) {
         checkBounds(fields.follow.copyFrom);
