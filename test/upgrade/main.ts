@@ -9,7 +9,7 @@ import { NoBuildError } from '../../bench/runner/commit-build.js';
 import { buildOf, hasFeature, TODAY, type Build } from './builds.js';
 import { checkBackup, checkData, checkState } from './check-data.js';
 import { checkFixture, fixturesOf } from './fixtures.js';
-import { mirrorAcrossBuilds } from './mirrors.js';
+import { mirrorAcrossBuilds, replaceStandby } from './mirrors.js';
 import { nodesOf, type Nodes } from './nodes.js';
 import { checkOldSurface, runOldClient, runOldCommand } from './old-programs.js';
 import { foundWithMixedReleases } from './partition-counts.js';
@@ -57,6 +57,9 @@ describe('releases', { concurrency: 4 }, () => {
   }
   for (const old of built.filter((build) => hasFeature(build, 'mirrors'))) {
     test(`mirrors between ${old.name} and today's build`, slowTestOptions(old), (t) => mirrorAcrossBuilds(t, old));
+    test(`a standby that can grow replaces a standby of ${old.name}`, slowTestOptions(old), (t) =>
+      replaceStandby(t, old),
+    );
     // Earlier releases have no list of their surface.
     test(`the public surface has every line of ${old.name}`, () => checkOldSurface(old));
   }

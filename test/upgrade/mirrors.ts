@@ -91,6 +91,29 @@ export async function mirrorAcrossBuilds(t: TestContext, old: Build): Promise<vo
   });
 }
 
+/** The steps of "Grow a standby" in docs/operate/standby.md. The new standby has a founder of each build. */
+export async function replaceStandby(t: TestContext, old: Build): Promise<void> {
+  const [source, small, large] = [await nodesOf(t, NODE), await nodesOf(t, NODE), await nodesOf(t, ['n1', 'n2'])];
+  const following = ['--mirror-from', source.endpointOf('n1'), '--replication-factor', '1'];
+  small.partitions = large.partitions = null;
+  small.flags = ['--standby', 'us', ...following];
+  large.flags = ['--standby', 'us2', ...following];
+  await Promise.all([source.start(old, NODE), small.start(old, NODE)]);
+  await source.client(old).put(`${PREFIX}first`, 1);
+  await Promise.all([large.start(TODAY, ['n1']), large.start(old, ['n2'])]);
+  await checkFollowing(source, [small, large]);
+  await small.stop('SIGKILL');
+  const forgotten = await source.cairn(TODAY, ['mirror', 'forget', 'us']);
+  assert.equal(forgotten.code, 0, forgotten.err);
+  await large.start(TODAY, ['n3']);
+  await until('the added node stores a partition', async () => {
+    const { partitions } = await large.ask<{ partitions: { replicas: string[] }[] }>('management', 'GET', '/cluster');
+    assert.equal(partitions.length, 64);
+    return partitions.some(({ replicas }) => replicas.join() === 'n3');
+  });
+  await checkFollowing(source, [large]);
+}
+
 async function restart(nodes: Nodes, build: Build): Promise<void> {
   await nodes.stop('SIGKILL');
   await nodes.start(build, NODE);

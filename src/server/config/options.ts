@@ -161,7 +161,7 @@ export const OPTIONS = {
     defaultText: '',
     help:
       'number of partitions of a new cluster, a power of two up to 256; turns automatic splits off ' +
-      '(default: a small cluster starts with 1, and splits as it grows; an edge mirror keeps 1)',
+      '(default: a small cluster starts with 1, and splits as it grows; a standby starts with 64; an edge mirror keeps 1)',
     parse: parsePartitionCount,
     unset: 0,
   },

@@ -288,6 +288,7 @@ async function startServices(
     ...context,
     ...reads,
     role,
+    membership,
     schemas,
     standbys,
     writer,

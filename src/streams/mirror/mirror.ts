@@ -133,7 +133,19 @@ export class Mirror {
 
   #warnings(): string[] {
     const plainCopy = this.#isPlainCopy ? PLAIN_COPY : null;
-    return [this.#sourceCheck.replacement, this.#prefixChanger.warning, plainCopy].filter((text) => text !== null);
+    const warnings = [this.#sourceCheck.replacement, this.#prefixChanger.warning, plainCopy, this.#growthWarning];
+    return warnings.filter((text) => text !== null);
+  }
+
+  get #growthWarning(): string | null {
+    const { host, membership, identity } = this.#context;
+    const usable = host.groups.length * identity.replicationFactor;
+    const active = membership.map?.nodes.filter(({ state }) => state === 'active').length ?? 0;
+    if (!this.role.isMirror || active <= usable) return null;
+    return (
+      `only ${usable} of the ${active} nodes can store keys, because this mirror has too few partitions and cannot ` +
+      'split. To grow, replace it by a new mirror with --partitions 64'
+    );
   }
 
   get #isPlainCopy(): boolean {

@@ -135,14 +135,14 @@ test('one node with --partitions keeps its cluster from splitting, until it star
   world.cluster.stopAll();
 });
 
-test('a standby does not split', async () => {
+test('a mirror does not split', async () => {
   const world = await founded(1, (host) => {
     configure(host, ALWAYS_DUE);
     const { changeOptions } = host;
     const following = {
       endpoints: [{ host: 'source', port: 9090 }],
       prefixes: [],
-      standby: 'standby',
+      standby: '',
       maxStalenessMs: 1000,
     };
     host.changeOptions = (options) => ({

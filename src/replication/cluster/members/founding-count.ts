@@ -9,11 +9,17 @@ import { firstMap } from './cluster-map.js';
 import { changeIdentity, EARLIER_DEFAULT_PARTITIONS, type NodeIdentity } from './node-identity.js';
 import { balancedPartitionCount } from './partition-count.js';
 
-/** The identity of a founder without `--partitions`. All releases with splits must compute the same count. */
+/**
+ * The identity of a founder without `--partitions`. All releases with splits must compute the same count, or 64.
+ *
+ * A mirror cannot split, so a standby starts with enough partitions to grow. The count is 64 because founders of
+ * release 0.5.0 adopt no other count.
+ */
 export function withAutomaticCount(identity: NodeIdentity): NodeIdentity {
-  const { members, replicationFactor } = identity;
+  const { members, replicationFactor, mirror } = identity;
   const map = firstMap(members.map((nodeId) => ({ nodeId, incarnation: '', host: '', port: 0, clientPort: 0 })));
-  const partitions = balancedPartitionCount(map, { partitions: 1, replicationFactor });
+  const balanced = balancedPartitionCount(map, { partitions: 1, replicationFactor });
+  const partitions = mirror?.isStandby === true ? Math.max(balanced, EARLIER_DEFAULT_PARTITIONS) : balanced;
   return { ...identity, partitions, hasAutomaticCount: true };
 }
 
