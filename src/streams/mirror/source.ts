@@ -181,6 +181,7 @@ export class Source {
     const { identity, prefixes } = caller;
     const { routed, access } = this.#context;
     const isCopy = follow.isCopy === true;
+    const partitions = follow.partitions ?? 0;
     const options: WatchOptions = {
       ranges: rangesOf(prefixes),
       since: follow.since ?? 0,
@@ -190,7 +191,8 @@ export class Source {
       withPrevious: false,
       consumer: `mirror/${++this.#streams}`,
       isPrompt: true,
-      isPacked: caller.standby !== '' && follow.partitions === routed.partitionCount,
+      // Each partition of such a standby gets its rows from one partition here, and so still in revision order.
+      isPacked: caller.standby !== '' && partitions > 0 && partitions % routed.partitionCount === 0,
     };
     const limit = this.#streamLimits[caller.standby === '' ? 'edge' : 'standby'];
     const watch = await limit.admit(() => (identity?.over(routed) ?? routed).openWatch(options));

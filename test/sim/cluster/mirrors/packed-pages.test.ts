@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { staged, type Story } from '../../../../sim/cluster/mirrors/mirror-world.js';
 
@@ -19,3 +20,12 @@ const manyAtOnce: Story = async (world) => {
 test('Rule mirrors-show-the-source: changes that come by partition show only when all have come', async () => {
   await staged({ ...SHAPE, roundTripMs: 60 }, manyAtOnce);
 });
+
+test('a standby with more partitions than its source gets packed changes', (t) =>
+  staged({ ...SHAPE, sourcePartitions: 1, hasSourcePartitions: false }, async (world) => {
+    const opening = t.mock.method(world.a.node.watches, 'open');
+    await world.restart(world.b);
+    await world.catchUp();
+    assert.equal(opening.mock.calls[0]!.arguments[0].isPacked, true);
+    await manyAtOnce(world);
+  }));
