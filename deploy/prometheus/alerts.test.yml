@@ -66,6 +66,18 @@ tests:
           - { labels: '{alertname="CairnSplitStuck",cluster_id="waiting"}', value: 1 }
           - { labels: '{alertname="CairnSplitStuck",cluster_id="aborting"}', value: 1 }
 
+  # The warning about the space for a split comes while the split still fits.
+  - interval: 1m
+    input_series:
+      - { series: 'cairn_split_needed_disk_bytes{instance="tight"}', values: '40x20' }
+      - { series: 'cairn_disk_bytes{instance="tight",kind="free"}', values: '60x20' }
+      - { series: 'cairn_split_needed_disk_bytes{instance="roomy"}', values: '30x20' }
+      - { series: 'cairn_disk_bytes{instance="roomy",kind="free"}', values: '70x20' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="CairnSplitNeedsSpace",instance="tight"}', value: 1 }]
+
   # Damage, slow nodes and certificates. A repair that makes progress is not critical.
   - interval: 1m
     input_series:

@@ -143,6 +143,13 @@ groups:
         annotations:
           summary: 'Cluster {{ $labels.cluster_id }} would not survive the loss of zone {{ $labels.zone }}. `cairn doctor --management HOST:8081` says why.'
 
+      - alert: CairnSplitNeedsSpace
+        expr: cairn_split_needed_disk_bytes / ignoring(kind) cairn_disk_bytes{kind="free"} > 0.6
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A split needs {{ $value | humanizePercentage }} of the free disk space of {{ $labels.instance }}. If the data will grow, add nodes or split while it fits.'
+
       # A node that is cut off may not know of the split, so the median of the nodes counts. A long copy is all right.
       - alert: CairnSplitStuck
         expr: |

@@ -199,6 +199,8 @@ export class SimCluster {
   readonly #splitWatch: SplitWatch;
   /** For the nodes that open from now on. Null: as in production. */
   splitTuning: (() => Partial<SplitTuning>) | null = null;
+  /** The data justifies a split by size while the cluster has fewer partitions than this. */
+  largeBelow = 0;
   /** If false, leaders read old entries from their logs even with `MIN_KEPT_ENTRIES`. */
   mayHideOldEntries = true;
   /** Restarts pass --partitions too, which prevents automatic splits. */

@@ -4,7 +4,7 @@ import type { ClockSteps } from './clock-steps.js';
 import type { EncryptionStatus } from './encryption-status.js';
 import type { IntegrityJson } from './integrity-json.js';
 import type { Slowness } from './slowness.js';
-import type { SplitStatus } from './split-json.js';
+import type { SplitSpace, SplitStatus } from './split-json.js';
 
 /** What GET /api/v1/cluster answers: the cluster as one node knows it. */
 export interface ClusterStatus {
@@ -52,6 +52,8 @@ export interface NodeEntry {
   readonly startedAt?: string;
   /** The node was started with `--partitions`, which prevents automatic splits. Absent before release 0.5.0. */
   readonly hasFixedCount?: boolean;
+  /** Present while splits are automatic, and the cluster has too few partitions for more nodes. */
+  readonly splitSpace?: SplitSpace;
   readonly httpLibrary?: string;
   readonly dataDir?: string;
   readonly advertiseHost?: string | undefined;

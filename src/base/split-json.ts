@@ -21,6 +21,21 @@ export interface SplitJson {
   readonly problem?: string;
 }
 
+/** An automatic split that will begin unless its reason goes away. */
+export interface PlannedSplitJson {
+  readonly partitions: number;
+  readonly reason: 'nodes' | 'size';
+  readonly beginsAt: string;
+  /** Says when and why the split will begin, and how to start or prevent it. */
+  readonly message: string;
+}
+
+/** The free disk space that a node needs for the next split, and the free space that it has. */
+export interface SplitSpace {
+  readonly neededBytes: number;
+  readonly freeBytes: number;
+}
+
 export interface SplitStatus {
   /** The current number of partitions. */
   readonly partitions: number;
@@ -28,6 +43,7 @@ export interface SplitStatus {
   readonly automatic: boolean;
   /** Null while no split is in progress. */
   readonly split: SplitJson | null;
+  readonly planned?: PlannedSplitJson;
 }
 
 /** A `SplitStatus` with what each node reports. */

@@ -112,6 +112,11 @@ export class Cluster {
     this.#members.delete(name);
   }
 
+  /** False if the node does not accept the request. */
+  async split(partitions: number, through: string): Promise<boolean> {
+    return (await this.#manage(through, 'POST', '/api/v1/cluster/split', STATUS_LIMIT_MS, { partitions })) !== null;
+  }
+
   /** Resolves when the process has ended, by itself or not. */
   async ended(name: string): Promise<void> {
     await this.#running.get(name)?.ended;

@@ -95,6 +95,7 @@ export class Growth {
       length,
     );
     const seen = new Set<string>();
+    if (length > former.length && nodes.length === 1) await this.#startPlannedSplit(through);
     const disturbed = length > former.length ? this.#disturbSplit(through, killsIn!) : this.#disturb();
     disturbed.catch(() => undefined);
     await this.#settled(disturbed, seen);
@@ -114,6 +115,16 @@ export class Growth {
         `${moved} replicas moved, at least ${least} had to; ${tally.all - calls} calls, failed: ${this.#refusalsSince(refusals)}`,
     );
     if (cluster.partitions === 0 && cluster.names.length === GROWING_NODES.length) this.#checkBalance(wanted);
+  }
+
+  /** The split for a single further node is an hour away, so the operator starts it as the status suggests. */
+  async #startPlannedSplit(through: string): Promise<void> {
+    const { cluster } = this.#options;
+    for (const endMs = performance.now() + STEP_LIMIT_MS; performance.now() < endMs; await sleep(POLL_INTERVAL_MS)) {
+      const { planned, split } = (await cluster.status(through))?.splits ?? {};
+      if (split || (planned && (await cluster.split(planned.partitions, through)))) return;
+    }
+    throw new ChaosViolation(`${through} has announced no split`);
   }
 
   /** `places` are those that all nodes have reported. */

@@ -35,13 +35,16 @@ test('killed nodes are seen, and so is their return', { skip: NO_BROWSER }, asyn
 test('a split is shown with its progress, and then the new partitions are', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, expected, accessibilityFindings } = await openConsole(t, { nodes: 1, view: '#/cluster' });
   const split = { partitions: 32, stage: 'copying', isAutomatic: true, requestedAt: new Date().toISOString() };
+  let splits: object = { split: null, planned: { message: 'a split will begin; see `cairn cluster split`' } };
   // A real copy of so little data ends between two polls.
   await page.route('**/api/v1/cluster/nodes', async (route) => {
     const { items, ...rest } = (await (await route.fetch()).json()) as NodeStatuses;
-    await route.fulfill({ json: { ...rest, items: items.map((item) => ({ ...item, splits: { split } })) } });
+    await route.fulfill({ json: { ...rest, items: items.map((item) => ({ ...item, splits })) } });
   });
   const nodes = [{ id: 'n1', state: 'copying', copiedBytes: 1 << 20, totalBytes: 4 << 20 }];
   await page.route('**/api/v1/cluster/split', (route) => route.fulfill({ json: { nodes } }));
+  await page.getByText('A split will begin; see cairn cluster split.').waitFor();
+  splits = { split };
   await page.getByText('The automatic split into 32 partitions is copying the data.').waitFor();
   assert.equal(await page.getByLabel('Copy on n1').getAttribute('value'), '25');
   assert.deepEqual(await accessibilityFindings(), []);

@@ -36,7 +36,7 @@ export async function doublePartitions(nodes: Nodes, before: Layout | undefined)
   return { partitions: 2 * partitions, automatic };
 }
 
-/** A fourth node starts an automatic split after 15 s, so the count would depend on the speed of the machine. */
+/** In release 0.5.0, a fourth node starts a split after 15 s, so the count would depend on the machine's speed. */
 export async function withoutAutomaticSplits(nodes: Nodes, build: Build, work: () => Promise<void>): Promise<void> {
   if (!hasFeature(build, 'splits') || !(await readLayout(nodes)).automatic) return await work();
   await nodes.ask('management', 'POST', '/cluster/split', { body: { automatic: false } });

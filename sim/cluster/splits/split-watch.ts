@@ -6,6 +6,7 @@ import { committedSplit } from '../../../src/replication/cluster/members/prepare
 import type { PreparedSplit } from '../../../src/replication/cluster/members/split-state.js';
 import { readCheckedJson } from '../../../src/encoding/codec/checked-json.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
+import { SplitReasons } from '../../checkers/split-reasons.js';
 import type { Scheduler } from '../../ports/scheduler.js';
 import type { SimDisk } from '../../ports/sim-disk.js';
 import { Prng } from '../../prng.js';
@@ -21,6 +22,7 @@ interface WatchedCluster {
   readonly hosts: readonly Host[];
   readonly groups: number;
   readonly reached: Reached;
+  readonly largeBelow: number;
 }
 
 export class SplitWatch {
@@ -31,6 +33,7 @@ export class SplitWatch {
   readonly #participants = new Map<number, readonly string[]>();
   /** By partition count: the attempt that has committed. */
   readonly #committed = new Map<number, number>();
+  readonly #reasons = new SplitReasons();
   #lastAttempt = 0;
   #looksLeft = 0;
 
@@ -91,6 +94,12 @@ export class SplitWatch {
     this.#lastAttempt = attempt;
     const directories = map.nodes.map(({ nodeId, incarnation }) => `${nodeId} ${incarnation}`);
     this.#participants.set(attempt, directories);
+    const { from, isAutomatic, nodes } = map.split!;
+    if (!isAutomatic) return this.#reasons.manual(from);
+    const activeNodes = map.nodes.filter(({ state }) => state === 'active').length;
+    const { replicationFactor } = node.identity;
+    const hasLargePartitions = from < this.#cluster.largeBelow;
+    this.#reasons.automatic({ from, activeNodes, replicationFactor, hasLargePartitions }, nodes!);
   }
 
   async #compare(running: Running): Promise<void> {

@@ -18,8 +18,10 @@ const TIMEOUT_MS = 1500;
 const POLL_MS = 50;
 /** The operator changes its mind within this time, which is about what a split takes. */
 const HESITATION_MS = 300;
-/** The policy has this long to begin a split. It begins none if the tables are empty. */
+/** The policy has this long to begin a split. It begins none if every node stores every key. */
 const POLICY_MS = 1500;
+/** Faults restart the policy's wait, so a cluster with enough nodes gets this much more time for its first split. */
+const DISTURBED_POLICY_MS = 8000;
 /** The faults at the steps of a split outlast the other faults by at most this time. */
 const OVERTIME_MS = 3000;
 /** Once all faults have ended, all splits finish within this time. */
@@ -42,8 +44,6 @@ export class Splitting {
   #operating: Promise<void> = Promise.resolve();
   #isDone = false;
   #isFinishing = false;
-  /** Any partition is too large while the cluster has fewer partitions than this. */
-  #largeBelow = 0;
 
   constructor(options: SplittingOptions) {
     const { cluster, scheduler, plan, slowness } = options;
@@ -56,9 +56,11 @@ export class Splitting {
       drainMs: 100 * slowness,
       attemptMs: prng.pick([300, 1000]) * slowness,
       problemMs: prng.pick([300, 2000]) * slowness,
-      stableMs: 500 * slowness,
+      stableMs: 300 * slowness,
+      lastingMs: 500 * slowness,
+      sampleMs: 300 * slowness,
     };
-    cluster.splitTuning = () => ({ ...times, maxPartitionBytes: cluster.groups < this.#largeBelow ? 1 : Infinity });
+    cluster.splitTuning = () => ({ ...times, maxPartitionBytes: cluster.groups < cluster.largeBelow ? -1 : Infinity });
     if (plan.needsUpgrade) for (const host of cluster.hosts) host.highestVersion = VERSION_BEFORE_SPLITS;
   }
 
@@ -118,8 +120,10 @@ export class Splitting {
     const prng = new Prng(dice);
     const from = cluster.groups;
     if (partitions <= from) return;
-    if (fault === 'automatic-split') return this.#leaveToPolicy();
-    if (fault !== 'manual-split') {
+    if (fault === 'automatic-split') {
+      await this.#leaveToPolicy();
+      if (cluster.groups > from) return;
+    } else if (fault !== 'manual-split') {
       const isCancelled = fault === 'cancelled-split';
       await this.#insist({ kind: 'split', partitions: isCancelled ? partitions : 2 * partitions });
       await scheduler.sleep(prng.unit() * HESITATION_MS * slowness);
@@ -138,13 +142,22 @@ export class Splitting {
   async #leaveToPolicy(): Promise<void> {
     const { cluster, scheduler, slowness } = this.#options;
     const from = cluster.groups;
-    this.#largeBelow = from + 1;
+    cluster.largeBelow = from + 1;
     cluster.fixesPartitions = false;
     const earlierStarts = new Map(cluster.hosts.map((host) => [host, host.options]));
     await this.#restartWhile((host) => host.options === earlierStarts.get(host) || host.options!.partitions > 0);
     await this.#insist({ kind: 'automatic', enabled: true });
-    await scheduler.sleep(POLICY_MS * slowness);
-    await this.#until(() => this.#isAtRest || this.#givesUp);
+    const endMs = scheduler.nowMs + DISTURBED_POLICY_MS * slowness;
+    const hasFewNodes = ({ running }: Host): boolean =>
+      running !== null &&
+      (running.node.membership.map?.nodes.length ?? Infinity) <= running.node.identity.replicationFactor;
+    await this.#until(() => cluster.groups > from || scheduler.nowMs >= endMs || cluster.hosts.some(hasFewNodes));
+    // The policy keeps running after a split, when only further growth may raise the count.
+    for (let count = 0; count < cluster.groups;) {
+      count = cluster.groups;
+      await scheduler.sleep(POLICY_MS * slowness);
+      await this.#until(() => this.#isAtRest || this.#givesUp);
+    }
     await this.#insist({ kind: 'automatic', enabled: false });
     if (cluster.groups > from) cluster.reached.count('automatic splits');
   }

@@ -3,14 +3,17 @@
 import type { NodeEntry } from '../../base/cluster-json.js';
 import type { DamagedReplicaJson, IntegrityJson } from '../../base/integrity-json.js';
 import type { Slowness } from '../../base/slowness.js';
+import type { SplitSpace } from '../../base/split-json.js';
 
 export interface NodeProblem {
-  readonly kind: 'damaged' | 'repairing' | 'broken link' | 'slow' | 'full' | 'clock';
+  readonly kind: 'damaged' | 'repairing' | 'broken link' | 'slow' | 'full' | 'clock' | 'low space';
   readonly summary: string;
   readonly advice: string;
 }
 
 const MAX_LISTED_PARTITIONS = 8;
+/** The warning begins when a split needs this share of the free space. The alert CairnSplitNeedsSpace has the same limit. */
+const SPLIT_SPACE_SHARE = 0.6;
 const SLOW_CAUSES: Readonly<Record<Slowness['cause'], string>> = {
   log: 'slow disk writes',
   tables: 'slow disk reads',
@@ -26,13 +29,26 @@ export function problemsOf({
   brokenLinks,
   slow,
   clockOffsetMs,
-}: Pick<NodeEntry, 'id' | 'integrity' | 'brokenLinks' | 'slow' | 'clockOffsetMs'>): NodeProblem[] {
+  splitSpace,
+}: Pick<NodeEntry, 'id' | 'integrity' | 'brokenLinks' | 'slow' | 'clockOffsetMs' | 'splitSpace'>): NodeProblem[] {
   return [
     ...(integrity ? damageProblems(id, integrity) : []),
     ...(brokenLinks ? [linkProblem(id, brokenLinks)] : []),
     ...(slow ? [slowProblem(id, slow)] : []),
     ...(clockOffsetMs ? [clockProblem(id, clockOffsetMs)] : []),
+    ...(splitSpace ? splitSpaceProblems(id, splitSpace) : []),
   ];
+}
+
+function splitSpaceProblems(id: string, { neededBytes, freeBytes }: SplitSpace): NodeProblem[] {
+  if (neededBytes <= SPLIT_SPACE_SHARE * freeBytes) return [];
+  const fits = neededBytes <= freeBytes;
+  const [needed, free] = [neededBytes, freeBytes].map((bytes) => `${(bytes / 2 ** 30).toFixed(2)} GiB`);
+  const summary = `${id} ${fits ? 'may soon lack' : 'lacks'} the disk space for a split: it needs ${needed}, and ${free} are free`;
+  const remedy = fits
+    ? 'If the data will grow, add nodes now, or run `cairn cluster split --partitions N`.'
+    : 'To grow, first enlarge the disk, or replace the node by one with a larger disk.';
+  return [{ kind: 'low space', summary, advice: `More nodes share the data evenly only after a split. ${remedy}` }];
 }
 
 function clockProblem(id: string, offsetMs: number): NodeProblem {

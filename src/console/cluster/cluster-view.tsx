@@ -23,7 +23,7 @@ import { MirrorState } from './mirror-state.js';
 import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
 import { SlowRequests } from './slow-requests.js';
-import { SplitState } from './split-state.js';
+import { PlannedSplit, SplitState } from './split-state.js';
 import { ZoneTable } from './zone-table.js';
 
 export function ClusterView(): JSX.Element {
@@ -55,6 +55,7 @@ export function ClusterView(): JSX.Element {
       </PageHead>
       <UpgradeReminder state={state} />
       {state.split !== null && <SplitState split={state.split} />}
+      {state.plannedSplit !== null && <PlannedSplit plan={state.plannedSplit} />}
       <MirrorState />
       {state.zones !== null && <ZoneTable zones={state.zones} />}
       <NodeTable state={state} />

@@ -8,7 +8,7 @@ import type {
 } from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { IntegrityJson } from '../../base/integrity-json.js';
-import type { SplitJson } from '../../base/split-json.js';
+import type { PlannedSplitJson, SplitJson } from '../../base/split-json.js';
 import { problemsOf, type NodeProblem } from '../../client/management/node-problems.js';
 import { partitionsHave } from '../../client/management/split-text.js';
 import { capitalized, count } from '../parts/text.js';
@@ -73,6 +73,7 @@ export interface ClusterState {
   readonly waiting: number;
   readonly moving: number;
   readonly split: SplitJson | null;
+  readonly plannedSplit: PlannedSplitJson | null;
   /** Null while no node has a zone. */
   readonly zones: ZoneStatus | null;
   /** Null while no node needs a key. */
@@ -138,6 +139,7 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
     waiting: own.members?.waiting ?? 0,
     moving: own.members?.moving ?? 0,
     split: own.splits?.split ?? null,
+    plannedSplit: own.splits?.planned ?? null,
     zones: zones ?? null,
     encryption: encryption ?? null,
   };
@@ -183,7 +185,9 @@ export function healthOf({ asked, nodes, partitions, waiting, moving, zones }: C
       advice: `Start ${listed(silent)} again. Until then, the loss of another node can make some data unavailable.`,
     };
   }
-  if (problems[0] !== undefined) return { level: 'warning', sentence: problems[0].summary, advice: problems[0].advice };
+  const problem = problems.find(({ kind }) => kind !== 'low space') ?? problems[0];
+  if (problem !== undefined)
+    return { level: 'warning', sentence: problem.summary, advice: quotingCommands(problem.advice) };
   const fewest = Math.min(...partitions.map(({ replicas }) => replicas.length));
   if (waiting + moving > 0) {
     const moves = `${waiting + moving} ${waiting + moving === 1 ? 'moves' : 'move'} to other nodes`;

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import type { NodeSplitProgress, SplitJson } from '../../base/split-json.js';
+import type { NodeSplitProgress, PlannedSplitJson, SplitJson } from '../../base/split-json.js';
 import * as calls from '../../client/management/calls.js';
 import { copiedPercent, describeSplit } from '../../client/management/split-text.js';
 import { Card } from '../parts/card.js';
@@ -7,6 +7,15 @@ import { bytes, capitalized } from '../parts/text.js';
 import { usePolledCall } from '../state/poll.js';
 
 const EVERY_MS = 1_500;
+
+export function PlannedSplit({ plan }: { readonly plan: PlannedSplitJson }): JSX.Element {
+  const parts = capitalized(plan.message).split('`');
+  return (
+    <Card name="split" title="Split of the partitions">
+      <p class="note">{parts.map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>))}.</p>
+    </Card>
+  );
+}
 
 /** The split in progress. Only this card asks all nodes for their progress. */
 export function SplitState({ split }: { readonly split: SplitJson }): JSX.Element {

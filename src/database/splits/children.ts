@@ -22,6 +22,21 @@ export interface ChildrenOptions extends LocalCopyOptions, Pick<ClusterContext, 
 const SPARE_MEMTABLES = 8;
 const GIB = 2 ** 30;
 
+/** The free disk space that this node needs for a split into `to` partitions. */
+export function bytesForCopy(
+  { host, engine, memtableSizeBytes }: Omit<ChildrenOptions, 'prepared'>,
+  to: number,
+): number {
+  const furtherChildren = Math.max(0, to / host.groups.length - 1);
+  let neededBytes = SPARE_MEMTABLES * memtableSizeBytes;
+  for (const { replicaId } of host.groups.filter(({ isPresent }) => isPresent)) {
+    // Every child gets all idempotency records.
+    const retryBytes = engine.replicaBytes(replicaId, RETRIES) - engine.replicaBytes(replicaId, EXPIRIES);
+    neededBytes += engine.replicaBytes(replicaId) + furtherChildren * retryBytes;
+  }
+  return neededBytes;
+}
+
 /** Starts the copy of this node's replicas when a split wants it, restarts it, and drops the children nobody needs. */
 export class Children {
   readonly #options: ChildrenOptions;
@@ -90,15 +105,8 @@ export class Children {
   }
 
   async #spaceProblem(to: number): Promise<string | null> {
-    const { host, engine, memtableSizeBytes } = this.#options;
-    const furtherChildren = Math.max(0, to / host.groups.length - 1);
-    let neededBytes = SPARE_MEMTABLES * memtableSizeBytes;
-    for (const { replicaId } of host.groups.filter(({ isPresent }) => isPresent)) {
-      // Every child gets all idempotency records.
-      const retryBytes = engine.replicaBytes(replicaId, RETRIES) - engine.replicaBytes(replicaId, EXPIRIES);
-      neededBytes += engine.replicaBytes(replicaId) + furtherChildren * retryBytes;
-    }
-    if ((await engine.freeDiskBytes()) >= neededBytes) return null;
+    const neededBytes = bytesForCopy(this.#options, to);
+    if ((await this.#options.engine.freeDiskBytes()) >= neededBytes) return null;
     return `the disk needs ${Math.ceil(neededBytes / GIB)} GiB of free space for a copy of the data`;
   }
 

@@ -5,6 +5,7 @@ import type { ClusterMap } from '../../replication/cluster/members/cluster-map.j
 import type { Membership } from '../../replication/cluster/members/membership.js';
 import { pendingSplit, type SplitState } from '../../replication/cluster/members/split-state.js';
 import type { Setting, Settings } from '../../replication/cluster/settings.js';
+import type { SplitPolicy } from './policy.js';
 import type { NodeReport } from './requests.js';
 import { askNode, askNodes, prepareAll, type SwitchAttemptOptions } from './switch-attempt.js';
 
@@ -12,6 +13,7 @@ export interface CoordinatorOptions extends SwitchAttemptOptions, Pick<ClusterCo
   readonly clusterMap: Setting<ClusterMap>;
   readonly settings: Pick<Settings, 'role'>;
   readonly membership: Pick<Membership, 'moves'>;
+  readonly policy: Pick<SplitPolicy, 'isStillDue' | 'restartWait'>;
 }
 
 export const MIRROR_PROBLEM = 'a mirror cannot split; a standby can split after its promotion';
@@ -48,16 +50,16 @@ export class Coordinator {
 
   /** Takes the next step. Only one call may run at a time. */
   async reconcile(): Promise<void> {
-    const { clusterMap, host } = this.#options;
+    const { clusterMap, host, policy } = this.#options;
     const map = clusterMap.current;
     const split = pendingSplit(map?.split, host.groups.length);
     if (map === null || split === null || split.stage === 'committed') return;
     // An attempt ends within one call, so this attempt belongs to an earlier leader, or its end was not stored.
     if (split.stage === 'sealing') return this.#abort(split, 'the leader of the cluster map has changed');
     const reports = await this.reports(map, split.to);
-    if (split.isAutomatic && reports.some(({ hasFixedCount }) => hasFixedCount)) {
-      await this.#change(split, { stage: 'cancelled' });
-    } else if (split.stage === 'waiting') await this.#begin(split, reports);
+    // The switch begins only if the map is still the same, so this check holds up to the seal.
+    if (split.isAutomatic && !policy.isStillDue(map, split, reports)) await this.#withdraw(map, split);
+    else if (split.stage === 'waiting') await this.#begin(split, reports);
     else await this.#supervise(map, split, reports);
   }
 
@@ -68,6 +70,17 @@ export class Coordinator {
         const response = await askNode(this.#options, nodeId, { kind: 'report', to }, REPORT_MS).catch(errorOrThrow);
         return (response instanceof CairnError ? undefined : response.report) ?? { id: nodeId, ...silent };
       }),
+    );
+  }
+
+  async #withdraw(map: ClusterMap, split: SplitState): Promise<void> {
+    const { clusterMap, logger, policy } = this.#options;
+    const cancelled = { ...split, stage: 'cancelled', problem: undefined } as const;
+    await clusterMap.compareAndSwap(map.epoch, () => ({ ...map, split: cancelled }));
+    policy.restartWait();
+    logger.info(
+      { partitions: split.to },
+      'the automatic split is withdrawn, because the nodes or the data have changed',
     );
   }
 
@@ -155,7 +168,8 @@ export class Coordinator {
       await clusterMap.change((current) => {
         if (current!.epoch !== sealing!.epoch) throw new CairnError('split_refused', 'the cluster map has changed');
         if (settings.role.isMirror || !settings.role.isSettled) throw new CairnError('split_refused', MIRROR_PROBLEM);
-        return { ...current!, split: { ...current!.split!, stage: 'committed', problem: undefined } };
+        const balancedNodes = (split.nodes ?? 0) > (map.balancedNodes ?? 0) ? split.nodes : map.balancedNodes;
+        return { ...current!, balancedNodes, split: { ...current!.split!, stage: 'committed', problem: undefined } };
       });
       failpoint('split-committed');
     } catch (error) {

@@ -53,6 +53,8 @@ export interface ParticipantOptions extends ClusterContext, Omit<ChildrenOptions
 
 /** A node's part in a split: it follows the split's stage in the cluster map, and executes the steps of the switch. */
 export class Participant {
+  /** The latest result of `findLargePartitions`, for the reports. */
+  largePartitions: readonly number[] = [];
   readonly #options: ParticipantOptions;
   readonly #children: Children;
   /** The record in identity.json. */
@@ -121,9 +123,8 @@ export class Participant {
   async handle(request: StepRequest): Promise<StepResponse> {
     const { nodeId, engine, clusterMap } = this.#options;
     if (request.kind === 'report') {
-      return {
-        report: { id: nodeId, hasFixedCount: this.hasFixedCount, ...(await this.#children.report(request.to)) },
-      };
+      const { hasFixedCount, largePartitions } = this;
+      return { report: { id: nodeId, hasFixedCount, largePartitions, ...(await this.#children.report(request.to)) } };
     }
     if (request.kind === 'flush') return engine.flush().then(() => ({}));
     if ((clusterMap.current?.epoch ?? 0) < request.attempt) await clusterMap.latest();

@@ -1,52 +1,116 @@
+// A split cannot be undone, and makes transactions and ranges more expensive. So an automatic split needs lasting
+// growth (rule splits-follow-growth): more nodes than the count has ever sufficed for, or mostly large partitions. The
+// leader of the meta group decides from the reports of all nodes. It times the waits on its monotonic clock, so a new
+// leader begins them again.
+
 import { MAX_PARTITIONS } from '../../base/split-json.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
+import type { ClusterMap, MapNode } from '../../replication/cluster/members/cluster-map.js';
 import { balancedPartitionCount } from '../../replication/cluster/members/partition-count.js';
+import type { SplitPlan, SplitState } from '../../replication/cluster/members/split-state.js';
+import type { NodeReport } from './requests.js';
 import type { SplitTuning } from './tuning.js';
 
-export interface SplitPolicyOptions extends Pick<ClusterContext, 'host' | 'engine' | 'clock'> {
+export interface SplitPolicyOptions extends Pick<ClusterContext, 'host' | 'clock'> {
   readonly replicationFactor: number;
   readonly foundingPartitions: number;
   readonly splitTuning: SplitTuning;
 }
 
-/** Decides when a cluster has outgrown its partitions: by the number of its nodes, or by the size of a partition. */
+/** The next values of two members of the cluster map, and the split that must begin now. */
+export interface Decision extends Pick<ClusterMap, 'plannedSplit' | 'balancedNodes'> {
+  readonly due?: Pick<SplitState, 'to' | 'nodes'>;
+}
+
 export class SplitPolicy {
   readonly #options: SplitPolicyOptions;
-  /** The active nodes, and since when this node has known them. `count` is computed once they are stable. */
-  #nodes: { readonly description: string; readonly sinceMs: number; count?: number } | null = null;
+  /** When each silent node first failed to respond. */
+  #silentSinceMs = new Map<string, number>();
+  /** Caches `balancedPartitionCount`, which places all replicas several times. */
+  #balance: { readonly key: string; readonly count: number } | null = null;
+  /** Since when the term, the counted nodes and the wanted count have been the same. */
+  #unchanged: { readonly key: string; readonly sinceMs: number; readonly sinceWallMs: number } | null = null;
 
   constructor(options: SplitPolicyOptions) {
     this.#options = options;
   }
 
-  /** The partition count that this node asks for. It is the current count if no split is due. */
-  wantedCount(map: ClusterMap): number {
-    return Math.max(this.#countForNodes(map), this.#countForSize());
+  /** Call it periodically, or else call `restartWait`. */
+  decide(map: ClusterMap, reports: readonly NodeReport[]): Decision {
+    const { host, clock, replicationFactor, splitTuning } = this.#options;
+    const { length: from } = host.groups;
+    const { term } = host.meta.raft;
+    const nodes = this.#countedNodes(map, reports);
+    const wanted = this.#wanted(map, nodes, reports);
+    const key = JSON.stringify([term, wanted, nodes.map(({ incarnation }) => incarnation)]);
+    if (this.#unchanged?.key !== key)
+      this.#unchanged = { key, sinceMs: clock.monotonicMs(), sinceWallMs: clock.wallMs() };
+    const waitedMs = clock.monotonicMs() - this.#unchanged.sinceMs;
+    const isStable = waitedMs >= splitTuning.stableMs;
+
+    let { balancedNodes } = map;
+    if ((isStable || balancedNodes === undefined) && this.#countForNodes(map, nodes) === from) {
+      balancedNodes = Math.max(balancedNodes ?? replicationFactor, nodes.length);
+    }
+    if (wanted === null) return { balancedNodes };
+    // Without a record, the cluster may have had as many nodes as its count can suffice for.
+    const furtherNodes = nodes.length - (balancedNodes ?? Math.max(from, replicationFactor));
+    const waitMs = wanted.reason === 'nodes' && furtherNodes > 1 ? splitTuning.stableMs : splitTuning.lastingMs;
+    if (waitedMs >= waitMs) return { balancedNodes, due: { to: wanted.to, nodes: nodes.length } };
+    // A node that is down may still count at first, so an early announcement could be wrong.
+    if (!isStable && nodes.some(({ nodeId }) => this.#silentSinceMs.has(nodeId))) return { balancedNodes };
+    return {
+      balancedNodes,
+      plannedSplit: { ...wanted, beginsAtMs: Math.floor(this.#unchanged.sinceWallMs + waitMs), term },
+    };
   }
 
-  #countForNodes(map: ClusterMap): number {
-    const { host, clock, splitTuning } = this.#options;
-    const active = map.nodes.filter(({ state }) => state === 'active');
-    const description = JSON.stringify(active.map(({ nodeId, weight, zone }) => [nodeId, weight, zone]));
-    if (this.#nodes?.description !== description) this.#nodes = { description, sinceMs: clock.monotonicMs() };
-    const isStable = clock.monotonicMs() - this.#nodes.sinceMs >= splitTuning.stableMs;
-    if (!isStable || !host.meta.isServing) return host.groups.length;
-    return (this.#nodes.count ??= balancedPartitionCount(map, { ...this.#options, partitions: host.groups.length }));
+  restartWait(): void {
+    this.#unchanged = null;
   }
 
-  /** The median counts, because no split would shrink a partition whose keys share one hash tag. */
-  #countForSize(): number {
-    const { host, engine, splitTuning } = this.#options;
-    const { length } = host.groups;
-    const sizes = host.groups
-      .filter(({ isPresent }) => isPresent)
-      .map(({ replicaId }) => engine.replicaBytes(replicaId));
-    const isTooLarge = sizes.length > 0 && lowerMedian(sizes) > splitTuning.maxPartitionBytes;
-    return isTooLarge ? Math.min(2 * length, MAX_PARTITIONS) : length;
+  /**
+   * Whether the cluster still wants exactly this automatic split. If it wants more partitions, one later split is cheaper
+   * than two. A split that release 0.5.0 began has skipped the wait, and is never due.
+   */
+  isStillDue(map: ClusterMap, split: SplitState, reports: readonly NodeReport[]): boolean {
+    const nodes = this.#countedNodes(map, reports);
+    return nodes.length >= (split.nodes ?? Infinity) && this.#wanted(map, nodes, reports)?.to === split.to;
   }
-}
 
-function lowerMedian(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[(values.length - 1) >>> 1]!;
+  /** The nodes that respond and are staying. A node that is silent for less than `problemMs` still counts. */
+  #countedNodes(map: ClusterMap, reports: readonly NodeReport[]): MapNode[] {
+    const { clock, splitTuning } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const silent = reports.filter(({ state }) => state === 'not_reached');
+    this.#silentSinceMs = new Map(silent.map(({ id }) => [id, this.#silentSinceMs.get(id) ?? nowMs]));
+    const responds = (id: string): boolean => nowMs - (this.#silentSinceMs.get(id) ?? nowMs) < splitTuning.problemMs;
+    return map.nodes.filter(({ nodeId, state }) => state === 'active' && responds(nodeId));
+  }
+
+  #wanted(
+    map: ClusterMap,
+    nodes: readonly MapNode[],
+    reports: readonly NodeReport[],
+  ): Pick<SplitPlan, 'to' | 'reason'> | null {
+    const { host, replicationFactor } = this.#options;
+    const { length: from } = host.groups;
+    if (nodes.length <= replicationFactor || reports.some(({ hasFixedCount }) => hasFixedCount)) return null;
+    const to = this.#countForNodes(map, nodes);
+    if (to > from) return { to, reason: 'nodes' };
+    const counted = reports.filter(({ id }) => nodes.some(({ nodeId }) => nodeId === id));
+    const large = new Set(counted.flatMap(({ largePartitions = [] }) => largePartitions));
+    return large.size > from / 2 && from < MAX_PARTITIONS ? { to: 2 * from, reason: 'size' } : null;
+  }
+
+  /** The balance also depends on the names of the nodes, and can get worse when a node leaves. Neither is growth. */
+  #countForNodes(map: ClusterMap, nodes: readonly MapNode[]): number {
+    const partitions = this.#options.host.groups.length;
+    if (nodes.length <= (map.balancedNodes ?? 0)) return partitions;
+    const key = JSON.stringify(nodes);
+    if (this.#balance?.key !== key) {
+      this.#balance = { key, count: balancedPartitionCount({ ...map, nodes }, { ...this.#options, partitions }) };
+    }
+    return this.#balance.count;
+  }
 }

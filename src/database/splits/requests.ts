@@ -4,9 +4,9 @@ import { jsonRpc } from '../../replication/cluster/leader-rpc.js';
 import type { Seal } from '../../replication/cluster/members/split-state.js';
 import type { Rpc } from '../../replication/peers/rpc.js';
 
-/** What an operator, or the policy for automatic splits, asks the leader of the meta group. */
+/** What an operator asks the leader of the meta group. */
 export type SplitRequest =
-  /** Does nothing if the cluster has this many partitions, or is splitting into this many. */
+  /** Does nothing if the cluster has this many partitions. Only release 0.5.0 sends `isAutomatic`. */
   | { readonly kind: 'split'; readonly partitions: number; readonly isAutomatic?: boolean }
   /** Ends a split that has not committed. */
   | { readonly kind: 'cancel' }
@@ -37,6 +37,8 @@ export type StepRequest =
 export interface NodeReport extends NodeSplitProgress {
   /** Rises for as long as the node's copy advances. Each copy begins at 0. */
   readonly steps: number;
+  /** The partitions on this node that are large enough for a split. Absent in release 0.5.0. */
+  readonly largePartitions?: readonly number[];
 }
 
 export interface StepResponse {

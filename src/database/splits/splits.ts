@@ -1,38 +1,52 @@
 import { CairnError } from '../../base/errors.js';
-import type { CopyProgress, SplitProgress, SplitStatus } from '../../base/split-json.js';
+import type { CopyProgress, PlannedSplitJson, SplitProgress, SplitSpace, SplitStatus } from '../../base/split-json.js';
 import { requireFeature } from '../../base/versions.js';
 import type { Timer } from '../../ports/clock.js';
 import { every, everyOnMetaLeader, everyWhenIdle } from '../../replication/cluster/jobs.js';
 import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
 import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
-import { checkSplitTarget, committedCount, pendingSplit } from '../../replication/cluster/members/split-state.js';
+import {
+  checkSplitTarget,
+  committedCount,
+  holdsMoves,
+  pendingSplit,
+  type SplitPlan,
+  type SplitState,
+} from '../../replication/cluster/members/split-state.js';
+import { bytesForCopy } from './children.js';
 import { Coordinator, MIRROR_PROBLEM, type CoordinatorOptions } from './coordinator.js';
 import { Participant, type ParticipantOptions } from './participant.js';
+import { findLargePartitions } from './partition-sizes.js';
 import { SplitPolicy } from './policy.js';
 import { SPLIT, SPLIT_STEP, type SplitRequest } from './requests.js';
 
-export type SplitsOptions = ParticipantOptions & Omit<CoordinatorOptions, 'steps'>;
+export type SplitsOptions = ParticipantOptions & Omit<CoordinatorOptions, 'steps' | 'policy'>;
 
 const REQUEST_MS = 5000;
 /** The policy runs this many times within `stableMs`. */
 const POLICY_CHECKS = 5;
+/** `space` assumes this factor, which is that of the first split of three nodes. */
+const USUAL_FACTOR = 4;
 
 /** The splits of partitions, on one node. README.md describes the steps. */
 export class Splits {
   readonly participant: Participant;
   readonly coordinator: Coordinator;
+  /** Undefined unless more nodes would need an automatic split. */
+  space?: SplitSpace | undefined;
   readonly #options: SplitsOptions;
   readonly #endpoint: RpcEndpoint<SplitRequest, SplitProgress>;
   readonly #policy: SplitPolicy;
+  #loggedPlan: string | undefined;
   #timers: readonly Timer[] = [];
 
   constructor(options: SplitsOptions) {
     this.#options = options;
     this.participant = new Participant(options);
     const steps = new RpcEndpoint(options, SPLIT_STEP, REQUEST_MS, (request) => this.participant.handle(request));
-    this.coordinator = new Coordinator({ ...options, steps });
-    this.#endpoint = new RpcEndpoint(options, SPLIT, REQUEST_MS, (request) => this.#handle(request));
     this.#policy = new SplitPolicy({ ...options, replicationFactor: options.identity.replicationFactor });
+    this.coordinator = new Coordinator({ ...options, steps, policy: this.#policy });
+    this.#endpoint = new RpcEndpoint(options, SPLIT, REQUEST_MS, (request) => this.#handle(request));
   }
 
   start(): void {
@@ -48,6 +62,8 @@ export class Splits {
       every(clock, splitTuning.pollMs, () => this.participant.reconcile()),
       everyOnMetaLeader(this.#options, splitTuning.pollMs, () => this.coordinator.reconcile()),
       everyWhenIdle(this.#options, splitTuning.stableMs / POLICY_CHECKS, () => this.#splitIfDue()),
+      everyWhenIdle(this.#options, splitTuning.stableMs, () => this.#measureSpace()),
+      everyWhenIdle(this.#options, splitTuning.sampleMs, () => this.#measurePartitions()),
     ];
     this.participant.reconcile();
   }
@@ -63,7 +79,8 @@ export class Splits {
     const partitions = host.groups.length;
     const automatic = clusterMap.current?.autoSplit === true;
     const split = pendingSplit(clusterMap.current?.split, partitions);
-    if (split === null) return { partitions, automatic, split };
+    const planned = this.#planned;
+    if (split === null) return { partitions, automatic, split, ...(planned && { planned }) };
     const { to, stage, isAutomatic, requestedAtMs, problem } = split;
     return {
       partitions,
@@ -97,32 +114,86 @@ export class Splits {
     return this.#endpoint.callLeader(request);
   }
 
-  #splitIfDue(): Promise<unknown> | null {
-    const { clusterMap, host, settings } = this.#options;
+  get #planned(): PlannedSplitJson | undefined {
+    const { clusterMap, host } = this.#options;
+    const plan = clusterMap.current?.plannedSplit;
+    if (plan?.term !== host.meta.raft.term || plan.to <= host.groups.length || !this.#mayBeDue) return undefined;
+    return describePlan(plan);
+  }
+
+  get #isAutomatic(): boolean {
+    const { clusterMap, settings } = this.#options;
+    return clusterMap.current?.autoSplit === true && !this.hasFixedCount && !settings.role.isMirror;
+  }
+
+  get #activeNodes(): number {
+    return this.#options.clusterMap.current?.nodes.filter(({ state }) => state === 'active').length ?? 0;
+  }
+
+  /** While every node stores every key, no split is due, so the nodes neither sample nor report. */
+  get #mayBeDue(): boolean {
+    return this.#isAutomatic && this.#activeNodes > this.#options.identity.replicationFactor;
+  }
+
+  async #measurePartitions(): Promise<void> {
+    const { participant } = this;
+    participant.largePartitions = this.#mayBeDue
+      ? await findLargePartitions(this.#options, participant.largePartitions)
+      : [];
+  }
+
+  async #measureSpace(): Promise<void> {
+    const { clusterMap, engine, host, identity } = this.#options;
+    const { length } = host.groups;
+    const hasFewPartitions = length <= Math.max(this.#activeNodes, identity.replicationFactor);
+    this.space =
+      this.#isAutomatic && hasFewPartitions && !holdsMoves(clusterMap.current?.split, length)
+        ? { neededBytes: bytesForCopy(this.#options, USUAL_FACTOR * length), freeBytes: await engine.freeDiskBytes() }
+        : undefined;
+  }
+
+  async #splitIfDue(): Promise<void> {
+    const { clusterMap, host } = this.#options;
+    this.#logPlan();
     const map = clusterMap.current;
-    if (map?.autoSplit !== true || this.hasFixedCount || settings.role.isMirror) return null;
-    const partitions = this.#policy.wantedCount(map);
-    const planned = pendingSplit(map.split, host.groups.length)?.to ?? host.groups.length;
-    return partitions > planned ? this.request({ kind: 'split', partitions, isAutomatic: true }) : null;
+    if (map === null || !host.meta.isServing) return;
+    const pending = pendingSplit(map.split, host.groups.length);
+    // A change of the map would abort the switch.
+    if (pending?.stage === 'sealing' || pending?.stage === 'committed') return;
+    const decides = this.#mayBeDue && pending?.isAutomatic !== false;
+    if (!decides) this.#policy.restartWait();
+    const {
+      due,
+      plannedSplit,
+      balancedNodes = map.balancedNodes,
+    } = decides ? this.#policy.decide(map, await this.coordinator.reports(map, 0)) : {};
+    const next = { ...map, plannedSplit, balancedNodes };
+    if (due !== undefined && pending === null) next.split = { ...this.#newSplit(map, due.to, true), ...due };
+    if (JSON.stringify(next) !== JSON.stringify(map)) await clusterMap.compareAndSwap(map.epoch, () => next);
+  }
+
+  /** Every node logs the plan, because an operator probably reads the log of the node that has just joined. */
+  #logPlan(): void {
+    const { logger } = this.#options;
+    const { planned, split } = this.status;
+    const text = planned?.message;
+    if (text === this.#loggedPlan) return;
+    this.#loggedPlan = text;
+    if (text !== undefined) logger.info({}, text);
+    else if (split === null) logger.info({}, 'the automatic split is no longer planned');
   }
 
   /** Runs on the leader of the meta group. */
   async #handle(request: SplitRequest): Promise<SplitProgress> {
     const { clusterMap, host } = this.#options;
     if (!host.meta.isServing) throw host.notServing(host.meta);
-    const isPrevented = request.kind === 'split' && request.isAutomatic === true && (await this.#hasFixedNode());
     const map = await clusterMap.change((current) => {
       if (current === null) throw new CairnError('unavailable', 'the cluster is still forming; retry');
-      return isPrevented ? null : this.#changeOf(request, current);
+      return this.#changeOf(request, current);
     });
     const { status } = this;
     const reports = await this.coordinator.reports(map!, status.split?.partitions ?? 0);
-    return { ...status, nodes: reports.map(({ steps: _steps, ...progress }) => progress) };
-  }
-
-  async #hasFixedNode(): Promise<boolean> {
-    const map = this.#options.clusterMap.current;
-    return map !== null && (await this.coordinator.reports(map, 0)).some(({ hasFixedCount }) => hasFixedCount);
+    return { ...status, nodes: reports.map(({ steps: _steps, largePartitions: _large, ...progress }) => progress) };
   }
 
   #changeOf(request: SplitRequest, map: ClusterMap): ClusterMap | null {
@@ -135,7 +206,8 @@ export class Splits {
     const cancelled = split && ({ ...split, stage: 'cancelled', problem: undefined } as const);
     switch (request.kind) {
       case 'split':
-        return this.#withSplit(map, request.partitions, request.isAutomatic === true);
+        // Nodes of release 0.5.0 ask for automatic splits by their own rules.
+        return request.isAutomatic === true ? null : this.#withSplit(map, request.partitions);
       case 'cancel':
         if (split?.isAutomatic === true) {
           const remedy = 'turn automatic splits off to cancel it';
@@ -154,19 +226,33 @@ export class Splits {
   }
 
   /** A request for another count replaces the split in progress, and the copies begin again. */
-  #withSplit(map: ClusterMap, to: number, isAutomatic: boolean): ClusterMap | null {
-    const { host, clock, settings } = this.#options;
+  #withSplit(map: ClusterMap, to: number): ClusterMap | null {
+    const { host, settings } = this.#options;
     const from = host.groups.length;
     const pending = pendingSplit(map.split, from);
-    if (isAutomatic && (map.autoSplit !== true || pending?.isAutomatic === false || to <= (pending?.to ?? from))) {
-      return null;
-    }
     checkSplitTarget(from, to);
-    if (to === from || to === pending?.to) return null;
+    if (to === from) return null;
+    // A split that an operator has asked for must not be withdrawn.
+    if (to === pending?.to) return pending.isAutomatic ? { ...map, split: { ...pending, isAutomatic: false } } : null;
     if (settings.role.isMirror) throw new CairnError('split_refused', MIRROR_PROBLEM);
+    return { ...map, split: this.#newSplit(map, to, false) };
+  }
+
+  #newSplit(map: ClusterMap, to: number, isAutomatic: boolean): SplitState {
+    const { host, clock } = this.#options;
     // Seals of earlier attempts count as aborted only while the map has their number.
     const attempt = map.split?.attempt ?? 0;
     const requestedAtMs = Math.floor(clock.wallMs());
-    return { ...map, split: { from, to, stage: 'waiting', attempt, isAutomatic, requestedAtMs } };
+    return { from: host.groups.length, to, stage: 'waiting', attempt, isAutomatic, requestedAtMs };
   }
+}
+
+function describePlan({ to, reason, beginsAtMs }: SplitPlan): PlannedSplitJson {
+  const beginsAt = new Date(beginsAtMs).toISOString();
+  const cause = reason === 'nodes' ? 'the cluster has more nodes than before' : 'most partitions are large';
+  const message =
+    `an automatic split into ${to} partitions will begin at ${beginsAt.replace(/\.\d+/, '')}, because ${cause}; ` +
+    `start it now with \`cairn cluster split --partitions ${to}\`, ` +
+    'or prevent it with `cairn cluster split --automatic off`';
+  return { partitions: to, reason, beginsAt, message };
 }

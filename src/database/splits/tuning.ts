@@ -10,7 +10,11 @@ export interface SplitTuning {
   readonly problemMs: number;
   /** The active nodes must stay the same for this long before an automatic split, because more nodes may be joining. */
   readonly stableMs: number;
-  /** A larger partition doubles the count. A move of this size takes between two and three minutes. */
+  /** The wait if the reason may pass: a single further node may be a replacement, and data may be deleted again. */
+  readonly lastingMs: number;
+  /** How often a node samples its large partitions. */
+  readonly sampleMs: number;
+  /** The count doubles if most partitions are larger. A move of this size takes between two and three minutes. */
   readonly maxPartitionBytes: number;
 }
 
@@ -20,5 +24,7 @@ export const DEFAULT_SPLIT_TUNING: SplitTuning = {
   attemptMs: 3000,
   problemMs: 10_000,
   stableMs: 15_000,
+  lastingMs: 3_600_000,
+  sampleMs: 60_000,
   maxPartitionBytes: 8 * 2 ** 30,
 };

@@ -34,7 +34,7 @@ export interface RpcHandlers extends ClusterContext {
   readonly transactions: Transactions;
   readonly claims: IdempotencyReservations;
   readonly watches: Watches;
-  readonly splits: Pick<Splits, 'status' | 'hasFixedCount'>;
+  readonly splits: Pick<Splits, 'status' | 'hasFixedCount' | 'space'>;
   readonly access: Access;
   readonly maxValueBytes: number;
 }

@@ -3,7 +3,7 @@ import type { Splits } from '../../database/splits/splits.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Metrics } from './metrics.js';
 
-export interface ObservedSplits extends Pick<Splits, 'status' | 'localProgress'> {
+export interface ObservedSplits extends Pick<Splits, 'status' | 'localProgress' | 'space'> {
   readonly coordinator: Pick<Splits['coordinator'], 'abortedAttempts'>;
 }
 
@@ -47,6 +47,16 @@ export function observeSplits(
         { labels: { ...labels, kind: 'total' }, value: totalBytes },
       ];
     },
+  );
+  metrics.gaugeOf(
+    'cairn_split_planned_timestamp_seconds',
+    'When the planned automatic split will begin; 0 if none is planned',
+    () => new Date(splits.status.planned?.beginsAt ?? 0).getTime() / 1000,
+  );
+  metrics.gaugeOf(
+    'cairn_split_needed_disk_bytes',
+    'Free disk space that a split needs on this node; 0 unless more nodes would cause an automatic split',
+    () => splits.space?.neededBytes ?? 0,
   );
   metrics.counter(
     'cairn_split_aborted_attempts_total',

@@ -69,6 +69,7 @@ import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica
 import { ReplicaTransfers, type ReplicaImportOptions } from './snapshot/replica-transfers.js';
 import { ChildTables, type ChildTablesContext, type ParentReplica } from './split/child-tables.js';
 import { replicaBytes } from './split/replica-tables.js';
+import { sampleVersions, type SampledVersion } from './split/sample-versions.js';
 import { TombstoneRuns } from './tombstone-runs/tombstone-runs.js';
 import { ScanShortcuts } from './tombstone-runs/scan-shortcuts.js';
 import { DEFAULT_TOMBSTONE_RUN_LIMITS, type RunScanContext } from './tombstone-runs/run-scan.js';
@@ -145,6 +146,7 @@ export class Engine {
   readonly #splitting: ChildTablesContext;
   /** Resolves when the latest copy for a split uses no file any more. */
   #copying: Promise<unknown> = Promise.resolve();
+  #sampling: Promise<void> | null = null;
   #isClosing = false;
   /** An Int32 each, which workers read. */
   readonly #flushesWaiting = new SharedArrayBuffer(4);
@@ -379,6 +381,25 @@ export class Engine {
       replicaId,
       makeRowKey(spaceOf(replicaId, namespace), new Uint8Array(0)),
     );
+  }
+
+  /** Visits one version for each `strideBytes` of the replica's tables. Only one call may run at a time. */
+  async sampleVersions(
+    replicaId: number,
+    strideBytes: number,
+    visit: (version: SampledVersion) => Promise<void>,
+  ): Promise<void> {
+    if (this.#isClosing) return;
+    const view = this.#versions.pin();
+    const visitAll = async (): Promise<void> => {
+      for await (const version of sampleVersions(view, replicaId, strideBytes)) {
+        if (this.#isClosing) return;
+        await visit(version);
+      }
+    };
+    const done = visitAll().finally(() => this.#versions.unpin(view));
+    this.#sampling = done.catch(() => {});
+    await done;
   }
 
   /**
@@ -819,6 +840,7 @@ export class Engine {
     Atomics.store(new Int32Array(this.#closing), 0, 1);
     await this.#transfers.close();
     await this.#copying;
+    if (this.#sampling !== null) await this.#sampling;
     await this.settled();
     await this.#arenaJobs;
     await this.#pages?.close();

@@ -3,7 +3,7 @@ import type { Revision } from '../../../base/times.js';
 import { featuresOf, LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../settings.js';
 import type { Member } from './members.js';
-import { isSplitState, type SplitState } from './split-state.js';
+import { isSplitState, type SplitPlan, type SplitState } from './split-state.js';
 import { isZone, nodesWithoutZone, zonesApply, zonesOf } from './zones.js';
 
 /**
@@ -63,6 +63,9 @@ export interface ClusterMap {
   readonly split?: SplitState;
   /** Whether the cluster splits its partitions by itself as it grows. */
   readonly autoSplit?: boolean;
+  readonly plannedSplit?: SplitPlan | undefined;
+  /** The highest number of nodes for which the partition count has sufficed. Only more nodes count as growth. */
+  readonly balancedNodes?: number | undefined;
 }
 
 const NODE_STATES: readonly NodeState[] = ['active', 'draining', 'leaving', 'lost'];

@@ -2,7 +2,7 @@
 // nodes that take part in it. database/splits/README.md describes the steps.
 
 import { CairnError, invalidRequest } from '../../../base/errors.js';
-import { MAX_PARTITIONS } from '../../../base/split-json.js';
+import { MAX_PARTITIONS, type PlannedSplitJson } from '../../../base/split-json.js';
 import type { Revision } from '../../../base/times.js';
 import type { MemberId } from '../../raft/entry.js';
 
@@ -18,6 +18,16 @@ export interface SplitState {
   readonly isAutomatic: boolean;
   readonly requestedAtMs: number;
   readonly problem?: string | undefined;
+  /** The number of nodes that counted when an automatic split began. Absent in release 0.5.0. */
+  readonly nodes?: number;
+}
+
+/** Announces an automatic split. Only the status reads it. */
+export interface SplitPlan extends Pick<PlannedSplitJson, 'reason'> {
+  readonly to: number;
+  readonly beginsAtMs: number;
+  /** The plan holds only in this term of the meta group, because a leader of release 0.5.0 never removes a plan. */
+  readonly term: number;
 }
 
 /** A committed entry of a partition, after which the partition's log has no rows. */

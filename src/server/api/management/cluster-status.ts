@@ -29,7 +29,7 @@ export function clusterStatus(
   isReady: boolean,
   members: MembersStatus | null,
   zones: ZoneStatus | null = null,
-  splits?: Pick<Splits, 'status' | 'hasFixedCount'>,
+  splits?: Pick<Splits, 'status' | 'hasFixedCount' | 'space'>,
 ): ClusterStatus {
   const { nodeId, storage } = status;
   const tableBytes = storage.levels.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -64,6 +64,7 @@ export function clusterStatus(
         }),
         startedAt: new Date(status.startedAtMs).toISOString(),
         ...(splits && { hasFixedCount: splits.hasFixedCount }),
+        ...(splits?.space && { splitSpace: splits.space }),
         httpLibrary: status.httpLibrary,
         dataDir: status.dataDir,
         advertiseHost: status.advertiseHost,

@@ -16,7 +16,7 @@ export interface SampleGarbageInput extends Pick<CompactionSliceInput, 'keys' | 
 
 const SAMPLES = 64;
 /** Jitters the samples, to avoid aliasing with entries of equal size. */
-const GOLDEN_RATIO = 0.618_033_988_75;
+export const GOLDEN_RATIO = 0.618_033_988_75;
 
 /** Estimates the share of a table's bytes that a purge would drop, from 0 to 1. */
 export function sampleGarbage(disk: SyncDisk, input: SampleGarbageInput): number {

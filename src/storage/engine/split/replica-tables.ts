@@ -1,5 +1,6 @@
 import { compareBytes } from '../../../base/bytes.js';
 import { LATEST, replicaStart } from '../../lsm/row-key.js';
+import type { TableIndex } from '../../lsm/table/table-index.js';
 import type { OpenTable } from '../tree/table-store.js';
 import type { TreeView } from '../tree/version-set.js';
 
@@ -15,14 +16,18 @@ export function tablesOfReplica(
   );
 }
 
+/** The first and the last block that may have rows between two row keys. */
+export function blocksBetween(index: TableIndex, start: Uint8Array, end: Uint8Array): [number, number] {
+  return [Math.max(0, index.find(start, 0, start.length, LATEST)), index.find(end, 0, end.length, LATEST)];
+}
+
 /** The size of the blocks that have rows of the replica after the row `after`. */
 export function replicaBytes(view: TreeView, replicaId: number, after: Uint8Array = replicaStart(replicaId)): number {
   const end = replicaStart(replicaId + 1);
   let bytes = 0;
   for (const { reader } of tablesOfReplica(view, replicaId, after).flat()) {
     const { index } = reader.meta;
-    const first = Math.max(0, index.find(after, 0, after.length, LATEST));
-    const last = index.find(end, 0, end.length, LATEST);
+    const [first, last] = blocksBetween(index, after, end);
     const { offsets } = index.arrays;
     bytes += (offsets[last + 1] ?? 0) - (offsets[first] ?? 0);
   }

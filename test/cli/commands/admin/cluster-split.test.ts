@@ -49,6 +49,27 @@ test('the command says why a split waits, and outlasts an interrupted request', 
   assert.match(err, /cannot be undone.*disk space.*\nthe split into 8 partitions is waiting: replicas are moving/);
 });
 
+test('the command announces a planned split', async (t) => {
+  const planned = {
+    partitions: 4,
+    reason: 'nodes',
+    message: 'a split will begin',
+    beginsAt: '2026-01-01T01:00:00.123Z',
+  } as const;
+  const { out } = await cairn(t, '--automatic on', [{ ...UNSPLIT, automatic: true, planned }]);
+  assert.match(out, /are on\na split will begin\n$/);
+});
+
+test('the status and the doctor warn while a split still fits on the disk', async (t) => {
+  const space = { neededBytes: 40 * 2 ** 30, freeBytes: 60 * 2 ** 30 };
+  const splits = { status: UNSPLIT, hasFixedCount: false, space, request: async () => UNSPLIT };
+  const { port } = await startMemoryManagement(t, { splits });
+  for (const words of [['cluster', 'status'], ['doctor']]) {
+    const { out } = await runCli([...words, '--management', `127.0.0.1:${port}`]);
+    assert.match(out, /may soon lack the disk space for a split/);
+  }
+});
+
 test('the command fails if its split is cancelled or replaced by a smaller split', async (t) => {
   for (const response of [UNSPLIT, pending({ partitions: 2 })]) {
     const { code, err } = await cairn(t, '--partitions 8 --yes', [response]);

@@ -38,16 +38,17 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
   return parts.filter((part) => part !== '').join('\n');
 }
 
-/** Says whether splits are automatic, and describes the split in progress. */
+/** Says whether splits are automatic, and describes the split that is planned or in progress. */
 export function splitLines(
-  { automatic, split }: SplitStatus,
+  { automatic, split, planned }: SplitStatus,
   nodes: readonly Pick<NodeEntry, 'id' | 'hasFixedCount'>[],
 ): string {
   const fixed = nodes.filter(({ hasFixedCount }) => hasFixedCount === true).map(({ id }) => id);
   const obstacle = `--partitions on ${fixed.join(', ')}`;
   const on = fixed.length === 0 ? 'on' : `on, but prevented by ${obstacle}`;
   const off = fixed.length === 0 ? 'off' : `off, and also prevented by ${obstacle}`;
-  return `automatic splits are ${automatic ? on : off}\n${split === null ? '' : `${describeSplit(split)}\n`}`;
+  const next = split === null ? planned?.message : describeSplit(split);
+  return `automatic splits are ${automatic ? on : off}\n${next === undefined ? '' : `${next}\n`}`;
 }
 
 function nodeTable({ nodes, zones }: Overview, isMoving: boolean, nowMs: number): string {

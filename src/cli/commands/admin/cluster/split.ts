@@ -56,7 +56,8 @@ export function defineSplit(cluster: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-A new cluster splits by itself when it gains nodes or data, so you seldom need this command.
+A new cluster splits by itself when it grows beyond three nodes. A single further node may be
+a replacement, so its split begins only after an hour, unless you start it with --partitions.
 Each node copies its data in the background, which needs as much free disk space as its tables
 take. Then requests wait for a few seconds. A split needs every node, and waits while one is down.
 

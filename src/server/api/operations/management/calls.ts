@@ -41,7 +41,7 @@ export interface ManagementCalls extends DataCalls {
   readonly askHistory: (nodeId: string, timeoutMs: number) => Promise<NodeHistory>;
   /** Raises the cluster version as far as all nodes can run it, and resolves with that version. */
   readonly upgrade: () => Promise<number>;
-  readonly splits: Pick<Splits, 'status' | 'hasFixedCount' | 'request'>;
+  readonly splits: Pick<Splits, 'status' | 'hasFixedCount' | 'space' | 'request'>;
   /** Merges all tables; resolves when that is done. */
   readonly compact: () => Promise<unknown>;
   readonly integrity: { ofNode(nodeId: string, request: { readonly start: boolean }): Promise<IntegrityJson> };

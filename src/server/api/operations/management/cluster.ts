@@ -21,7 +21,7 @@ import {
 } from '../openapi-parts.js';
 import type { ManagementCalls } from './calls.js';
 import { Accepted, IDEMPOTENT, jsonRoute, managementOperation, type JsonCall } from './json-route.js';
-import { hasFixedCount, splitStatusProperties } from './split.js';
+import { hasFixedCount, splitSpace, splitStatusProperties } from './split.js';
 import { integritySchema } from './verify.js';
 
 const PATH = '/api/v1/cluster';
@@ -95,6 +95,7 @@ const clusterNode = object(
     },
     startedAt: time,
     hasFixedCount,
+    splitSpace,
     integrity: integritySchema,
     clockOffsetMs: {
       ...integer,
@@ -254,7 +255,7 @@ const statusSchema = object(
     },
     zones: zonesSchema,
     splits: {
-      ...object(splitStatusProperties),
+      ...object(splitStatusProperties, ['partitions', 'automatic', 'split']),
       description: 'the partition count, and the split in progress; absent if the node runs a release before 0.5.0',
     },
   },

@@ -29,6 +29,15 @@ export const splitStatusProperties: Readonly<Record<string, Schema>> = {
   partitions: { ...integer, description: 'the current number of partitions' },
   automatic: { ...boolean, description: 'true if the cluster splits its partitions by itself as it grows' },
   split: { ...pendingSplit, type: ['object', 'null'], description: 'the split in progress; null if there is none' },
+  planned: {
+    ...object({ partitions: integer, reason: { enum: ['nodes', 'size'] }, beginsAt: time, message: string }),
+    description: 'the automatic split that will begin unless its reason goes away; absent if there is none',
+  },
+};
+
+export const splitSpace: Schema = {
+  ...object({ neededBytes: integer, freeBytes: integer }),
+  description: 'the free disk space that a split needs on this node; absent unless more nodes would cause a split',
 };
 
 export const hasFixedCount: Schema = {
@@ -50,10 +59,13 @@ const nodeProgress = object(
   },
   ['id', 'state', 'copiedBytes', 'totalBytes', 'hasFixedCount'],
 );
-const progress = object({
-  ...splitStatusProperties,
-  nodes: { ...array(nodeProgress), description: 'the progress of each node; empty below cluster version 16' },
-});
+const progress = object(
+  {
+    ...splitStatusProperties,
+    nodes: { ...array(nodeProgress), description: 'the progress of each node; empty below cluster version 16' },
+  },
+  ['partitions', 'automatic', 'split', 'nodes'],
+);
 
 const splitRequest = {
   ...object(
