@@ -3,11 +3,14 @@
 // and served only now and then. The turns between are short, and empty the system's queue of connections.
 
 const MAX_HELD_TURNS = 16;
+/** Other work, such as replication, may keep the turns long. */
+const MAX_HELD_MS = 25;
 
 export class AcceptBurst {
   /** The number of consecutive turns that have accepted a connection. */
   #turns = 0;
   #hasAccepted = false;
+  #heldSinceMs = 0;
   readonly #held: (() => void)[] = [];
 
   /** A single new connection holds no request. */
@@ -22,13 +25,14 @@ export class AcceptBurst {
 
   /** Must be called only while `isHolding`. */
   hold(proceed: () => void): void {
-    this.#held.push(proceed);
+    if (this.#held.push(proceed) === 1) this.#heldSinceMs = performance.now();
   }
 
   readonly #endTurn = (): void => {
     this.#turns = this.#hasAccepted ? this.#turns + 1 : 0;
     this.#hasAccepted = false;
     if (this.#turns > 0) setImmediate(this.#endTurn);
-    if (this.#turns % MAX_HELD_TURNS === 0) for (const proceed of this.#held.splice(0)) proceed();
+    const isDue = this.#turns % MAX_HELD_TURNS === 0 || performance.now() - this.#heldSinceMs >= MAX_HELD_MS;
+    if (isDue) for (const proceed of this.#held.splice(0)) proceed();
   };
 }
