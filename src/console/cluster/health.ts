@@ -185,9 +185,13 @@ export function healthOf({ asked, nodes, partitions, waiting, moving, zones }: C
       advice: `Start ${listed(silent)} again. Until then, the loss of another node can make some data unavailable.`,
     };
   }
-  const problem = problems.find(({ kind }) => kind !== 'low space') ?? problems[0];
-  if (problem !== undefined)
-    return { level: 'warning', sentence: problem.summary, advice: quotingCommands(problem.advice) };
+  const problem = problems.find(({ kind }) => kind !== 'low space');
+  const warningOf = ({ summary, advice }: (typeof problems)[number]): Health => ({
+    level: 'warning',
+    sentence: summary,
+    advice: quotingCommands(advice),
+  });
+  if (problem !== undefined) return warningOf(problem);
   const fewest = Math.min(...partitions.map(({ replicas }) => replicas.length));
   if (waiting + moving > 0) {
     const moves = `${waiting + moving} ${waiting + moving === 1 ? 'moves' : 'move'} to other nodes`;
@@ -205,6 +209,8 @@ export function healthOf({ asked, nodes, partitions, waiting, moving, zones }: C
       advice: 'GET /readyz?verbose on that node says why.',
     };
   }
+  // A lack of space for a split may last for months, and must not hide the states above.
+  if (problems.length > 0) return warningOf(problems[0]!);
   if (nodes.length === 1) {
     return {
       level: 'good',

@@ -26,6 +26,7 @@ export class SplitPolicy {
   readonly #options: SplitPolicyOptions;
   /** When each silent node first failed to respond. */
   #silentSinceMs = new Map<string, number>();
+  #silentInTerm = 0;
   /** Caches `balancedPartitionCount`, which places all replicas several times. */
   #balance: { readonly key: string; readonly count: number } | null = null;
   /** Since when the term, the counted nodes and the wanted count have been the same. */
@@ -80,7 +81,10 @@ export class SplitPolicy {
 
   /** The nodes that respond and are staying. A node that is silent for less than `problemMs` still counts. */
   #countedNodes(map: ClusterMap, reports: readonly NodeReport[]): MapNode[] {
-    const { clock, splitTuning } = this.#options;
+    const { host, clock, splitTuning } = this.#options;
+    // The nodes may have responded to another leader meanwhile.
+    if (this.#silentInTerm !== host.meta.raft.term) this.#silentSinceMs.clear();
+    this.#silentInTerm = host.meta.raft.term;
     const nowMs = clock.monotonicMs();
     const silent = reports.filter(({ state }) => state === 'not_reached');
     this.#silentSinceMs = new Map(silent.map(({ id }) => [id, this.#silentSinceMs.get(id) ?? nowMs]));
