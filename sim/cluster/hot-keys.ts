@@ -15,6 +15,7 @@ const LONGEST_PAUSE_MS = 1_500;
 const REQUESTS_OF_BURST = 16;
 const COPIES = 2;
 const BURST_MS = 100;
+const RELEASED_MS = 30_000;
 
 export interface HotKeysOptions {
   readonly cluster: SimCluster;
@@ -24,7 +25,7 @@ export interface HotKeysOptions {
 }
 
 /**
- * Clients that send bursts of transactions with one key in common, each of them twice, and check rule
+ * Clients that send bursts of transactions with keys in common, each of them twice, and check rule
  * decided-once. The key turns busy during the burst, so the copies of a request get different primary
  * partitions. The transactions delete absent keys, so that other checkers need not know them.
  */
@@ -80,6 +81,8 @@ export class HotKeys {
     // The placement key sends all transactions to one leader, which counts the uses of the shared key. Some have a
     // third key.
     const keys = [`{cold-${burst}}${slot}`, ...(slot % 4 === 0 ? [name] : []), `hot-${burst}`];
+    // With three shared keys, as with the counters of a shop, the transactions wait at their coordinator.
+    if (burst % 3 === 2) keys.push(`hot-${burst}-a`, `hot-${burst}-b`);
     // Both copies must get the same kind of name, even if a split lies between them.
     const { foundingPartitions } = this.#options.cluster.lineage;
     const answer = await this.#calls.ask(async ({ service }) => {
@@ -96,4 +99,12 @@ export class HotKeys {
     if (known !== undefined) this.#options.reached.count('transactions with a hot key answered twice');
     this.#revisions.set(name, (known ?? new Set<number>()).add(answer.revision));
   }
+}
+
+/** Call this when all clients have stopped. A latch that has leaked would block its key's transactions for ever. */
+export async function checkTxnQueuesIdle({ hosts }: SimCluster, scheduler: Scheduler): Promise<void> {
+  const busyHost = (): string | undefined =>
+    hosts.find(({ running }) => running?.node.transactions.coordinator.queue.isIdle === false)?.name;
+  if (await scheduler.runUntil(() => busyHost() === undefined, RELEASED_MS)) return;
+  throw new InvariantViolation('transactions-wait-in-order', `a transaction has not left the queue of ${busyHost()}`);
 }

@@ -19,7 +19,7 @@ import { drawSlowReaders, perhapsWithShortLogs } from './faults/slow-reader.js';
 import { AttachedFeatures } from './features/attached-features.js';
 import { ClientOracle } from './features/client-oracle.js';
 import { chooses, diceOf, namesOf, NO_FEATURES, type Features } from './features/features.js';
-import { HotKeys } from './hot-keys.js';
+import { checkTxnQueuesIdle, HotKeys } from './hot-keys.js';
 import { KeyReuse } from './key-reuse.js';
 import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
 import { Reached } from './reached.js';
@@ -533,6 +533,7 @@ async function live(
   if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
   await checkLogsShrink(cluster, scheduler);
   await checkSharesReleased(cluster, scheduler);
+  await checkTxnQueuesIdle(cluster, scheduler);
   await checkSeeksReleased(cluster.hosts, scheduler);
 }
 

@@ -766,6 +766,7 @@ export class SimCluster {
       'bulk streams broken': counters.brokenBulkStreams,
       'calls forwarded': forwardedCalls,
       'transactions handed over': transactions.coordinator.handovers,
+      'transactions that waited in order': transactions.coordinator.queue.outcomes.admitted,
       'calls tried again': retries,
       'parts read elsewhere': replicaReads.requests,
       'parts taken over': replicaReads.failures,

@@ -35,6 +35,12 @@ export class KeyLatches {
     return this.#latches.has(name);
   }
 
+  /** How many requests hold the key or wait for it. */
+  countOf(name: string): number {
+    const latch = this.#latches.get(name);
+    return latch === undefined ? 0 : latch.holders.size + latch.waiting.size;
+  }
+
   /** If the request has to wait, a later `release` calls `onAcquired`, which must not call this class. */
   acquire(keys: WantedKeys, onAcquired: () => void): LatchRequest {
     const request: QueuedRequest = { keys, missingKeys: keys.size, onAcquired };

@@ -198,9 +198,16 @@ export function isWorthFailover({ code }: ClientError): boolean {
 }
 
 /** How long the node has asked the client to wait before a retry; 0 if it has not asked. */
-export function retryAfterMs({ code, extra }: ClientError): number {
-  const seconds = code === 'rate_limited' ? Number(extra['retryAfter'] ?? 0) : 0;
+export function retryAfterMs(error: ClientError): number {
+  if (error.code !== 'rate_limited') return expectedWaitMs(error) / 2;
+  const seconds = Number(error.extra['retryAfter'] ?? 0);
   return seconds > 0 ? seconds * 1000 : 0;
+}
+
+/** How long a request waits in the full queue that has rejected the call; 0 if the node has not said so. */
+export function expectedWaitMs({ code, extra }: ClientError): number {
+  const waitMs = code === 'overloaded' ? Number(extra['expectedWaitMs'] ?? 0) : 0;
+  return waitMs > 0 ? waitMs : 0;
 }
 
 export function clientError(error: CairnError): ClientError {

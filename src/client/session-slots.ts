@@ -21,6 +21,11 @@ export class SessionSlots {
     random.fill(this.#client);
   }
 
+  /** The number of writes in progress. */
+  get usedCount(): number {
+    return this.#slots - this.#free.length;
+  }
+
   /** Returns the name for a new write, or null if all slots are in use. Give it back when the write has ended. */
   take(): NamedWrite | null {
     let name = this.#free.pop();

@@ -15,6 +15,7 @@ import {
   asUncertain,
   clientError,
   isWorthFailover,
+  expectedWaitMs,
   retryAfterMs,
 } from './errors.js';
 import type { ClientPorts } from './client-ports.js';
@@ -45,6 +46,8 @@ export interface UnaryRequest<T> {
 
 /** A write is retried for at most this long. Nodes remember its session slot for an hour. */
 const LONGEST_REPEATED_MS = 30 * 60_000;
+/** Retries help a burst through a full queue. With more writes in progress than this, they only add to an overload. */
+const MAX_WRITES_FOR_RETRY = 2048;
 
 /**
  * A request with one response, which is retried where that is safe. A read can always be retried. A write is retried if
@@ -202,9 +205,11 @@ export class UnaryCall<T> implements Call {
     // The next attempt may take as long as this one, and end after the deadline. The outcome of a
     // write would then be unknown, while it is known now.
     const leftMs = this.#deadlineAtMs - nowMs;
-    const mayEndLate = nowMs - this.#attemptedMs > leftMs;
+    // After a full queue, the pause takes up to the expected wait, and the next wait may take twice as long.
+    const mayEndLate = Math.max(nowMs - this.#attemptedMs, 3 * expectedWaitMs(error)) > leftMs;
     const waitMs = retryAfterMs(error);
-    if ((mayEndLate && !this.#isUncertain) || waitMs >= leftMs) this.#fail(error);
+    const isFutile = expectedWaitMs(error) > 0 && (this.#slots?.usedCount ?? 0) > MAX_WRITES_FOR_RETRY;
+    if (((mayEndLate || isFutile) && !this.#isUncertain) || waitMs >= leftMs) this.#fail(error);
     else if (this.#attempts === 1 && this.#pool.ready === null) this.#retry(error);
     else if (this.#mayRetry(error)) this.#attemptLater(waitMs);
   }

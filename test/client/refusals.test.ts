@@ -115,3 +115,33 @@ test('a port that is no client port of a node is asked about', async (t) => {
     await client.close();
   }
 });
+
+test('a client with thousands of writes in progress does not retry after a full queue', async (t) => {
+  const error = { code: 'overloaded', message: 'busy', extra: [{ name: 'expectedWaitMs', number: 100 }] };
+  let reads = 0;
+  const endpoint = await scriptedNode(t, HELLO, (socket) => {
+    if (reads++ === 0) socket.write(encodeResponseFrame({ id: 2, error }));
+  });
+  const ports = { network: new NodeNetwork(), clock: new ManualClock(), random: new NodeRandom() };
+  const client = new BinaryClient({ endpoints: [endpoint] }, ports);
+  const writes = Array.from({ length: 2100 }, () => client.put('a', 1));
+  await assert.rejects(Promise.race(writes), { code: 'overloaded', outcome: 'not_executed' });
+});
+
+test('after a full queue, the client retries only while the next attempt can end before the deadline', async (t) => {
+  const clock = new ManualClock();
+  const error = { code: 'overloaded', message: 'busy', extra: [{ name: 'expectedWaitMs', number: 4500 }] };
+  const sentAtMs: number[] = [];
+  const endpoint = await scriptedNode(t, HELLO, (socket) => {
+    socket.write(encodeResponseFrame({ id: 1 + sentAtMs.push(clock.monotonicMs()), error }));
+  });
+  const ports = { network: new NodeNetwork(), clock, random: new NodeRandom() };
+  const failures: UnavailableError[] = [];
+  new BinaryClient({ endpoints: [endpoint] }, ports).put('a', 1).catch((reason) => failures.push(reason));
+  while (failures.length === 0) {
+    await new Promise((resolve) => setImmediate(resolve));
+    if (sentAtMs.length === 1) clock.advance(10);
+  }
+  assert.deepEqual([failures[0]!.code, failures[0]!.outcome, sentAtMs.length], ['overloaded', 'not_executed', 2]);
+  assert.ok(sentAtMs[1]! - sentAtMs[0]! >= 2250);
+});

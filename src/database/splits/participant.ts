@@ -42,7 +42,7 @@ export interface ParticipantOptions extends ClusterContext, Omit<ChildrenOptions
   readonly settings: Pick<Settings, 'role'>;
   readonly seals: Seals;
   readonly writer: Pick<Writer, 'execute'>;
-  readonly transactions: Pick<Transactions, 'mayHaveIntents'>;
+  readonly transactions: Pick<Transactions, 'mayHaveIntents' | 'coordinator'>;
   /** The value of --partitions, or 0. */
   readonly partitions: number;
   /** Makes new client requests wait at the ports. */
@@ -156,8 +156,10 @@ export class Participant {
   }
 
   async #sealAll(attempt: number, partitions: readonly number[]): Promise<Seal[]> {
-    const { host, seals } = this.#options;
+    const { host, seals, transactions } = this.#options;
     seals.drainingAttempt = attempt;
+    // Waiting transactions cannot begin before the switch, after which their outcome would be reported as unknown.
+    transactions.coordinator.queue.rejectWaiting();
     const led = host.groups.filter(({ isServing, partition }) => isServing && partitions.includes(partition));
     const sealed = await Promise.all(led.map((group) => this.#seal(group, attempt)));
     return sealed.filter((seal) => seal !== null);

@@ -9,8 +9,8 @@
 // coordinator is aborted (presumed abort). Wait-die prevents deadlocks.
 //
 // Any partition of the transaction can be the primary one. Its keys are never locked, so a leader
-// that gets a transaction with a busy key hands it over to that key's leader. README.md has the
-// details.
+// that gets a transaction with a busy key hands it over to that key's leader, where such
+// transactions wait in order (txn-queue.ts). README.md has the details.
 
 import { assert } from '../../base/assert.js';
 import { invalidRequest, CairnError, errorOrThrow, isVerdict } from '../../base/errors.js';
@@ -38,6 +38,7 @@ import type { Participants, ParticipantsOptions } from './participants.js';
 import { isUnknown, prepareAll, type NotPrepared } from './prepare-all.js';
 import { recordKey } from './records.js';
 import { COORDINATE, type AttemptOutcome, type CoordinateRequest } from './rpcs.js';
+import { isQueueRefusal, TxnQueue } from './txn-queue.js';
 import { partsOf, type TxnPart } from '../commands/txn-parts.js';
 
 /** The longest pause before a transaction is retried. It doubles each time. */
@@ -74,6 +75,7 @@ const NO_PARTS: readonly PreparedTxnPart[] = [];
 
 /** Runs two-phase commit on the leader of the primary partition. */
 export class Coordinator {
+  readonly queue: TxnQueue;
   readonly #options: CoordinatorOptions;
   /** The attempts that are running, by their numbers. */
   readonly #live = new Map<number, LiveAttempt>();
@@ -91,6 +93,7 @@ export class Coordinator {
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
+    this.queue = new TxnQueue(options.clock);
     this.#quota = options.queuePool.quota('transactions across partitions');
   }
 
@@ -212,7 +215,7 @@ export class Coordinator {
       // The keys here may be too much for an intent, or the busy partition may have as many
       // idempotency records as it can keep.
       const mayFitHere = (error.code === 'too_large' || error.code === 'overloaded') && !isUnknown(error);
-      return mayFitHere ? this.#run(group, txn, deadlineMs, false) : error;
+      return mayFitHere && !isQueueRefusal(error) ? this.#run(group, txn, deadlineMs, false) : error;
     }
   }
 
@@ -223,7 +226,7 @@ export class Coordinator {
   }
 
   async #run(group: Group, txn: Txn, deadlineMs: number, isHandedOver: boolean): Promise<Outcome> {
-    const { clock, random, host } = this.#options;
+    const { calls, clock, host } = this.#options;
     if (txn.retry?.by === 'session' && txn.retry.isRepeated) {
       const before = await this.#answerOf(group, txn, txn.retry, null);
       if (before !== NOT_ANSWERED) return before;
@@ -232,6 +235,12 @@ export class Coordinator {
     const others = parts.slice(1);
     assert(others.length > 0, 'a coordinated transaction has keys outside of its primary partition');
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
+    const release = await this.queue.enter({
+      keys: keysOf(txn).filter(({ partition }) => partition !== group.partition),
+      timeoutMs: deadlineMs - clock.monotonicMs(),
+      needsPermit: others.every(({ partition }) => calls.knowsLeaderOf(partition)),
+    });
+    if (release instanceof CairnError) return (await this.#earlierAnswer(group, txn)) ?? release;
     const memory = new ResponseMemory(this.#options.memory.share('response'));
     const run: CoordinatedTxn = {
       group,
@@ -244,6 +253,23 @@ export class Coordinator {
       contended: null,
       memory,
     };
+    try {
+      return await this.#attemptUntilDeadline(run);
+    } finally {
+      release();
+    }
+  }
+
+  /** Nothing was written now, but perhaps by an earlier request with the same idempotency key. */
+  async #earlierAnswer(group: Group, txn: Txn): Promise<Outcome | null> {
+    if (txn.retry?.by !== 'key') return null;
+    const before = await this.#answerOf(group, txn, txn.retry, null);
+    return before === NOT_ANSWERED ? null : before;
+  }
+
+  async #attemptUntilDeadline(run: CoordinatedTxn): Promise<Outcome> {
+    const { clock, random } = this.#options;
+    const { group, txn, deadlineMs, memory } = run;
     for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, LAST_PAUSE_MS)) {
       let outcome: Outcome;
       try {
@@ -252,11 +278,8 @@ export class Coordinator {
         memory.share.release();
       }
       if (!(outcome instanceof CairnError) || isVerdict(outcome.code) || isUnknown(outcome)) return outcome;
-      // Nothing was written now, but perhaps by an earlier request with the same key.
-      if (txn.retry?.by === 'key') {
-        const before = await this.#answerOf(group, txn, txn.retry, null);
-        if (before !== NOT_ANSWERED) return before;
-      }
+      const before = await this.#earlierAnswer(group, txn);
+      if (before !== null) return before;
       if (outcome === NO_ROOM) {
         const maxWaitMs = Math.max(0, deadlineMs - clock.monotonicMs());
         const refusal = await memory.share

@@ -11,6 +11,7 @@
 import type { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { SmallMap } from '../../base/small-map.js';
+import type { Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { Timer } from '../../ports/clock.js';
@@ -41,7 +42,7 @@ export interface LeaderLocksOptions extends Pick<ClusterContext, 'clock' | 'requ
 }
 
 /** An intent whose entry is in this leader's log and not applied. */
-interface AppendedIntent extends Pick<OpenIntent, 'attempt' | 'age' | 'resolvingTerm'> {
+interface AppendedIntent extends Pick<OpenIntent, 'attempt' | 'age' | 'revision' | 'resolvingTerm'> {
   readonly keys: readonly Key[];
   /** The term in which the entry was appended. */
   readonly term: number;
@@ -147,8 +148,8 @@ export class LeaderLocks implements LockTable {
    * The entry of an intent is in the log. Its keys are locked from now on, even if its writer is
    * told that the outcome is unknown: the entry may still commit.
    */
-  appended({ partition, raft }: Group, attempt: Attempt, age: Age, keys: readonly Key[]): void {
-    const intent = { attempt, age, keys, term: raft.term, resolvingTerm: 0 };
+  appended({ partition, raft }: Group, attempt: Attempt, age: Age, keys: readonly Key[], revision: Revision): void {
+    const intent = { attempt, age, keys, revision, term: raft.term, resolvingTerm: 0 };
     const own = this.#use(partition);
     own.appended.set(attempt, intent);
     for (const { bytes } of keys) own.byKey.set(bytes, intent);
@@ -171,12 +172,14 @@ export class LeaderLocks implements LockTable {
   changed(group: Group): void {
     const own = this.#partitions[group.partition];
     if (own?.isUsed !== true) return;
-    const { intents } = this.#options.records.of(group.partition);
+    const { intents, newestIntent } = this.#options.records.of(group.partition);
     const appended = own.appended.values;
     // The loop runs backward, as the last element moves into the slot of a deleted one.
     for (let i = appended.length - 1; i >= 0; i--) {
       const intent = appended[i]!;
-      if (intents.has(intent.attempt) || intent.term !== group.raft.term) own.forget(intent);
+      // This runs for every entry, so the revision spares the lookups of the intents that are still to be applied.
+      const isApplied = intent.revision <= newestIntent && intents.has(intent.attempt);
+      if (isApplied || intent.term !== group.raft.term) own.forget(intent);
     }
     this.#wake(group);
   }

@@ -20,6 +20,8 @@ import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.js';
 interface Records {
   readonly intents: SmallMap<Attempt, OpenIntent>;
   readonly byKey: SmallMap<Uint8Array, OpenIntent>;
+  /** No intent has a higher revision. */
+  newestIntent: Revision;
   /** How many intents are not in `byKey` yet. On followers nearly all are resolved unread. */
   unindexedCount: number;
   readonly commitRecords: SmallMap<Attempt, OpenCommitRecord>;
@@ -60,6 +62,7 @@ export class OpenRecords {
     this.#records = options.groups.map(() => ({
       intents: new SmallMap<Attempt, OpenIntent>(ATTEMPTS),
       byKey: new SmallMap<Uint8Array, OpenIntent>(KEY_BYTES),
+      newestIntent: 0,
       unindexedCount: 0,
       commitRecords: new SmallMap<Attempt, OpenCommitRecord>(ATTEMPTS),
       changed: null,
@@ -97,7 +100,7 @@ export class OpenRecords {
     this.#isClosed = true;
   }
 
-  of(partition: number): Pick<Records, 'intents' | 'commitRecords'> {
+  of(partition: number): Pick<Records, 'intents' | 'newestIntent' | 'commitRecords'> {
     return this.#records[partition]!;
   }
 
@@ -244,6 +247,7 @@ export class OpenRecords {
       return;
     }
     intents.set(attempt, new OpenIntent(attempt, row, revision, sinceMs));
+    records.newestIntent = Math.max(records.newestIntent, revision);
     records.unindexedCount++;
     this.intentCount++;
   }

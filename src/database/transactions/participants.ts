@@ -48,6 +48,8 @@ const FAR_MS = 20;
 const OLD_INTENT_MS = 100;
 /** The lower age that applies while a write waits for the intent. */
 const OLD_WAIT_MS = 20;
+/** Each further intent adds to that age. On a busy node all intents live longer, and questions would only add load. */
+const OLD_MS_PER_INTENT = 2;
 /** An open attempt is asked about again when its intent is twice as old, or after this time. */
 const LONGEST_ASK_PAUSE_MS = 500;
 /** After this time the participants of a commit record are notified again. */
@@ -258,7 +260,8 @@ export class Participants {
   #recover({ partition, raft }: Group, nowMs: number): void {
     const { records, locks, roundTrips } = this.#options;
     const isWaitedFor = nowMs - locks.oldestWaitMs(partition) >= OLD_WAIT_MS;
-    const oldMs = (isWaitedFor ? OLD_WAIT_MS : OLD_INTENT_MS) + 2 * roundTrips.longestMs;
+    const busyMs = Math.min(LONGEST_ASK_PAUSE_MS, (records.intentCount - 1) * OLD_MS_PER_INTENT);
+    const oldMs = (isWaitedFor ? OLD_WAIT_MS : OLD_INTENT_MS) + busyMs + 2 * roundTrips.longestMs;
     for (const intent of records.of(partition).intents.values) {
       const isOld = nowMs - intent.sinceMs >= oldMs;
       if (!isOld || nowMs < intent.askDueMs || bugPlanted('txn-orphan-lock-stays')) continue;

@@ -197,10 +197,10 @@ export class PrepareStep extends Step {
     return { revision, holds: false, ends: LATEST, schemaEpoch: state.schemaEpoch, success: refused, failure: refused };
   }
 
-  override appended(): void {
+  override appended(revision: Revision): void {
     failpoint('txn-lock-appended');
     const { locks, group, attempt, age } = this.#options;
-    locks.appended(group, attempt, age, this.keys);
+    locks.appended(group, attempt, age, this.keys, revision);
     this.onAppended?.();
   }
 

@@ -51,6 +51,7 @@ export class Transactions {
   }
 
   close(): void {
+    this.coordinator.queue.rejectWaiting();
     this.participants.close();
     this.records.close();
   }

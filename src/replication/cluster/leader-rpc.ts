@@ -134,6 +134,10 @@ export class LeaderCalls {
     this.#options = options;
   }
 
+  knowsLeaderOf(partition: number): boolean {
+    return this.#options.map.leaderOf(partition) !== null;
+  }
+
   /**
    * Calls the partition's leader, and retries if leadership has moved. Rejects with `unavailable` at the deadline, or
    * with the leader's error. A request whose response is lost is not retried.

@@ -88,6 +88,7 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
     queries: [node.queries.queue],
     query_steps: [node.queries.steps.queue],
     replica_reads: [node.replicaReadServer.queue],
+    transactions: [node.transactions.coordinator.queue],
     logins: [logins.queue],
     mirror_writes: [node.mirror.service.forwarding.queue],
     plugin_calls: options.plugins?.queues ?? [],

@@ -13,14 +13,20 @@ import { txnOf } from './txn-world.js';
 
 const GROUP = { partition: 0, raft: { term: 1 } } as unknown as Group;
 
+function setTimer(_delayMs: number, callback: () => void): { cancel(): void } {
+  const immediate = setImmediate(callback);
+  return { cancel: () => clearImmediate(immediate) };
+}
+
 /** A coordinator whose participants behave like `prepare`, and which has recorded `answer`. */
 function coordinator(prepare: () => Promise<never>, answer: Outcome, monotonicMs = (): number => 0): Coordinator {
   return new Coordinator({
     host: { refusalFor: () => null, now: () => 1 },
+    calls: { knowsLeaderOf: () => true },
     records: { refusal: () => null },
     participants: { prepare, resolveAll: () => undefined },
     writer: { idempotency: {}, execute: () => Promise.resolve(answer) },
-    clock: { monotonicMs, setTimer: (_ms: number, callback: () => void) => void setImmediate(callback) },
+    clock: { monotonicMs, setTimer },
     memory: new MemoryBudget(1 << 20, new ManualClock()),
     queuePool: new QueuePool(16 << 20),
     features: { has: () => false },

@@ -49,7 +49,7 @@ class World {
         completeUpTo: () => (isHere ? LATEST : 0),
       },
       records: {
-        of: () => ({ intents: new SmallMap(ATTEMPTS), commitRecords: new SmallMap(ATTEMPTS) }),
+        of: () => ({ newestIntent: 0, intents: new SmallMap(ATTEMPTS), commitRecords: new SmallMap(ATTEMPTS) }),
         isRead: () => true,
       },
       recent: this.recent,

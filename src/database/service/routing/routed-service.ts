@@ -6,7 +6,8 @@ import { featureMissing, type Feature, type Features } from '../../../base/versi
 import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
 import type { StoredVersion, VersionView } from '../../../encoding/codec/versions.js';
 import { BATCH } from '../../commands/batch.js';
-import type { Batch, Command, Done, KeyedCall } from '../../commands/command.js';
+import type { Batch, Command, Done, KeyedCall, Txn } from '../../commands/command.js';
+import { isWithin } from '../../commands/txn.js';
 import type { CommandRoute } from '../../commands/command-spec.js';
 import { commandBytes, ownCommand, specOf } from '../../commands/command-table.js';
 import type { Key } from '../../commands/key.js';
@@ -30,6 +31,7 @@ import { BatchForwarding } from './batch-forwarding.js';
 import { BatchSplitting } from './batch-splitting.js';
 import { GET, RoutedRead, VERSIONS, type KeyRead, type KeyReadOptions } from './routed-read.js';
 import { isRefusal } from './routed-call.js';
+import { RecentRefusals } from './recent-refusals.js';
 import { Router, type RouterOptions } from './router.js';
 import { SharedEntries } from './shared-entries.js';
 
@@ -70,8 +72,12 @@ export class RoutedService implements Service {
   readonly #splitting: BatchSplitting;
   readonly #sharedEntries: SharedEntries;
   readonly #batchForwarding: BatchForwarding;
+  readonly #recentRefusals: RecentRefusals;
   readonly #route: CommandRoute = {
-    write: (partition, command, done) => this.#writePart(partition, command, done),
+    write: (partition, command, done) => {
+      if (command.kind === 'txn' && !isWithin(command, partition)) this.#writeAcross(partition, command, done);
+      else this.#writePart(partition, command, done);
+    },
     read: (txn, done) => {
       const user = txn.user === undefined ? {} : { user: txn.user };
       const reading = readTxn(txn, (keys, options) => this.multiGet(keys, { ...options, ...user }));
@@ -86,6 +92,7 @@ export class RoutedService implements Service {
     this.#map = options.map;
     this.#etcdPartition = etcdPartition(options.local.partitionCount);
     this.#router = new Router(options);
+    this.#recentRefusals = new RecentRefusals(options.clock);
     this.#splitting = new BatchSplitting(this.#router, options.clock, options.onWrite);
     this.#batchForwarding = new BatchForwarding({
       ...options,
@@ -185,7 +192,13 @@ export class RoutedService implements Service {
     );
   }
 
-  /** All keys of the command are in `partition`. */
+  #writeAcross(partition: number, txn: Txn, done: Done): void {
+    const refusal = this.#recentRefusals.refusalOf(txn, partition);
+    if (refusal === null) this.#writePart(partition, txn, this.#recentRefusals.observing(partition, done));
+    else queueMicrotask(() => done(refusal));
+  }
+
+  /** Passes the command to the leader of `partition`. */
   #writePart(partition: number, command: Command, done: Done): void {
     const { isAlone } = this.#map;
     if (!isAlone) this.#options.onWrite?.(partition);

@@ -1,0 +1,186 @@
+// Wait-die keeps transactions free of deadlocks, but each rejected attempt has written intents in vain, and has kept
+// other attempts from their keys meanwhile. With several hot keys, almost no attempt gets all its locks.
+//
+// All transactions with the same hot keys reach the same coordinator (busy-keys.ts). There they wait in order of arrival
+// until no earlier transaction needs a key that they would lock, and then for one of a limited number of permits. A
+// transaction that would wait too long is rejected at once, so an overloaded node spends its time on transactions that
+// commit (rule transactions-wait-in-order). Only speed depends on this queue: intents still isolate the transactions.
+
+import { CairnError } from '../../base/errors.js';
+import { KeyLatches, type LatchRequest, type WantedKeys } from '../../base/key-latches.js';
+import { Semaphore } from '../../base/semaphore.js';
+import { WAIT_SHARE, type QueueStats } from '../../ports/admission-queue.js';
+import type { Clock } from '../../ports/clock.js';
+import { keyName, type Key } from '../commands/key.js';
+
+/** More running transactions would only take longer, until participants begin to ask for their outcomes. */
+export const MAX_RUNNING_TXNS = 256;
+/** The limit for the transactions that wait only for a permit. */
+export const MAX_WAITING_TXNS = 2048;
+/** Fewer than the requests in flight on a connection, beyond which a node reads no request, and so can reject none. */
+export const MAX_TXNS_PER_KEY = 1000;
+/** The expected wait is only an estimate, so a transaction may wait for this larger share of its time. */
+const TIMEOUT_SHARE = 0.8;
+/** A transaction that runs for longer may need an unavailable partition, so others no longer wait for it. */
+export const MAX_BLOCKING_MS = 2_000;
+/** The rate of a lane reflects at most about this much time. */
+const RATE_WINDOW_MS = 2_000;
+/** A new lane assumes this many admissions, so that a short stall, such as an election, causes no refusal. */
+const ASSUMED_ADMISSIONS = 128;
+
+/** Lets the next transactions begin. A second call does nothing. */
+export type Release = () => void;
+type Leave = (outcome: 'admitted' | 'timeout' | 'cancelled') => void;
+
+export interface QueuedTxn {
+  /** The keys that its intents will lock. */
+  readonly keys: readonly Key[];
+  readonly timeoutMs: number;
+  /** False if it must wait for a leader anyway. Such transactions would otherwise take all permits. */
+  readonly needsPermit: boolean;
+}
+
+/** The transactions that wait for the same key, or only for a permit. A lane exists only while transactions wait. */
+class Lane {
+  length = 0;
+  #admissions: number;
+  #sinceMs: number;
+
+  constructor(admissions: number, nowMs: number) {
+    this.#admissions = admissions;
+    this.#sinceMs = nowMs;
+  }
+
+  expectedWaitMs(nowMs: number): number {
+    return (this.length * (nowMs - this.#sinceMs)) / this.#admissions;
+  }
+
+  admitted(nowMs: number): void {
+    this.#admissions++;
+    if (nowMs - this.#sinceMs < RATE_WINDOW_MS) return;
+    this.#admissions /= 2;
+    this.#sinceMs = (this.#sinceMs + nowMs) / 2;
+  }
+}
+
+export class TxnQueue implements QueueStats {
+  readonly outcomes = { admitted: 0, full: 0, timeout: 0, cancelled: 0 };
+  readonly #clock: Clock;
+  readonly #latches = new KeyLatches();
+  readonly #permits = new Semaphore(MAX_RUNNING_TXNS);
+  /** By the name of the busy key, or null. */
+  readonly #lanes = new Map<string | null, Lane>();
+  /** Each function rejects one waiting transaction. */
+  readonly #waiters = new Set<Leave>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get length(): number {
+    return this.#waiters.size;
+  }
+
+  /** True if no transaction runs or waits. */
+  get isIdle(): boolean {
+    return this.#latches.isEmpty && this.length === 0;
+  }
+
+  /** Resolves when the transaction may begin, or with the reason why it must not. */
+  enter(txn: QueuedTxn): Promise<Release | CairnError> {
+    const names = new Map<string, boolean>();
+    let busyKey: Key | null = null;
+    let ahead = 0;
+    for (const key of txn.keys) {
+      const name = keyName(key.bytes);
+      names.set(name, true);
+      const count = this.#latches.countOf(name);
+      if (count > ahead) [busyKey, ahead] = [key, count];
+    }
+    const lane = this.#lanes.get(busyKey && keyName(busyKey.bytes));
+    if (lane === undefined) return this.#wait(txn, names, busyKey);
+    const waitMs = lane.expectedWaitMs(this.#clock.monotonicMs());
+    const maxWaitMs = txn.timeoutMs * WAIT_SHARE;
+    const hasRoom = ahead < MAX_TXNS_PER_KEY && lane.length < MAX_WAITING_TXNS;
+    if (hasRoom && waitMs <= maxWaitMs) return this.#wait(txn, names, busyKey);
+    this.outcomes.full++;
+    return Promise.resolve(tooManyTxns(busyKey, Math.min(waitMs, maxWaitMs)));
+  }
+
+  /** Rejects the newest transaction first, so that no waiting transaction gets the latches of another. */
+  rejectWaiting(): void {
+    for (const reject of [...this.#waiters].reverse()) reject('cancelled');
+  }
+
+  #wait(txn: QueuedTxn, names: WantedKeys, busyKey: Key | null): Promise<Release | CairnError> {
+    // The transactions of a busy key run in sequence, so each must not also wait for a permit behind all others.
+    const permitQueue = busyKey === null ? 'free keys' : 'busy keys';
+    return new Promise((resolve) => {
+      let leave: Leave | null = null;
+      let isAdmitted = false;
+      const admit = (): void => {
+        isAdmitted = true;
+        leave?.('admitted');
+        resolve(this.#run(txn, latches));
+      };
+      const onLatched = (): void => (txn.needsPermit ? this.#permits.request(admit, permitQueue) : admit());
+      const latches = this.#latches.acquire(names, onLatched);
+      if (latches.missingKeys === 0) onLatched();
+      if (isAdmitted) return;
+
+      leave = this.#joinLane(busyKey, txn.timeoutMs * TIMEOUT_SHARE, (outcome) => {
+        leave!(outcome);
+        this.#permits.cancel(admit, permitQueue);
+        this.#latches.release(latches);
+        resolve(tooManyTxns(busyKey, outcome === 'timeout' ? txn.timeoutMs * WAIT_SHARE : 0));
+      });
+    });
+  }
+
+  /** Counts a waiting transaction until the returned function is called. */
+  #joinLane(busyKey: Key | null, maxWaitMs: number, reject: Leave): Leave {
+    const name = busyKey && keyName(busyKey.bytes);
+    const admissions = busyKey === null ? MAX_WAITING_TXNS / 2 : ASSUMED_ADMISSIONS;
+    const lane = this.#lanes.get(name) ?? new Lane(admissions, this.#clock.monotonicMs());
+    if (lane.length++ === 0) this.#lanes.set(name, lane);
+    this.#waiters.add(reject);
+    const timer = this.#clock.setTimer(Math.max(0, maxWaitMs), () => reject('timeout'));
+    return (outcome) => {
+      timer.cancel();
+      this.#waiters.delete(reject);
+      this.outcomes[outcome]++;
+      if (outcome === 'admitted') lane.admitted(this.#clock.monotonicMs());
+      if (--lane.length === 0) this.#lanes.delete(name);
+    };
+  }
+
+  #run({ needsPermit }: QueuedTxn, latches: LatchRequest): Release {
+    let isReleased = false;
+    const release = (): void => {
+      if (isReleased) return;
+      isReleased = true;
+      timer.cancel();
+      this.#latches.release(latches);
+      if (needsPermit) this.#permits.release();
+    };
+    const timer = this.#clock.setTimer(MAX_BLOCKING_MS, release);
+    return release;
+  }
+}
+
+/** Whether the queue of a coordinator, on any node, has rejected the transaction. */
+export function isQueueRefusal({ code, extra }: CairnError): boolean {
+  return code === 'overloaded' && extra?.['expectedWaitMs'] !== undefined;
+}
+
+function tooManyTxns(busyKey: Key | null, waitMs: number): CairnError {
+  const key = busyKey && Buffer.from(busyKey.bytes).toString();
+  const cause = key === null ? 'at this node' : `for the key ${JSON.stringify(key)}`;
+  return new CairnError(
+    'overloaded',
+    `too many transactions across partitions are waiting ${cause}, and this attempt was not executed; retry later ` +
+      '(with the same Idempotency-Key, if it had one), or give keys that change together the same hash tag, as in ' +
+      '"{shop}count" and "{shop}revenue"',
+    { extra: { expectedWaitMs: Math.max(0, Math.ceil(waitMs)), ...(key !== null && { busyKey: key }) } },
+  );
+}

@@ -1,0 +1,132 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { CairnError } from '../../../src/base/errors.js';
+import { hashKey } from '../../../src/database/commands/key.js';
+import { RecentRefusals } from '../../../src/database/service/routing/recent-refusals.js';
+import {
+  MAX_BLOCKING_MS,
+  MAX_RUNNING_TXNS,
+  MAX_TXNS_PER_KEY,
+  MAX_WAITING_TXNS,
+  TxnQueue,
+  type Release,
+} from '../../../src/database/transactions/txn-queue.js';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
+import { ManualClock } from '../../server/api/binary/harness.js';
+import { PARTITIONS, txnOf } from './txn-world.js';
+
+function setUp(timeoutMs = 10_000) {
+  const clock = new ManualClock();
+  const queue = new TxnQueue(clock);
+  const running = new Map<string, Release>();
+  const refusals: CairnError[] = [];
+  /** The name of a transaction lists its keys. */
+  async function enter(...names: string[]): Promise<void> {
+    for (const name of names) {
+      const keys = name.split(' ').map((key) => hashKey(Buffer.from(key), PARTITIONS));
+      void queue
+        .enter({ keys, timeoutMs, needsPermit: !name.startsWith('leaderless') })
+        .then((result) => (result instanceof CairnError ? refusals.push(result) : running.set(name, result)));
+    }
+    await setImmediate();
+  }
+  async function release(name: string): Promise<string[]> {
+    running.get(name)!();
+    running.delete(name);
+    await setImmediate();
+    return [...running.keys()];
+  }
+  return { clock, queue, running, refusals, enter, release };
+}
+
+const numbered = (count: number, prefix = ''): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
+
+test('Rule transactions-wait-in-order: a transaction waits only for earlier transactions with one of its keys', async () => {
+  const { queue, enter, release } = setUp();
+  await enter('a', 'a b', 'b b', 'c');
+  assert.deepEqual(await release('c'), ['a']);
+  assert.deepEqual(await release('a'), ['a b']);
+  assert.deepEqual(await release('a b'), ['b b']);
+  await release('b b');
+  assert.ok(queue.isIdle);
+});
+
+test('only a limited number of transactions run and wait, and a second release frees no second permit', async () => {
+  const { running, refusals, enter, release } = setUp();
+  await enter(...numbered(MAX_RUNNING_TXNS + MAX_WAITING_TXNS + 1));
+  assert.deepEqual([running.size, refusals.length], [MAX_RUNNING_TXNS, 1]);
+  assert.equal(refusals[0]!.extra!['busyKey'], undefined);
+  running.get('0')!();
+  assert.deepEqual(await release('0'), numbered(MAX_RUNNING_TXNS + 1).slice(1));
+});
+
+test('the full queue of a key rejects with that key and a hint, and does not affect other keys', async () => {
+  const { running, refusals, enter } = setUp();
+  await enter(...numbered(MAX_TXNS_PER_KEY + 1, 'hot '), 'cold');
+  assert.deepEqual([[...running.keys()], refusals.length], [['hot 0', 'cold'], 1]);
+  assert.deepEqual([refusals[0]!.code, refusals[0]!.extra!['busyKey']], ['overloaded', 'hot']);
+  assert.match(refusals[0]!.message, /"hot".*not executed.*hash tag/);
+});
+
+test('where commits are slow, a queue takes only as many transactions as begin within half of their time', async () => {
+  const { clock, queue, enter, release } = setUp();
+  await enter('hot', 'hot');
+  for (let i = 0; i < 500; i++) {
+    await enter('hot');
+    clock.advance(100);
+    await release('hot');
+  }
+  await enter(...numbered(200, 'hot '));
+  assert.ok(queue.length >= 50 && queue.length <= 51, `${queue.length} transactions wait`);
+});
+
+test('a transaction whose wait times out leaves the queue, and lets later transactions begin', async () => {
+  const { clock, queue, refusals, enter, release } = setUp(1000);
+  await enter('a', 'a b');
+  clock.advance(500);
+  await enter('b');
+  clock.advance(500);
+  assert.deepEqual(await release('a'), ['b']);
+  assert.deepEqual([refusals.length, queue.length, queue.outcomes.timeout], [1, 0, 1]);
+});
+
+test('stalled transactions block others only for a limited time, and do not shrink the queue of a hot key', async () => {
+  const { clock, running, refusals, enter } = setUp();
+  await enter(...numbered(MAX_RUNNING_TXNS), '0 next', 'other');
+  clock.advance(MAX_BLOCKING_MS);
+  await enter(...numbered(300, 'hot x'));
+  assert.deepEqual([running.has('0 next'), running.has('other'), refusals], [true, true, []]);
+});
+
+test('transactions that wait for a leader leave the permits to others', async () => {
+  const { running, enter } = setUp();
+  await enter(...numbered(MAX_RUNNING_TXNS, 'leaderless'), 'other');
+  assert.ok(running.has('other'));
+});
+
+test('the next transaction of a hot key does not wait for a permit behind all other transactions', async () => {
+  const { enter, release } = setUp();
+  await enter('hot', ...numbered(2 * MAX_RUNNING_TXNS), 'hot next');
+  await release('hot');
+  assert.ok((await release('0')).includes('hot next'));
+});
+
+test('before a switch of partitions, all waiting transactions are rejected', async () => {
+  const { queue, refusals, enter, release } = setUp();
+  await enter('a', 'a b', 'b');
+  queue.rejectWaiting();
+  assert.deepEqual([await release('a'), refusals.length, queue.isIdle], [[], 2, true]);
+});
+
+test('a node repeats a refusal for a short time, but not for other keys or for a request that may be a retry', () => {
+  const clock = new ManualClock();
+  const recent = new RecentRefusals(clock);
+  const refusal = new CairnError('overloaded', '', { extra: { expectedWaitMs: 4000, busyKey: 'hót' } });
+  recent.observing(0, () => undefined)(refusal);
+  const hot = txnOf({ put: { a: 1, hót: 1 } });
+  const refusals = [hot, txnOf({ put: { a: 1, b: 1 } }), withRetry(hot, 'k')].map((txn) => recent.refusalOf(txn, 0));
+  assert.deepEqual(refusals, [refusal, null, null]);
+  clock.advance(500);
+  assert.equal(recent.refusalOf(hot, 0), null);
+});
