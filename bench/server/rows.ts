@@ -36,6 +36,7 @@ import { besideScan } from './queries/beside-scan.js';
 import { findCost } from './queries/find-cost.js';
 import { indexedPut } from './queries/indexed-put.js';
 import { queryMemory } from './queries/query-memory.js';
+import { busyTransactions } from './busy-transactions.js';
 import { range } from './range.js';
 import { restart } from './restart.js';
 import { retries } from './retries.js';
@@ -79,6 +80,7 @@ export const rows: readonly Row[] = [
   memory,
   ...threeNodes,
   ...transactions,
+  busyTransactions,
   ...etcdCalls,
   ...kubernetes,
   etcdGrowth,
