@@ -253,6 +253,7 @@ function describePlan({ to, reason, beginsAtMs }: SplitPlan): PlannedSplitJson {
   const message =
     `an automatic split into ${to} partitions will begin at ${beginsAt.replace(/\.\d+/, '')}, because ${cause}; ` +
     `start it now with \`cairn cluster split --partitions ${to}\`, ` +
-    'or prevent it with `cairn cluster split --automatic off`';
+    'or prevent it with `cairn cluster split --automatic off`; a split cannot be undone' +
+    (reason === 'nodes' ? ', so if you are replacing a node, remove the old node before that time' : '');
   return { partitions: to, reason, beginsAt, message };
 }

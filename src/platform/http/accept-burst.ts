@@ -1,6 +1,6 @@
 // libuv accepts one connection in each turn of the event loop, and each busy connection makes a turn longer. The last of
 // 1,000 busy clients would thus wait for many seconds. So while every turn brings a new connection, requests are held
-// and served only now and then. The turns between are short, and empty the system's queue of connections.
+// for several turns. These turns are short, and empty the system's queue of connections.
 
 const MAX_HELD_TURNS = 16;
 /** Other work, such as replication, may keep the turns long. */
