@@ -25,8 +25,10 @@ const TIMEOUT_SHARE = 0.8;
 export const MAX_BLOCKING_MS = 2_000;
 /** The rate of a lane reflects at most about this much time. */
 const RATE_WINDOW_MS = 2_000;
-/** A new lane assumes this many admissions, so that a short stall, such as an election, causes no refusal. */
-const ASSUMED_ADMISSIONS = 128;
+/** Fewer admissions tell too little about the rate of a lane. */
+const MIN_ADMISSIONS = 8;
+/** A burst can fill a lane before its rate is known. Clients must still pause before they retry. */
+const MIN_REPORTED_WAIT_MS = 500;
 
 /** Lets the next transactions begin. A second call does nothing. */
 export type Release = () => void;
@@ -43,23 +45,29 @@ export interface QueuedTxn {
 /** The transactions that wait for the same key, or only for a permit. A lane exists only while transactions wait. */
 class Lane {
   length = 0;
-  #admissions: number;
-  #sinceMs: number;
+  #admissions = 0;
+  #lastAdmittedMs: number;
+  /** The sum of the gaps between the admissions, without the longest gap. So a single election causes no refusal. */
+  #gapsMs = 0;
+  #longestGapMs = 0;
 
-  constructor(admissions: number, nowMs: number) {
-    this.#admissions = admissions;
-    this.#sinceMs = nowMs;
+  constructor(nowMs: number) {
+    this.#lastAdmittedMs = nowMs;
   }
 
-  expectedWaitMs(nowMs: number): number {
-    return (this.length * (nowMs - this.#sinceMs)) / this.#admissions;
+  get expectedWaitMs(): number {
+    return this.#admissions < MIN_ADMISSIONS ? 0 : (this.length * this.#gapsMs) / this.#admissions;
   }
 
   admitted(nowMs: number): void {
+    const gapMs = nowMs - this.#lastAdmittedMs;
+    this.#lastAdmittedMs = nowMs;
     this.#admissions++;
-    if (nowMs - this.#sinceMs < RATE_WINDOW_MS) return;
+    this.#gapsMs += Math.min(gapMs, this.#longestGapMs);
+    this.#longestGapMs = Math.max(gapMs, this.#longestGapMs);
+    if (this.#gapsMs < RATE_WINDOW_MS || this.#admissions < 2 * MIN_ADMISSIONS) return;
     this.#admissions /= 2;
-    this.#sinceMs = (this.#sinceMs + nowMs) / 2;
+    this.#gapsMs /= 2;
   }
 }
 
@@ -99,12 +107,12 @@ export class TxnQueue implements QueueStats {
     }
     const lane = this.#lanes.get(busyKey && keyName(busyKey.bytes));
     if (lane === undefined) return this.#wait(txn, names, busyKey);
-    const waitMs = lane.expectedWaitMs(this.#clock.monotonicMs());
+    const waitMs = lane.expectedWaitMs;
     const maxWaitMs = txn.timeoutMs * WAIT_SHARE;
     const hasRoom = ahead < MAX_TXNS_PER_KEY && lane.length < MAX_WAITING_TXNS;
     if (hasRoom && waitMs <= maxWaitMs) return this.#wait(txn, names, busyKey);
     this.outcomes.full++;
-    return Promise.resolve(tooManyTxns(busyKey, Math.min(waitMs, maxWaitMs)));
+    return Promise.resolve(tooManyTxns(busyKey, Math.min(Math.max(waitMs, MIN_REPORTED_WAIT_MS), maxWaitMs)));
   }
 
   /** Rejects the newest transaction first, so that no waiting transaction gets the latches of another. */
@@ -140,8 +148,7 @@ export class TxnQueue implements QueueStats {
   /** Counts a waiting transaction until the returned function is called. */
   #joinLane(busyKey: Key | null, maxWaitMs: number, reject: Leave): Leave {
     const name = busyKey && keyName(busyKey.bytes);
-    const admissions = busyKey === null ? MAX_WAITING_TXNS / 2 : ASSUMED_ADMISSIONS;
-    const lane = this.#lanes.get(name) ?? new Lane(admissions, this.#clock.monotonicMs());
+    const lane = this.#lanes.get(name) ?? new Lane(this.#clock.monotonicMs());
     if (lane.length++ === 0) this.#lanes.set(name, lane);
     this.#waiters.add(reject);
     const timer = this.#clock.setTimer(Math.max(0, maxWaitMs), () => reject('timeout'));

@@ -81,6 +81,17 @@ test('where commits are slow, a queue takes only as many transactions as begin w
   assert.ok(queue.length >= 50 && queue.length <= 51, `${queue.length} transactions wait`);
 });
 
+test('a single stall of a hot key, as in an election, causes no refusal', async () => {
+  const { clock, refusals, enter, release } = setUp();
+  await enter(...numbered(300, 'hot '));
+  for (let i = 0; i < 20; i++) {
+    clock.advance(i === 3 ? 1500 : 3);
+    await release(`hot ${i}`);
+    await enter(`hot later${i}`);
+  }
+  assert.deepEqual(refusals, []);
+});
+
 test('a transaction whose wait times out leaves the queue, and lets later transactions begin', async () => {
   const { clock, queue, refusals, enter, release } = setUp(1000);
   await enter('a', 'a b');
