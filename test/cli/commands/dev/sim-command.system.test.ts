@@ -30,7 +30,7 @@ test('a bug that only a release could plant is accepted with a warning', async (
 test('the package has every module that the simulator and the command load', () => {
   const root = projectRoot();
   const { files } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { files: string[] };
-  const folders = files.flatMap((pattern) => /^dist\/(.*)\/\*\*\/\*\.js$/.exec(pattern)?.[1] ?? []);
+  const folders = files.flatMap((pattern) => /^dist\/([\w/-]+)(?:\/\*\*\/\*\.js)?$/.exec(pattern)?.[1] ?? []);
   assert.ok(folders.includes('sim'));
   const imports = importsOf(readSourceTree(root)).filter(({ target }) => target !== null);
   const loaded = new Set<string>();
