@@ -139,7 +139,7 @@ export class TimestampPins {
   }
 
   async #closeAlone(revision: Revision): Promise<CompleteIndexes> {
-    const bound = this.#host.rely(revision);
+    const bound = this.#host.raiseClockDurably(revision);
     if (bound !== null) await bound;
     if (this.#host.unappliedEntries > 0) await this.#host.barrier();
     // By partition. An array, as a map would cost each scan of a few items microseconds.

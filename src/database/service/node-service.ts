@@ -131,7 +131,7 @@ export class NodeService implements LocalService {
         const isDecided = expiry <= this.#options.timestamps.completeUpTo(partition);
         const bytes = key.subarray(start, start + length);
         if (!isDecided && group.findUnapplied(USER_DATA, { bytes, hash })) return 'blocked';
-        return expiry === 0 || this.#relyNow(at) ? 'absent' : 'blocked';
+        return expiry === 0 || this.#tryRaiseClockDurably(at) ? 'absent' : 'blocked';
       }
     }
     this.found.set(hit.bytes, hit.start, hit.length, hit.revision, this.#engine.clockSteps);
@@ -249,7 +249,7 @@ export class NodeService implements LocalService {
         'the read was interrupted, because this cluster has just become a mirror of another cluster; retry',
       );
     }
-    if (alone && isExpired) await this.#host.rely(at);
+    if (alone && isExpired) await this.#host.raiseClockDurably(at);
     return show(version, at);
   }
 
@@ -351,10 +351,10 @@ export class NodeService implements LocalService {
   }
 
   /**
-   * Binds the clock to `at` for an answer that a key has expired. False if `at` is above the
-   * durable bound, so the caller has to wait.
+   * Raises the clock to `at`, so that a key that is reported as expired stays expired after a restart. Returns false if
+   * `at` is above the durable bound, so the caller has to wait.
    */
-  #relyNow(at: Revision): boolean {
+  #tryRaiseClockDurably(at: Revision): boolean {
     if (at > this.#options.revisionClock.durableBound) return false;
     this.#options.revisionClock.raise(at);
     return true;

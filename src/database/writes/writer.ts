@@ -393,7 +393,7 @@ export class Writer {
    */
   #answerFromState(group: Group, timestamp: Revision, isUnapplied: boolean, outcome: Outcome, done: Done): void {
     const host = this.#host;
-    const bound = host.rely(timestamp);
+    const bound = host.raiseClockDurably(timestamp);
     const answer = (late: CairnError | null): void => done(late ?? outcome);
     const failed = (error: unknown): void => done(asCairnError(error));
     if (!host.leadsAlone(group) && !bugPlanted('server-refusal-without-round')) {

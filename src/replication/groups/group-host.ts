@@ -405,8 +405,8 @@ export class GroupHost {
   }
 
   /** Forces all later revisions above the timestamp. Resolves when that is durable; null if it already is. */
-  rely(timestamp: Revision): Promise<void> | null {
-    return this.#loop.bounds.rely(timestamp);
+  raiseClockDurably(timestamp: Revision): Promise<void> | null {
+    return this.#loop.bounds.raiseClockDurably(timestamp);
   }
 
   // --- Members.

@@ -46,7 +46,7 @@ export interface GarbageRoundsOptions {
     | 'collectGarbage'
     | 'trimScanCaches'
   >;
-  readonly host: Pick<GroupHost, 'now' | 'rely'>;
+  readonly host: Pick<GroupHost, 'now' | 'raiseClockDurably'>;
   /** The time between two calls of `run`. */
   readonly intervalMs: number;
 }
@@ -109,7 +109,7 @@ export class GarbageRounds {
     const now = host.now();
     if (!(await engine.hasGarbageAt(now)) || this.#isClosed) return;
     // If the log takes no record, the floor goes as far as the bound allows.
-    await host.rely(now)?.catch(() => undefined);
+    await host.raiseClockDurably(now)?.catch(() => undefined);
     while (this.#spentBytes < ROUND_BYTES && !this.#isClosed) {
       const work = await engine.collectGarbage();
       if (work === null) return;

@@ -314,7 +314,7 @@ function diskSharesOf({ memtableSizeBytes: memtable, logSegmentSizeBytes: segmen
 function purge(engine: Engine, host: GroupHost, revisionClock: RevisionClock): Promise<void> {
   const now = revisionClock.now();
   // If the log takes no record, the history floor goes as far as the durable bound allows.
-  return engine.purge(now, () => host.rely(now)?.catch(() => undefined) ?? Promise.resolve());
+  return engine.purge(now, () => host.raiseClockDurably(now)?.catch(() => undefined) ?? Promise.resolve());
 }
 
 function shrinkLog({ logRelease }: Parts, onFatal: (error: Error) => void): void {

@@ -734,17 +734,17 @@ export class Engine {
   }
 
   /**
-   * Frees space on a full disk (tree/purge.ts), as if the revision clock showed `now`. `relyOnNow` must make that time
+   * Frees space on a full disk (tree/purge.ts), as if the revision clock showed `now`. `persistNow` must make that time
    * durable. Failures go to `onError`. Call it at a fixed interval, because the backoff counts the calls.
    */
-  async purge(now: Revision, relyOnNow: () => Promise<void>): Promise<void> {
+  async purge(now: Revision, persistNow: () => Promise<void>): Promise<void> {
     const floor = this.historyFloorAt(now);
     const { versionCount, minRevision, usedBytes } = this.#memtables.active.memtable;
     // The purge sees only the tombstones that are in tables.
     if (versionCount > 0 && minRevision <= floor && usedBytes < this.#reserve.roomBytes) {
       await this.#retry.unlessFull(() => this.flush()).catch(() => {});
     }
-    if (this.#purge.isDue(floor)) await this.#purge.run(floor, relyOnNow);
+    if (this.#purge.isDue(floor)) await this.#purge.run(floor, persistNow);
   }
 
   /** The revisions in the active memtable, as `Memtable` defines them; null when it is empty. */

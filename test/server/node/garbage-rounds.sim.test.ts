@@ -147,7 +147,11 @@ async function workOf(
       Promise.resolve(hasGarbage() && ++work.compactions > 0 ? { readBytes: 0, writtenBytes } : null),
     trimScanCaches: () => undefined,
   };
-  const rounds = new GarbageRounds({ engine, host: { now: () => 1e9, rely: () => null }, intervalMs: INTERVAL_MS });
+  const rounds = new GarbageRounds({
+    engine,
+    host: { now: () => 1e9, raiseClockDurably: () => null },
+    intervalMs: INTERVAL_MS,
+  });
   for (let round = 0; round < 200; round++) await rounds.run();
   return work;
 }

@@ -141,7 +141,7 @@ test('a node serves scans after a crash, although all wall clocks were set back 
   // This node has no replica, so no Raft message passes the lead of its crash on to the leader.
   const reader = cluster.hosts.find((host) => !world.group(host, 0).isPresent && host !== world.metaLeader())!;
   const { host } = reader.running!.node;
-  await world.run(Promise.resolve(host.rely(host.now())));
+  await world.run(Promise.resolve(host.raiseClockDurably(host.now())));
   cluster.kill(reader, 'power-loss');
   await world.run(cluster.start(reader));
   const range = { startKey: '', endKey: null, at: null, pageLimit: 100 };

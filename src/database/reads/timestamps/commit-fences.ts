@@ -41,7 +41,7 @@ export type FencingHost = Pick<
   | 'now'
   | 'readToken'
   | 'latestTrusted'
-  | 'rely'
+  | 'raiseClockDurably'
   | 'notServing'
   | 'fenceCommits'
   | 'whenNotFenced'
@@ -215,7 +215,7 @@ export class CommitFences {
    * Passes a ReadIndex round now, and more rounds until a read was judged at `revision` or later.
    * Then all later reads are too. Before that, a lower fence of another scan may still show keys
    * that have expired by `revision`; such a fence ends soon. A later leader was elected by clocks
-   * that the first round has bound. `bound` is what `GroupHost.rely` returned for `revision`.
+   * that the first round has bound. `bound` is what `GroupHost.raiseClockDurably` returned for `revision`.
    */
   async #pass(group: Group, revision: Revision, bound: Promise<void> | null): Promise<void> {
     const { partition, raft } = group;
@@ -243,7 +243,7 @@ export class CommitFences {
     revision: Revision,
     witnesses: readonly Witness[],
   ): Promise<TimestampResponse> {
-    const bound = this.#host.rely(revision);
+    const bound = this.#host.raiseClockDurably(revision);
     const indexes = groups.map(({ raft }) =>
       bugPlanted('cluster-close-at-commit') ? raft.commitIndex : raft.indexToCommit(revision),
     );
@@ -296,7 +296,7 @@ export class CommitFences {
 
   /** Applies the fence to its groups. In each group the lowest fence applies. */
   #apply(fence: Fence): void {
-    fence.bound = this.#host.rely(fence.revision);
+    fence.bound = this.#host.raiseClockDurably(fence.revision);
     fence.bound?.catch(() => undefined);
     fence.groups.forEach((group, i) => {
       const fences = (this.#byPartition[group.partition] ??= new Map());

@@ -69,7 +69,7 @@ export interface ReadTimestampsOptions extends Pick<
   ClusterContext,
   'nodeId' | 'roundTrips' | 'clock' | 'random' | 'requestTimeoutMs'
 > {
-  readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'notServing' | 'whenReached' | 'rely'> & {
+  readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'notServing' | 'whenReached' | 'raiseClockDurably'> & {
     readonly proposing: Pick<GroupHost['proposing'], 'isUnable'>;
   };
   readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;

@@ -33,11 +33,11 @@ export function isStillInTerm(groups: readonly Group[], { partition, term, membe
  * Resolves when that is durable; null if it already is. Throws `unavailable` if a witness may already have voted.
  */
 export function bindWitnesses(
-  host: Pick<GroupHost, 'groups' | 'rely'>,
+  host: Pick<GroupHost, 'groups' | 'raiseClockDurably'>,
   witnesses: readonly Witness[],
   revision: Revision,
 ): Promise<void> | null {
-  if (witnesses.every((witness) => isStillInTerm(host.groups, witness))) return host.rely(revision);
+  if (witnesses.every((witness) => isStillInTerm(host.groups, witness))) return host.raiseClockDurably(revision);
   throw leaderChanged();
 }
 

@@ -19,7 +19,7 @@ export class ClockBounds {
   #highest: Revision = 0;
   /** Bounds in log records that are not durable yet. */
   readonly #written = new Fifo<{ readonly sequence: number; readonly bound: Revision }>();
-  readonly #relying = new Waiters();
+  readonly #waiters = new Waiters();
 
   constructor(revisionClock: RevisionClock, log: Log, clock: Clock, turns: TurnSchedule) {
     this.#revisionClock = revisionClock;
@@ -53,12 +53,12 @@ export class ClockBounds {
    * Forces all later revisions above `timestamp`. This takes effect immediately in this process. Resolves when it would
    * also survive a restart, or returns null if it already would. Rejects after the request timeout.
    */
-  rely(timestamp: Revision): Promise<void> | null {
+  raiseClockDurably(timestamp: Revision): Promise<void> | null {
     this.#revisionClock.raise(timestamp);
     if (timestamp <= this.#revisionClock.durableBound) return null;
     this.mustReach(timestamp);
     return new Promise((resolve, reject) => {
-      this.#relying.add(timestamp, this.#clock.monotonicMs(), settling(resolve, reject));
+      this.#waiters.add(timestamp, this.#clock.monotonicMs(), settling(resolve, reject));
       this.#turns.requestSeal();
     });
   }
@@ -86,10 +86,10 @@ export class ClockBounds {
       this.#written.shift();
       head = this.#written.peek();
     }
-    this.#relying.settleUpTo(this.#revisionClock.durableBound, null);
+    this.#waiters.settleUpTo(this.#revisionClock.durableBound, null);
   }
 
   failBefore(latestMs: number, why: () => CairnError): void {
-    this.#relying.failBefore(latestMs, why);
+    this.#waiters.failBefore(latestMs, why);
   }
 }

@@ -77,7 +77,7 @@ class World {
           return this.now() + TRUSTED;
         },
         readToken,
-        rely: (instant) => {
+        raiseClockDurably: (instant) => {
           this.relied = Math.max(this.relied, instant);
           return null;
         },

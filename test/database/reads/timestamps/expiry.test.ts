@@ -57,7 +57,7 @@ class World {
         now: () => leader.clock,
         latestTrusted: Infinity,
         readToken: 0,
-        rely: (instant) => {
+        raiseClockDurably: (instant) => {
           leader.clock = Math.max(leader.clock, instant);
           return null;
         },

@@ -68,7 +68,7 @@ class World {
         leaderOf: ({ partition }) => (this.leaderless.has(partition) ? null : `n${1 + (partition % 3)}`),
         notServing: () => new CairnError('not_leader', 'nobody leads'),
         whenReached: () => null,
-        rely: (revision) => {
+        raiseClockDurably: (revision) => {
           this.relied.push(revision);
           return null;
         },
