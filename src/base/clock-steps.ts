@@ -6,6 +6,21 @@
 // pairs a revision with the time that the wall clock showed. From there on the revision clock runs at a known rate until
 // the wall clock has caught up, so one pair converts all revisions up to the next step. This file has these
 // conversions. Without steps they are those of times.ts.
+//
+// The comments below use two timelines, in which a revision is written as the time that it contains.
+//
+// Timeline A: the clock jumps 8 hours ahead by mistake, and is corrected.
+//
+//   true time  wall clock      revisions       step (after, revision, wallMs)
+//   10:00      10:00 -> 18:00  10:00 -> 18:00  10:00, 18:00, 18:00
+//   10:30      18:30 -> 10:30  18:30           18:30, 18:30, 10:30
+//   10:46      10:46           18:45           none: revisions run at 15/16 speed, so the offset ends after 128 hours
+//
+// Timeline B: the clock is set back 8 hours by mistake, and is corrected.
+//
+//   true time  wall clock      revisions          step (after, revision, wallMs)
+//   10:00      10:00 -> 02:00  10:00              10:00, 10:00, 02:00
+//   10:08      02:08 -> 10:08  10:07:30 -> 10:08  10:07:30, 10:08, 10:08
 import { CairnError } from './errors.js';
 import {
   isoTime,
@@ -85,17 +100,26 @@ function markedAsConverted(expiresAt: Revision): Revision {
   return expiresAt % REVISIONS_PER_MS === 0 ? expiresAt + 1 : expiresAt;
 }
 
-/** Whether the wall clock has just gone back without a jump ahead. The revisions may then be right, and the clock wrong. */
+/**
+ * Whether the wall clock went back within `DOUBT_PERIOD`, and no earlier jump ahead explains that step. The revisions
+ * may then be right, and the clock wrong.
+ *
+ * In timeline A, the step back undoes a jump of the same size, so there is no doubt. Timeline B is in doubt from 10:00.
+ * A client with a correct clock may then send the `expiresAt` 11:00. A conversion would take that for 9 hours from now,
+ * and the key would live until about 18:26 once the clock is corrected. So `expiryRevisionAt` leaves 11:00 as it is. It
+ * still converts 03:00, because that key would otherwise expire at once.
+ */
 function isInDoubt(steps: ClockSteps, now: Revision): boolean {
+  // Finds the step that began the latest offset. Later steps may only have adjusted that offset.
   const index = steps.findLastIndex(
     (step, i) => isBehind(step) && wallMsAfter(steps[i - 1], step.after) === revisionToMs(step.after),
   );
   const back = steps[index];
   if (back === undefined || now - back.revision > DOUBT_PERIOD) return false;
   return !steps.slice(0, index + 1).some(({ after, revision }) => {
-    const ratio = (revision - after) / REVISIONS_PER_MS / offsetMsOf(back);
+    const jumpToOffset = (revision - after) / REVISIONS_PER_MS / offsetMsOf(back);
     // A jump across a restart includes the downtime, so a recent jump may be much larger than the step back.
-    return after > 0 && ratio > 0.5 && (ratio < 2 || back.revision - revision < DAY);
+    return after > 0 && jumpToOffset > 0.5 && (jumpToOffset < 2 || back.revision - revision < DAY);
   });
 }
 
@@ -128,7 +152,7 @@ export function readTimestampAtTime(steps: ClockSteps, wallMs: number): Revision
   throw new CairnError('invalid_request', `${problem}; ${remedy}`, { extra: { revisions } });
 }
 
-/** Has one timestamp for each period between two steps in which the wall clock showed the time. */
+/** Returns one timestamp for each period in which the wall clock showed the time. Timeline A shows 18:15 twice. */
 function timestampsThatShowed(steps: ClockSteps, wallMs: number): Revision[] {
   return [undefined, ...steps].flatMap((step, i) => {
     const end = steps[i]?.after ?? Infinity;
@@ -140,9 +164,14 @@ function timestampsThatShowed(steps: ClockSteps, wallMs: number): Revision[] {
 }
 
 /**
- * For a time that the wall clock has skipped. Only a suspended node may have skipped it while the others wrote, so the
- * answer is the usual timestamp, within the skipped revisions. If the skip was undone, or has itself undone a step back,
- * then writes of that time may also have other revisions.
+ * Returns the candidate timestamps for a time that the wall clock has skipped. Several candidates make it ambiguous.
+ * - After downtime or a suspend, the only candidate is the usual timestamp of that time, among the skipped revisions.
+ *   That is also right if only one node was suspended while the others wrote.
+ * - A later step back may have undone the skip. In timeline A, the clock never showed 10:15, and the writes of that
+ *   time have revisions near 18:15. The candidates enclose the wrong period: 10:15, which shows the state of 10:00, and
+ *   18:30.
+ * - The skip may itself have undone a step back. In timeline B, the clock never showed 10:04. The candidates again
+ *   enclose the wrong period: 10:00 and 10:07:30.
  */
 function timestampsAroundGap(steps: ClockSteps, wallMs: number): Revision[] {
   const index = steps.findIndex((step, i) => step.wallMs > wallMs && wallMsAfter(steps[i - 1], step.after) < wallMs);
