@@ -1,3 +1,10 @@
+// Single writes and transactions both compute what a key will hold: a value, its content type and its expiry. This file
+// has that *content*, and the two computations that they share: converting an expiry, and applying a patch.
+//
+// An expiry has two forms. A request gives a ttl or a time (`expiry`), whereas a stored record has the revision at
+// which it expires (`expiresAt`). A ttl counts from the revision of the write, which a transaction learns only at its
+// commit. So a content keeps the requested form until `expiryOf` converts it.
+
 import { endOfTtlAhead, expiryRevisionAt, NO_STEPS, offsetMsAt, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
@@ -13,12 +20,13 @@ export interface Content {
   /** JSON text, or raw bytes when `contentType` is not ''. */
   readonly value: Uint8Array;
   readonly contentType: string;
-  /** A ttl counts from the revision of the write. Null means that `expiresAt` applies. */
+  /** The ttl or the time that the write requests. Null means that `expiresAt` applies. */
   readonly expiry: Expiry | null;
-  /** When the value expires, or 0 for never. */
+  /** The revision at which the stored value expires, or 0 for never. */
   readonly expiresAt: Revision;
 }
 
+/** The content that a read in a transaction returns. */
 export interface FoundContent extends Content {
   /** The revision of the value, or 0 if the transaction itself has written it. */
   readonly revision: Revision;
@@ -32,14 +40,12 @@ export type OperationResult =
   | { readonly kind: 'deleted'; readonly deleted: boolean }
   | { readonly kind: 'found'; readonly found: FoundContent | null };
 
-/**
- * Copies into Node's buffer pool: an array of its own costs 0.8 us, and commands are short-lived.
- */
+/** Copies a value into Node's buffer pool. A separate array would cost 0.8 us, and commands are short-lived. */
 export function copyValue(value: Uint8Array): Uint8Array {
   return Buffer.from(value);
 }
 
-/** The value is a view, valid as long as the version. */
+/** Decodes a stored version. The value is not copied, so it is valid only as long as the version's bytes. */
 export function contentOf(version: Version): Content {
   const contentType = recordContentType(version.bytes, version.recordStart);
   const expiresAt = recordExpiresAt(version.bytes, version.recordStart);
@@ -61,8 +67,8 @@ export function expiryOf({ expiry, expiresAt }: Content, revision: Revision, clo
 }
 
 /**
- * Returns 0 for never, otherwise at least `revision`. A record that expires at its own revision
- * hides older versions, as a tombstone does.
+ * Converts a requested expiry to a revision. Returns 0 for never, and otherwise at least `revision`, that of the write.
+ * So a time in the past gives a record that expires at once, and hides older versions as a tombstone does.
  */
 export function endOf({ ttlSeconds, expiresAtMs }: Expiry, revision: Revision, clock: ExpiryClock): Revision {
   if (ttlSeconds === 0 && expiresAtMs === 0) return 0;
@@ -79,9 +85,11 @@ function endOfTtl(ttlMs: number, revision: Revision, { clockLag, clockSteps }: E
 }
 
 /**
- * Applies a patch to a key's content, which is null for an absent key. The caller checks the
- * condition. `onWork` gets the bytes that the patch has read and written beside the value. Throws
- * `key_not_found`, `patch_failed`, `too_large`, or what is wrong with the patch.
+ * Applies a patch to a key's content, which is null for an absent key. An empty patch with an expiry changes only the
+ * expiry. The caller must check the write's condition.
+ *
+ * `onWork` receives the size of the new value plus the bytes that a JSON patch has read. Throws `key_not_found`,
+ * `patch_failed`, `too_large`, or the error of a malformed patch.
  */
 export function patchedContent(
   { format, patch, expiry }: Patch,
@@ -94,12 +102,12 @@ export function patchedContent(
     if (found !== null) return { ...found, expiry };
     throw new CairnError('key_not_found', 'cannot set the expiry of a key that does not exist');
   }
-  const value = patched(parsed, found, maxBytes);
+  const value = patchedValue(parsed, found, maxBytes);
   onWork(value.length + (parsed instanceof JsonPatch ? parsed.readBytes : 0));
   return { value, contentType: '', expiry, expiresAt: found?.expiresAt ?? 0 };
 }
 
-function patched(patch: MergePatch | JsonPatch, found: Content | null, maxBytes: number): Uint8Array {
+function patchedValue(patch: MergePatch | JsonPatch, found: Content | null, maxBytes: number): Uint8Array {
   if (found === null) {
     if (patch instanceof MergePatch) return patch.apply(null, maxBytes);
     throw new CairnError('key_not_found', 'there is no value to patch; a merge patch would create one');

@@ -1,7 +1,15 @@
-// A leader must prove that it still led its partition when all commit fences were set. A ReadIndex round proves that,
-// but in a large cluster those rounds make every node exchange messages with most other nodes. The reader already
-// calls those nodes, because they lead other partitions. So their followers act as *witnesses*: each reports its term
-// at Fence, and its node rejects Confirm if that term has ended (rule witnesses-confirm-scans).
+// A read of several partitions is only current if each leader still led its partition after all commit fences were set.
+// A ReadIndex round proves that, but in a large cluster these rounds make every node call most other nodes.
+//
+// The reading node already sends two requests, Fence and Confirm, to each node that leads a partition (README.md).
+// Those nodes also have followers of the other partitions, and these followers act as *witnesses*:
+// 1. In its response to Fence, a node reports the Raft term of each follower (`localWitnesses`).
+// 2. Confirm passes the reports to the leaders. A leader that forms a quorum with witnesses of its own term skips its
+//    ReadIndex round (`isWitnessed`).
+// 3. A node rejects Confirm if one of its witnesses has left the reported term (`isStillInTerm`).
+//
+// If every Confirm succeeds, a quorum was still in the leader's term, so no other leader can have been elected (rule
+// witnesses-confirm-scans).
 
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
@@ -11,7 +19,7 @@ import type { Group } from '../../../replication/groups/group.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
 import { isQuorum } from '../../../replication/raft/quorum.js';
 
-/** The local followers of these partitions. */
+/** Returns this node's followers of these partitions, each with its current term. */
 export function localWitnesses(groups: readonly Group[], partitions: readonly number[]): Witness[] {
   const witnesses: Witness[] = [];
   for (const partition of partitions) {
@@ -23,14 +31,16 @@ export function localWitnesses(groups: readonly Group[], partitions: readonly nu
   return witnesses;
 }
 
+/** Whether the local replica is still the same Raft member, in the term that it has reported. */
 export function isStillInTerm(groups: readonly Group[], { partition, term, member }: Witness): boolean {
   const { raft } = groups[partition]!;
   return raft.id === member && raft.term === term;
 }
 
 /**
- * Keeps the promise of a reader's own witnesses: they vote in a later term only with a clock at or above `revision`.
- * Resolves when that is durable; null if it already is. Throws `unavailable` if a witness may already have voted.
+ * Ensures that the reading node's own witnesses vote in a later term only with a clock at or above `revision`. A later
+ * leader then writes only above the read timestamp. Resolves when the clock bound is durable, or returns null if it
+ * already is. Throws `unavailable` if a witness has left its term, because it may already have voted.
  */
 export function bindWitnesses(
   host: Pick<GroupHost, 'groups' | 'raiseClockDurably'>,

@@ -1,3 +1,9 @@
+// Some requests of the binary protocol, such as queries, have only one response but may run for minutes. As ordinary
+// reads, they could not be cancelled, and would occupy the slots of the short reads that wait for the disk.
+//
+// So such a request runs as a stream whose only page is the response. `PageStream` provides the permit, cancellation
+// and error handling. The request's work receives the stream as its `Caller`, which tells the work when to stop.
+
 import type { Caller } from '../../../database/reads/scan.js';
 import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
 import { PageStream, type StreamOwner, type Workload } from './page-stream.js';
@@ -6,14 +12,11 @@ interface Owner extends StreamOwner {
   answer(response: ResponseFields): void;
 }
 
-/** Resolves with the response, or with null if the work has sent the response itself. */
+/** Executes the request. Resolves with the response, or with null if the work has sent the response itself. */
 type Work = (caller: Caller) => Promise<ResponseFields | null>;
 
-/**
- * A request that has one response but may run for minutes, such as a query. As a stream, the request can be cancelled,
- * and takes no slot of the reads that wait for the disk.
- */
 export class SinglePageStream extends PageStream<Owner> implements Caller {
+  /** The work sets this callback to learn that the stream has stopped. */
   onAborted: (() => void) | null = null;
   readonly #work: Work;
 
@@ -36,10 +39,11 @@ export class SinglePageStream extends PageStream<Owner> implements Caller {
   }
 
   override interrupt(): void {
-    // The work may write, so only the work can tell whether its request may be repeated.
+    // An interruption tells the client to repeat its request. The work may already have written, so it continues.
   }
 
   start(): void {
+    // There is no scan to open: all work happens in `sendPage`.
     this.begin(() => Promise.resolve());
   }
 
@@ -55,6 +59,6 @@ export class SinglePageStream extends PageStream<Owner> implements Caller {
   }
 
   protected close(): void {
-    // The work ends by itself when `isOpen` is false.
+    // The stream holds nothing to release. The work ends by itself when `isOpen` is false.
   }
 }
