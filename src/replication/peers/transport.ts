@@ -1,7 +1,7 @@
 // The transport between nodes: Raft messages, RPCs and bulk streams (PEER-PROTOCOL.md).
 //
-// A node runs 65 Raft groups, and a connection or a packet for each would cost more than their
-// work. So each node has one outgoing connection to each peer, with mTLS if it is configured, and
+// After splits, a node runs dozens of Raft groups. A connection or a packet for each would cost more than
+// their work. So each node has one outgoing connection to each peer, with mTLS if it is configured, and
 // all that a loop turn sends there leaves in one frame. Queues are bounded. A Raft message that
 // does not fit is dropped, and a request fails with an error that says whether it may have been
 // executed.

@@ -1,6 +1,6 @@
-// Keys are hashed to partitions, and the tree is sorted by partition first. So a range of a hundred
-// keys has to seek in 64 partitions of every memtable and level. Scans therefore derive an order by
-// user key across the partitions that they read. It is only in memory, and writes do nothing for it.
+// Keys are hashed to partitions, and the tree is sorted by partition first. So in a cluster with many partitions, even
+// a short range has to seek in each partition of every memtable and level. Scans therefore derive an order by user key
+// across the partitions that they read. That order is only in memory, and costs writes nothing.
 //
 // - A memtable gets a sorted list of its rows (`KeyOrder`), which scans bring up to date. A scan of one partition
 //   needs no list, and reads the memtable's own tree in the same way (`SpaceOrder`).

@@ -1,3 +1,7 @@
+// A purge (purge.ts) rewrites a table without merging it with the rest of the tree. Whether it may drop a version still
+// depends on other tables: they may hold a newer version of the row, or an older version that a tombstone must keep
+// hiding. This file finds these *outside tables*, which overlap the purge's inputs but are not rewritten.
+
 import { compareBytes } from '../../../base/bytes.js';
 import { tablesOverlap, type TableFile } from '../../lsm/version/table-file.js';
 import { findTable } from '../../lsm/version/version.js';
@@ -7,8 +11,11 @@ import { shareTable } from '../shared-scan.js';
 import type { OpenTable, TableStore } from './table-store.js';
 import type { TreeView } from './version-set.js';
 
-/** The tables of a level that overlap `table`. Below level 0 it searches, because a purge asks for each table. */
-export function tablesAround({ version, levels }: TreeView, level: number, table: TableFile): OpenTable[] {
+/**
+ * Returns the tables of a level that overlap `table`. Sorted levels use a binary search, because a purge calls this
+ * function for every table of the tree.
+ */
+export function overlappingTables({ version, levels }: TreeView, level: number, table: TableFile): OpenTable[] {
   const tables = levels[level]!;
   if (level === 0) return tables.filter(({ file }) => tablesOverlap(table, file));
   const first = findTable(version.levels[level]!, table.smallestRow, 0, table.smallestRow.length);
@@ -17,16 +24,17 @@ export function tablesAround({ version, levels }: TreeView, level: number, table
   return tables.slice(first, end);
 }
 
-/** The other tables that may have rows of `inputs`, level by level. */
+/** Returns, for each level, the tables that overlap an input and are not inputs themselves. */
 export function tablesOutside(view: TreeView, inputs: readonly TableFile[]): OpenTable[][] {
   const isOutside = ({ file }: OpenTable): boolean => inputs.every(({ fileNumber }) => fileNumber !== file.fileNumber);
-  // In this order of the inputs, the tables of each sorted level are found in row order.
+  // Sorting the inputs keeps the result for each sorted level in row order.
   const ordered = inputs.toSorted((a, b) => compareBytes(a.smallestRow, b.smallestRow));
   return view.levels.map((_, level) =>
-    [...new Set(ordered.flatMap((input) => tablesAround(view, level, input)))].filter(isOutside),
+    [...new Set(ordered.flatMap((input) => overlappingTables(view, level, input)))].filter(isOutside),
   );
 }
 
+/** Describes the result of `tablesOutside` in the form that a worker thread can read. */
 export function shareOutside(levels: readonly OpenTable[][], store: TableStore, note: DamageNote): MergedTables {
   const [level0, ...sorted] = levels.map((tables) =>
     tables.map((table) => shareTable(table, store.path(table.file.fileNumber), note)),

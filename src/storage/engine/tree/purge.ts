@@ -16,7 +16,7 @@ import { EngineClosing } from '../retry.js';
 import { shareTable } from '../shared-scan.js';
 import type { Compactor, CompactorContext } from './compactor.js';
 import type { DiskReserve } from './disk-reserve.js';
-import { shareOutside, tablesAround, tablesOutside } from './outside-tables.js';
+import { shareOutside, overlappingTables, tablesOutside } from './outside-tables.js';
 
 /** A table with less garbage than this is not rewritten. */
 const MIN_GARBAGE_SHARE = 1 / 32;
@@ -142,7 +142,7 @@ export class Purge {
     const view = versions.pin();
     const note = newDamageNote();
     try {
-      const open = tablesAround(view, level, table).find(({ file }) => file.fileNumber === table.fileNumber);
+      const open = overlappingTables(view, level, table).find(({ file }) => file.fileNumber === table.fileNumber);
       if (open === undefined) return null;
       const outside = tablesOutside(view, [table]);
       const needed = new Set([open, ...outside.flat()].map(({ file }) => file.fileNumber));

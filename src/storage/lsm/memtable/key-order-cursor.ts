@@ -1,3 +1,12 @@
+// A memtable sorts its rows by partition first, but a range needs them by user key. A `RowOrder` (key-order.ts) lists
+// the rows in that order, as a chain of *leaves*. A leaf is a sorted array of rows, and a row is an offset into the
+// memtable's arena (layout.ts). This cursor walks that chain, so its position is a leaf and a *slot* in that leaf.
+//
+// Rows may be inserted between two moves, which shifts the slots. The cursor then finds its current row again.
+//
+// Every move returns true, which in a `Cursor` means that no block has to be loaded. `valid` tells whether the move has
+// found a row.
+
 import { assert } from '../../../base/assert.js';
 import { compareBytes, compareRanges } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
@@ -13,9 +22,10 @@ const CACHE_LINE_WORDS = 16;
 const NO_ROWS: readonly number[] = [];
 
 /**
- * Iterates over the rows of a `RowOrder` in [startKey, endKey). Keys exclude their space. Returns one version per row:
- * the newest at or below `at`, or else the oldest. A reader ignores a version that is too new, but counts it as a step,
- * so that no call skips an unbounded number of rows.
+ * Iterates over the rows in [startKey, endKey). Its keys are user keys, without the prefix of a row key (row-key.ts).
+ *
+ * Each row yields one version: the newest at or below `at`. A row that has only newer versions yields its oldest, which
+ * the reader ignores. If the cursor skipped such rows itself, one move could take an unbounded time.
  */
 export class KeyOrderCursor implements Cursor {
   valid = false;
@@ -26,7 +36,7 @@ export class KeyOrderCursor implements Cursor {
   readonly value: Uint8Array;
   valueStart = 0;
   valueLength = 0;
-  /** What `#lookAhead` has read. It is stored only so that the compiler keeps the reads. */
+  /** What `#prefetch` has read. It is stored only so that the compiler keeps the reads. */
   prefetched = 0;
 
   readonly #order: RowOrder;
@@ -59,18 +69,18 @@ export class KeyOrderCursor implements Cursor {
   seek(key: Uint8Array, revision: Revision): boolean {
     if (compareBytes(key, this.#startKey) < 0) return this.seekToFirst();
     this.#order.find(key);
-    this.#takePosition();
-    this.#showAtPosition();
+    this.#adoptFoundPosition();
+    this.#readAtPosition();
     return this.valid && this.revision > revision && this.#compareTo(key) === 0 ? this.next() : true;
   }
 
   seekBefore(key: Uint8Array, revision: Revision): boolean {
     if (this.#endKey !== null && compareBytes(key, this.#endKey) >= 0) return this.seekToLast();
-    if (compareBytes(key, this.#startKey) < 0) return this.#leave();
+    if (compareBytes(key, this.#startKey) < 0) return this.#invalidate();
     this.#order.find(key);
-    this.#takePosition();
-    this.#showAtPosition();
-    return this.valid && this.revision > revision && this.#compareTo(key) === 0 ? true : this.#showBeforePlace();
+    this.#adoptFoundPosition();
+    this.#readAtPosition();
+    return this.valid && this.revision > revision && this.#compareTo(key) === 0 ? true : this.#readBeforePosition();
   }
 
   seekToFirst(): boolean {
@@ -79,23 +89,23 @@ export class KeyOrderCursor implements Cursor {
 
   seekToLast(): boolean {
     this.#order.find(this.#endKey);
-    this.#takePosition();
-    return this.#showBeforePlace();
+    this.#adoptFoundPosition();
+    return this.#readBeforePosition();
   }
 
   next(): boolean {
-    this.#refresh();
-    if (++this.#slot < this.#checkedEnd) this.#show();
+    this.#refreshPosition();
+    if (++this.#slot < this.#checkedEnd) this.#readRow();
     else {
-      this.#showAtPosition();
-      if (this.valid) this.#lookAhead();
+      this.#readAtPosition();
+      if (this.valid) this.#prefetch();
     }
     return true;
   }
 
   previous(): boolean {
-    this.#refresh();
-    return this.#showBeforePlace();
+    this.#refreshPosition();
+    return this.#readBeforePosition();
   }
 
   load(): Promise<void> {
@@ -103,19 +113,20 @@ export class KeyOrderCursor implements Cursor {
   }
 
   close(): void {
-    this.#leave();
+    this.#invalidate();
   }
 
-  #takePosition(): void {
+  /** Copies the position that the order's last `find` or `findRow` has found. */
+  #adoptFoundPosition(): void {
     const order = this.#order;
-    this.#enter(order.leaf);
+    this.#enterLeaf(order.leaf);
     this.#slot = order.slot;
     this.#rowCount = order.rowCount;
     this.#checkedEnd = 0;
   }
 
   /** Returns false for NO_LEAF. */
-  #enter(leaf: number): boolean {
+  #enterLeaf(leaf: number): boolean {
     this.#leaf = leaf;
     this.#rows = leaf === NO_LEAF ? NO_ROWS : this.#order.rowsOf(leaf);
     return leaf !== NO_LEAF;
@@ -126,7 +137,7 @@ export class KeyOrderCursor implements Cursor {
    * all over the arena. In these short loops their cache misses overlap, instead of costing each
    * step two or three waits for memory.
    */
-  #lookAhead(): void {
+  #prefetch(): void {
     const words = this.#words;
     const rows = this.#rows;
     const end = Math.min(rows.length, this.#slot + ROWS_AHEAD);
@@ -141,39 +152,41 @@ export class KeyOrderCursor implements Cursor {
   }
 
   /** Finds the row's position again if rows have been added to the order. */
-  #refresh(): void {
+  #refreshPosition(): void {
     assert(this.valid, 'moving a cursor without an entry');
     if (this.#rowCount === this.#order.rowCount) return;
     this.#order.findRow(this.#row);
-    this.#takePosition();
+    this.#adoptFoundPosition();
   }
 
-  #showAtPosition(): boolean {
-    if (this.#leaf === NO_LEAF) return this.#leave();
+  /** Reads the row at the position. At the end of a leaf, that is the first row of the next leaf. */
+  #readAtPosition(): boolean {
+    if (this.#leaf === NO_LEAF) return this.#invalidate();
     if (this.#slot === this.#rows.length) {
       const leaf = this.#order.nextLeaf(this.#leaf);
-      if (leaf === NO_LEAF) return this.#leave();
-      this.#enter(leaf);
+      if (leaf === NO_LEAF) return this.#invalidate();
+      this.#enterLeaf(leaf);
       this.#slot = 0;
     }
-    this.#show();
+    this.#readRow();
     this.valid = this.#isBeforeEnd(this.#row);
     return true;
   }
 
-  #showBeforePlace(): boolean {
+  #readBeforePosition(): boolean {
     this.#checkedEnd = 0;
     if (this.#slot === 0) {
-      if (this.#leaf === NO_LEAF || !this.#enter(this.#order.previousLeaf(this.#leaf))) return this.#leave();
+      if (this.#leaf === NO_LEAF || !this.#enterLeaf(this.#order.previousLeaf(this.#leaf))) return this.#invalidate();
       this.#slot = this.#rows.length;
     }
     this.#slot--;
-    this.#show();
+    this.#readRow();
     this.valid = this.#order.includes(this.#row) && this.#compareTo(this.#startKey) >= 0;
     return true;
   }
 
-  #show(): void {
+  /** Points the cursor's public fields at the row in the current slot. */
+  #readRow(): void {
     const words = this.#words;
     const chains = this.#chains;
     const row = this.#rows[this.#slot]!;
@@ -197,7 +210,7 @@ export class KeyOrderCursor implements Cursor {
     return compareRanges(this.key, this.keyStart, this.keyLength, key, 0, key.length);
   }
 
-  #leave(): boolean {
+  #invalidate(): boolean {
     this.valid = false;
     return true;
   }
