@@ -45,7 +45,7 @@ test('the few keys that are written of a file do not keep that file in memory', 
     queued.push(...operations);
     return operations.map(() => ({ revision: 1, deleted: false }));
   };
-  const gate = { before: () => ({ batch }), predictError: async () => null };
+  const gate = { wrap: () => ({ batch }), predictError: async () => null };
   const options = { isSameCluster: false, isDry: false, gate, progress: { update() {}, stop() {} }, say: assert.fail };
   for (const beganAt of [null, 1]) {
     const past = await PastState.open(await planRestore(target, 'newest'), { target, compressor }, ALL_KEYS);

@@ -151,7 +151,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       forgetSignals();
       progress.stop();
     }
-    if (prefix !== undefined) await gate.sayWhichWarn(prefix);
+    if (prefix !== undefined) await gate.reportUnenforced(prefix);
     if (withUsers && !isDry && !(await isAuthenticationOn(options))) {
       const remedy = `\`${commandName(terminal.environment)} auth enable\` turns it on`;
       tell(`the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
@@ -201,7 +201,7 @@ function gateOf(terminal: Terminal, { schemas, isKnown }: PastSettings, options:
   return new SchemaGate({
     past: schemas,
     scope: options.prefix !== undefined ? 'prefix' : options.all === true ? 'all' : 'new',
-    whyFixed: reasons.find((reason) => reason !== false) ?? null,
+    whyUnchangeable: reasons.find((reason) => reason !== false) ?? null,
     http,
     say: (text) => say(terminal, text),
   });

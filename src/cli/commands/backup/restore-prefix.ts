@@ -176,7 +176,7 @@ class PrefixRestore {
     const gate = new SchemaGate({
       past: [],
       scope: 'prefix',
-      whyFixed: 'a restore with --at never changes schemas',
+      whyUnchangeable: 'a restore with --at never changes schemas',
       http,
       say: tell,
     });

@@ -1,3 +1,11 @@
+// A schema does not check the values that were stored before it. So a backup can contain both a schema and values that
+// violate the schema, and the cluster would reject these values during a restore.
+//
+// The gate wraps the restore's writes. When a schema rejects a value, the gate *relaxes* that schema from the mode
+// `enforce` to `warn`, and repeats the write. `close` enforces the schema again. No schema is relaxed in advance,
+// because it also guards the writes of other clients. A schema is relaxed only if the backup has the same schema, or if
+// the restore replaces the schema anyway.
+
 import { isDeepStrictEqual } from 'node:util';
 import type { PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import type { Violation } from '../../../base/errors.js';
@@ -17,28 +25,20 @@ export interface SchemaGateOptions {
   readonly past: readonly PastSchema[];
   /** What the restore writes: all keys of a new or of a running cluster, or those with a prefix. */
   readonly scope: 'new' | 'all' | 'prefix';
-  /** Why no schema may be changed. Null if they may. */
-  readonly whyFixed: string | null;
+  /** The reason why this restore may not change any schema, or null if it may. */
+  readonly whyUnchangeable: string | null;
   /** Null if the HTTP port may be that of another cluster. */
   readonly http: SettingsOptions | null;
   readonly say: (text: string) => void;
 }
 
-/**
- * Lets values of a backup pass schemas that they don't fit.
- *
- * A schema does not check what was stored before it, so a backup can have both a schema and values
- * that it refuses. When that happens, the schema only warns until `close`. It is not relaxed
- * earlier, as it also guards the writes of clients. A schema that the restore neither finds in the
- * backup nor replaces keeps refusing.
- */
 export class SchemaGate {
   readonly #options: SchemaGateOptions;
-  /** Maps a prefix to whether its schema lets all values pass. */
+  /** For each prefix whose schema has rejected a value: whether that schema could be relaxed. */
   readonly #decisions = new Map<string, Promise<boolean>>();
   /** The texts of the schemas that enforced and now warn, by prefix. */
   readonly #relaxed = new Map<string, string>();
-  #today: Promise<readonly PastSchema[]> | null = null;
+  #currentSchemas: Promise<readonly PastSchema[]> | null = null;
   #interruption: Promise<unknown> | null = null;
 
   constructor(options: SchemaGateOptions) {
@@ -51,7 +51,7 @@ export class SchemaGate {
   }
 
   /** Wraps a writer. If a schema rejects a write and may be relaxed, the write is repeated. */
-  before(writer: Writer): Writer {
+  wrap(writer: Writer): Writer {
     const send = async (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
       const results = await writer.batch(operations);
       await this.#interruption;
@@ -62,41 +62,42 @@ export class SchemaGate {
         const results: BatchResult[] = [...(await send(operations))];
         const again: number[] = [];
         for (const [i, { error }] of results.entries()) {
-          if (error instanceof SchemaError && (await this.#opens(error.extra['prefix'] as string, false)))
+          if (error instanceof SchemaError && (await this.#relaxOnce(error.extra['prefix'] as string, false)))
             again.push(i);
         }
         if (again.length === 0) return results;
-        const second = await send(again.map((i) => operations[i]!));
-        for (const [position, i] of again.entries()) results[i] = second[position]!;
+        const retried = await send(again.map((i) => operations[i]!));
+        for (const [position, i] of again.entries()) results[i] = retried[position]!;
         return results;
       },
     };
   }
 
-  /** Tells a dry run the error that the write would end with. */
+  /** For a dry run: returns the schema error with which a real restore would fail this write, or null. */
   async predictError(put: Put): Promise<ClientError | null> {
     const key = Buffer.from(put.put);
     const covers = ({ prefix }: PastSchema): boolean => key.indexOf(prefix) === 0;
-    const today = (await (this.#today ??= this.#readToday())).find(covers);
-    if (today?.mode !== 'enforce') return null;
-    const violations = violationsOf(today.schema, put);
-    if (violations.length === 0 || (await this.#opens(today.prefix, true))) return null;
-    return clientError(violationError(today.prefix, violations, violations.length));
+    const current = (await (this.#currentSchemas ??= this.#readCurrentSchemas())).find(covers);
+    if (current?.mode !== 'enforce') return null;
+    const violations = violationsOf(current.schema, put);
+    if (violations.length === 0 || (await this.#relaxOnce(current.prefix, true))) return null;
+    return clientError(violationError(current.prefix, violations, violations.length));
   }
 
   /**
-   * Reports the schemas around a prefix that were enforced in the past state and only warn now. A restore that was
-   * killed leaves such schemas behind.
+   * Reports the schemas of the restored keys that were enforced at the restored time, and only warn now. A restore that
+   * was killed leaves such schemas behind.
    */
-  async sayWhichWarn(keys: string): Promise<void> {
+  async reportUnenforced(restoredPrefix: string): Promise<void> {
     const { past, http, say } = this.#options;
-    const near = past.filter(
-      ({ prefix, mode }) => mode === 'enforce' && (prefix.startsWith(keys) || keys.startsWith(prefix)),
+    const overlapping = past.filter(
+      ({ prefix, mode }) =>
+        mode === 'enforce' && (prefix.startsWith(restoredPrefix) || restoredPrefix.startsWith(prefix)),
     );
-    if (near.length === 0 || http === null) return;
+    if (overlapping.length === 0 || http === null) return;
     // The restore itself needs no HTTP port.
     for (const { prefix, mode } of await currentSchemas(http).catch(() => [])) {
-      if (mode !== 'warn' || !near.some((each) => each.prefix === prefix)) continue;
+      if (mode !== 'warn' || !overlapping.some((each) => each.prefix === prefix)) continue;
       say(
         `the schema of ${JSON.stringify(prefix)} only warns, ` +
           'but was enforced at the time that you are restoring; to enforce it again, run `cairn schema set`',
@@ -104,7 +105,7 @@ export class SchemaGate {
     }
   }
 
-  /** Makes the schemas enforce again before the process ends. Writes pause, as they would fail. */
+  /** Enforces the schemas again before the process ends. Writes pause meanwhile, because they would be rejected. */
   interrupt(): Promise<void> {
     const closed = this.close();
     this.#interruption = closed.catch(() => undefined);
@@ -123,21 +124,22 @@ export class SchemaGate {
     }
   }
 
-  #opens(prefix: string, isDry: boolean): Promise<boolean> {
-    if (!this.#decisions.has(prefix)) this.#decisions.set(prefix, this.#open(prefix, isDry));
+  /** Resolves with whether the schema is relaxed. All writes that a schema rejects share one attempt. */
+  #relaxOnce(prefix: string, isDry: boolean): Promise<boolean> {
+    if (!this.#decisions.has(prefix)) this.#decisions.set(prefix, this.#relaxAndReport(prefix, isDry));
     return this.#decisions.get(prefix)!;
   }
 
-  async #open(prefix: string, isDry: boolean): Promise<boolean> {
-    const { whyFixed, say } = this.#options;
-    const why = whyFixed ?? (await this.#relax(prefix, isDry).catch(messageOf));
+  async #relaxAndReport(prefix: string, isDry: boolean): Promise<boolean> {
+    const { whyUnchangeable, say } = this.#options;
+    const why = whyUnchangeable ?? (await this.#relax(prefix, isDry).catch(messageOf));
     const found = `the values to restore do not fit the schema of ${JSON.stringify(prefix)}`;
     if (why === null) say(`${found}: until the restore is done, it ${isDry ? 'would only warn' : 'only warns'}`);
     else say(`${found}, which stays as it is (${why}); to accept these values, run \`cairn schema set --warn\``);
     return why === null;
   }
 
-  /** Resolves with null, or with why the schema stays as it is. */
+  /** Resolves with null on success, or with the reason why the schema stays enforced. A dry run changes nothing. */
   async #relax(prefix: string, isDry: boolean): Promise<string | null> {
     const { past, scope, http } = this.#options;
     const schema = await schemaText(prefix, http!);
@@ -156,7 +158,7 @@ export class SchemaGate {
     return null;
   }
 
-  async #readToday(): Promise<readonly PastSchema[]> {
+  async #readCurrentSchemas(): Promise<readonly PastSchema[]> {
     const { http, say } = this.#options;
     let reason = 'pass the HTTP port of a node with --http';
     try {

@@ -29,7 +29,7 @@ export interface WriteOptions {
   readonly isSameCluster: boolean;
   readonly isDry: boolean;
   /** The gate is absent if the cluster has no schemas. */
-  readonly gate?: Pick<SchemaGate, 'before' | 'predictError'>;
+  readonly gate?: Pick<SchemaGate, 'wrap' | 'predictError'>;
   /** Asks the nodes in a dry run. */
   readonly probe?: WriteProbe | undefined;
   /** Absent for a restore from the history, which has no fields of etcd. */
@@ -62,7 +62,7 @@ export async function writeDifferences(
 
   const writer = isPlain ? plainWriter(client, writes) : writes;
   const sender = new OperationSender(
-    gate === undefined || isDry ? writer : gate.before(writer),
+    gate === undefined || isDry ? writer : gate.wrap(writer),
     { ...LIMITS, name: inWords, mayRegroup: isPlain },
     options.say,
   );

@@ -1,8 +1,15 @@
-// Point-in-time recovery needs a full backup and every change after it, without a gap, while the target, the node or a
-// partition may fail at any moment. So a run keeps no position of its own: each attempt takes the lease, lists the
-// files in the target, and continues where they end. Four tasks then run side by side: incremental files, full backups,
-// the lease, and retention. The first task that ends stops the others, and the next attempt begins with the files
-// again.
+// Point-in-time recovery needs a full backup and every change after it, without a gap. But the target, the node or a
+// partition may fail at any moment. So a run stores no position of its own. Each *attempt* takes the lease on the
+// target, lists the files there, and continues where they end.
+//
+// An attempt runs four tasks concurrently:
+// - It copies changes into incremental files (change-copier.ts).
+// - It renews the lease, and copies changed cluster settings (settings-copier.ts).
+// - It deletes the files that retention no longer needs (retention.ts).
+// - It takes a full backup when one is due, or when files are missing (full-backup-copier.ts, integrity.ts).
+//
+// When any task ends or fails, the other tasks are stopped, and the next attempt begins.
+
 import { NO_STEPS, wallMsAt } from '../../../base/clock-steps.js';
 import { CairnError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
@@ -51,27 +58,27 @@ export class BackupRun {
   readonly #integrity: Integrity;
   readonly #startedMs: number;
   /** The full backup that is being copied. */
-  #full: FullBackupCopier | null = null;
+  #runningFull: FullBackupCopier | null = null;
   /** The nodes no longer have the changes after this revision. */
-  #lostAt = -1;
+  #historyLostAfter = -1;
   #lastError: { readonly message: string; readonly atMs: number } | null = null;
   #isStopped = false;
 
   constructor(options: BackupRunOptions) {
-    this.#options = { ...options, onError: (error) => this.#noteError(error) };
+    this.#options = { ...options, onError: (error) => this.#recordError(error) };
     this.#startedMs = options.clock.monotonicMs();
     this.#settings = new SettingsCopier(options.target, options.settings);
     this.#integrity = new Integrity(this.#options);
   }
 
   get progress(): BackupProgress {
-    const trouble = this.#shownError();
+    const trouble = this.#currentTrouble();
     const { changes, reach } = this.#integrity;
-    const state = this.#full !== null ? 'copying' : changes === null ? 'starting' : 'following';
+    const state = this.#runningFull !== null ? 'copying' : changes === null ? 'starting' : 'following';
     return {
       state: trouble === null ? state : 'trouble',
       restorableUntilMs: reach === null ? null : this.#wallMsAt(reach),
-      copiedKeys: this.#full?.count ?? 0,
+      copiedKeys: this.#runningFull?.count ?? 0,
       trouble,
     };
   }
@@ -79,7 +86,7 @@ export class BackupRun {
   /** The backup needs no version that was replaced at or below this revision. Null until the target has been read. */
   get neededFrom(): number | null {
     const { changes } = this.#integrity;
-    return changes === null ? null : Math.min(changes.checkpoint, this.#full?.revisions.revision ?? Infinity);
+    return changes === null ? null : Math.min(changes.checkpoint, this.#runningFull?.revisions.revision ?? Infinity);
   }
 
   /** Resolves after `stop`. Rejects with `backup_refused` if another cluster uses the target. */
@@ -87,59 +94,63 @@ export class BackupRun {
     const { clock, tuning } = this.#options;
     // A change of the settings is recorded with its revision even while the target does not respond.
     this.#settings.note();
-    const noting = every(clock, POLL_INTERVAL_MS, () => this.#isStopped || this.#settings.note());
+    const settingsTimer = every(clock, POLL_INTERVAL_MS, () => this.#isStopped || this.#settings.note());
     try {
       while (!this.#isStopped) {
         await this.#attempt().catch((error: unknown) => {
           if (!(error instanceof Error) || (error as CairnError).code === 'backup_refused') throw error;
-          this.#noteError(error);
+          this.#recordError(error);
           return sleep(clock, tuning.restartMs);
         });
       }
     } finally {
-      noting.cancel();
+      settingsTimer.cancel();
     }
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#integrity.changes?.loop.stop();
-    this.#full?.stop();
+    this.#runningFull?.stop();
   }
 
   async #attempt(): Promise<void> {
     const { lease, clock, target, keep, tuning, onError } = this.#options;
-    const { changes, first, last } = await this.#resume();
+    const { changes, dueFull, latest } = await this.#resume();
     let isOver = false;
     const mustEnd = (): boolean => isOver || this.#isStopped || lease?.isLost === true;
     // Retention is a task of its own, because a full backup may be waiting for room in the target.
     const removeOld = this.#atMostEvery(tuning.maintenanceMs, () =>
       prune(target, keep, pruningMs(revisionToMs(changes.seenUpTo), clock.wallMs()), mustEnd),
     );
-    const restoreDeleted = this.#atMostEvery(tuning.markerCheckMs, () => this.#rewriteDeleted(), clock.monotonicMs());
-    const renew = async (): Promise<void> => {
+    const rewriteDeleted = this.#atMostEvery(tuning.markerCheckMs, () => this.#rewriteDeleted(), clock.monotonicMs());
+    const renewLeaseAndSettings = async (): Promise<void> => {
       await lease?.keep();
-      await restoreDeleted();
+      await rewriteDeleted();
       await this.#settings.copy();
     };
     const tasks = [
       this.#followChanges(changes),
-      this.#repeat(mustEnd, () => renew().catch(onError)),
+      this.#repeat(mustEnd, () => renewLeaseAndSettings().catch(onError)),
       this.#repeat(mustEnd, () => removeOld().catch(onError)),
-      this.#copyFullBackups(changes, first, last, mustEnd),
+      this.#copyFullBackups(changes, dueFull, latest, mustEnd),
     ];
     try {
       await Promise.race(tasks);
     } finally {
       isOver = true;
       changes.loop.stop();
-      this.#full?.stop();
+      this.#runningFull?.stop();
       await Promise.allSettled(tasks);
     }
   }
 
-  /** Takes the lease, and finds where the files end. `first` is a full backup that is due now. */
-  async #resume(): Promise<{ changes: ChangeCopier; first: FullBackupCopier | null; last: FullBackupRevisions }> {
+  /**
+   * Takes the lease, and finds where the files in the target end. `changes` continues from there. `dueFull` is the full
+   * backup to copy now, or null if the changes continue a complete full backup. `latest` has the revisions of
+   * whichever of these two full backups applies.
+   */
+  async #resume(): Promise<{ changes: ChangeCopier; dueFull: FullBackupCopier | null; latest: FullBackupRevisions }> {
     const { target, lease } = this.#options;
     const integrity = this.#integrity;
     const marker = await target.read(MARKER);
@@ -149,13 +160,16 @@ export class BackupRun {
     await lease?.take(() => this.#isStopped);
     const files = await listBackup(target);
     integrity.earlierReach = files.spans.at(-1)?.to ?? null;
-    const rest = continuationOf(files.fullBackups, files.changes, this.#lostAt);
+    const resumed = continuationOf(files.fullBackups, files.changes, this.#historyLostAfter);
     // A gap in the changes needs a new full backup. The time before the gap can still be restored.
-    const first = rest?.whole ? null : await FullBackupCopier.begin(this.#options, rest === null ? Infinity : 0);
-    const last = first?.revisions ?? rest!.whole!;
-    integrity.fullRevision = first === null ? last.revision : null;
-    integrity.changes = new ChangeCopier(this.#options, rest === null ? last.revision : rest.from);
-    return { changes: integrity.changes, first, last };
+    // After a gap, `Infinity` prevents an interrupted full backup from being resumed.
+    const dueFull = resumed?.whole
+      ? null
+      : await FullBackupCopier.begin(this.#options, resumed === null ? Infinity : 0);
+    const latest = dueFull?.revisions ?? resumed!.whole!;
+    integrity.fullRevision = dueFull === null ? latest.revision : null;
+    integrity.changes = new ChangeCopier(this.#options, resumed === null ? latest.revision : resumed.from);
+    return { changes: integrity.changes, dueFull, latest };
   }
 
   async #followChanges(changes: ChangeCopier): Promise<void> {
@@ -163,7 +177,7 @@ export class BackupRun {
       await changes.loop.run();
     } catch (error) {
       if ((error as CairnError).code !== 'history_gone') throw error;
-      this.#lostAt = changes.checkpoint;
+      this.#historyLostAfter = changes.checkpoint;
       const since = isoTime(this.#wallMsAt(changes.checkpoint));
       const text =
         `the backup is missing changes, because the nodes no longer have all changes since ${since}; ` +
@@ -172,41 +186,41 @@ export class BackupRun {
     }
   }
 
-  /** Copies `next`, and then another full backup whenever one is due or the integrity check requests one. */
+  /** Copies `dueFull`, and then another full backup whenever one is due or the integrity check requests one. */
   async #copyFullBackups(
     changes: ChangeCopier,
-    next: FullBackupCopier | null,
-    last: FullBackupRevisions,
+    dueFull: FullBackupCopier | null,
+    latest: FullBackupRevisions,
     mustEnd: () => boolean,
   ): Promise<void> {
     const { baseEveryMs, tuning } = this.#options;
     const check = this.#atMostEvery(tuning.maintenanceMs, async () => {
-      const since = await this.#integrity.check(last, mustEnd);
-      if (since !== null) next = await FullBackupCopier.begin(this.#options, since);
+      const since = await this.#integrity.check(latest, mustEnd);
+      if (since !== null) dueFull = await FullBackupCopier.begin(this.#options, since);
     });
     await this.#repeat(mustEnd, async () => {
-      const isDue = revisionToMs(changes.seenUpTo) - revisionToMs(last.revision) >= baseEveryMs;
-      if (isDue) next ??= await FullBackupCopier.begin(this.#options, 0);
-      if (next !== null && !mustEnd()) {
-        last = next.revisions;
-        await this.#copyFullBackup(next);
-        next = null;
+      const isDue = revisionToMs(changes.seenUpTo) - revisionToMs(latest.revision) >= baseEveryMs;
+      if (isDue) dueFull ??= await FullBackupCopier.begin(this.#options, 0);
+      if (dueFull !== null && !mustEnd()) {
+        latest = dueFull.revisions;
+        await this.#copyFullBackup(dueFull);
+        dueFull = null;
       }
       if (!mustEnd()) await check();
-    }).finally(() => next?.close());
+    }).finally(() => dueFull?.close());
   }
 
   async #copyFullBackup(full: FullBackupCopier): Promise<void> {
     const { logger, target, tuning, baseEveryMs } = this.#options;
     // The copy is not throttled if no usable full backup exists, because nothing new can be restored until it ends.
     const throttleMs = this.#integrity.fullRevision === null ? 0 : Math.min(tuning.throttleMs, baseEveryMs / 2);
-    this.#full = full;
+    this.#runningFull = full;
     try {
       if (!(await full.run(throttleMs))) return;
       this.#integrity.fullRevision ??= full.revisions.revision;
       logger.info({ keys: full.count, place: target.address }, 'a new full backup is complete');
     } finally {
-      this.#full = null;
+      this.#runningFull = null;
     }
   }
 
@@ -239,7 +253,7 @@ export class BackupRun {
     return wallMsAt(this.#options.engine?.clockSteps ?? NO_STEPS, revision);
   }
 
-  #noteError({ message }: Error): void {
+  #recordError({ message }: Error): void {
     const { clock, logger, target } = this.#options;
     const isNew = message !== this.#lastError?.message;
     if (isNew) logger.warn({ reason: message, place: target.address }, 'the backup has failed, and will retry');
@@ -247,9 +261,10 @@ export class BackupRun {
   }
 
   /**
-   * Also reports a stall, because a hanging target rarely causes an error, and a partition without a quorum never does.
+   * Returns a recent error, or else describes a stall. A stall needs its own report, because a hanging target rarely
+   * causes an error, and a partition without a quorum never does.
    */
-  #shownError(): string | null {
+  #currentTrouble(): string | null {
     const { clock, tuning } = this.#options;
     const nowMs = clock.monotonicMs();
     if (this.#lastError !== null && nowMs - this.#lastError.atMs < ERROR_SHOWN_MS) return this.#lastError.message;
