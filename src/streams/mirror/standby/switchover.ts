@@ -1,5 +1,9 @@
-// Assembles fences and promotions on one node. While the setting `mirror` records unfinished work, the leader of the
-// meta group runs the next step, and retries that step if it fails. Otherwise no timer runs.
+// A switchover has two sides. The source is *fenced*, so that it accepts no more writes (fence.ts), and the standby is
+// *promoted* to be the new source (promoter.ts). Each side takes several steps, and any node may crash between them.
+//
+// So each cluster stores its stage in the setting `mirror` (stages.ts), and this file derives the next step from that
+// setting alone. The leader of the meta group repeats the step until the setting changes (task-runner.ts). A new leader
+// therefore continues where the old leader stopped. README.md lists the steps.
 
 import type { PromotionJson } from '../../../base/promotion-json.js';
 import type { MirrorState } from '../state.js';
@@ -14,43 +18,44 @@ import { answerWith, callFence, isLineageOver, reasonsOf } from './fence-calls.j
 import type { MirrorContext } from '../context.js';
 
 const RETRY_MS = 200;
-const FENCE_AGAIN_MS = 1000;
+const FENCE_INTERVAL_MS = 1000;
 
 export class Switchover {
   readonly fences: Fences;
   readonly #context: MirrorContext;
   readonly #promoter: Promoter;
   readonly #liveness: LivenessCheck;
-  readonly #steps: TaskRunner;
+  readonly #stepRunner: TaskRunner;
   /** Fences former sources. This work has its own runner, because it continues during later fences and promotions. */
-  readonly #fencing: TaskRunner;
+  readonly #formerSourceRunner: TaskRunner;
 
   constructor(context: MirrorContext, sendHeartbeat: () => void) {
     this.#context = context;
     this.#liveness = new LivenessCheck(context);
     this.#promoter = new Promoter(context, sendHeartbeat);
     this.fences = new Fences(context, this.#liveness);
-    this.#steps = new TaskRunner(context, () => this.#taskOf(context.role.state));
-    this.#fencing = new TaskRunner(context, () => this.#fencingOf(context.role.state));
+    this.#stepRunner = new TaskRunner(context, () => this.#nextStep(context.role.state));
+    this.#formerSourceRunner = new TaskRunner(context, () => this.#formerSourceTask(context.role.state));
   }
 
   promote(isForced: boolean): Promise<PromotionJson> {
-    return promote({ ...this.#context, liveness: this.#liveness, failure: () => this.#steps.failure }, isForced);
+    return promote({ ...this.#context, liveness: this.#liveness, failure: () => this.#stepRunner.failure }, isForced);
   }
 
-  /** Call it after each change of the state, and when the node starts or stops. */
+  /** Starts or stops tasks to match the setting. Call it after each change, and when the node starts or stops. */
   reconcile(isRunning: boolean): void {
-    this.#steps.reconcile(isRunning);
-    this.#fencing.reconcile(isRunning);
+    this.#stepRunner.reconcile(isRunning);
+    this.#formerSourceRunner.reconcile(isRunning);
   }
 
-  #fencingOf({ unfenced }: MirrorState): Task | null {
+  #formerSourceTask({ unfenced }: MirrorState): Task | null {
     if (unfenced === undefined) return null;
     const name = `fence for ${unfenced.at(-1)?.successorId}`;
-    return { name, intervalMs: FENCE_AGAIN_MS, run: () => this.#fenceFormerSources(unfenced) };
+    return { name, intervalMs: FENCE_INTERVAL_MS, run: () => this.#fenceFormerSources(unfenced) };
   }
 
-  #taskOf(state: MirrorState): Task | null {
+  /** Returns the step that this cluster must run next, or null if no fence or promotion is unfinished. */
+  #nextStep(state: MirrorState): Task | null {
     const { fence, mark, promotion, history, divergence } = state;
     const promoter = this.#promoter;
     const task = (name: string, run: Task['run'], intervalMs = RETRY_MS): Task => ({
@@ -58,21 +63,24 @@ export class Switchover {
       intervalMs,
       run,
     });
+    // This cluster is a fenced source. It has no watermark until its partitions are sealed.
     if (fence && mark === null)
       return task(`seal ${fence.lastRevision} ${fence.isForced}`, () => this.fences.seal(state));
     if (promotion === undefined || promotion.stage === 'refused' || promotion.stage === 'done') return null;
+    // This cluster is being promoted, and has already stopped following its source.
     if (isSealing(promotion)) {
       const step = promotion.stage === 'undoing' ? 'undo' : 'close';
       return task(step, () => promoter[step](state, promotion));
     }
+    // The stage is `fencing`: this cluster follows its source until it has the last write.
     if (divergence !== null || history!.id !== promotion.parentId) {
       return task('refuse', () => promoter.refuse(promotion, 'another cluster has become the source meanwhile'));
     }
     const { lastRevision } = promotion;
-    const hasAll = lastRevision > 0 && mark!.revision >= lastRevision;
-    if (hasAll) return task('stop following', () => promoter.stopFollowing(promotion));
+    const hasAllWrites = lastRevision > 0 && mark!.revision >= lastRevision;
+    if (hasAllWrites) return task('stop following', () => promoter.stopFollowing(promotion));
     // The fence request is repeated, to learn whether the source has been promoted again itself.
-    return task('fence', () => promoter.fence(promotion), FENCE_AGAIN_MS);
+    return task('fence', () => promoter.fence(promotion), FENCE_INTERVAL_MS);
   }
 
   /**
@@ -83,7 +91,7 @@ export class Switchover {
    * Runs on the leader of the meta group. Rejects while any former source may still accept writes.
    */
   async #fenceFormerSources(all: readonly FormerSource[]): Promise<void> {
-    const failures = await Promise.all(all.map((each) => this.#fence(each).catch(errorOrThrow)));
+    const failures = await Promise.all(all.map((each) => this.#fenceFormerSource(each).catch(errorOrThrow)));
     const failure = failures.find((each) => each instanceof CairnError);
     if (failure === undefined) return;
     const text = `the former source is not demoted, so both clusters may take writes: ${failure.message}`;
@@ -99,10 +107,10 @@ export class Switchover {
         'name_not_found',
         'there is no former source to forget: none is waiting to be demoted after a forced promotion',
       );
-    for (const each of unfenced) await this.#drop(each);
+    for (const each of unfenced) await this.#forgetFormerSource(each);
   }
 
-  async #fence(former: FormerSource): Promise<void> {
+  async #fenceFormerSource(former: FormerSource): Promise<void> {
     const { link, requestTimeoutMs, logger } = this.#context;
     if (link === null)
       throw new CairnError(
@@ -113,7 +121,7 @@ export class Switchover {
     const answers = await callFence(link, former.historyId, fence, requestTimeoutMs);
     const confirmed = answerWith(answers, 'fenced', 'taken');
     if (confirmed === null && !isLineageOver(answers)) throw new CairnError('unavailable', reasonsOf(answers));
-    await this.#drop(former);
+    await this.#forgetFormerSource(former);
     if (confirmed?.outcome === 'fenced')
       logger.info({ endpoint: confirmed.endpoint }, 'the former source has been demoted');
     else
@@ -124,7 +132,7 @@ export class Switchover {
       );
   }
 
-  #drop({ successorId }: FormerSource): Promise<void> {
+  #forgetFormerSource({ successorId }: FormerSource): Promise<void> {
     return this.#context.role.setting.update((state) => {
       const { unfenced = [] } = state!;
       const others = unfenced.filter((each) => each.successorId !== successorId);
