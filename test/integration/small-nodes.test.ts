@@ -1,3 +1,8 @@
+// On a node with little memory, all queues share one pool, in which each queue has a *quota* (ports/queue-pool.ts).
+// With
+// 512 MiB of memory, the pool has 180 MiB. These tests check that a full pool rejects requests, that the pool gets its
+// bytes back, and that it still has room for large legitimate requests.
+
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
@@ -13,7 +18,7 @@ import { startInProcess } from './node-in-process.js';
 
 const MIB = 1 << 20;
 
-async function startSmall(t: TestContext, flags: readonly string[]): Promise<RunningNode> {
+async function startSmallNode(t: TestContext, flags: readonly string[]): Promise<RunningNode> {
   const node = await startInProcess(temporaryDirectory(t), flags, SILENT_LOGGER, { cores: 2, memoryBytes: 512 * MIB });
   afterwards(t, () => node.stop());
   return node;
@@ -24,21 +29,23 @@ async function startSmallPair(t: TestContext, partitions: number): Promise<Runni
   const port = await localPort(ids.length);
   const cluster = ids.map((id, i) => `${id}=127.0.0.1:${port + i}`).join();
   const flags = ['--cluster', cluster, '--partitions', `${partitions}`, '--request-timeout', '60'];
-  return Promise.all(ids.map((id, i) => startSmall(t, [...flags, '--node-id', id, '--peer-port', `${port + i}`])));
+  return Promise.all(ids.map((id, i) => startSmallNode(t, [...flags, '--node-id', id, '--peer-port', `${port + i}`])));
 }
 
-test('the queues of a small node share a pool, and a reopening frees what the closed node has left', async (t) => {
-  const node = await startSmall(t, ['--etcd-port', '0']);
+test('the queues of a small node share a pool, and reopening the node releases the bytes of its closed queues', async (t) => {
+  const node = await startSmallNode(t, ['--etcd-port', '0']);
   const { queuePool, queries } = node.current;
-  const before = queuePool.quotas;
-  // The node has the account's 15 queues, except for plugin calls. A mirror's writes add two quotas.
-  assert.equal(before.length, 16);
-  for (const quota of before) quota.add(MAX_QUEUED_BYTES / 2);
+  const initialQuotas = queuePool.quotas;
+  // memory-account.ts lists 15 queues. This node has no queue for plugin calls, and a mirror's writes add two quotas.
+  assert.equal(initialQuotas.length, 16);
+  // No queue reaches its own limit, but together they overfill the pool.
+  for (const quota of initialQuotas) quota.add(MAX_QUEUED_BYTES / 2);
   assert.throws(() => queries.queue.wait({ bytes: 1, maxWaitMs: 1000 }), { code: 'overloaded', message: /180 MiB/ });
+  // A split reopens the node in this way, within the same process.
   await node.reopen();
   assert.equal(node.current.queuePool, queuePool);
-  assert.equal(queuePool.quotas.length, before.length);
-  // These queues outlive the node, and so do their requests.
+  assert.equal(queuePool.quotas.length, initialQuotas.length);
+  // Only the queues that belong to the process keep their bytes, because their requests survive the reopening.
   assert.deepEqual(queuePool.quotas.flatMap(({ what, bytes }) => (bytes === 0 ? [] : [what])).sort(), [
     'large responses',
     'large responses to other nodes',
@@ -65,6 +72,7 @@ test('a follower with 512 MiB forwards a burst of 50 MB', async (t) => {
 
 test('idle nodes with 512 MiB forward all parts of the largest batch', async (t) => {
   const nodes = await startSmallPair(t, 16);
+  // The body has exactly the maximum size of 16 MiB, and its keys are spread over all partitions.
   const entries = Array.from({ length: 1024 }, (_, i) => [`key${i}`, 'x'.repeat((16 << 10) - 12)]);
   const body = JSON.stringify(Object.fromEntries(entries)).padEnd(16 * MIB);
   for (const [i, { httpPort }] of nodes.entries()) {

@@ -12,7 +12,7 @@ import { NodeBounds } from './node-bounds.js';
 
 const POLL_INTERVAL_MS = 100;
 /** A report omits the faults that ended more than this long before the violation. */
-const NAMED_MS = 5_000;
+const RECENT_FAULT_MS = 5_000;
 
 /** The violation of a guarantee that must hold at all times, even during faults. */
 export class StandingViolation extends Error {
@@ -36,7 +36,7 @@ export interface StandingChecksOptions {
 export class StandingChecks {
   readonly #options: StandingChecksOptions;
   readonly #health: Health;
-  readonly #looks: readonly (() => string | null)[];
+  readonly #checks: readonly (() => string | null)[];
   #isOver = false;
 
   constructor(options: StandingChecksOptions) {
@@ -49,37 +49,39 @@ export class StandingChecks {
     const bounds = new NodeBounds(cluster, health, nowMs);
     const deferred = new DeferredEntries(cluster, health, nowMs);
     this.#health = health;
-    this.#looks = [() => availability.look(), () => members.look(), () => bounds.look(), () => deferred.look()];
+    this.#checks = [() => availability.look(), () => members.look(), () => bounds.look(), () => deferred.look()];
     const changes = new LeaderChanges(health, nowMs);
     cluster.watchElections((election) => {
-      if (!this.#isOver) this.#judge(changes.elected(election));
+      if (!this.#isOver) this.#failOn(changes.elected(election));
     });
-    this.#next();
+    this.#scheduleChecks();
   }
 
   stop(): void {
     this.#isOver = true;
   }
 
-  #next(): void {
+  #scheduleChecks(): void {
     this.#options.scheduler.schedule(POLL_INTERVAL_MS, () => {
       if (this.#isOver) return;
       this.#health.look();
-      for (const look of this.#looks) this.#judge(look());
-      this.#next();
+      for (const check of this.#checks) this.#failOn(check());
+      this.#scheduleChecks();
     });
   }
 
-  #judge(broken: string | null): void {
-    if (broken === null) return;
+  #failOn(violation: string | null): void {
+    if (violation === null) return;
     const { scheduler, plan } = this.#options;
     const { nowMs } = scheduler;
-    const named = plan
-      .filter(({ atMs, durationMs }) => atMs < nowMs && atMs + durationMs > nowMs - NAMED_MS)
+    const recentFaults = plan
+      .filter(({ atMs, durationMs }) => atMs < nowMs && atMs + durationMs > nowMs - RECENT_FAULT_MS)
       .map(
         ({ number, fault, atMs, durationMs }) =>
           `${number} ${fault} ${atMs.toFixed(0)} to ${(atMs + durationMs).toFixed(0)} ms`,
       );
-    scheduler.fail(new StandingViolation(`${broken}; faults: ${named.length === 0 ? 'none' : named.join(', ')}`));
+    scheduler.fail(
+      new StandingViolation(`${violation}; faults: ${recentFaults.length === 0 ? 'none' : recentFaults.join(', ')}`),
+    );
   }
 }

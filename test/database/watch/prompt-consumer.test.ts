@@ -1,3 +1,7 @@
+// A consumer is a named reader of changes, such as a feed or a mirror. Changes reach it in *rounds*, which advance the
+// resolved timestamp. A *prompt* consumer requests a round when its keys change, instead of waiting for the periodic
+// round. These tests cover which changes the node buffers for such a consumer, and when the consumer requests a round.
+
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { successorOfPrefix } from '../../../src/base/key-ranges.js';
@@ -10,46 +14,52 @@ import { StagedWatch } from '../../sim/cluster/staged-watch.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';
 
-function consumerOf(prefix: string): Partial<WatchOptions> {
+function promptConsumerOf(prefix: string): Partial<WatchOptions> {
   const startKey = Buffer.from(prefix);
   return { ranges: [{ startKey, endKey: successorOfPrefix(startKey) }], consumer: prefix, isPrompt: true };
 }
 
-async function skipping(t: TestContext): Promise<void> {
+async function checkSkippedChanges(t: TestContext): Promise<void> {
   const world = new StagedCluster(1, { nodes: 1, groups: 2, limits: { ...ROOMY, historyWindowMs: 60_000 } });
   await world.start();
   t.after(() => world.cluster.stopAll());
   const host = world.cluster.hosts[0]!;
   const { recent, stored } = host.running!.node.watches;
-  const first = await world.run(StagedWatch.open(host, consumerOf('a')));
+  const first = await world.run(StagedWatch.open(host, promptConsumerOf('a')));
   await world.scheduler.runFor(100);
+  // Nobody watches `b1`, so its change is not buffered.
   await world.run(world.put(host, 'b1', 'x'));
   assert.equal(recent.bytes, 0);
+  // The consumer still receives `a1` from the buffer, without a read of stored rows.
   const { rowsRead } = stored;
   await world.run(world.put(host, 'a1', 'y'));
   await world.until('the consumer has its change', () => first.events.length > 0, 50);
   assert.equal(stored.rowsRead, rowsRead);
 
-  const later = await world.run(StagedWatch.open(host, { ...consumerOf('b'), since: first.from }));
+  // Watches that start before `b1` must notice that the buffer lacks that change.
+  const later = await world.run(StagedWatch.open(host, { ...promptConsumerOf('b'), since: first.from }));
   const client = await world.run(StagedWatch.open(host, { since: first.from }));
   await world.scheduler.runFor(1000);
   assert.deepEqual([later.story, client.story], [['b1=x'], ['b1=x', 'a1=y']], 'a change is missing');
 }
 
-test('Rule watches-miss-nothing: changes that no consumer wants are not copied, and later watches find them', skipping);
+test(
+  'Rule watches-miss-nothing: changes that no consumer wants are not copied, and later watches find them',
+  checkSkippedChanges,
+);
 
 test('the planted bug watch-skipped-change-unnoticed is found', async (t) => {
   t.after(() => plantMutations([]));
   plantMutations(['watch-skipped-change-unnoticed']);
-  await assert.rejects(skipping(t), /a change is missing/);
+  await assert.rejects(checkSkippedChanges(t), /a change is missing/);
 });
 
-test('the read of a consumer can outlive its watch', async (t) => {
+test('a read keeps the log indexes of its partitions after its watch has closed', async (t) => {
   const world = new StagedCluster(1, { nodes: 1, groups: 2, limits: { ...ROOMY, historyWindowMs: 60_000 } });
   await world.start();
   t.after(() => world.cluster.stopAll());
   const { watches } = world.cluster.hosts[0]!.running!.node;
-  const options = { ranges: [], since: 0, withState: false, withPrevious: false, ...consumerOf('a') };
+  const options = { ranges: [], since: 0, withState: false, withPrevious: false, ...promptConsumerOf('a') };
   const watch = await world.run(watches.open(options));
   await world.scheduler.runFor(100);
   const reads = t.mock.method(watches.reader, 'read');
@@ -62,20 +72,26 @@ test('the read of a consumer can outlive its watch', async (t) => {
 
 test('a consumer demands a round only while it waits, and later after many changes', async () => {
   const scheduler = new Scheduler(new Prng(1));
-  const wanted: number[] = [];
-  const demand = new RoundDemand({ want: (each) => void wanted.push(each), wantLater() {} }, new SimClock(scheduler));
+  const requestedRevisions: number[] = [];
+  const demand = new RoundDemand(
+    { want: (each) => void requestedRevisions.push(each), wantLater() {} },
+    new SimClock(scheduler),
+  );
+  // The consumer is busy, so this change requests no round until `waits(0)`.
   demand.changed(1);
-  assert.deepEqual(wanted, []);
+  assert.deepEqual(requestedRevisions, []);
   demand.waits(0);
+  // The consumer has caught up, so revision 2 requests a round at once. The other 998 changes wait for a pause.
   demand.waits(1);
   for (let revision = 2; revision <= 1000; revision++) demand.changed(revision);
   demand.waits(2);
-  assert.deepEqual(wanted, [1, 2]);
+  assert.deepEqual(requestedRevisions, [1, 2]);
   await scheduler.runFor(100);
-  assert.deepEqual(wanted, [1, 2, 1000]);
+  assert.deepEqual(requestedRevisions, [1, 2, 1000]);
 });
 
-test('a patient consumer waits longer only while changes keep coming', async () => {
+test('a relaxed consumer, such as a standby, extends its pause only while changes keep coming', async () => {
+  /** Returns the time until the next round, in steps of 25 ms, if changes keep arriving for `writingMs`. */
   const pauseMs = async (writingMs: number): Promise<number> => {
     const scheduler = new Scheduler(new Prng(1));
     let isWanted = false;

@@ -1,3 +1,6 @@
+// The simulator's standing checks verify the guarantees that must hold even while a fault lasts. Most tests here inject
+// one fault twice: the checks must accept the correct code, and must report a violation with a planted bug.
+
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import type { Host } from '../../../../sim/cluster/host.js';
@@ -15,8 +18,8 @@ const MAX_TRIES = 20;
 afterEach(() => plantMutations([]));
 
 /** A cluster under standing checks. Only the test causes faults. */
-class WatchedCluster extends StagedCluster {
-  watch(): void {
+class CheckedCluster extends StagedCluster {
+  startChecks(): void {
     const { cluster, scheduler } = this;
     const prng = new Prng(1);
     const workload = new Workload({
@@ -34,30 +37,26 @@ class WatchedCluster extends StagedCluster {
     return this.cluster.hosts.filter((each) => each !== host) as [Host, Host];
   }
 
-  /** The first does not hear the second any more. */
-  deafen(from: Host, to: Host): void {
-    this.cluster.network.cut(to.name, from.name);
+  /** Drops all messages from `sender` to `receiver`. The other direction still works. */
+  deafen(receiver: Host, sender: Host): void {
+    this.cluster.network.cut(sender.name, receiver.name);
   }
 }
 
-/**
- * Runs a cluster of three for some seconds after `befall`. Returns the promise that the checks have
- * found broken, or null.
- */
-async function verdict(
-  befall: (world: WatchedCluster, leader: Host) => void | Promise<void>,
+/** Runs three nodes for 8 seconds after the fault. Returns the violation that the checks report, or null. */
+async function violationAfter(
+  injectFault: (world: CheckedCluster, leader: Host) => void | Promise<void>,
   shape: Partial<Swarm> = {},
   bug: Mutation | null = null,
 ): Promise<string | null> {
   plantMutations(bug === null ? [] : [bug]);
-  const world = new WatchedCluster(1, { nodes: 3, groups: 1, hasMessageFaults: true, ...shape });
-  world.watch();
+  const world = new CheckedCluster(1, { nodes: 3, groups: 1, hasMessageFaults: true, ...shape });
+  world.startChecks();
   await world.start();
-  // By then the partition has its preferred leader, and all nodes have worked for long enough to
-  // count.
+  // By then the partition has its preferred leader, and the checks regard all nodes as healthy.
   await world.scheduler.runFor(6000);
   try {
-    await befall(world, world.cluster.leaderOf(0)!);
+    await injectFault(world, world.cluster.leaderOf(0)!);
     await world.scheduler.runFor(8000);
     return null;
   } catch (error) {
@@ -69,74 +68,79 @@ async function verdict(
 }
 
 test('Rule recovery-within-5-s while a fault lasts: a leader that hears nobody steps down', async () => {
-  const deafLeader = (world: WatchedCluster, leader: Host): void => {
+  const deafLeader = (world: CheckedCluster, leader: Host): void => {
     for (const other of world.othersThan(leader)) world.deafen(leader, other);
   };
-  assert.equal(await verdict(deafLeader), null);
-  assert.match((await verdict(deafLeader, {}, 'raft-check-quorum-skipped')) ?? '', /partition 0 took no write from/);
+  assert.equal(await violationAfter(deafLeader), null);
+  assert.match(
+    (await violationAfter(deafLeader, {}, 'raft-check-quorum-skipped')) ?? '',
+    /partition 0 took no write from/,
+  );
 });
 
-test('Rule recovery-within-5-s while a fault lasts: a leader whose heir stops goes on itself', async () => {
-  const stoppedHeir = (world: WatchedCluster, leader: Host): void => {
+test('Rule recovery-within-5-s while a fault lasts: a leader cancels the transfer to a paused successor', async () => {
+  const pausedSuccessor = (world: CheckedCluster, leader: Host): void => {
     const { raft } = world.group(leader, 0);
-    const [heir] = world.othersThan(leader);
-    assert.equal(raft.transferLeadership(raft.progress.find(({ nodeId }) => nodeId === heir.name)!.id), null);
-    heir.machine.events.pause();
+    const [successor] = world.othersThan(leader);
+    assert.equal(raft.transferLeadership(raft.progress.find(({ nodeId }) => nodeId === successor.name)!.id), null);
+    successor.machine.events.pause();
   };
-  assert.equal(await verdict(stoppedHeir), null);
-  assert.match((await verdict(stoppedHeir, {}, 'raft-transfer-never-ends')) ?? '', /took no write .* hands over/);
+  assert.equal(await violationAfter(pausedSuccessor), null);
+  assert.match(
+    (await violationAfter(pausedSuccessor, {}, 'raft-transfer-never-ends')) ?? '',
+    /took no write .* hands over/,
+  );
 });
 
-test('nothing is promised while no majority works', async () => {
-  const twoStopped = (world: WatchedCluster, leader: Host): void => {
+test('the checks require no availability while a majority is paused', async () => {
+  const twoPaused = (world: CheckedCluster, leader: Host): void => {
     for (const other of world.othersThan(leader)) other.machine.events.pause();
   };
-  assert.equal(await verdict(twoStopped), null);
+  assert.equal(await violationAfter(twoPaused), null);
 });
 
 test('Rule pre-vote-and-check-quorum: a follower that hears only the other follower does not depose the leader', async () => {
-  const cutFollower = async (world: WatchedCluster, leader: Host): Promise<void> => {
+  const cutFollower = async (world: CheckedCluster, leader: Host): Promise<void> => {
     const [one, other] = world.othersThan(leader);
-    // Right after a write, so that the log of the member that is cut off is complete when it
-    // stands.
+    // The cut follows a write at once, so that the follower campaigns with a complete log.
     const { lastIndex } = world.group(leader, 0).raft;
     const hasMore = (host: Host): boolean => world.group(host, 0).appliedIndex > lastIndex;
     await world.until('all have the next write', () => world.cluster.hosts.every(hasMore));
     world.cutOff(one, [other]);
   };
-  assert.equal(await verdict(cutFollower), null);
+  assert.equal(await violationAfter(cutFollower), null);
   assert.match(
-    (await verdict(cutFollower, {}, 'raft-lease-ignored')) ?? '',
+    (await violationAfter(cutFollower, {}, 'raft-lease-ignored')) ?? '',
     /Rule pre-vote-and-check-quorum: group 1: /,
   );
 });
 
-test('a leader may be replaced if its heir ends before it is elected', async () => {
-  const endingHeirs = async (world: WatchedCluster): Promise<void> => {
+test('a leader may be replaced if its successor crashes before it is elected', async () => {
+  const crashingSuccessors = async (world: CheckedCluster): Promise<void> => {
     const { cluster, scheduler } = world;
     // Either the old leader or the third member is elected then, by chance.
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const leader = cluster.leaderOf(0)!;
       const { raft } = world.group(leader, 0);
-      const [heir, other] = world.othersThan(leader);
-      // Its vote for itself is not durable, so it asks nobody for theirs.
-      heir.logWriteMs = 1e9;
-      assert.equal(raft.transferLeadership(raft.progress.find(({ nodeId }) => nodeId === heir.name)!.id), null);
-      await world.until('the leader meets the later term of its heir', () => raft.role !== 'leader');
-      cluster.kill(heir, 'exit');
+      const [successor, other] = world.othersThan(leader);
+      // The successor cannot store its own vote, so it never requests other votes.
+      successor.logWriteMs = 1e9;
+      assert.equal(raft.transferLeadership(raft.progress.find(({ nodeId }) => nodeId === successor.name)!.id), null);
+      await world.until('the leader meets the later term of its successor', () => raft.role !== 'leader');
+      cluster.kill(successor, 'exit');
       await world.until('somebody leads', () => cluster.isWhole);
       if (cluster.leaderOf(0) === other) return;
       cluster.healAll();
-      await world.run(cluster.start(heir));
+      await world.run(cluster.start(successor));
       await scheduler.runFor(2000);
     }
     assert.fail('the third member was never elected');
   };
-  assert.equal(await verdict(endingHeirs), null);
+  assert.equal(await violationAfter(crashingSuccessors), null);
 });
 
 test('Rule unable-leader-steps-down: a member that a leader can talk to is not probed for ever', async () => {
-  const followerBehindNewLeader = async (world: WatchedCluster, leader: Host): Promise<void> => {
+  const followerBehindNewLeader = async (world: CheckedCluster, leader: Host): Promise<void> => {
     const [follower] = world.othersThan(leader);
     world.cutOff(follower);
     const [key] = world.keysOf(0, 1);
@@ -147,13 +151,13 @@ test('Rule unable-leader-steps-down: a member that a leader can talk to is not p
     world.cluster.healAll();
   };
   const shape = { hasMessageFaults: false } as const;
-  assert.equal(await verdict(followerBehindNewLeader, shape), null);
-  const found = await verdict(followerBehindNewLeader, shape, 'raft-conflict-stuck');
+  assert.equal(await violationAfter(followerBehindNewLeader, shape), null);
+  const found = await violationAfter(followerBehindNewLeader, shape, 'raft-conflict-stuck');
   assert.match(found ?? '', /has been probing n\d for \d{4} ms/);
 });
 
-test('a leader takes no more writes when too many wait for the disks of others', async () => {
-  const hangingDisks = async (world: WatchedCluster, leader: Host): Promise<void> => {
+test('a leader rejects writes when too many wait for the disks of its followers', async () => {
+  const hangingDisks = async (world: CheckedCluster, leader: Host): Promise<void> => {
     for (const other of world.othersThan(leader)) other.logWriteMs = 1e9;
     const [key] = world.keysOf(0, 1);
     for (let i = 0; i < 120; i++) {
@@ -161,12 +165,15 @@ test('a leader takes no more writes when too many wait for the disks of others',
       await world.scheduler.runFor(10);
     }
   };
-  assert.equal(await verdict(hangingDisks), null);
-  assert.match((await verdict(hangingDisks, {}, 'cluster-uncommitted-unbounded')) ?? '', /bytes wait for a quorum/);
+  assert.equal(await violationAfter(hangingDisks), null);
+  assert.match(
+    (await violationAfter(hangingDisks, {}, 'cluster-uncommitted-unbounded')) ?? '',
+    /bytes wait for a quorum/,
+  );
 });
 
-test('Rule recycled-bytes-stay-dead: the log does not grow beyond what flushes need, also when a leader has written in vain', async () => {
-  const writesInVain = async (world: WatchedCluster, leader: Host): Promise<void> => {
+test('Rule recycled-bytes-stay-dead: the log does not grow beyond what flushes need, even if entries of a leader never commit', async () => {
+  const uncommittedWrites = async (world: CheckedCluster, leader: Host): Promise<void> => {
     const [quiet] = world.keysOf(0, 1);
     const [busy] = world.keysOf(1, 1);
     world.cutOff(leader);
@@ -179,6 +186,6 @@ test('Rule recycled-bytes-stay-dead: the log does not grow beyond what flushes n
     }
   };
   const shape = { groups: 2, hasMessageFaults: false } as const;
-  assert.equal(await verdict(writesInVain, shape), null);
-  assert.match((await verdict(writesInVain, shape, 'cluster-tail-kept')) ?? '', /its log has \d+ segments/);
+  assert.equal(await violationAfter(uncommittedWrites, shape), null);
+  assert.match((await violationAfter(uncommittedWrites, shape, 'cluster-tail-kept')) ?? '', /its log has \d+ segments/);
 });
