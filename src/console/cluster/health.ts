@@ -29,8 +29,8 @@ export interface NodeState {
   readonly downSince: DownSince | null;
   readonly leads: number;
   readonly replicas: number;
-  /** Entries that it does not have on disk yet, in the partition where it is furthest behind. */
-  readonly lag: number;
+  /** Entries that are not on its disk, in the partition where it is furthest behind. Null if it does not answer. */
+  readonly lag: number | null;
   readonly roundTripMs: number | null;
   readonly version: string | null;
   /** The highest cluster version that it can run; null when it does not answer. */
@@ -89,18 +89,20 @@ export interface Health {
 /** Puts together what the nodes have answered. A leader knows most about its partition. */
 export function clusterState({ items, unreachable, zones, encryption }: NodeStatuses): ClusterState {
   const own = items[0]!;
+  const isSilent = (nodeId: string | null): boolean => unreachable.some(({ id }) => id === nodeId);
   const partitions = own.partitions.map(({ partition }, i): PartitionState => {
     const views = items.flatMap((item) => item.partitions[i] ?? []);
     const newest = views.reduce((best, view) => (view.term > best.term ? view : best));
     const led = views.find(({ role, term }) => role === 'leader' && term === newest.term) ?? newest;
-    const leader = unreachable.some(({ id }) => id === led.leader) ? null : led.leader;
+    const leader = isSilent(led.leader) ? null : led.leader;
     return {
       partition,
       leader,
       term: led.term,
       replicas: led.replicas,
       voters: led.voters.length > 0 ? led.voters : led.replicas,
-      lags: new Map((led.followers ?? []).map(({ id, lag }) => [id, lag])),
+      // Without writes, the leader reports a lag of 0 even for a follower that is down.
+      lags: new Map(led.followers?.filter(({ id, lag }) => lag > 0 || !isSilent(id)).map(({ id, lag }) => [id, lag])),
     };
   });
   const members = new Map((own.members?.nodes ?? []).map((member) => [member.id, member]));
@@ -118,7 +120,7 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
         downSince: itself === undefined ? downSince(id, items) : null,
         leads: partitions.filter(({ leader }) => leader === id).length,
         replicas: partitions.filter(({ replicas }) => replicas.includes(id)).length,
-        lag: Math.max(0, ...partitions.map(({ lags }) => lags.get(id) ?? 0)),
+        lag: itself === undefined ? null : Math.max(0, ...partitions.map(({ lags }) => lags.get(id) ?? 0)),
         roundTripMs: seen?.roundTripMs ?? null,
         version: itself?.version ?? null,
         highestVersion: itself === undefined ? null : (itself.highestVersion ?? UNREPORTED_VERSION),

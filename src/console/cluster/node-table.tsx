@@ -72,7 +72,9 @@ export function NodeTable({ state }: { readonly state: ClusterState }): JSX.Elem
                   </td>
                   <td class="number">{node.leads}</td>
                   <td class="number">{node.replicas}</td>
-                  <td class="number">{node.lag === 0 ? '0' : count(node.lag, 'entry', 'entries')}</td>
+                  <td class="number">
+                    {node.lag === null ? '–' : node.lag === 0 ? '0' : count(node.lag, 'entry', 'entries')}
+                  </td>
                   <td class="number">{node.roundTripMs === null ? '–' : `${node.roundTripMs.toFixed(1)} ms`}</td>
                   <td class="number">{node.sizeBytes === null ? '–' : bytes(node.sizeBytes)}</td>
                   <td class="number">{node.startedAtMs === null ? '–' : roughly(now - node.startedAtMs)}</td>

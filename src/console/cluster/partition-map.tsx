@@ -96,7 +96,7 @@ function PartitionDialog({
                 <NodeName state={state} id={id} />
               </th>
               <td>{id === leader ? `leader of term ${term}` : 'follower'}</td>
-              <td class="number">{id === leader ? '–' : count(lags.get(id) ?? 0, 'entry', 'entries')}</td>
+              <td class="number">{lags.has(id) ? count(lags.get(id)!, 'entry', 'entries') : '–'}</td>
             </tr>
           ))}
         </tbody>

@@ -10,9 +10,10 @@ interface Given {
   readonly silent?: readonly string[];
   readonly leaders?: readonly (string | null)[];
   readonly waiting?: number;
+  readonly lag?: number;
 }
 
-function views({ ids = IDS, silent = [], leaders = ['n1', 'n2'], waiting = 0 }: Given): NodeStatuses {
+function views({ ids = IDS, silent = [], leaders = ['n1', 'n2'], waiting = 0, lag = 7 }: Given): NodeStatuses {
   const view = (nodeId: string): ClusterStatus => ({
     nodeId,
     clusterId: 'c',
@@ -33,7 +34,7 @@ function views({ ids = IDS, silent = [], leaders = ['n1', 'n2'], waiting = 0 }: 
       lag: 0,
       elections: { stood: 0, won: 0 },
       ...(leader === nodeId
-        ? { followers: ids.filter((id) => id !== nodeId).map((id) => ({ id, state: 'replicate', lag: 7 })) }
+        ? { followers: ids.filter((id) => id !== nodeId).map((id) => ({ id, state: 'replicate', lag })) }
         : {}),
     })),
     members: {
@@ -131,6 +132,19 @@ test('the lag of a node is what the leaders say about it', () => {
       ['n3', 7],
     ],
   );
+});
+
+test('a node that does not answer is not shown as 0 entries behind', () => {
+  const { nodes, partitions } = clusterState(views({ silent: ['n3'], lag: 0 }));
+  assert.deepEqual(
+    nodes.map(({ lag }) => lag),
+    [0, 0, null],
+  );
+  assert.deepEqual([...partitions[0]!.lags], [['n2', 0]]);
+});
+
+test('a partition shows how many entries a follower that does not answer has missed', () => {
+  assert.equal(clusterState(views({ silent: ['n3'] })).partitions[0]!.lags.get('n3'), 7);
 });
 
 test('the advice on an upgrade names the next step', () => {
