@@ -58,10 +58,7 @@ export interface RaftOptions {
   /** The maximum number of appends in flight to one follower. */
   readonly maxSentMessages: number;
   readonly maxSentBytes: number;
-  /**
-   * Above this, applied entries leave memory. Infinity if the host calls `releasePayloadsTo`
-   * itself.
-   */
+  /** Above this size, the oldest applied entries leave memory. */
   readonly maxBytesInMemory: number;
   /** A learner may be promoted when its disk is at most this many entries behind the commit. */
   readonly promotionLag: number;

@@ -185,11 +185,6 @@ export class Raft implements Transitions {
     core.log.releaseToBudget(index, isShared ? core.options.maxBytesInMemory : 0);
   }
 
-  /** Releases the buffers of applied entries up to `index`. All messages of earlier Readys must already be encoded. */
-  releasePayloadsTo(index: number): void {
-    this.#core.log.releaseTo(Math.min(index, this.#core.applied));
-  }
-
   /** The entries up to `index`, which are applied or covered by a snapshot, are no longer on disk. */
   compact(index: number): void {
     const { applied, log } = this.#core;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { initialConfiguration, type DataDirectory } from '../../../src/replication/raft/configuration.js';
-import { MEMBERS_PER_TERM } from '../../../src/replication/raft/entry.js';
+import { ENTRY_OVERHEAD_BYTES, MEMBERS_PER_TERM } from '../../../src/replication/raft/entry.js';
 import type { Message } from '../../../src/replication/raft/message.js';
 import { DEFAULT_RAFT_OPTIONS } from '../../../src/replication/raft/options.js';
 import type { MemberProgress } from '../../../src/replication/raft/raft.js';
@@ -23,6 +23,11 @@ function hostOf(id: number, voters: number, options: MemoryHostOptions = {}): Me
     () => 0,
     () => turn,
   );
+}
+
+/** Three voters that keep at most this many bytes of applied entries in memory. */
+function hostsWithMemory(maxBytesInMemory: number): MemoryHost[] {
+  return [1, 2, 3].map((id) => hostOf(id, 3, { maxBytesInMemory }));
 }
 
 /** Delivers messages until the cores have no more. Messages that `passes` refuses are lost. */
@@ -177,19 +182,19 @@ test('an idle group has nothing ready', () => {
 });
 
 test('a read from disk includes the applied entries in memory, which may leave memory meanwhile', () => {
-  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  // The entries 4 to 6 stay in memory.
+  const hosts = hostsWithMemory(3 * (ENTRY_OVERHEAD_BYTES + 1));
   const leader = elect(hosts);
   for (let i = 0; i < 5; i++) {
     leader.propose(new Uint8Array([i]));
     settle(hosts.slice(0, 2));
   }
-  leader.raft.releasePayloadsTo(3);
   leader.raft.reportUnreachable(3);
   assert.deepEqual(leader.collect().loads, [{ follower: 3, from: 2, to: 6, maxBytes: 1_048_576 }]);
 });
 
 test('Rule transfers-resume: after a snapshot, the log is retained and read in large steps until the member has caught up', () => {
-  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const hosts = hostsWithMemory(0);
   const [leader, member] = [elect(hosts), hosts[2]!];
   const { raft } = leader;
   const write = (count: number): void => {
@@ -205,7 +210,6 @@ test('Rule transfers-resume: after a snapshot, the log is retained and read in l
   raft.snapshotBegun(3, snapshot.index);
   assert.equal(raft.neededAbove, 2, 'although all later entries are in memory');
   write(12);
-  raft.releasePayloadsTo(14);
   leader.loadsAtOnce = false;
   member.receive({ type: 'snapshot', group: GROUP, from: 1, to: 3, term: raft.term, snapshot }, data);
   settle(hosts);
@@ -223,13 +227,12 @@ test('Rule transfers-resume: after a snapshot, the log is retained and read in l
 });
 
 test('a slow follower is fed from disk when its entries are not in memory, and by a snapshot when they are nowhere', () => {
-  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const hosts = hostsWithMemory(0);
   const leader = elect(hosts);
   for (let i = 0; i < 5; i++) {
     leader.propose(new Uint8Array([i]));
     settle(hosts.slice(0, 2));
   }
-  leader.raft.releasePayloadsTo(6);
   // All messages to 3 are lost.
   leader.raft.reportUnreachable(3);
   const { loads } = leader.collect();
@@ -246,11 +249,10 @@ test('a slow follower is fed from disk when its entries are not in memory, and b
 });
 
 test('a deposed leader asks for no snapshots, which would be sent under the next term', () => {
-  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const hosts = hostsWithMemory(0);
   const leader = elect(hosts);
   leader.propose(new Uint8Array(1));
   settle(hosts.slice(0, 2));
-  leader.raft.releasePayloadsTo(2);
   leader.raft.reportUnreachable(3);
   const { loads } = leader.raft.ready();
   assert.equal(loads.length, 1);
@@ -261,14 +263,13 @@ test('a deposed leader asks for no snapshots, which would be sent under the next
 });
 
 test('a new leader expects its snapshot until the member has the first entry that the leader could not read', () => {
-  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const hosts = hostsWithMemory(0);
   const first = elect(hosts);
   for (let i = 0; i < 5; i++) first.propose(new Uint8Array(1));
   settle(hosts.slice(0, 2));
   first.raft.transferLeadership(2);
   settle(hosts.slice(0, 2));
   const { raft } = hosts[1]!;
-  raft.releasePayloadsTo(6);
   const envelope = { group: GROUP, from: 3, to: 2, term: raft.term, clock: 0 };
   raft.step({ type: 'append_reject', ...envelope, rejectedIndex: 6, hintIndex: 1, hintTerm: 1, lost: false });
   raft.entriesLoaded(3, raft.ready().loads[0]!.from, null);
@@ -292,7 +293,6 @@ function leaderWithoutEntriesFor(hosts: readonly MemoryHost[], where: 'everywher
   for (let i = 0; i < 5; i++) leader.propose(new Uint8Array([i]));
   settle(hosts.slice(0, 2));
   leader.flush();
-  leader.raft.releasePayloadsTo(6);
   if (where === 'everywhere') leader.compact(6);
   else leader.disk.base = { index: 6, term: 1, revision: leader.raft.lastRevision };
   leader.raft.reportUnreachable(3);
@@ -316,7 +316,7 @@ function refusedSnapshots(hosts: readonly MemoryHost[], timeouts: number, wasBeg
 }
 
 test('a log segment can be released while a snapshot that covers its entries is being installed', () => {
-  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const hosts = hostsWithMemory(0);
   const snapshot = leaderWithoutEntriesFor(hosts, 'everywhere').snapshotMeta();
   const { raft } = hosts[2]!;
   raft.step({ type: 'snapshot', group: GROUP, from: 1, to: 3, term: 1, snapshot });
@@ -327,7 +327,7 @@ test('a log segment can be released while a snapshot that covers its entries is 
 
 for (const where of ['everywhere', 'on disk'] as const) {
   test(`the waits between snapshots to a member that refuses them grow (entries gone ${where})`, () => {
-    const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+    const hosts = hostsWithMemory(0);
     const leader = leaderWithoutEntriesFor(hosts, where);
     // The waits are 1, 2, 4, 8, 16, 30, 30... election timeouts.
     assert.equal(refusedSnapshots(hosts, 8), 4);
@@ -346,7 +346,7 @@ for (const [role, silentTicks] of [
   ['pre_candidate', 20],
 ] as const) {
   test(`Rule pre-vote-and-check-quorum: a late snapshot of a lost leader does not keep a ${role} from voting`, () => {
-    const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+    const hosts = hostsWithMemory(0);
     const lost = leaderWithoutEntriesFor(hosts, 'everywhere');
     refusedSnapshots(hosts, 1);
     const [, complete, behind] = hosts as [MemoryHost, MemoryHost, MemoryHost];
@@ -362,7 +362,7 @@ for (const [role, silentTicks] of [
 }
 
 test('a member that was away for an election timeout is sent a snapshot as soon as it is back', () => {
-  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const hosts = hostsWithMemory(0);
   leaderWithoutEntriesFor(hosts, 'everywhere');
   refusedSnapshots(hosts, 40);
   refusedSnapshots(hosts.slice(0, 2), 60);
@@ -370,13 +370,13 @@ test('a member that was away for an election timeout is sent a snapshot as soon 
 });
 
 test('the wait for a snapshot does not grow when other snapshots are in progress', () => {
-  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const hosts = hostsWithMemory(0);
   leaderWithoutEntriesFor(hosts, 'everywhere');
   assert.ok(refusedSnapshots(hosts, 20, false) >= 19);
 });
 
 test('a member that the quorum needs gets a snapshot every election timeout, whatever it refused', () => {
-  const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
+  const hosts = hostsWithMemory(0);
   const leader = leaderWithoutEntriesFor(hosts, 'everywhere');
   refusedSnapshots(hosts, 100);
   const two = [hosts[0]!, hosts[2]!];

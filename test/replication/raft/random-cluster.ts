@@ -34,7 +34,6 @@ type EventName =
   | 'transfer'
   | 'hold'
   | 'compact'
-  | 'release'
   | 'unreachable'
   | 'loseTail'
   | 'wipe'
@@ -123,7 +122,6 @@ export class RandomCluster {
       ['transfer', some(3)],
       ['hold', some(8)],
       ['compact', some(8)],
-      ['release', some(4)],
       ['unreachable', some(2)],
       ['loseTail', prng.pick([0, 0, 1, 3])],
       ['wipe', prng.pick([0, 0, 1])],
@@ -267,9 +265,6 @@ export class RandomCluster {
       case 'compact':
         host.flush();
         if (this.#prng.chance(0.7)) host.compact(raft.appliedIndex - this.#prng.pick([0, 0, 2, 5]));
-        break;
-      case 'release':
-        raft.releasePayloadsTo(raft.appliedIndex);
         break;
       case 'unreachable':
         raft.reportUnreachable(this.#prng.pick([...this.#hosts.keys()]));
