@@ -32,7 +32,7 @@ Examples:
   cairn node drain n2                 moves its data to other nodes; undrain reverses this
   cairn node remove n2                the same, then removes n2; also for a node that is lost
   cairn node verify n2                checks all tables of n2 for damage
-  cairn node lead n2 17               node n2 leads partition 17, and keeps it for 10 minutes`,
+  cairn node lead n2 0                node n2 leads partition 0, and keeps it for 10 minutes`,
   );
   const add = (name: string, description: string): Command =>
     addManagementOptions(node.command(name).description(description)).setOptionValue('mayOmitToken', true);
