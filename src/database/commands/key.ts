@@ -1,5 +1,6 @@
 import { copyBytes, equalRanges } from '../../base/bytes.js';
 import { nameKey } from '../../base/chosen-names.js';
+import { decodeText } from '../../base/decode-text.js';
 import { xxHash32 } from '../../base/hash.js';
 import { partitionOf } from '../../base/placement.js';
 import type { KeyIdentity } from '../../base/small-map.js';
@@ -43,8 +44,8 @@ export function copyKey({ bytes, hash, partition }: Key): Key {
 }
 
 /** A key as text, for maps. */
-export function keyName({ buffer, byteOffset, length }: Uint8Array): string {
-  return nameKey(Buffer.from(buffer, byteOffset, length).toString('latin1'));
+export function keyName(bytes: Uint8Array): string {
+  return nameKey(decodeText(bytes, 'latin1'));
 }
 
 /** Lets a `SmallMap` use the bytes of keys as its keys. */

@@ -1,4 +1,5 @@
 import { parseJsonString } from '../../base/chosen-names.js';
+import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 
 /** How deep arrays and objects may be nested. `[]` has depth 1. */
@@ -158,8 +159,7 @@ export class JsonScanner {
   }
 
   #text(start: number, end: number): string {
-    const { buffer, byteOffset, byteLength } = this.#bytes;
-    return Buffer.from(buffer, byteOffset, byteLength).toString('utf8', start, end);
+    return decodeText(this.#bytes, 'utf8', start, end);
   }
 
   /** Checks one value of any kind and sets `valueStart` and `valueEnd` to its span. */

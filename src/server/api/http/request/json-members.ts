@@ -1,4 +1,5 @@
 import { parseJsonString } from '../../../../base/chosen-names.js';
+import { decodeText } from '../../../../base/decode-text.js';
 import { invalidRequest, CairnError } from '../../../../base/errors.js';
 import { jsonProblem, type JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { wholeNumber } from '../../../../encoding/json/decimal.js';
@@ -7,6 +8,12 @@ import { clip } from './key.js';
 
 const QUOTE = 0x22;
 const OPEN_BRACE = 0x7b;
+const NO_BODY = new Uint8Array(0);
+
+interface Span {
+  readonly start: number;
+  readonly end: number;
+}
 
 interface ReadingRules {
   /** Errors show no value, because the object may have passwords. */
@@ -56,7 +63,11 @@ export function readManagementMembers(scanner: JsonScanner, bytes: Uint8Array, s
 /** The members of a JSON object, as views of its text. */
 export class JsonMembers {
   readonly #rules: ReadingRules;
-  readonly #values = new Map<string, Uint8Array>();
+  /** An object has few known members, so a search in an array is faster than a Map. */
+  readonly #names: string[] = [];
+  /** Where the value of each name is in `#body`. */
+  readonly #spans: Span[] = [];
+  #body: Uint8Array = NO_BODY;
   /** The first member that is not known. The others are not kept: a client may send any number. */
   #unknown: string | null = null;
 
@@ -66,23 +77,23 @@ export class JsonMembers {
 
   /** Reads the object at which the scanner is. */
   read(scanner: JsonScanner, body: Uint8Array, known: ReadonlySet<string>): this {
+    this.#body = body;
     scanner.enterObject();
     while (scanner.nextMember()) {
       const name = scanner.name();
       scanner.value();
       if (!known.has(name)) this.#unknown ??= name;
-      else if (this.has(name) && !this.#rules.mayRepeat) throw invalidRequest(`the member "${name}" appears twice`);
-      else this.#values.set(name, body.subarray(scanner.valueStart, scanner.valueEnd));
+      else this.#add(name, { start: scanner.valueStart, end: scanner.valueEnd });
     }
     return this;
   }
 
-  get names(): string[] {
-    return [...this.#values.keys()];
+  get names(): readonly string[] {
+    return this.#names;
   }
 
   has(name: string): boolean {
-    return this.#values.has(name);
+    return this.#names.includes(name);
   }
 
   /** Parses a member. Returns undefined if it is missing. */
@@ -107,17 +118,19 @@ export class JsonMembers {
 
   /** Returns a view of the member's text. This and the next methods need the member to be there. */
   json(name: string): Uint8Array {
-    return this.#values.get(name)!;
+    const { start, end } = this.#spanOf(name);
+    return this.#body.subarray(start, end);
   }
 
   source(name: string): string {
-    const { buffer, byteOffset, length } = this.json(name);
-    return Buffer.from(buffer, byteOffset, length).toString('utf8');
+    const { start, end } = this.#spanOf(name);
+    return decodeText(this.#body, 'utf8', start, end);
   }
 
   text(name: string): string {
-    if (this.json(name)[0] !== QUOTE) throw this.wrong(name, 'a string');
-    return parseJsonString(this.source(name));
+    const text = this.#textOrNull(name);
+    if (text === null) throw this.wrong(name, 'a string');
+    return text;
   }
 
   flag(name: string): boolean {
@@ -138,17 +151,34 @@ export class JsonMembers {
 
   /** Also refuses an object without this member. */
   oneOf<T extends string>(name: string, texts: readonly T[]): T {
-    const list = texts.join(', ');
-    if (!this.has(name)) throw invalidRequest(`expected a member "${name}" with one of ${list}; found none`);
-    const text = this.json(name)[0] === QUOTE ? this.text(name) : null;
+    if (!this.has(name))
+      throw invalidRequest(`expected a member "${name}" with one of ${texts.join(', ')}; found none`);
+    const text = this.#textOrNull(name);
     const found = texts.find((each) => each === text);
-    if (found === undefined) throw this.wrong(name, `one of ${list}`);
+    if (found === undefined) throw this.wrong(name, `one of ${texts.join(', ')}`);
     return found;
   }
 
   wrong(name: string, expected: string): CairnError {
     if (this.#rules.hasSecrets) return invalidRequest(`"${name}": expected ${expected}`);
     return invalidRequest(`"${name}": expected ${expected}, found ${clip(this.source(name), 40)}`);
+  }
+
+  #add(name: string, span: Span): void {
+    if (!this.has(name)) this.#names.push(name);
+    else if (!this.#rules.mayRepeat) throw invalidRequest(`the member "${name}" appears twice`);
+    this.#spans[this.#names.indexOf(name)] = span;
+  }
+
+  #spanOf(name: string): Span {
+    return this.#spans[this.#names.indexOf(name)]!;
+  }
+
+  #textOrNull(name: string): string | null {
+    const { start, end } = this.#spanOf(name);
+    if (this.#body[start] !== QUOTE) return null;
+    const text = decodeText(this.#body, 'utf8', start + 1, end - 1);
+    return text.includes('\\') ? parseJsonString(`"${text}"`) : text;
   }
 }
 
