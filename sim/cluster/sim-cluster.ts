@@ -298,7 +298,7 @@ export class SimCluster {
   }
 
   #makeNetwork(): ClusterNetwork {
-    const { hasMessageFaults, limits, workload } = this.#swarm;
+    const { hasMessageFaults, limits, workload, sealsBytes = 0 } = this.#swarm;
     const zones = this.#zones;
     return new ClusterNetwork({
       // The first letter of a node's name is that of its cluster.
@@ -309,7 +309,7 @@ export class SimCluster {
       limits,
       maxEntryBytes: this.#maxEntryBytes,
       maxAppendBytes: limits.entriesPerMessage * APPEND_BYTES_PER_ENTRY,
-      callsBytes: workload.clients * Math.min(MAX_ENTRY_BYTES, this.#longestCallBytes),
+      callsBytes: Math.max(sealsBytes, workload.clients * Math.min(MAX_ENTRY_BYTES, this.#longestCallBytes)),
     });
   }
 

@@ -103,6 +103,8 @@ export interface WorkloadShape {
 export interface Swarm {
   readonly nodes: number;
   readonly groups: number;
+  /** A split sends the seals of all partitions in one request, which the links must be able to carry. */
+  readonly sealsBytes?: number;
   /** The number of nodes that store each group. */
   readonly replicationFactor: number;
   /** Single Raft messages are dropped, duplicated and reordered, in addition to the faults of whole connections. */
@@ -150,6 +152,8 @@ export function drawSwarm(prng: Prng): Swarm {
   };
 }
 
+const SEAL_BYTES = 256;
+
 /**
  * The small limits suit a few groups. Many groups would fill the links, and many log segments during one flush.
  * `maxGroups` is the count after all splits.
@@ -157,7 +161,8 @@ export function drawSwarm(prng: Prng): Swarm {
 export function withPartitions(swarm: Swarm, groups = swarm.groups, maxGroups = groups): Swarm {
   if (maxGroups <= MAX_FEW_GROUPS) return { ...swarm, groups };
   const links = { sendQueueBytes: 1 << 20, windowBytes: 1 << 16, requestsUnderWay: 16_384 };
-  return { ...swarm, groups, limits: { ...swarm.limits, ...links, logSegmentSizeBytes: 256 * 1024 } };
+  const seals = maxGroups > groups && { sealsBytes: (maxGroups / 2) * SEAL_BYTES };
+  return { ...swarm, groups, ...seals, limits: { ...swarm.limits, ...links, logSegmentSizeBytes: 256 * 1024 } };
 }
 
 function drawWorkload(prng: Prng): WorkloadShape {

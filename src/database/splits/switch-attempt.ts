@@ -73,7 +73,8 @@ export function askNode(
     const timer = clock.setTimer(timeoutMs, () => reject(failure(silent)));
     const failed = (error: unknown): void => {
       const { code, message } = errorOrThrow(error);
-      reject(failure(code === 'split_refused' ? `node ${nodeId}: ${message}` : silent));
+      const isSilent = code === 'unavailable' || code === 'deadline_exceeded';
+      reject(failure(isSilent ? silent : `node ${nodeId}: ${message}`));
     };
     void steps
       .call(nodeId, request, Math.max(1, Math.ceil(timeoutMs)))
