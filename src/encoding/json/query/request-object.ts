@@ -20,8 +20,7 @@ export function readRequest(body: Uint8Array): Member {
   if (body.length > MAX_QUERY_BYTES) {
     throw new CairnError(
       'too_large',
-      `the request is too large to send to another node: expected at most ${MAX_QUERY_BYTES} bytes, ` +
-        `found ${body.length}`,
+      `the request is too large: expected at most ${MAX_QUERY_BYTES} bytes, found ${body.length}`,
     );
   }
   validateJson(body, 0, body.length);
