@@ -46,7 +46,8 @@ class Load {
 
   async closedLoop(endMs: number): Promise<void> {
     const worker = async (target: LoadTarget): Promise<void> => {
-      while (performance.now() < endMs) await this.#one(target, performance.now());
+      do await this.#one(target, performance.now());
+      while (performance.now() < endMs);
     };
     await Promise.all(
       this.#targets.flatMap((target) => Array.from({ length: this.#plan.pipeline }, () => worker(target))),
