@@ -3,7 +3,7 @@
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { longListProblem } from '../../base/txn-lengths.js';
 import type { CommandSpec } from './command-spec.js';
-import type { Compare, Txn, TxnOperation } from './command.js';
+import type { Command, Compare, Txn, TxnOperation } from './command.js';
 import { COMPARE } from './compare.js';
 import { evaluateTxn, inList } from './evaluate-txn.js';
 import { KEY_BYTES, type Key } from './key.js';
@@ -101,6 +101,11 @@ export function isWithin({ compares, success, failure }: Txn, partition: number)
   for (const { key } of success) if (key.partition !== partition) return false;
   for (const { key } of failure) if (key.partition !== partition) return false;
   return true;
+}
+
+/** Whether the command is a transaction with keys outside of this partition. */
+export function isAcrossPartitions(command: Command, partition: number): boolean {
+  return command.kind === 'txn' && !isWithin(command, partition);
 }
 
 function isExpiringIncrement(operation: TxnOperation): boolean {

@@ -231,21 +231,21 @@ export class Coordinator {
       const before = await this.#answerOf(group, txn, txn.retry, null);
       if (before !== NOT_ANSWERED) return before;
     }
-    const parts = partsOf(txn, group.partition);
-    const others = parts.slice(1);
-    assert(others.length > 0, 'a coordinated transaction has keys outside of its primary partition');
+    const keys = keysOf(txn).filter(({ partition }) => partition !== group.partition);
+    assert(keys.length > 0, 'a coordinated transaction has keys outside of its primary partition');
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
     const release = await this.queue.enter({
-      keys: keysOf(txn).filter(({ partition }) => partition !== group.partition),
+      keys,
       timeoutMs: deadlineMs - clock.monotonicMs(),
-      needsPermit: others.every(({ partition }) => calls.knowsLeaderOf(partition)),
+      needsPermit: keys.every(({ partition }) => calls.knowsLeaderOf(partition)),
     });
     if (release instanceof CairnError) return (await this.#earlierAnswer(group, txn)) ?? release;
+    const [primary, ...others] = partsOf(txn, group.partition);
     const memory = new ResponseMemory(this.#options.memory.share('response'));
     const run: CoordinatedTxn = {
       group,
       txn,
-      primary: parts[0]!,
+      primary: primary!,
       others,
       age,
       deadlineMs,

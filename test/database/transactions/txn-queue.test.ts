@@ -130,14 +130,27 @@ test('before a switch of partitions, all waiting transactions are rejected', asy
   assert.deepEqual([await release('a'), refusals.length, queue.isIdle], [[], 2, true]);
 });
 
-test('a node repeats a refusal for a short time, but not for other keys or for a request that may be a retry', () => {
+function afterRefusal() {
   const clock = new ManualClock();
   const recent = new RecentRefusals(clock);
   const refusal = new CairnError('overloaded', '', { extra: { expectedWaitMs: 4000, busyKey: 'hót' } });
-  recent.observing(0, () => undefined)(refusal);
   const hot = txnOf({ put: { a: 1, hót: 1 } });
-  const refusals = [hot, txnOf({ put: { a: 1, b: 1 } }), withRetry(hot, 'k')].map((txn) => recent.refusalOf(txn, 0));
+  const respond = recent.observing(hot, 0, () => undefined);
+  respond(refusal);
+  return { clock, recent, refusal, hot, respond };
+}
+
+test('a node repeats a refusal for a short time, but not for other keys or for a request that may be a retry', () => {
+  const { clock, recent, refusal, hot } = afterRefusal();
+  const refusals = [hot, txnOf({ put: { a: 1, b: 1 } }), withRetry(hot, 'k')].map((txn) => recent.admit(txn, 0));
   assert.deepEqual(refusals, [refusal, null, null]);
-  clock.advance(500);
-  assert.equal(recent.refusalOf(hot, 0), null);
+  clock.advance(2000);
+  assert.equal(recent.admit(hot, 0), null);
+});
+
+test('a node sends a few more transactions to a full queue than have come back', () => {
+  const { recent, hot, respond } = afterRefusal();
+  for (let revision = 1; revision <= 25; revision++) respond({ revision });
+  const sent = Array.from({ length: 100 }, () => recent.admit(hot, 0)).filter((refusal) => refusal === null);
+  assert.equal(sent.length, 27);
 });

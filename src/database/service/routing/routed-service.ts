@@ -7,7 +7,7 @@ import type { PartitionMap } from '../../../replication/cluster/partition-map.js
 import type { StoredVersion, VersionView } from '../../../encoding/codec/versions.js';
 import { BATCH } from '../../commands/batch.js';
 import type { Batch, Command, Done, KeyedCall, Txn } from '../../commands/command.js';
-import { isWithin } from '../../commands/txn.js';
+import { isAcrossPartitions, isWithin, TXN } from '../../commands/txn.js';
 import type { CommandRoute } from '../../commands/command-spec.js';
 import { commandBytes, ownCommand, specOf } from '../../commands/command-table.js';
 import type { Key } from '../../commands/key.js';
@@ -75,8 +75,9 @@ export class RoutedService implements Service {
   readonly #recentRefusals: RecentRefusals;
   readonly #route: CommandRoute = {
     write: (partition, command, done) => {
-      if (command.kind === 'txn' && !isWithin(command, partition)) this.#writeAcross(partition, command, done);
-      else this.#writePart(partition, command, done);
+      if (command.kind === 'txn' && !isWithin(command, partition)) return this.#writeAcross(partition, command, done);
+      if (!this.#map.isAlone) this.#options.onWrite?.(partition);
+      this.#writePart(partition, command, done);
     },
     read: (txn, done) => {
       const user = txn.user === undefined ? {} : { user: txn.user };
@@ -182,7 +183,7 @@ export class RoutedService implements Service {
   #reserveAndWrite(command: Command, retry: KeyedCall, done: Done): void {
     const deadlineMs = this.#router.deadlineMs();
     const write = (partition: number, part: Command, partDone: Done): void => {
-      if (!this.#map.isAlone) this.#options.onWrite?.(partition);
+      if (!this.#map.isAlone && !isAcrossPartitions(part, partition)) this.#options.onWrite?.(partition);
       this.#router.resume(this.#splitting.callOf(partition, deadlineMs, part, partDone));
     };
     const reserve = async (): Promise<void> => this.#options.claims?.reserve(command, retry, deadlineMs);
@@ -193,15 +194,15 @@ export class RoutedService implements Service {
   }
 
   #writeAcross(partition: number, txn: Txn, done: Done): void {
-    const refusal = this.#recentRefusals.refusalOf(txn, partition);
-    if (refusal === null) this.#writePart(partition, txn, this.#recentRefusals.observing(partition, done));
-    else queueMicrotask(() => done(refusal));
+    const refusal = this.#recentRefusals.admit(txn, partition);
+    if (refusal !== null) return queueMicrotask(() => done(refusal));
+    const own = TXN.own(txn);
+    this.#writePart(partition, own, this.#recentRefusals.observing(own, partition, done));
   }
 
   /** Passes the command to the leader of `partition`. */
   #writePart(partition: number, command: Command, done: Done): void {
     const { isAlone } = this.#map;
-    if (!isAlone) this.#options.onWrite?.(partition);
     let refusal: CairnError | null = null;
     // The hot path: a command that is taken in this step needs no copy (2 us, a twentieth of a
     // put).

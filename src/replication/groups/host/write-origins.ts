@@ -50,7 +50,8 @@ export class WriteOrigins {
 
   /**
    * A client's write came in through `nodeId`: this node, or one that forwarded the write to this
-   * leader.
+   * leader. Transactions across partitions must not count: they need other nodes anyway, and a new leader loses their
+   * queue.
    */
   cameThrough(partition: number, nodeId: string): void {
     const { through } = this.#recent[partition]!;

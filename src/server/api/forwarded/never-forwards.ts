@@ -5,6 +5,7 @@ import type { Batch, Command, Done, Outcome } from '../../../database/commands/c
 import { unknownOutcome } from '../../../database/service/routing/routed-call.js';
 import { primaryPartitionOf } from '../../../database/commands/command-table.js';
 import type { Key } from '../../../database/commands/key.js';
+import { isAcrossPartitions } from '../../../database/commands/txn.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import type { LocalService } from '../../../database/service/service.js';
 import type { MultiGetResult, ReadOptions, VersionsOptions, VersionsPage } from '../../../database/reads/scan.js';
@@ -93,7 +94,7 @@ export class NeverForwards implements KeyCalls {
     }
     const leader = this.#map.leaderOf(partition);
     if (leader?.isLocal !== true) return notLeader(partition, leader?.nodeId);
-    this.#options.onWrite?.(partition, this.#sender);
+    if (!isAcrossPartitions(command, partition)) this.#options.onWrite?.(partition, this.#sender);
     return this.#local.write(partition, command, done);
   }
 
