@@ -191,6 +191,13 @@ const VERSIONS = {
     /** `expiring_increment` in a transaction. An earlier release would reject it as an unknown operation. */
     'expiring-increments',
   ],
+  17: [
+    /**
+     * A transaction across partitions may have etcd keys. Release 0.5.0 rejects such a transaction before it looks for
+     * the idempotency record, so it would reject the retry of a transaction that has committed.
+     */
+    'etcd-two-phase',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

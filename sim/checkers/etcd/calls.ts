@@ -60,7 +60,7 @@ export interface Txn {
 
 export type Operation = Range | Put | Deletion | Txn;
 
-/** One of Cairn's own commands. An enabled keyspace must reject the forms `ttl` and `two-phase`. */
+/** One of Cairn's own commands. An enabled keyspace must reject the form `ttl`. */
 export interface NativeWrite {
   readonly kind: 'native';
   readonly form: 'single' | 'patch' | 'batch' | 'txn' | 'ttl' | 'two-phase';

@@ -148,7 +148,7 @@ class Draft implements State {
 
   /** The clients' patches set every member, so the patch is the new value. */
   #writeNatively({ form, writes }: NativeWrite): Result {
-    this.#require(form !== 'ttl' && form !== 'two-phase', 'invalid_request');
+    this.#require(form !== 'ttl', 'invalid_request');
     for (const { key, value } of writes) {
       const lease = form === 'patch' && this.items.has(key) ? 'unchanged' : 0n;
       if (value === null) this.#delete({ key, end: '', withPrevious: false });

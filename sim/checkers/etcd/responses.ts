@@ -69,7 +69,8 @@ function isJustified(call: Call, error: StateError, timeline: Timeline): boolean
     if (error === 'compacted') return request.revision < timeline.retainedFrom(call);
     if (error === 'future_revision') return request.revision > floor;
   }
-  // A native write may be rejected because of an `enable` that is never committed.
+  // A native write may be rejected because of an `enable` that is never committed. A two-phase commit is also
+  // rejected below cluster version 17.
   if (request.kind === 'native' && (request.form === 'ttl' || request.form === 'two-phase')) return true;
   return timeline
     .between(floor, ceiling)

@@ -80,6 +80,8 @@ export interface RangeRows {
 
 /** Applies the rules of the etcd keyspace to Cairn's own commands (etcd/native-writes.ts). */
 export interface EtcdUpkeep {
+  /** Returns the rejection of a two-phase commit that cannot use etcd keys, or null if these are ordinary keys. */
+  twoPhaseProblem(keys: readonly Key[]): CairnError | NeedsFetch | null;
   /** As `etcdKindOf`, but null for every key until the keyspace is enabled. */
   kindOf(key: Key): 'key' | 'reserved' | null;
   /** Writes the change, or has the evaluation repeated or rejected. Returns false for a key outside the keyspace. */

@@ -10,10 +10,12 @@
 //
 // Any partition of the transaction can be the primary one. Its keys are never locked, so a leader
 // that gets a transaction with a busy key hands it over to that key's leader, where such
-// transactions wait in order (txn-queue.ts). README.md has the details.
+// transactions wait in order (txn-queue.ts). An etcd key must never be locked, so its partition is
+// always the primary one. README.md has the details.
 
 import { assert } from '../../base/assert.js';
 import { invalidRequest, CairnError, errorOrThrow, isVerdict } from '../../base/errors.js';
+import { etcdKindOf } from '../../base/etcd-keys.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
@@ -63,8 +65,8 @@ interface CoordinatedTxn {
   readonly others: readonly TxnPart[];
   readonly age: Age;
   readonly deadlineMs: number;
-  /** The leader of another partition has handed it over. */
-  readonly isHandedOver: boolean;
+  /** The leader of another partition has handed it over, and takes it back if it is too large for an intent. */
+  readonly mayGoBack: boolean;
   /** The part at which the last attempt failed. The next attempt queues there before it locks other parts. */
   contended: TxnPart | null;
   /** Counts the values that the current attempt has read. */
@@ -85,7 +87,7 @@ export class Coordinator {
   #lastNumber = 0;
   /** The number of attempts since the node started. */
   attempts = 0;
-  /** The number of transactions that were given to the partition of a busy key. */
+  /** The number of transactions that were given to the partition of a busy key or of an etcd key. */
   handovers = 0;
   readonly results = { committed: 0, refused: 0, failed: 0, unknown: 0 };
   /** Called with the duration of each transaction. */
@@ -110,10 +112,11 @@ export class Coordinator {
     const deadlineMs = startedMs + requestTimeoutMs * TIME_SHARE;
     const counted = features.has('busiest-key-decides') ? keysOf(txn) : [];
     const busiest = this.#busyKeys.began(counted, startedMs) ?? group.partition;
+    const primary = this.#requiredPrimary(txn) ?? busiest;
     const running =
-      busiest === group.partition
+      primary === group.partition
         ? this.#run(group, txn, deadlineMs, false)
-        : this.#handOver(group, busiest, txn, deadlineMs);
+        : this.#handOver(group, primary, txn, deadlineMs);
     void running.then((outcome) => {
       this.#quota.remove(bytes);
       this.#busyKeys.ended(counted);
@@ -202,6 +205,15 @@ export class Coordinator {
     return refusal;
   }
 
+  /**
+   * The partition of the transaction's etcd keys, or null. Only that partition's leader knows whether the keyspace is
+   * enabled, and whether an earlier request has committed, so it also checks the feature `etcd-two-phase`.
+   */
+  #requiredPrimary(txn: Txn): number | null {
+    if (!this.#options.features.has('etcd')) return null;
+    return keysOf(txn).find(({ bytes }) => etcdKindOf(bytes) !== null)?.partition ?? null;
+  }
+
   /** Has the leader of `partition` coordinate the transaction in place of that of `group`. */
   async #handOver(group: Group, partition: number, txn: Txn, deadlineMs: number): Promise<Outcome> {
     this.handovers++;
@@ -212,6 +224,7 @@ export class Coordinator {
       return txnAnswerOf(txn, answer) ?? answerOfAnother();
     } catch (thrown) {
       const error = errorOrThrow(thrown);
+      if (this.#requiredPrimary(txn) !== null) return error;
       // The keys here may be too much for an intent, or the busy partition may have as many
       // idempotency records as it can keep.
       const mayFitHere = (error.code === 'too_large' || error.code === 'overloaded') && !isUnknown(error);
@@ -249,7 +262,7 @@ export class Coordinator {
       others,
       age,
       deadlineMs,
-      isHandedOver,
+      mayGoBack: isHandedOver && this.#requiredPrimary(txn) === null,
       contended: null,
       memory,
     };
@@ -315,7 +328,7 @@ export class Coordinator {
         : this.#prepareAfter(run, live, contended));
       failpoint('txn-locked');
       if ('reason' in prepared) return await this.#notPrepared(run, prepared);
-      const outcome = (run.isHandedOver ? tooLargeIn(prepared) : null) ?? (await this.#commit(run, live, prepared));
+      const outcome = (run.mayGoBack ? tooLargeIn(prepared) : null) ?? (await this.#commit(run, live, prepared));
       // The attempt can't commit any more, so the participants may learn its outcome.
       live.end();
       this.#live.delete(attempt.number);
@@ -381,10 +394,11 @@ export class Coordinator {
     live: LiveAttempt,
     others: readonly PreparedTxnPart[],
   ): Promise<Outcome> {
-    const { writer, clock, host, participants } = this.#options;
+    const { writer, clock, host, features, participants } = this.#options;
     const maxWaitMs = Math.max(0, deadlineMs - clock.monotonicMs());
     const { cleanupQueue } = participants;
-    const options = { txn, live, primary, others, maxWaitMs, host, cleanupQueue, idempotency: writer.idempotency };
+    const { idempotency } = writer;
+    const options = { txn, live, primary, others, maxWaitMs, host, features, cleanupQueue, idempotency };
     return writer.execute(group.partition, new CommitStep(options));
   }
 }

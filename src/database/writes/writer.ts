@@ -198,8 +198,9 @@ export class Writer {
     const state = this.#state.open(group, revision, fetched, checkStepsOf(work));
     const rejection = this.#seals.refusal(group, work, state) ?? this.#validator.refusal(group, state);
     if (rejection !== null) return rejection;
-    const isTwoPhase = state.etcd !== null && work.kind === 'step' && work.txn !== null;
-    const forbidden = isTwoPhase ? state.etcd!.twoPhaseProblem(work.keys) : null;
+    // A coordinator of release 0.5.0 may ask for an intent on etcd keys (rule etcd-changes-are-entries).
+    const mayLockEtcdKeys = state.etcd !== null && work.kind === 'step' && work.locksKeys;
+    const forbidden = mayLockEtcdKeys ? state.etcd!.twoPhaseProblem(work.keys) : null;
     if (forbidden !== null) return forbidden;
     const rows = this.#host.proposing.rowsOf(group);
     state.indexes.limit(maxIndexRowsOf(work), this.limits.maxEntryBytes);

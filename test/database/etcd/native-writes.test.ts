@@ -63,20 +63,14 @@ test('a patch keeps the lease of a key, and a put detaches the key', () =>
     assert.deepEqual(keysIn(await world.range(EVERYTHING)), ['replaced']);
   }));
 
-test('an etcd key has no expiry, no intent and no shared entry (rule etcd-changes-are-entries)', () =>
+test('an etcd key has no expiry and no shared entry (rule etcd-changes-are-entries)', () =>
   KvWorld.play(3, async (world) => {
     await world.enable();
     world.via = world.host(world.node.etcd.keyspace.leader!);
-    const { service, etcd } = world.node;
+    const { service } = world.node;
     await world.set('a');
     assert.match((await put(service, '{etcd}a', '2', { ttlSeconds: 5 })).error!.message, /cannot have a ttl/);
     assert.match((await mergeWhole(service, '{etcd}a', '{}', { ttlSeconds: 5 })).error!.message, /cannot have a ttl/);
-    const [far] = world.keysOf((etcd.keyspace.group.partition + 1) % PARTITIONS, 1) as [string];
-    const both = ['{etcd}a', far].map((key) => putOperation(PARTITIONS, key, '2'));
-    for (const operations of [both, both.toReversed()]) {
-      assert.match((await txn(world, ...operations)).error!.message, /keys of other partitions/);
-    }
-    assert.equal(await world.get(world.via, far), null);
     assert.equal((await world.one('a')).version, 1);
     const batches = ['{etcd}b', '{etcd}c'].map((key) => batch(service, [putOperation(PARTITIONS, key, '1')], true));
     assert.equal(new Set((await Promise.all(batches)).map(([result]) => result!.revision)).size, 2);

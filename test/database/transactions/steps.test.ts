@@ -90,7 +90,14 @@ function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; re
   };
   return {
     live,
-    step: new CommitStep({ ...given, live, primary: primary!, others, cleanupQueue: new CleanupQueue() }),
+    step: new CommitStep({
+      ...given,
+      features: featuresOf(HIGHEST_VERSION),
+      live,
+      primary: primary!,
+      others,
+      cleanupQueue: new CleanupQueue(),
+    }),
   };
 }
 

@@ -1,10 +1,11 @@
 // Cairn's own commands may write etcd keys too. Once the keyspace is enabled, such a *native write* must maintain
 // etcd's fields, and every change must be a log entry of the keyspace's partition (rule etcd-changes-are-entries). So a
-// key there has no expiry, and never takes part in a two-phase commit.
+// key there has no expiry, and no intent: in a two-phase commit, the keyspace's partition is the primary one.
 
 import { invalidRequest, type CairnError } from '../../../base/errors.js';
 import { etcdKindOf } from '../../../base/etcd-keys.js';
 import type { Revision } from '../../../base/times.js';
+import { featureMissing } from '../../../base/versions.js';
 import type { RowWriter } from '../../../replication/groups/rows.js';
 import { NO_ETCD_FIELDS, recordEtcdFields } from '../../../storage/lsm/record.js';
 import type { Key } from '../key.js';
@@ -15,7 +16,7 @@ import { importOf, isEnabledBy, NO_LEASE, STATE_KEY } from './layout.js';
 
 const RESERVED = '"{etcd}", "state{etcd}" and the keys under "leases{etcd}" belong to the etcd API, and are read-only';
 const NO_EXPIRY = 'a key under "{etcd}" cannot have a ttl or an expiry time; attach it to a lease through the etcd API';
-const ONE_PARTITION = 'a transaction with a key of the etcd keyspace cannot include keys of other partitions';
+const ACROSS_PARTITIONS = 'a transaction with both etcd keys and keys of other partitions';
 
 /** Serves one evaluation after the other. */
 export class NativeWrites implements EtcdUpkeep {
@@ -51,9 +52,10 @@ export class NativeWrites implements EtcdUpkeep {
     return true;
   }
 
-  /** Returns why a two-phase commit cannot use these keys now, or null. */
   twoPhaseProblem(keys: readonly Key[]): CairnError | NeedsFetch | null {
-    return keys.some((key) => this.kindOf(key) !== null) ? invalidRequest(ONE_PARTITION) : this.problem;
+    if (keys.every((key) => this.kindOf(key) === null)) return this.problem;
+    // All releases reject the transaction with the same code.
+    return invalidRequest(featureMissing('etcd-two-phase', ACROSS_PARTITIONS).message);
   }
 
   #write(rows: RowWriter, key: Key, value: ValueToStore | null, revision: Revision): void {

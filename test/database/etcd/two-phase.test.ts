@@ -1,0 +1,115 @@
+// Native transactions with both etcd keys and keys of other partitions (rule etcd-changes-are-entries).
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { deletionOf, put, putOf, putOperation, write, written } from '../../../sim/writing.js';
+import { etcdPartition } from '../../../src/base/etcd-keys.js';
+import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
+import type { Txn, TxnOperation } from '../../../src/database/commands/command.js';
+import { LiveAttempt } from '../../../src/database/transactions/attempt.js';
+import { partsOf } from '../../../src/database/commands/txn-parts.js';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
+import { EVERYTHING, keysIn, KvWorld, PARTITIONS } from './kv-world.js';
+
+const OTHER_PARTITION = (etcdPartition(PARTITIONS) + 1) % PARTITIONS;
+const set = (key: string, value = '2') => putOperation(PARTITIONS, key, value);
+const txnOf = (...success: TxnOperation[]): Txn => ({ kind: 'txn', compares: [], success, failure: [] });
+const send = async ({ node }: KvWorld, txn: Txn) => written(await write(node.service, txn));
+const farKey = (world: KvWorld): string => world.keysOf(OTHER_PARTITION, 1)[0]!;
+
+/** Asks for an intent on an etcd key, as a coordinator of release 0.5.0 does. */
+function prepareEtcdKey(world: KvWorld) {
+  const attempt = { primary: OTHER_PARTITION, term: 1, number: 1000 };
+  const live = new LiveAttempt(attempt, { ...attempt, timestamp: 1 });
+  const [, part] = partsOf(txnOf(set(farKey(world)), set('{etcd}a')), OTHER_PARTITION);
+  return world.node.transactions.participants.prepare(live, part!, undefined, true, Infinity);
+}
+
+test('all keys change at one revision, through any node and in any order of the keys', () =>
+  KvWorld.play(3, async (world) => {
+    await world.enable();
+    const created = await world.set('a');
+    const far = set(farKey(world));
+    let version = 1;
+    for (world.via of world.cluster.hosts) {
+      for (const txn of [txnOf(far, set('{etcd}a')), txnOf(set('{etcd}a'), far)]) {
+        await Promise.all(world.cluster.hosts.map(({ running }) => running!.node.engine.compact()));
+        const { revision } = await send(world, txn);
+        const found = await world.one('a');
+        assert.deepEqual([found.createRevision, found.modRevision, found.version], [created, revision, ++version]);
+        assert.equal((await world.node.service.get(far.key, { at: 0 }))!.revision, revision);
+      }
+    }
+  }));
+
+test('a busy key of another partition does not make its partition the primary one', () =>
+  KvWorld.play(3, async (world) => {
+    await world.enable();
+    const increment: TxnOperation = { kind: 'increment', key: set(farKey(world)).key, path: '', by: 1 };
+    await Promise.all(Array.from({ length: 20 }, (_, i) => send(world, txnOf(increment, set(`{etcd}${i}`)))));
+    assert.equal(await world.get(world.via, farKey(world)), 20);
+    assert.equal(new Set((await world.range(EVERYTHING)).kvs.map(({ modRevision }) => modRevision)).size, 20);
+  }));
+
+test('a retry receives the original response', () =>
+  KvWorld.play(3, async (world) => {
+    await world.enable();
+    const txn = withRetry(txnOf(set(farKey(world)), set('{etcd}a')), 'once');
+    const first = await send(world, txn);
+    for (world.via of world.cluster.hosts) assert.equal((await send(world, txn)).revision, first.revision);
+    assert.equal((await world.one('a')).version, 1);
+  }));
+
+test('a put and a deletion detach their keys from the lease', () =>
+  KvWorld.play(1, async (world) => {
+    await world.enable();
+    await world.kv.write({ grant: { ID: 7n, TTL: 1000 } });
+    for (const key of ['a', 'b', 'c']) await world.set(key, '1', 7n);
+    await send(world, txnOf(set(farKey(world)), set('{etcd}a'), deletionOf(PARTITIONS, '{etcd}b')));
+    await world.set('b');
+    await world.kv.write({ revoke: { ID: 7n }, writable: [EVERYTHING] });
+    assert.deepEqual(keysIn(await world.range(EVERYTHING)), ['a', 'b']);
+  }));
+
+test('if the keyspace rejects a change, the other partitions stay unchanged and unlocked', () =>
+  KvWorld.play(1, async (world) => {
+    await world.enable();
+    const far = farKey(world);
+    const expiring = { ...putOf(PARTITIONS, '{etcd}a', '1', { ttlSeconds: 5 }), condition: null };
+    for (const rejected of [set('state{etcd}'), expiring]) {
+      assert.match((await send(world, txnOf(set(far), rejected))).error!.message, /read-only|cannot have a ttl/);
+      assert.equal(await world.get(world.via, far), null);
+    }
+    assert.equal((await put(world.node.service, far, '1')).code, 'ok');
+  }));
+
+test('an enabled keyspace accepts no intent', () =>
+  KvWorld.play(1, async (world) => {
+    await world.enable();
+    await assert.rejects(prepareEtcdKey(world), { code: 'invalid_request' });
+  }));
+
+test('the keyspace is enabled only after an intent on its keys is resolved', () =>
+  KvWorld.play(1, async (world) => {
+    await prepareEtcdKey(world);
+    await world.enable();
+    assert.equal(world.node.transactions.records.intentCount, 0);
+  }));
+
+test('while one node runs release 0.5.0, an enabled keyspace rejects the transaction and names the upgrade', async (t) => {
+  const world = new KvWorld(1, { nodes: 3, groups: PARTITIONS });
+  t.after(() => world.cluster.stopAll());
+  world.host('n3').highestVersion = FEATURE_VERSIONS['etcd-two-phase'] - 1;
+  await world.start();
+  world.via = world.host('n1');
+  await world.until('the cluster has its version', () => world.node.version.has('etcd'));
+  const far = farKey(world);
+  const earlier = withRetry(txnOf(set(far, '1'), deletionOf(PARTITIONS, '{etcd}a')), 'earlier');
+  const { revision } = await world.run(send(world, earlier));
+  await world.run(world.enable());
+  const { code, error } = await world.run(send(world, txnOf(set(far), set('{etcd}a'))));
+  assert.equal(code, 'invalid_request');
+  assert.match(error!.message, /cairn cluster upgrade/);
+  assert.equal(await world.run(world.get(world.via, far)), 1);
+  assert.equal((await world.run(send(world, earlier))).revision, revision);
+});
