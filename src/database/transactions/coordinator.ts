@@ -48,6 +48,8 @@ const FIRST_PAUSE_MS = 10;
 const LAST_PAUSE_MS = 100;
 /** How long a partition may take to prepare, if no other transaction has locked the keys. */
 const PREPARE_TIMEOUT_MS = 2_000;
+/** Large parts get more time, because on a slow link each further attempt would be late too. */
+const PREPARE_BYTES_PER_MS = 64;
 /** Attempts get only this share of the request timeout, so that an error still reaches the client. */
 const TIME_SHARE = 0.9;
 
@@ -356,8 +358,11 @@ export class Coordinator {
     held: readonly PreparedTxnPart[],
   ): Promise<readonly PreparedTxnPart[] | NotPrepared> {
     const { participants, clock } = this.#options;
+    // The parts may share one link.
+    const bytes = parts.reduce((sum, { txn }) => sum + TXN.bytes(txn), 0);
+    const timeoutMs = PREPARE_TIMEOUT_MS + Math.floor(bytes / PREPARE_BYTES_PER_MS);
     // The request has to end in time, also when all partitions wait for other transactions.
-    const deadlineMs = Math.min(run.deadlineMs, clock.monotonicMs() + PREPARE_TIMEOUT_MS);
+    const deadlineMs = Math.min(run.deadlineMs, clock.monotonicMs() + timeoutMs);
     return prepareAll(parts, { participants, live, retry: run.txn.retry, held, deadlineMs, memory: run.memory });
   }
 

@@ -5,6 +5,7 @@ import type { Group } from '../../../src/replication/groups/group.js';
 import type { Outcome, Txn } from '../../../src/database/commands/command.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { Coordinator, type CoordinatorOptions } from '../../../src/database/transactions/coordinator.js';
+import type { Participants } from '../../../src/database/transactions/participants.js';
 import { PrepareStep, type PrepareStepOptions } from '../../../src/database/transactions/prepare-step.js';
 import { MemoryBudget } from '../../../src/ports/memory-budget.js';
 import { QueuePool } from '../../../src/ports/queue-pool.js';
@@ -19,7 +20,12 @@ function setTimer(_delayMs: number, callback: () => void): { cancel(): void } {
 }
 
 /** A coordinator whose participants behave like `prepare`, and which has recorded `answer`. */
-function coordinator(prepare: () => Promise<never>, answer: Outcome, monotonicMs = (): number => 0): Coordinator {
+function coordinator(
+  prepare: Participants['prepare'],
+  answer: Outcome,
+  monotonicMs = (): number => 0,
+  requestTimeoutMs = 1000,
+): Coordinator {
   return new Coordinator({
     host: { refusalFor: () => null, now: () => 1 },
     calls: { knowsLeaderOf: () => true },
@@ -31,7 +37,7 @@ function coordinator(prepare: () => Promise<never>, answer: Outcome, monotonicMs
     queuePool: new QueuePool(16 << 20),
     features: { has: () => false },
     random: { uint32: () => 1 },
-    requestTimeoutMs: 1000,
+    requestTimeoutMs,
   } as unknown as CoordinatorOptions);
 }
 
@@ -99,4 +105,15 @@ test('the partitions of a cluster together may lock at least 640,000 keys, whate
 test('Rule busy-nodes-queue: a transaction is retried after a long queue, but not after any other overload', async () => {
   assert.ok((await failsAtMs(new CairnError('overloaded', 'a long queue', { extra: { queuedMs: 100 } }))) > 500);
   assert.ok((await failsAtMs(new CairnError('overloaded', 'no memory'))) < 100);
+});
+
+test('Rule limits-survive-a-split: the time to prepare grows with the parts, up to the deadline', async () => {
+  const deadlineMsWith = (valueBytes: number): Promise<number> =>
+    new Promise((resolve) => {
+      const prepare: Participants['prepare'] = (_live, _part, _retry, _mayQueue, deadlineMs) =>
+        new Promise(() => resolve(deadlineMs));
+      const txn = txnOf({ put: { a: 'x'.repeat(valueBytes) } });
+      coordinator(prepare, { revision: 1 }, () => 0, 10_000).begin(GROUP, txn, () => undefined);
+    });
+  assert.deepEqual(await Promise.all([1, 128_000, 1 << 20].map(deadlineMsWith)), [2000, 4000, 9000]);
 });
