@@ -11,7 +11,7 @@ import type { Nodes } from './nodes.js';
 
 const OWN_KEYS = ['state{etcd}', '{etcd}mine', 'leases{etcd}mine'];
 
-/** An enabled keyspace would reject the expiry, the reserved keys, and the transaction with other partitions. */
+/** An enabled keyspace would reject the expiry and the reserved keys. */
 export async function writeOwnKeys(nodes: Nodes, old: Build): Promise<void> {
   const puts = [...OWN_KEYS, 'a', 'b', 'c', 'd'].map((put) => ({ put, value: 1, ttlSeconds: 3600 }));
   await nodes.client(old).batch(puts, { atomic: true });
