@@ -67,7 +67,7 @@ import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../ports/memory-bu
 import { QueuePool } from '../../ports/queue-pool.js';
 
 /** A running node. serve-clients.ts opens its ports for clients. */
-export interface Node extends LocalNode, Reads {
+export interface Node extends LocalNode, Reads, Pick<PeerLinks, 'directory'> {
   /** The service for the groups of this node. */
   readonly localService: NodeService;
   /** The service for the whole cluster. */
@@ -332,6 +332,7 @@ async function startServices(
       return local.isDiskHanging;
     },
     ...features,
+    directory,
     encryption,
     service,
     memory: context.memory,

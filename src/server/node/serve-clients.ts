@@ -11,7 +11,7 @@ import { HISTORY, type MetricsHistory } from '../observability/metrics-history.j
 import type { RequestGate } from '../api/request-gate.js';
 import { startManagementServer, type ManagementServerOptions } from '../api/management/management-server.js';
 import { SlowRequests, RecentSlowRequests } from '../observability/slow-requests.js';
-import { clusterMapFields } from '../api/binary/cluster-map-answer.js';
+import { clusterMapFields, votersOf } from '../api/binary/cluster-map-answer.js';
 import { TcpServer, type TcpServerOptions } from '../api/binary/tcp-server.js';
 import type { Logger } from '../../base/logger.js';
 import { jsonProblem } from '../../encoding/codec/json-scan.js';
@@ -253,7 +253,7 @@ function httpOptions({ managementHost, httpPort, dataHttp }: ClientOptions, shar
 }
 
 function clientPortOptions(
-  { host, membership, copies, mirror }: Node,
+  { host, membership, copies, mirror, directory }: Node,
   options: ClientOptions,
   shared: SharedOptions,
 ): TcpServerOptions {
@@ -266,10 +266,7 @@ function clientPortOptions(
         membership.map,
         host.groups.map((group) => host.leaderOf(group)),
         (member) => copies.isCurrentAddress(member),
-        (nodeId) =>
-          host.groups.every(({ raft }) =>
-            raft.configuration.members.some((member) => member.nodeId === nodeId && member.incoming === 'voter'),
-          ),
+        host.groups.map((group) => votersOf(group, directory)),
       ),
     checkJson: jsonProblem,
     source: mirror.source,
