@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
+import type { KeyRange } from '../base/key-ranges.js';
 import { Semaphore } from '../base/semaphore.js';
-import { ReadConsistency } from './consistency.js';
+import { LINEARIZABLE, ReadConsistency, type ConsistencyFields } from './consistency.js';
 import { ConflictError, type UnavailableError, unavailable, atCaller, invalid } from './errors.js';
 import { found } from './found.js';
 import { KnownCluster } from './known-cluster.js';
@@ -8,6 +9,7 @@ import { Leaders } from './leaders.js';
 import type { CallOptions, ClientOptions, Token } from './options.js';
 import type { ClientPorts } from './client-ports.js';
 import { type Channels, EndpointPool } from './pool.js';
+import type { ScanRoute } from './replica-set.js';
 import { tolerated, type Tolerance } from './tolerated-options.js';
 import { type CallLimits, UnaryCall, type UnaryRequest } from './unary-call.js';
 import { SessionSlots } from './session-slots.js';
@@ -102,6 +104,12 @@ export class Calls {
   /** A follower that fails costs an attempt, so a get with a single attempt goes to the leader. */
   routeOfGet(key: Uint8Array): Channels {
     return this.#leaders !== null && this.#limits.maxAttempts > 1 ? this.#leaders.ofGet(key) : this.routeTo(key);
+  }
+
+  /** A stale scan stays at the endpoint, which is near. So does a scan that has no second attempt for a failed replica. */
+  routeOfScan(range: KeyRange, { consistency }: ConsistencyFields): ScanRoute {
+    const isRouted = consistency === LINEARIZABLE.consistency && this.#limits.maxAttempts > 1;
+    return (isRouted ? this.#leaders?.ofScan(range) : null) ?? { route: this.pool, waitFor: (page) => page };
   }
 
   /** Costs nothing for a call without options. */

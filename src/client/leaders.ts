@@ -1,15 +1,19 @@
 import { xxHash32 } from '../base/hash.js';
-import { partitionOf } from '../base/placement.js';
+import type { KeyRange } from '../base/key-ranges.js';
+import { partitionOf, partitionOfRange } from '../base/placement.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import type { ClientPorts } from './client-ports.js';
-import { FollowerReads } from './follower-reads.js';
 import { NodeRoute, type NodeName } from './node-route.js';
 import type { Channels, EndpointPool, PoolOptions } from './pool.js';
+import { ReplicaNode } from './replica-probes.js';
+import { ReplicaSet, type ScanRoute } from './replica-set.js';
 import { UnaryCall } from './unary-call.js';
 
 /** The client fetches a new map with the first call after this time. */
 const MAP_AGE_MS = 2_000;
 const ASK_MS = 5_000;
+/** The key that probes read for a scan from the beginning, because the empty key is invalid. */
+const LOWEST_KEY = Uint8Array.of(0);
 
 type MapAnswer = NonNullable<ResponseFields['clusterMap']>;
 
@@ -17,18 +21,15 @@ type MapAnswer = NonNullable<ResponseFields['clusterMap']>;
  * Sends each call straight to the leader of the key's partition, which a map from the cluster
  * names. That only saves a hop, as any node takes any call. When the leader is unknown, has changed
  * or can't be reached, the call goes to the client's pool, which learns the members from the same map.
+ * Gets and scans may go to another voter of the partition (see replica-set.ts).
  */
 export class Leaders {
   readonly #options: PoolOptions;
   readonly #ports: ClientPorts;
   readonly #others: EndpointPool;
-  #nodes = new Map<string, NodeRoute>();
-  /** The leader of each partition. */
-  #leaders: readonly (NodeRoute | null)[] = [];
-  /** Set while one node leads all partitions, and has followers. */
-  #followerReads: FollowerReads | null = null;
-  /** The nodes of `#followerReads`, as text. */
-  #followerReadsName = '';
+  #nodes = new Map<string, ReplicaNode>();
+  /** Null for a partition whose leader is unknown. */
+  #partitions: readonly (ReplicaSet | null)[] = [];
   #askedMs = -Infinity;
   #isAsking = false;
   #isClosed = false;
@@ -41,29 +42,38 @@ export class Leaders {
 
   /** The route to the leader of the key's partition. All partitions of one leader share the same object. */
   of(key: Uint8Array, start: number, keyLength: number): Channels {
-    this.refresh();
-    const { length } = this.#leaders;
-    if (length === 0) return this.#others;
-    const partition = partitionOf(key, start, keyLength, xxHash32(key, start, keyLength), length);
-    return this.#leaders[partition] ?? this.#others;
+    return this.#replicasOf(key, start, keyLength)?.leader.route ?? this.#others;
   }
 
   /** The route of a linearizable get, which may lead to a follower. */
   ofGet(key: Uint8Array): Channels {
-    if (this.#followerReads === null) return this.of(key, 0, key.length);
+    return this.#replicasOf(key, 0, key.length)?.ofGet(key) ?? this.#others;
+  }
+
+  /** The route of a linearizable scan. Null unless the range lies in one partition whose voters are known. */
+  ofScan({ startKey, endKey }: KeyRange): ScanRoute | null {
+    const { length } = this.#partitions;
+    const partition = length === 1 ? 0 : partitionOfRange(startKey, endKey, length);
+    return this.#partitions[partition]?.ofScan(startKey.length > 0 ? startKey : LOWEST_KEY, this.#others) ?? null;
+  }
+
+  #replicasOf(key: Uint8Array, start: number, keyLength: number): ReplicaSet | null {
     this.refresh();
-    return this.#followerReads.route(key);
+    const { length } = this.#partitions;
+    const partition = length <= 1 ? 0 : partitionOf(key, start, keyLength, xxHash32(key, start, keyLength), length);
+    return this.#partitions[partition] ?? null;
   }
 
   /** Pings each leader, and closes the connections of those that are silent. */
   suspect(): void {
-    for (const node of this.#nodes.values()) node.pool.suspect();
+    for (const node of this.#nodes.values()) node.route.pool.suspect();
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#followerReads?.close();
-    for (const node of this.#nodes.values()) node.pool.close();
+    // A read after this must not start a probe.
+    this.#partitions = [];
+    for (const node of this.#nodes.values()) node.close();
   }
 
   /** Fetches the map in the background, unless it is recent. */
@@ -71,7 +81,7 @@ export class Leaders {
     const nowMs = this.#ports.clock.monotonicMs();
     if (this.#isAsking || nowMs - this.#askedMs < MAP_AGE_MS) return;
     // While all calls go to leaders, nothing reconnects the pool.
-    const route = this.#others.ready ? this.#others : this.#leaders.find((node) => node?.pool.ready && node.own);
+    const route = this.#others.ready ? this.#others : this.#connectedLeader();
     const channel = route?.ready;
     if (!route || !channel) return;
     this.#askedMs = nowMs;
@@ -95,45 +105,48 @@ export class Leaders {
       });
   }
 
-  #take({ nodes, leaders, followers }: MapAnswer, clusterId: string): void {
+  #connectedLeader(): NodeRoute | undefined {
+    return this.#partitions.find((each) => each?.leader.route.pool.ready && each.leader.route.own)?.leader.route;
+  }
+
+  #take(map: MapAnswer, clusterId: string): void {
     const before = this.#nodes;
     this.#nodes = new Map();
-    const listed = (nodes ?? []).map(({ nodeId, host, port }) => {
+    const listed = (map.nodes ?? []).map(({ nodeId, host, port }) => {
       if (!nodeId || !host || !port) return null;
       const name = { nodeId, clusterId, host, port };
       const text = textOf(name);
-      const node = before.get(text) ?? this.#newNode(name);
+      const node = before.get(text) ?? new ReplicaNode(() => this.#newRoute(name), this.#ports.clock);
       before.delete(text);
       this.#nodes.set(text, node);
       return node;
     });
-    for (const gone of before.values()) gone.pool.close();
-    const names = [...this.#nodes.values()].map(({ name }) => name);
+    for (const gone of before.values()) {
+      gone.close();
+      for (const node of this.#nodes.values()) node.forget(gone.route);
+    }
+    const names = [...this.#nodes.values()].map(({ route }) => route.name);
     this.#others.addresses.learn(names.map((name) => ({ ...name, learnedIn: clusterId })));
-    this.#leaders = (leaders ?? []).map((position) => listed[position - 1] ?? null);
-    this.#takeFollowers([...new Set(followers)].flatMap((position) => listed[position - 1]?.name ?? []));
+    this.#partitions = (map.leaders ?? []).map((position, partition) => {
+      const leader = listed[position - 1];
+      const voters = [...new Set(votersOf(map, partition))].flatMap((voter) => listed[voter - 1] ?? []);
+      return leader ? new ReplicaSet(leader, voters) : null;
+    });
   }
 
-  #takeFollowers(followers: readonly NodeName[]): void {
-    const leader = this.#leaders[0] ?? null;
-    const spreads = leader !== null && followers.length > 0 && this.#leaders.every((each) => each === leader);
-    const name = spreads ? [leader.name, ...followers].map(textOf).join() : '';
-    if (name === this.#followerReadsName) return;
-    this.#followerReadsName = name;
-    this.#followerReads?.close();
-    this.#followerReads = null;
-    if (!spreads) return;
-    const routes = followers.map((follower) => this.#newNode(follower));
-    this.#followerReads = new FollowerReads(leader, routes, this.#ports.clock);
-  }
-
-  #newNode(node: NodeName): NodeRoute {
+  #newRoute(node: NodeName): NodeRoute {
     const onRefused = (): void => {
       // Another node leads by now: the next call fetches a new map.
       this.#askedMs = -Infinity;
     };
     return new NodeRoute(node, this.#options, this.#ports, this.#others, onRefused);
   }
+}
+
+/** Returns positions in the map's `nodes`. Protocol 1.12 names the voters only if one node leads all partitions. */
+function votersOf({ voters, leaders, followers }: MapAnswer, partition: number): readonly number[] {
+  if (voters?.length) return voters[partition]?.nodes ?? [];
+  return followers?.length && leaders?.every((leader) => leader === leaders[0]) ? [leaders[0]!, ...followers] : [];
 }
 
 function textOf({ clusterId, nodeId, host, port }: NodeName): string {

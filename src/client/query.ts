@@ -2,6 +2,7 @@
 // timestamp and the position, so any node can answer the next page, and a lost page is asked again.
 
 import { CairnError } from '../base/errors.js';
+import { prefixRange } from '../base/key-ranges.js';
 import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
 import { encodeRequestFrame, MINOR_WITH_QUERIES, wire } from '../encoding/codec/client-protocol.js';
 import { JsonScanner } from '../encoding/codec/json-scan.js';
@@ -113,7 +114,7 @@ export function callOptionsOf(calls: Calls, options: SelectionOptions): CallOpti
   return { deadlineMs, ...(signal && { signal }) };
 }
 
-export function ask(
+export async function ask(
   calls: Calls,
   kind: Kind,
   members: Members,
@@ -122,7 +123,8 @@ export function ask(
 ): Promise<QueryAnswer> {
   const json = Buffer.from(`{${members.join()}}`, 'utf8');
   const query = { kind: wire.QueryKind[kind], json, ...calls.consistency.fieldsOf(options) };
-  const answered: Promise<QueryAnswer> = calls.unary(callOptionsOf(calls, options), calls.pool, {
+  const scan = calls.routeOfScan(prefixRange(options.prefix), query);
+  const answered: Promise<QueryAnswer> = calls.unary(callOptionsOf(calls, options), scan.route, {
     isRead: true,
     isStoppable: true,
     check,
@@ -132,12 +134,11 @@ export function ask(
       return { json: answer.json ?? NO_BYTES, stalenessMs: answer.stalenessMs ?? 0 };
     },
   });
+  const result = await scan.waitFor(answered);
+  calls.refreshMap();
   const { onWarning } = options;
-  if (onWarning === undefined) return answered;
-  return answered.then((answer) => {
-    for (const warning of warningsOf(answer.json)) onWarning(warning);
-    return answer;
-  });
+  if (onWarning !== undefined) for (const warning of warningsOf(result.json)) onWarning(warning);
+  return result;
 }
 
 function warningsOf(json: Uint8Array): readonly string[] {

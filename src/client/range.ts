@@ -133,6 +133,7 @@ export async function* rangePages(
   calls: Calls,
 ): AsyncGenerator<RangePart, void, undefined> {
   const { pool, ports } = calls;
+  const scan = calls.routeOfScan(request, request);
   let rest = request;
   let failures = 0;
   const limit = new PageLimit(limits, ports.clock);
@@ -142,13 +143,13 @@ export async function* rangePages(
     const stream = new PageStream(pagedRange(rest));
     let channel: Channel | null = null;
     try {
-      channel = pool.ready ?? (await limit.waitFor(pool.connect()));
+      channel = scan.route.ready ?? (await limit.waitFor(pool.connect()));
       left?.throwIfAborted();
       const leftNow = pool.cluster.left;
       stream.start(channel);
       for (;;) {
         limits.signal?.throwIfAborted();
-        const page = await stream.next(limit);
+        const page = await scan.waitFor(stream.next(limit));
         calls.refreshMap();
         left = leftNow;
         failures = 0;
@@ -173,7 +174,7 @@ export async function* rangePages(
       const wasRefused = error instanceof UnavailableError && error.outcome === 'not_executed';
       const mayRetry = (wasAbandoned || wasRefused) && !pool.isClosed && !limit.hasPassed;
       if (!mayRetry || ++failures >= limits.maxAttempts) throw error;
-      if (wasRefused && channel !== null && isWorthFailover(error)) pool.leave(channel);
+      if (wasRefused && channel !== null && isWorthFailover(error)) scan.route.leave(channel);
       limit.lastError = error;
       await limit.waitFor(pool.pause(failures, retryAfterMs(error)));
     } finally {
