@@ -4,6 +4,7 @@ import { backup } from './backup.js';
 import { batch, deletion } from './batch.js';
 import { binaryGetPlain, binaryGetRedis } from './binary-get.js';
 import { binaryPut } from './binary-put.js';
+import { clientBalance } from './client-balance.js';
 import { encryption } from './encryption.js';
 import { engine } from './engine.js';
 import { etcdCalls } from './etcd/calls.js';
@@ -79,6 +80,7 @@ export const rows: readonly Row[] = [
   restart,
   memory,
   ...threeNodes,
+  clientBalance,
   ...transactions,
   busyTransactions,
   ...etcdCalls,
