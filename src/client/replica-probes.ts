@@ -102,7 +102,10 @@ export class ReplicaNode {
     const preferredProbe = timeGet(preferred, alternative.key, this.#clock);
     const ownProbe = timeGet(channel, alternative.key, this.#clock);
     const preferredMs = await preferredProbe;
-    const timer = this.#clock.setTimer(STALL_MS, () => this.#stalled(channel));
+    // After a pause of this process, the response may be waiting in the socket. It is read between the two timers.
+    let timer = this.#clock.setTimer(STALL_MS / 2, () => {
+      timer = this.#clock.setTimer(STALL_MS / 2, () => this.#stalled(channel));
+    });
     const tookMs = await ownProbe;
     timer.cancel();
     this.#isProbing = false;
