@@ -20,6 +20,8 @@ interface Status {
 
 export interface CairnCluster {
   readonly nodes: readonly CairnNode[];
+  /** The ids of `nodes`. */
+  readonly names: readonly string[];
   /** By partition: the place of its leader in `nodes`. The first node stands for a leader that is not known. */
   leaders(): Promise<readonly number[]>;
   stop(): Promise<void>;
@@ -28,6 +30,8 @@ export interface CairnCluster {
 interface ClusterSetting extends Pick<Bench, 'folder' | 'quick' | 'say' | 'partitions'> {
   /** The folder with the dist/ to run. Default: today's build. */
   readonly build?: string | undefined;
+  /** Returns the launcher of the next node, as `startCairn` takes it. */
+  readonly launcher?: () => readonly string[];
 }
 
 /**
@@ -56,6 +60,8 @@ export async function startCairnCluster(
           ...flags,
         ],
         build,
+        process.execPath,
+        setting.launcher?.(),
       ),
     ),
   );
@@ -79,6 +85,7 @@ export async function startCairnCluster(
   say(`${size} nodes lead ${led.join(', ')} partitions`);
   return {
     nodes,
+    names,
     leaders: async () => (await status()).partitions.map(({ leader }) => Math.max(0, names.indexOf(leader ?? ''))),
     async stop() {
       for (const { child } of nodes) await child.stop();
