@@ -9,7 +9,6 @@ import { root, stopAll } from './runner/child.js';
 import { figureText, json, table, type RowResult } from './runner/report.js';
 import { Unavailable, type Figure, type Row } from './runner/row.js';
 import { againstCommit } from './server/against-commit.js';
-import { growth } from './server/growth.js';
 import { fewerPartitions } from './server/partitions.js';
 import { rows } from './server/rows.js';
 import { targetsText } from './server/targets/report.js';
@@ -25,12 +24,14 @@ const USAGE = `npm run bench [-- OPTION...]
   --only NAME       only rows whose name contains NAME; separate several by commas
   --against COMMIT  run that commit and today's build at the same time, and compare their CPU time
                     for a GET, a range, a PUT and a batch; other rows run only with --only.
-                    With --only partitions or nine-nodes, that commit is the side with 64 partitions
+                    With --only partitions, that commit is the side with 64 partitions
   --other-node FILE the Node.js executable that runs the built-in server in the row node-http-get
   --partitions N    start all nodes with N partitions. By default the nodes choose, but --against and the
                     rows of transactions and moves use 64. The row "partitions" compares N (1) with 64
-  --figures NAMES   rows skip figures whose names contain none of these words, where this saves time
-  --page            only the figures of docs/benchmarks.md, without the rows capacity and node-http-get
+  --figures NAMES   rows skip figures whose names contain none of these words, where this saves time.
+                    For growing-cluster: a load (client-get), a size (9-nodes, control) or both (http-put-6)
+  --page            only the figures of docs/benchmarks.md, without the rows capacity, growing-cluster
+                    and node-http-get
   --publish FILES   run nothing; write the tables of docs/benchmarks.md and the README's figures and
                     chart from files of --json, separated by commas
   --long            also long rows, which otherwise run only when --only names them
@@ -198,7 +199,7 @@ async function runRow(row: Row, chosen: Options, save: (result: RowResult) => vo
 
 function isChosen(row: Row, { targets, only, page, against, long }: Options): boolean {
   if (targets) return row.name === 'targets';
-  if (only.length > 0) return only.some((word) => row.name.includes(word));
+  if (only.length > 0) return only.some((word) => row.name.includes(word) || row.aliases?.includes(word) === true);
   if (page) return isPageRow(row);
   return against === undefined && (long || row.isLong !== true);
 }
@@ -228,12 +229,12 @@ if (only.length > 0 && chosen.length === 0) {
   process.stderr.write(`no row matches ${only.join(', ')}; --list prints the names\n`);
   process.exit(2);
 }
-if (against !== undefined && !chosen.includes(fewerPartitions) && !chosen.includes(growth))
-  chosen.push(againstCommit(against));
+if (against !== undefined && !chosen.includes(fewerPartitions)) chosen.push(againstCommit(against));
 // Every node inherits the variable, whichever row starts the node.
 if (chosenOptions.partitions !== undefined) process.env['CAIRN_PARTITIONS'] = String(chosenOptions.partitions);
-for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => {
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+  // npm forwards Ctrl-C, so the signal arrives twice. The handler stays, or the second signal would end the cleanup.
+  process.on(signal, () => {
     // The processes are killed at once. Waiting for their end would let the row start new processes.
     void stopAll();
     deleteData();

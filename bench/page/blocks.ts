@@ -10,6 +10,7 @@ import {
   type TargetsByRuntime,
 } from '../server/targets/report.js';
 import { HEADLINES, HTTP_SERVERS, TABLES, type PageTable } from './contents.js';
+import { growthLines } from './growth-table.js';
 
 const BLOCK = /(<!-- figures: (\S+) -->\n).*?(<!-- end -->)/gs;
 const NOT_MEASURED = 'not measured';
@@ -46,6 +47,7 @@ function linesOf(block: string, find: Find): string[] {
   if (block === 'headlines') return headlines(find);
   if (block === 'http-servers') return httpServerLines(find);
   if (block === 'generator') return generatorLines(find);
+  if (block === 'growing-cluster') return growthLines(find);
   if (block === 'tenths') return tenthsLines(find);
   const table = TABLES[block];
   if (table === undefined) throw new Error(`expected a block of bench/page/contents.ts, found "${block}"`);

@@ -1,7 +1,7 @@
 // What docs/benchmarks.md shows: the rows that `--page` runs, and the figures of each table.
 import type { Row } from '../runner/row.js';
 
-/** The row `capacity` is missing here because it takes longer than all these rows together. */
+/** The long rows `capacity` and `growing-cluster` are missing here, and have commands of their own. */
 const PAGE_ROWS = [
   'targets',
   'binary-get-redis',
@@ -22,7 +22,6 @@ const PAGE_ROWS = [
   'etcd-kubernetes-3',
   'etcd-first-page',
   'short-prefix',
-  'scaling',
   'queries-put',
   'retries-one-node',
   'retries-three-nodes',
@@ -52,14 +51,6 @@ export const HTTP_SERVERS: readonly (readonly [label: string, figure: string])[]
   ['CPU time of a PUT, with TLS', 'node-http-put-tls'],
   ['rate of GETs, with TLS', 'node-http-get-tls-rate'],
   ['rate of PUTs, with TLS', 'node-http-put-tls-rate'],
-];
-
-const NINE_NODE_CALLS: readonly (readonly [label: string, name: string])[] = [
-  ['GET by the TypeScript client', 'client-get'],
-  ['HTTP GET at any node', 'http-get'],
-  ['HTTP range of 100', 'range'],
-  ['PUT by the TypeScript client', 'client-put'],
-  ['HTTP PUT at any node', 'http-put'],
 ];
 
 export interface PageTable {
@@ -154,28 +145,6 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['a write, and then a first page of 1 key with its count', 'etcd-first-page-1'],
       ['the same with a page of 500 keys', 'etcd-first-page-500'],
     ],
-  },
-  scaling: {
-    heading: 'CPU time of nine nodes',
-    peers: ['as three clusters'],
-    lines: [
-      ['GET by the TypeScript client', 'scaling-client-get'],
-      ['HTTP GET at any node', 'scaling-http-get'],
-      ['HTTP range of 100', 'scaling-range'],
-      ['PUT by the TypeScript client', 'scaling-client-put'],
-      ['HTTP PUT at any node', 'scaling-http-put'],
-      ['idle, shortly after the start', 'scaling-idle'],
-    ],
-  },
-  growth: {
-    heading: 'CPU time of the busiest node',
-    peers: ['three nodes'],
-    lines: NINE_NODE_CALLS.map(([label, name]) => [label, `nine-nodes-${name}-busiest`]),
-  },
-  'nine-nodes': {
-    heading: 'CPU time of nine nodes',
-    peers: ['64 partitions'],
-    lines: [...NINE_NODE_CALLS, ['an idle second', 'idle']].map(([label, name]) => [label, `nine-nodes-${name}`]),
   },
   features: {
     heading: 'one node, over HTTP',

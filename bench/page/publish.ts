@@ -7,16 +7,18 @@ import type { Figure } from '../runner/row.js';
 import { targetsByRuntime } from '../server/targets/report.js';
 import { fillBlocks } from './blocks.js';
 import { HTTP_SERVERS } from './contents.js';
+import { growthChart } from './growth-chart.js';
 
 const PAGE = path.join(root, 'docs/benchmarks.md');
 const README = path.join(root, 'README.md');
 const CHART = path.join(root, 'docs/images/speed.svg');
+const GROWTH_CHART = path.join(root, 'docs/images/growth.svg');
 
 /**
- * Writes the tables of the page, the README's figures and the chart from the files of `--json`, and returns warnings.
+ * Writes the tables of the page, the README's figures and the charts from the files of `--json`, and returns warnings.
  * The first file describes the machine. If several files have a figure, the last file wins.
  * The targets are shown once for each Node.js and HTTP server among the files.
- * A run of `--targets` or of the row `node-http-get` changes only its own tables.
+ * A run of `--targets` or of the rows `node-http-get` and `growing-cluster` changes only its own tables.
  */
 export function publish(files: readonly string[]): string[] {
   const runs = files.map(readRun);
@@ -31,11 +33,16 @@ export function publish(files: readonly string[]): string[] {
   }
   const find = (name: string): Figure | undefined => figures.get(name);
   const image = chart([...figures.values()]);
+  const growthImage = growthChart(find);
+  for (const { name, flaw } of figures.values())
+    if (flaw !== undefined) warnings.add(`${name} does not count: ${flaw}`);
   const targets = targetsByRuntime(runs);
   if (targets.size === 1)
     warnings.add('the targets show only one Node.js; add a file of --targets from another version');
-  if (image === null && targets.size === 0 && !HTTP_SERVERS.some(([, name]) => figures.has(name))) {
-    throw new Error('expected the figures of a run with --page, --targets or --only node-http-get, found none');
+  if ((image ?? growthImage) === null && targets.size === 0 && !HTTP_SERVERS.some(([, name]) => figures.has(name))) {
+    throw new Error(
+      'expected the figures of a run with --page, --targets or --only node-http-get,growing-cluster, found none',
+    );
   }
   const pageRun = image === null ? null : runs[0]!;
   const findOrWarn = (name: string): Figure | undefined => {
@@ -47,6 +54,7 @@ export function publish(files: readonly string[]): string[] {
   fs.writeFileSync(PAGE, page);
   fs.writeFileSync(README, readme);
   if (image !== null) fs.writeFileSync(CHART, image);
+  if (growthImage !== null) fs.writeFileSync(GROWTH_CHART, growthImage);
   return [...warnings];
 }
 

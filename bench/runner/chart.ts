@@ -42,7 +42,7 @@ const TOP = 36;
 const TITLE_HEIGHT = 34;
 const ROW_HEIGHT = 24;
 const BAR_HEIGHT = 18;
-const [AHEAD, BEHIND, INK] = ['#3d6b8f', '#c2662d', '#1f2328'];
+export const [BLUE, ORANGE, INK] = ['#3d6b8f', '#c2662d', '#1f2328'];
 
 /** An SVG image; null if no figure belongs into it. */
 export function chart(all: readonly Figure[]): string | null {
@@ -66,12 +66,19 @@ export function chart(all: readonly Figure[]): string | null {
     );
   }
   const height = bottom + 34;
+  return svgImage(height, "Cairn's rate as a multiple of the other store's (dashed line), on the same machine", [
+    ...panels,
+    `<text x="16" y="${height - 14}" font-size="12">A bar is the median of the rounds. Its line goes from the worst round to the best.</text>`,
+  ]);
+}
+
+/** The frame that all charts have in common. */
+export function svgImage(height: number, title: string, elements: readonly string[]): string {
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="13" fill="${INK}">`,
     `<rect width="${WIDTH}" height="${height}" rx="6" fill="#fff"/>`,
-    `<text x="16" y="26" font-size="15" font-weight="bold">Cairn's rate as a multiple of the other store's (dashed line), on the same machine</text>`,
-    ...panels,
-    `<text x="16" y="${height - 14}" font-size="12">A bar is the median of the rounds. Its line goes from the worst round to the best.</text>`,
+    `<text x="16" y="26" font-size="15" font-weight="bold">${title}</text>`,
+    ...elements,
     '</svg>\n',
   ].join('\n');
 }
@@ -83,7 +90,7 @@ function barOf(figure: Figure, label: string, top: number, x: (ratio: number) =>
   const rate = `${numberText(median(ours.rounds))} ${ours.unit}`;
   return [
     `<text x="${LEFT - 10}" y="${baseline}" text-anchor="end">${label}</text>`,
-    `<rect x="${LEFT}" y="${top}" width="${x(value) - LEFT}" height="${BAR_HEIGHT}" fill="${value < 1 ? BEHIND : AHEAD}"/>`,
+    `<rect x="${LEFT}" y="${top}" width="${x(value) - LEFT}" height="${BAR_HEIGHT}" fill="${value < 1 ? ORANGE : BLUE}"/>`,
     `<path d="M${x(lowest)} ${middle}H${x(highest)}" stroke="${INK}" stroke-width="2"/>`,
     `<text x="${LEFT + BARS_WIDTH + 52}" y="${baseline}" text-anchor="end" font-weight="bold">${numberText(value)} x</text>`,
     `<text x="${WIDTH - 16}" y="${baseline}" text-anchor="end">${rate}</text>`,

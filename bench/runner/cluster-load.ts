@@ -35,7 +35,7 @@ export function overHttp(call: 'GET' | 'PUT' | 'RANGE', connections: number): Se
     const results = await Promise.all(
       nodes.map(({ httpUrl }) => {
         const env = { CALL: call, KEYS: String(CLUSTER_KEYS), SEED: String(Math.floor(Math.random() * 2 ** 31)) };
-        return wrk('scaling', httpUrl, connections, seconds, env);
+        return wrk('random-key', httpUrl, connections, seconds, env);
       }),
     );
     return sum(results.map(({ requests }) => requests));

@@ -48,7 +48,8 @@ export function alignedTable([head = [], ...rows]: readonly (readonly string[])[
 export function figureText(figure: Figure): string {
   const [title, ours, against, value] = lineOf(figure);
   const details = figure.reference === null ? against : `${ours}; ${against}`;
-  return `= ${title}: ${value}${details === '' ? '' : ` (${details})`}`;
+  const flaw = figure.flaw === undefined ? '' : `; does not count: ${figure.flaw}`;
+  return `= ${title}: ${value}${details === '' ? '' : ` (${details})`}${flaw}`;
 }
 
 function lineOf(figure: Figure): string[] {
@@ -62,7 +63,7 @@ function lineOf(figure: Figure): string[] {
     `${numberText(value)} ${unit}`,
     ours.rounds.length > 1 ? `${numberText(lowest)} to ${numberText(highest)}` : '',
     bar === null ? '' : `${bar.better === 'higher' ? '>=' : '<='} ${numberText(bar.reach)} / ${numberText(bar.aim)}`,
-    words[verdict(figure) ?? 'none'],
+    figure.flaw === undefined ? words[verdict(figure) ?? 'none'] : `DOES NOT COUNT: ${figure.flaw}`,
   ];
 }
 

@@ -12,6 +12,8 @@ export interface Figure {
   readonly ours: Series;
   readonly reference: Series | null;
   readonly load?: LoadDetails;
+  /** Why the figure does not count. Such a figure is shown, but is not compared with its bar. */
+  readonly flaw?: string | undefined;
 }
 
 /** What was observed beside a rate, over all rounds. */
@@ -75,6 +77,8 @@ export interface Bench {
 
 export interface Row {
   readonly name: string;
+  /** Other names that --only accepts. */
+  readonly aliases?: readonly string[];
   readonly title: string;
   /** Runs only with --long, or when --only names it. */
   readonly isLong?: true;

@@ -38,8 +38,12 @@ export function spread({ ours, reference }: Figure): { readonly lowest: number; 
 }
 
 /** 'aim', 'reach' or 'short': the best bar that the value clears. */
-export function verdict({ value, bar }: Pick<Figure, 'value' | 'bar'>): 'aim' | 'reach' | 'short' | null {
-  if (bar === null) return null;
+export function verdict({
+  value,
+  bar,
+  flaw,
+}: Pick<Figure, 'value' | 'bar' | 'flaw'>): 'aim' | 'reach' | 'short' | null {
+  if (bar === null || flaw !== undefined) return null;
   const clears = (limit: number): boolean => (bar.better === 'higher' ? value >= limit : value <= limit);
   return clears(bar.aim) ? 'aim' : clears(bar.reach) ? 'reach' : 'short';
 }

@@ -66,7 +66,7 @@ async function sendBatches({ nodes }: CairnCluster, seconds: number): Promise<nu
 }
 
 /** The CPU time of each node, divided by the requests to the whole cluster. */
-export async function microsecondsOf(cluster: CairnCluster, send: Send, seconds: number): Promise<number[]> {
+async function microsecondsOf(cluster: CairnCluster, send: Send, seconds: number): Promise<number[]> {
   const beforeMs = cluster.nodes.map(({ child }) => child.cpuMs());
   const requests = await send(cluster, seconds);
   return cluster.nodes.map(({ child }, i) => ((child.cpuMs() - beforeMs[i]!) * 1000) / requests);

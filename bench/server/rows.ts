@@ -12,7 +12,7 @@ import { etcdFirstPage } from './etcd/first-page.js';
 import { etcdGrowth } from './etcd/growth.js';
 import { kubernetes } from './etcd/kubernetes.js';
 import { feeds } from './feeds.js';
-import { growth } from './growth.js';
+import { growingCluster } from './growing-cluster/growing-cluster.js';
 import { httpGet } from './http-get.js';
 import { httpPut } from './http-put.js';
 import { importExport } from './import-export.js';
@@ -41,7 +41,6 @@ import { busyTransactions } from './busy-transactions.js';
 import { range } from './range.js';
 import { restart } from './restart.js';
 import { retries } from './retries.js';
-import { scaling } from './scaling.js';
 import { besideWork, tailLatency } from './tail-latency.js';
 import { leanGenerator } from './targets/lean-generator.js';
 import { targets } from './targets/targets.js';
@@ -99,8 +98,7 @@ export const rows: readonly Row[] = [
   predict,
   encryption,
   fewerPartitions,
-  growth,
-  scaling,
+  growingCluster,
   writeAmplification,
   replicaMoves,
   largePartition,

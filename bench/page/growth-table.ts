@@ -1,0 +1,31 @@
+// The block of the section "A growing cluster": its chart, its table, and why some figures do not count.
+import { numberText, seriesText } from '../runner/report.js';
+import type { Figure } from '../runner/row.js';
+import { BASELINE, CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.js';
+import { LOADS } from '../server/growing-cluster/loads.js';
+
+const NOT_MEASURED = 'not measured';
+
+export function growthLines(find: (name: string) => Figure | undefined): string[] {
+  const sides = [...LARGER_CLUSTERS, CONTROL];
+  const head = ['request', BASELINE.title, ...LARGER_CLUSTERS.map(({ title }) => title), 'control'];
+  const flaws = new Set<string>();
+  const body = LOADS.map((load) => {
+    const figures = sides.map((side) => find(figureName(load, side)));
+    for (const figure of figures) if (figure?.flaw !== undefined) flaws.add(`- ${load.title}: ${figure.flaw}.`);
+    const baseline = figures.find((figure) => figure !== undefined)?.reference ?? null;
+    return [load.title, baseline === null ? NOT_MEASURED : seriesText(baseline), ...figures.map(ratioText)];
+  });
+  return [
+    '![Throughput of 3, 4, 5, 6 and 9 emulated nodes, with the control and linear scaling](images/growth.svg)',
+    '',
+    ...[head, head.map((_, column) => (column === 0 ? '---' : '---:')), ...body].map((row) => `| ${row.join(' | ')} |`),
+    ...(flaws.size === 0 ? [] : ['', 'The ratios marked † do not count:', ...flaws]),
+  ];
+}
+
+function ratioText(figure: Figure | undefined): string {
+  if (figure === undefined) return NOT_MEASURED;
+  const text = figure.value < 1 ? `**${numberText(figure.value)}**` : numberText(figure.value);
+  return figure.flaw === undefined ? text : `${text} †`;
+}

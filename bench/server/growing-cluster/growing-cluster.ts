@@ -1,0 +1,47 @@
+// How many requests clusters of several sizes serve when each node has a machine of its own, as a multiple of three
+// nodes. emulation.ts explains how one machine stands in for nine. The sides take turns in each round, so a change in
+// the machine's speed affects all sides alike.
+import type { Bench, Figure, Row } from '../../runner/row.js';
+import { Emulation } from './emulation.js';
+import { figuresOf, progressText, sidesFor, type Round } from './figures.js';
+import { withHost } from './host.js';
+import { LOADS, type Load } from './loads.js';
+
+async function compare(bench: Bench, load: Load, emulations: readonly Emulation[]): Promise<void> {
+  if (!bench.quick) {
+    const startMs = performance.now();
+    for (const emulation of emulations) await emulation.warmUp(load);
+    bench.say(`${load.name}: warmed up in ${Math.round((performance.now() - startMs) / 1000)} s`);
+  }
+  const rounds = new Map(emulations.map(({ side }) => [side, [] as Round[]]));
+  for (let round = 0; round < bench.rounds; round++) {
+    for (const emulation of emulations) rounds.get(emulation.side)!.push(await emulation.measure(load, bench.seconds));
+  }
+  for (const [side, own] of rounds) bench.say(`${load.name}, ${side.title}: ${progressText(own)}`);
+  for (const figure of figuresOf(load, rounds)) bench.report(figure);
+}
+
+async function run(bench: Bench): Promise<readonly Figure[]> {
+  const sides = new Set(LOADS.flatMap((load) => sidesFor(load, bench.wants)));
+  if (sides.size === 0) {
+    bench.say('--figures matches no figure; try client-get, 9-nodes, http-put-6 or control');
+    return [];
+  }
+  await withHost(async (host) => {
+    const emulations = [...sides].map((side) => new Emulation(side, host, bench.folder));
+    for (const emulation of emulations) await emulation.start(bench.say);
+    for (const load of LOADS) {
+      const needed = emulations.filter(({ side }) => sidesFor(load, bench.wants).includes(side));
+      if (needed.length > 0) await compare(bench, load, needed);
+    }
+  });
+  return [];
+}
+
+export const growingCluster: Row = {
+  name: 'growing-cluster',
+  aliases: ['growth', 'scaling', 'nine-nodes'],
+  title: 'the throughput of 4, 5, 6 and 9 emulated machines, against 3',
+  isLong: true,
+  run,
+};
