@@ -21,13 +21,14 @@ import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
 import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
-import { sleep } from '../../ports/backoff.js';
+import { Backoff, sleep } from '../../ports/backoff.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 import { NO_ROOM, ResponseMemory } from '../../ports/response-memory.js';
 import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
 import { MAX_READ_BYTES } from '../commands/effort.js';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
+import type { Key } from '../commands/key.js';
 import { keysOf, TXN } from '../commands/txn.js';
 import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
 import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
@@ -37,7 +38,7 @@ import type { Age } from '../writes/step.js';
 import { BusyKeys } from './busy-keys.js';
 import { CommitStep, type PreparedTxnPart } from './commit-step.js';
 import type { Participants, ParticipantsOptions } from './participants.js';
-import { isUnknown, prepareAll, type NotPrepared } from './prepare-all.js';
+import { isUnknown, notAnswered, prepareAll, type NotPrepared } from './prepare-all.js';
 import { recordKey } from './records.js';
 import { COORDINATE, type AttemptOutcome, type CoordinateRequest } from './rpcs.js';
 import { isQueueRefusal, TxnQueue } from './txn-queue.js';
@@ -46,6 +47,7 @@ import { partsOf, type TxnPart } from '../commands/txn-parts.js';
 /** The longest pause before a transaction is retried. It doubles each time. */
 const FIRST_PAUSE_MS = 10;
 const LAST_PAUSE_MS = 100;
+const LEADER_PAUSES_MS = [2, 50] as const;
 /** How long a partition may take to prepare, if no other transaction has locked the keys. */
 const PREPARE_TIMEOUT_MS = 2_000;
 /** Large parts get more time, because on a slow link each further attempt would be late too. */
@@ -241,7 +243,7 @@ export class Coordinator {
   }
 
   async #run(group: Group, txn: Txn, deadlineMs: number, isHandedOver: boolean): Promise<Outcome> {
-    const { calls, clock, host } = this.#options;
+    const { clock, host } = this.#options;
     if (txn.retry?.by === 'session' && txn.retry.isRepeated) {
       const before = await this.#answerOf(group, txn, txn.retry, null);
       if (before !== NOT_ANSWERED) return before;
@@ -249,11 +251,9 @@ export class Coordinator {
     const keys = keysOf(txn).filter(({ partition }) => partition !== group.partition);
     assert(keys.length > 0, 'a coordinated transaction has keys outside of its primary partition');
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
-    const release = await this.queue.enter({
-      keys,
-      timeoutMs: deadlineMs - clock.monotonicMs(),
-      needsPermit: keys.every(({ partition }) => calls.knowsLeaderOf(partition)),
-    });
+    const early = this.#leaderlessKey(keys) && (await this.#awaitLeaders(group, txn, keys, deadlineMs));
+    if (early) return early;
+    const release = await this.queue.enter({ keys, timeoutMs: deadlineMs - clock.monotonicMs() });
     if (release instanceof CairnError) return (await this.#earlierAnswer(group, txn)) ?? release;
     const [primary, ...others] = partsOf(txn, group.partition);
     const memory = new ResponseMemory(this.#options.memory.share('response'));
@@ -273,6 +273,27 @@ export class Coordinator {
     } finally {
       release();
     }
+  }
+
+  #leaderlessKey(keys: readonly Key[]): Key | undefined {
+    return keys.find(({ partition }) => !this.#options.calls.knowsLeaderOf(partition));
+  }
+
+  /**
+   * Resolves with null when all participants have a leader. Until then the transaction takes no place in the queue and
+   * locks no key, or one unavailable partition would stall the hot keys of all others.
+   */
+  async #awaitLeaders(group: Group, txn: Txn, keys: readonly Key[], deadlineMs: number): Promise<Outcome | null> {
+    const { clock, host } = this.#options;
+    const before = await this.#earlierAnswer(group, txn);
+    if (before !== null) return before;
+    const backoff = new Backoff(clock, deadlineMs - clock.monotonicMs(), ...LEADER_PAUSES_MS);
+    for (let key = this.#leaderlessKey(keys); key !== undefined; key = this.#leaderlessKey(keys)) {
+      if (!group.isServing) return host.notServing(group);
+      if (backoff.areOver) return notAnswered(`partition ${key.partition} has no leader`);
+      await backoff.pause();
+    }
+    return null;
   }
 
   /** Nothing was written now, but perhaps by an earlier request with the same idempotency key. */

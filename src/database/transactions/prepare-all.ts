@@ -62,7 +62,7 @@ export function prepareAll(
         (error: unknown) => {
           if (!(error instanceof CairnError)) return reject(error);
           const hasNoAnswer = isUnknown(error) || error.code === 'unavailable';
-          fail(part, hasNoAnswer ? notAnswered(error) : error);
+          fail(part, hasNoAnswer ? notAnswered(error.message) : error);
           if (isUnknown(error)) drop(part);
         },
       );
@@ -82,6 +82,6 @@ export function isUnknown({ extra }: CairnError): boolean {
   return extra?.['outcome'] === 'unknown';
 }
 
-function notAnswered({ message }: CairnError): CairnError {
-  return keyLocked(`a partition of the transaction did not answer (${message})`);
+export function notAnswered(reason: string): CairnError {
+  return keyLocked(`a partition of the transaction did not answer (${reason})`);
 }

@@ -38,8 +38,6 @@ export interface QueuedTxn {
   /** The keys that its intents will lock. */
   readonly keys: readonly Key[];
   readonly timeoutMs: number;
-  /** False if it must wait for a leader anyway. Such transactions would otherwise take all permits. */
-  readonly needsPermit: boolean;
 }
 
 /** The transactions that wait for the same key, or only for a permit. A lane exists only while transactions wait. */
@@ -129,9 +127,9 @@ export class TxnQueue implements QueueStats {
       const admit = (): void => {
         isAdmitted = true;
         leave?.('admitted');
-        resolve(this.#run(txn, latches));
+        resolve(this.#run(latches));
       };
-      const onLatched = (): void => (txn.needsPermit ? this.#permits.request(admit, permitQueue) : admit());
+      const onLatched = (): void => this.#permits.request(admit, permitQueue);
       const latches = this.#latches.acquire(names, onLatched);
       if (latches.missingKeys === 0) onLatched();
       if (isAdmitted) return;
@@ -161,14 +159,14 @@ export class TxnQueue implements QueueStats {
     };
   }
 
-  #run({ needsPermit }: QueuedTxn, latches: LatchRequest): Release {
+  #run(latches: LatchRequest): Release {
     let isReleased = false;
     const release = (): void => {
       if (isReleased) return;
       isReleased = true;
       timer.cancel();
       this.#latches.release(latches);
-      if (needsPermit) this.#permits.release();
+      this.#permits.release();
     };
     const timer = this.#clock.setTimer(MAX_BLOCKING_MS, release);
     return release;

@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { write } from '../../../sim/writing.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { hashKey } from '../../../src/database/commands/key.js';
-import { PARTITIONS, txnOf, TxnWorld } from './txn-world.js';
+import { answered, PARTITIONS, txnOf, TxnWorld } from './txn-world.js';
 
 /** Each order is a transaction with one put and three counters in different partitions. */
 async function openShop(t: TestContext) {
@@ -53,4 +53,26 @@ test('Rule transactions-wait-in-order: five times too many orders keep the rate 
   for (const { error } of refused) assert.ok(counters.includes(error!.extra?.['busyKey'] as string), error!.message);
   assert.ok(refused.filter(({ ms }) => ms < 100).length > 0.95 * refused.length);
   assert.deepEqual(await world.run(world.read(world.nodes[0]!, counters)), Array(3).fill(100 + commits));
+});
+
+test('transactions that need an unavailable partition do not delay other transactions with the same hot keys', async (t) => {
+  const world = new TxnWorld(1, 5);
+  await world.start();
+  t.after(() => world.cluster.stopAll());
+  const { scheduler, nodes } = world;
+  await scheduler.runFor(5_000);
+  const entry = nodes[0]!;
+  const keys = world.keysApart(PARTITIONS);
+  for (const host of nodes.slice(3)) world.cluster.kill(host, 'exit');
+  await scheduler.runFor(5_000);
+  const isServed = (key: string): boolean =>
+    nodes.slice(0, 3).some((host) => world.groupsOf(host)[hashKey(Buffer.from(key), PARTITIONS).partition]!.isServing);
+  const hot = Object.fromEntries(keys.filter(isServed).map((key) => [key, 1]));
+  const stuck = world.txn(entry, { put: { ...hot, [keys.find((key) => !isServed(key))!]: 1 } });
+  await scheduler.runFor(100);
+
+  const sentMs = scheduler.nowMs;
+  answered(await world.run(world.txn(entry, { put: hot })));
+  assert.ok(scheduler.nowMs - sentMs < 200, `${scheduler.nowMs - sentMs} virtual ms`);
+  assert.match(((await world.run(stuck)) as CairnError).message, /partition \d has no leader/);
 });

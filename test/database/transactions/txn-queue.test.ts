@@ -26,7 +26,7 @@ function setUp(timeoutMs = 10_000) {
     for (const name of names) {
       const keys = name.split(' ').map((key) => hashKey(Buffer.from(key), PARTITIONS));
       void queue
-        .enter({ keys, timeoutMs, needsPermit: !name.startsWith('leaderless') })
+        .enter({ keys, timeoutMs })
         .then((result) => (result instanceof CairnError ? refusals.push(result) : running.set(name, result)));
     }
     await setImmediate();
@@ -108,12 +108,6 @@ test('stalled transactions block others only for a limited time, and do not shri
   clock.advance(MAX_BLOCKING_MS);
   await enter(...numbered(300, 'hot x'));
   assert.deepEqual([running.has('0 next'), running.has('other'), refusals], [true, true, []]);
-});
-
-test('transactions that wait for a leader leave the permits to others', async () => {
-  const { running, enter } = setUp();
-  await enter(...numbered(MAX_RUNNING_TXNS, 'leaderless'), 'other');
-  assert.ok(running.has('other'));
 });
 
 test('the next transaction of a hot key does not wait for a permit behind all other transactions', async () => {

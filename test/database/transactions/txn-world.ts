@@ -22,7 +22,7 @@ export interface Wish {
 
 /** Three nodes with several partitions, in which only the test causes faults. */
 export class TxnWorld extends StagedCluster {
-  constructor(seed: number, nodes: 1 | 3 = 3) {
+  constructor(seed: number, nodes: 1 | 3 | 5 = 3) {
     super(seed, { nodes, groups: PARTITIONS });
   }
 

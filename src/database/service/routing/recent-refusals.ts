@@ -36,8 +36,8 @@ export class RecentRefusals {
     const queue = this.#fullQueueOf(txn, partition);
     if (queue === undefined) return null;
     // The coordinator may have the recorded response of an earlier request.
-    const mayBeRepeated = txn.retry?.by === 'key' || txn.retry?.isRepeated === true;
-    if (queue.credits < 1) return mayBeRepeated ? null : queue.refusal;
+    if (txn.retry?.by === 'key' || txn.retry?.isRepeated === true) return null;
+    if (queue.credits < 1) return queue.refusal;
     queue.credits--;
     return null;
   }
@@ -56,13 +56,15 @@ export class RecentRefusals {
 
   #fullQueueOf(txn: Txn, partition: number): FullQueue | undefined {
     if (this.#queues.size === 0) return undefined;
-    let queue = this.#queues.get(partition);
+    let queue: FullQueue | undefined;
     for (const { bytes } of keysOf(txn)) queue ??= this.#queues.get(keyName(bytes));
-    return queue;
+    return queue ?? this.#queues.get(partition);
   }
 
   #remember(partition: number, refusal: CairnError): void {
     const { busyKey, expectedWaitMs } = refusal.extra!;
+    // A split has emptied the queue.
+    if (expectedWaitMs === 0) return;
     const cause = typeof busyKey === 'string' ? keyName(Buffer.from(busyKey)) : partition;
     const earlier = this.#queues.get(cause);
     earlier?.expiry.cancel();
