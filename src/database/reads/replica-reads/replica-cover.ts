@@ -1,13 +1,14 @@
 // Each node that takes part in a range costs a request, a response and a scan, and in a large cluster nearly every
 // node leads a partition. But at a read timestamp, followers return the same data as the leader. So a range reads from
-// a few nodes that together have all its partitions: a *cover*, which the greedy algorithm for set cover chooses.
+// a few nodes that together have all its partitions: a *cover*, which the greedy algorithm for set cover chooses. Among
+// equally useful nodes, each reader prefers the nodes whose names follow its own, so that readers choose different nodes.
 
 import { groupBy } from '../../../base/group-by.js';
 import { preferring } from '../../../base/preferring.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
 import { cover, SAME_ZONE_MS } from '../set-cover.js';
 
-export interface ReplicaCoverOptions extends Pick<ClusterContext, 'clock' | 'roundTrips'> {
+export interface ReplicaCoverOptions extends Pick<ClusterContext, 'nodeId' | 'clock' | 'roundTrips'> {
   /** False for a node that is disconnected, silent or slow. */
   readonly isResponsive: (nodeId: string) => boolean;
 }
@@ -42,7 +43,7 @@ export class ReplicaCover {
   choose(partitions: readonly number[], holdersOf: HoldersOf): PartitionsByNode {
     const nowMs = this.#options.clock.monotonicMs();
     for (const [nodeId, failedMs] of this.#failedMs) if (nowMs - failedMs >= AVOID_MS) this.#failedMs.delete(nodeId);
-    const candidates = partitions.map((partition) => this.#best(holdersOf(partition)));
+    const candidates = partitions.map((partition) => this.#fromOwnPosition(this.#best(holdersOf(partition))));
     const nodeOf = new Map(cover(candidates, new Set()).map((nodeId, i) => [partitions[i]!, nodeId]));
     const byNode = groupBy(partitions, (partition) => nodeOf.get(partition)!);
     this.#last = { partitions, cover: byNode, chosenMs: nowMs };
@@ -60,5 +61,12 @@ export class ReplicaCover {
     // A follower replaces the leader only if the follower is not farther away.
     const maxMs = roundTrips.fastestMs(working[0]!) + SAME_ZONE_MS;
     return working.filter((nodeId) => roundTrips.fastestMs(nodeId) <= maxMs);
+  }
+
+  /** Sorts the nodes in a circle that begins behind this node. */
+  #fromOwnPosition(nodes: readonly string[]): string[] {
+    const sorted = nodes.toSorted();
+    const before = sorted.filter((nodeId) => nodeId <= this.#options.nodeId);
+    return [...sorted.slice(before.length), ...before];
   }
 }

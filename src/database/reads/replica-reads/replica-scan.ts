@@ -1,18 +1,18 @@
 import type { Revision } from '../../../base/times.js';
 import type { PinnedTimestamp } from '../timestamps/read-timestamps.js';
-import { PartItems } from '../../../encoding/codec/part-items.js';
+import type { ItemView } from '../../../encoding/codec/versions.js';
 import type { Scan, TakeItem } from '../scan.js';
-import { collectPage, NO_ITEMS, type EncodedSource } from './encoded-pages.js';
+import type { ReplicaSource } from './replica-source.js';
 
 const AHEAD_BYTES = 256 << 10;
 
 /** A scan over the cluster. Keeps its timestamp pinned here until it is closed. */
 export class ReplicaScan implements Scan {
   readonly #timestamp: PinnedTimestamp;
-  readonly #source: EncodedSource;
-  #ahead: PartItems = NO_ITEMS;
+  readonly #source: ReplicaSource;
+  #ahead: ItemView[] = [];
 
-  constructor(timestamp: PinnedTimestamp, source: EncodedSource) {
+  constructor(timestamp: PinnedTimestamp, source: ReplicaSource) {
     this.#timestamp = timestamp;
     this.#source = source;
   }
@@ -22,7 +22,7 @@ export class ReplicaScan implements Scan {
   }
 
   get done(): boolean {
-    return !this.#ahead.valid && this.#source.done;
+    return this.#ahead.length === 0 && this.#source.done;
   }
 
   /**
@@ -30,20 +30,20 @@ export class ReplicaScan implements Scan {
    * still take another read timestamp.
    */
   async begin(limit: number): Promise<void> {
-    this.#ahead = new PartItems(await collectPage(this.#source, limit, AHEAD_BYTES));
+    this.#ahead = await this.#source.readFirst(limit, AHEAD_BYTES);
   }
 
   read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     const ahead = this.#ahead;
-    if (!ahead.valid) return this.#source.read(limit, maxBytes, take);
-    const isCount = ahead.count !== undefined && ahead.length === 0;
+    if (ahead.length === 0) return this.#source.read(limit, maxBytes, take);
+    const isCount = ahead[0]!.count !== undefined && ahead[0]!.length === 0;
     let count = 0;
-    for (let bytes = 0; count < limit && ahead.valid && (count === 0 || bytes < maxBytes); count++) {
-      take(ahead);
-      bytes += ahead.keyLength + ahead.length;
-      ahead.next();
+    for (let bytes = 0; count < Math.min(limit, ahead.length) && (count === 0 || bytes < maxBytes); count++) {
+      const item = ahead[count]!;
+      take(item);
+      bytes += item.keyLength + item.length;
     }
-    if (!ahead.valid) this.#ahead = NO_ITEMS;
+    this.#ahead = ahead.slice(count);
     // The counts of several nodes end at different keys. So the first count must not be a page of its own:
     // after a lost connection, the client would resume after its key.
     return isCount && count < limit ? this.#source.read(limit - count, maxBytes, take) : Promise.resolve();

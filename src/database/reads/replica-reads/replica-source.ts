@@ -1,11 +1,13 @@
 import { bugPlanted } from '../../../base/mutations.js';
 import { PartItems } from '../../../encoding/codec/part-items.js';
 import type { PartPage, PartRange, PartResponse } from '../../../encoding/codec/part-protocol.js';
+import type { ItemView } from '../../../encoding/codec/versions.js';
 import { scanReplicas } from '../pool/pooled-scan.js';
 import type { TakeItem } from '../scan.js';
 import { rangeAfter } from '../user-keys.js';
 import { lastKeyOf, type EncodedSource, type TakePage } from './encoded-pages.js';
 import { MergedSource } from './merged-source.js';
+import type { PartitionsByNode } from './replica-cover.js';
 import { indexesOf, type Failures, type ReplicaTimestamp, type ReplicaReads } from './replica-reads.js';
 
 /** Items from one node. */
@@ -50,6 +52,16 @@ export class ReplicaSource implements EncodedSource {
     this.#failures = failures;
   }
 
+  /** Replaces the first `read`. Merged items are views of pages that never change, so the caller may keep the items. */
+  async readFirst(limit: number, maxBytes: number): Promise<ItemView[]> {
+    const reads = this.#reads;
+    const byNode = await reads.chooseNodes(this.#timestamp, this.#partitions, this.#failures, reads.deadlineMs());
+    const items: ItemView[] = [];
+    this.#source = this.#merge(byNode);
+    await this.read(limit, maxBytes, (item) => items.push(copyOfView(item)));
+    return items;
+  }
+
   async read(limit: number, maxBytes: number, take: TakeItem, takePage?: TakePage): Promise<void> {
     const deadlineMs = this.#reads.deadlineMs();
     let isEmpty = true;
@@ -87,7 +99,10 @@ export class ReplicaSource implements EncodedSource {
     }
     const byNode = await this.#reads.chooseNodes(this.#timestamp, this.#partitions, this.#failures, deadlineMs);
     const [first] = byNode.keys();
-    if (byNode.size === 1) return this.#openOn(first!);
+    return byNode.size === 1 ? this.#openOn(first!) : this.#merge(byNode);
+  }
+
+  #merge(byNode: PartitionsByNode): MergedSource {
     const shares = Array.from(byNode, ([nodeId, partitions]) => {
       const source = new ReplicaSource(this.#reads, this.#timestamp, partitions, this.#range, false, this.#failures);
       source.#source = source.#openOn(nodeId);
@@ -117,6 +132,11 @@ export class ReplicaSource implements EncodedSource {
       revision: this.#timestamp.revision,
     });
   }
+}
+
+function copyOfView(view: ItemView): ItemView {
+  const { key, keyStart, keyLength, bytes, start, length, revision, expiresAtMs, contentType, count } = view;
+  return { key, keyStart, keyLength, bytes, start, length, revision, expiresAtMs, contentType, count };
 }
 
 type ReadPage = (page: PartPage, maxBytes: number) => Promise<PartResponse>;

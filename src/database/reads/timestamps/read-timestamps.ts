@@ -40,7 +40,9 @@ import { bindWitnesses, localWitnesses } from './witnesses.js';
  */
 const FENCE_MS = 50;
 const MAX_FENCE_MS = 800;
+/** The fence is halved when no round has taken more than this part of it for `CALM_MS`. */
 const SMALL_PART = 1 / 4;
+const CALM_MS = 500;
 /** How long leaders may take to show, without a fence, that they can commit. */
 const SETTLE_MS = MAX_FENCE_MS;
 /**
@@ -114,6 +116,7 @@ export class ReadTimestamps {
   /** By partition: when its leader last confirmed a round, unless a round has failed since. */
   readonly #confirmedMs: Float64Array;
   #fenceMs = FENCE_MS;
+  #lastLongRoundMs = -Infinity;
   /** No commit fence begins before this time. After a fence that was too short, writes get an equally long break. */
   #restUntilMs = -Infinity;
   /** The number of rounds since the start. */
@@ -279,14 +282,16 @@ export class ReadTimestamps {
       const confirmed = await this.#withPrimaries(partitions, run);
       const nowMs = this.#clock.monotonicMs();
       for (const partition of partitions) this.#confirmedMs[partition] = nowMs;
-      // Halving after every success would make every second round of a busy cluster fail.
-      if (nowMs - startedMs <= SMALL_PART * fenceMs + this.#travelMs) this.#fenceMs = Math.max(FENCE_MS, fenceMs / 2);
+      // The rounds of a busy cluster vary, so halving after one short round would soon make a round fail.
+      if (nowMs - startedMs > SMALL_PART * fenceMs + this.#travelMs) this.#lastLongRoundMs = nowMs;
+      else if (nowMs - this.#lastLongRoundMs >= CALM_MS) this.#fenceMs = Math.max(FENCE_MS, fenceMs / 2);
       return confirmed;
     } catch (error) {
       this.failedRounds++;
       this.#confirmedMs.fill(-Infinity);
       if (error instanceof CairnError && error.code === FENCE_ENDED) {
         this.endedFences++;
+        this.#lastLongRoundMs = this.#clock.monotonicMs();
         this.#fenceMs = Math.max(this.#fenceMs, Math.min(2 * fenceMs, MAX_FENCE_MS));
         this.#restUntilMs = this.#clock.monotonicMs() + holdMs;
       }

@@ -5,17 +5,19 @@ const MIN_WORD_COPY_BYTES = 24;
 /** Above this size a native copy is faster, although it needs a new view. */
 const MAX_WORD_COPY_BYTES = 320;
 const MAX_BYTE_COPY_BYTES = 128;
+/** A page may alternate between a memtable and a span of the tables, or between the pages of several nodes. */
+const CACHED_SOURCES = 6;
 
 /**
  * Copies the values of a page eight bytes at a time, which is several times as fast as a loop over bytes. That needs a
  * DataView of the source, and making one costs more than a copy. A source therefore gets a view only when it is used
- * again. Two views are cached, as a page may alternate between a memtable and a span of the tables.
+ * again.
  */
 export class WordCopier {
-  #latest: Uint8Array | null = null;
-  #latestView: DataView | null = null;
-  #earlier: Uint8Array | null = null;
-  #earlierView: DataView | null = null;
+  /** The recent sources, and the view of each source that was used again. A new source replaces the oldest. */
+  readonly #sources: (Uint8Array | null)[] = [];
+  readonly #views: (DataView | null)[] = [];
+  #nextSlot = 0;
 
   /** `view` shows the same bytes as `target`. */
   copy(target: Uint8Array, view: DataView, at: number, source: Uint8Array, start: number, length: number): void {
@@ -31,23 +33,29 @@ export class WordCopier {
 
   /** The view of a source from which values were just copied, or null. */
   cachedView(source: Uint8Array): DataView | null {
-    if (source === this.#latest) return this.#latestView;
-    return source === this.#earlier ? this.#earlierView : null;
+    const slot = this.#slotOf(source);
+    return slot < 0 ? null : this.#views[slot]!;
   }
 
   /** Drops the references to the sources, which may be whole memtables. */
   clear(): void {
-    this.#latest = this.#latestView = this.#earlier = this.#earlierView = null;
+    for (let slot = 0; slot < this.#sources.length; slot++) this.#sources[slot] = this.#views[slot] = null;
+    this.#nextSlot = 0;
   }
 
   #viewOf(source: Uint8Array): DataView | null {
-    if (source === this.#latest) return (this.#latestView ??= dataViewOf(source));
-    const view = source === this.#earlier ? (this.#earlierView ?? dataViewOf(source)) : null;
-    this.#earlier = this.#latest;
-    this.#earlierView = this.#latestView;
-    this.#latest = source;
-    this.#latestView = view;
-    return view;
+    const slot = this.#slotOf(source);
+    if (slot >= 0) return (this.#views[slot] ??= dataViewOf(source));
+    this.#sources[this.#nextSlot] = source;
+    this.#views[this.#nextSlot] = null;
+    this.#nextSlot = (this.#nextSlot + 1) % CACHED_SOURCES;
+    return null;
+  }
+
+  /** V8 inlines this loop, but not `indexOf`. */
+  #slotOf(source: Uint8Array): number {
+    for (let slot = 0; slot < this.#sources.length; slot++) if (this.#sources[slot] === source) return slot;
+    return -1;
   }
 }
 

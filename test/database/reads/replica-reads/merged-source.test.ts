@@ -85,7 +85,7 @@ test('a page ends when it has enough bytes, and no source is asked for much more
   // A quarter and three quarters, plus three standard deviations.
   assert.deepEqual(
     shares.map(({ source }) => source.most),
-    [299, 834],
+    [279, 779],
   );
   merged.close();
   assert.ok(shares.every(({ source }) => source.isClosed));

@@ -14,20 +14,31 @@ class World {
   nowMs = 0;
   readonly unresponsive = new Set<string>();
   readonly far = new Set<string>();
-  readonly cover = new ReplicaCover({
-    clock: { monotonicMs: () => this.nowMs } as Clock,
-    roundTrips: { toMs: () => 0, fastestMs: (nodeId) => (this.far.has(nodeId) ? 2 : 0.1), longestMs: 0 },
-    isResponsive: (nodeId) => !this.unresponsive.has(nodeId),
-  });
+  readonly cover: ReplicaCover;
+
+  constructor(reader = 'z') {
+    this.cover = new ReplicaCover({
+      nodeId: reader,
+      clock: { monotonicMs: () => this.nowMs } as Clock,
+      roundTrips: { toMs: () => 0, fastestMs: (nodeId) => (this.far.has(nodeId) ? 2 : 0.1), longestMs: 0 },
+      isResponsive: (nodeId) => !this.unresponsive.has(nodeId),
+    });
+  }
 
   nodes(partitions = [0, 1]): string[] {
     return [...this.cover.choose(partitions, (partition) => HOLDERS[partition]!).keys()];
   }
 }
 
-test('a follower of several partitions replaces their leaders, and a single partition is read at its leader', () => {
+test('a follower of several partitions replaces their leaders', () => {
   assert.deepEqual(new World().nodes(), ['c']);
-  assert.deepEqual(new World().nodes([1]), ['b']);
+});
+
+test('among equally useful nodes, a reader chooses the node that follows it', () => {
+  const chosen = ['a', 'c', 'e', 'g'].flatMap((reader) => [
+    ...new World(reader).cover.choose([0], () => ['d', 'b', 'f']).keys(),
+  ]);
+  assert.deepEqual(chosen, ['b', 'd', 'f', 'b']);
 });
 
 test('each of nine nodes reads the partitions that it lacks from at most five others, each partition once', () => {
@@ -35,7 +46,7 @@ test('each of nine nodes reads the partitions that it lacks from at most five ot
   const holders = placePartitions(members, 64, 3).map(({ replicas }) => replicas);
   for (const { nodeId: reader } of members) {
     const lacking = [...holders.keys()].filter((partition) => !holders[partition]!.includes(reader));
-    const cover = new World().cover.choose(lacking, (partition) => holders[partition]!);
+    const cover = new World(reader).cover.choose(lacking, (partition) => holders[partition]!);
     assert.ok(cover.size <= 5, `${reader} reads from ${cover.size} nodes`);
     assert.deepEqual(
       [...cover.values()].flat().sort((a, b) => a - b),

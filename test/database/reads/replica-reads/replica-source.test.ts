@@ -41,11 +41,11 @@ test('few nodes are asked, each for its partitions together, with the index that
   assert.deepEqual(
     world.asked.slice(0, 2).map(({ nodeId, partitions, indexes }) => [nodeId, partitions, indexes]),
     [
-      ['n2', [0, 1, 3, 4], [10, 11, 13, 14]],
-      ['n3', [2, 5], [12, 15]],
+      ['n1', [0, 2, 3, 5], [10, 12, 13, 15]],
+      ['n2', [1, 4], [11, 14]],
     ],
   );
-  assert.ok(world.asked.every(({ nodeId, maxBytes }) => nodeId !== 'n1' && maxBytes <= 40));
+  assert.ok(world.asked.every(({ nodeId, maxBytes }) => nodeId !== 'n3' && maxBytes <= 40));
 });
 
 for (const reverse of [false, true]) {

@@ -151,15 +151,17 @@ test('a leader that says nothing fences the others once, and reads that do not n
   assert.ok(world.fenceRequests().every(({ holdMs }) => holdMs === 50));
 });
 
-test('a fence that was too short is asked for twice as long, half as long after success, and writes rest as long in between', async () => {
+test('a fence that was too short is asked for twice as long, half as long after a calm time, and writes rest as long in between', async () => {
   const world = new World();
   world.answer = ({ step, holdMs }) => (step === 'fence' && holdMs < 800 ? TOO_SHORT : undefined);
   await world.run(world.timestamps.take(PARTITIONS));
-  await world.run(world.timestamps.take(PARTITIONS).catch(() => null));
+  await world.scheduler.runFor(500);
+  await world.run(world.timestamps.take(PARTITIONS));
+  await world.run(world.timestamps.take(PARTITIONS));
   const fenceRequests = world.fenceRequests();
   assert.deepEqual(
     fenceRequests.map(({ holdMs }) => holdMs),
-    [50, 100, 200, 400, 800, 400, 800],
+    [50, 100, 200, 400, 800, 800, 400, 800],
   );
   fenceRequests.slice(1).forEach(({ atMs }, i) => {
     const before = fenceRequests[i]!;
