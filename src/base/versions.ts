@@ -197,6 +197,8 @@ const VERSIONS = {
      * the idempotency record, so it would reject the retry of a transaction that has committed.
      */
     'etcd-two-phase',
+    /** Replicas and leaders are levelled after the walk around the ring. An earlier leader would move them back. */
+    'levelling',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -1,3 +1,4 @@
+import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import type { ClusterStatus } from '../../src/base/cluster-json.js';
 import type { SplitStage } from '../../src/base/split-json.js';
 import { balancedPartitionCount } from '../../src/replication/cluster/members/partition-count.js';
@@ -31,7 +32,7 @@ const STEPS: readonly Step[] = [
   { what: 'leave', nodes: ['n1', 'n4'], through: 'n5' },
 ];
 /** The fullest of all nodes may hold this many times the mean number of replicas. */
-const MAX_IMBALANCE = 1.35;
+const MAX_IMBALANCE = 1.2;
 const SPLIT_POLL_MS = 30;
 const REPLICATION_FACTOR = 3;
 const STEP_LIMIT_MS = 240_000;
@@ -239,7 +240,7 @@ function goalsFor({ names, partitions: fixed }: Cluster, current: number): reado
     port: 0,
     clientPort: 0,
   }));
-  const map = firstMap(facts);
+  const map = firstMap(facts, undefined, HIGHEST_VERSION);
   const layout = { partitions: current, foundingPartitions: fixed || 1, replicationFactor: REPLICATION_FACTOR };
   const count = fixed || balancedPartitionCount(map, layout);
   return desiredPlacementsOf(map, count, REPLICATION_FACTOR, layout.foundingPartitions).partitions;

@@ -46,12 +46,16 @@ export async function withoutAutomaticSplits(nodes: Nodes, build: Build, work: (
 
 /** No founder has `--partitions`, and the founders of today's build have chosen their count before the release starts. */
 export async function foundWithMixedReleases(t: TestContext, old: Build): Promise<void> {
-  const nodes = await nodesOf(t, ['n1', 'n2', 'n3']);
+  // Six is the lowest number of founders for which release 0.5.0 computes another count.
+  const { founders, own, adopted } = hasFeature(old, 'splits')
+    ? { founders: ['n1', 'n2', 'n4', 'n5', 'n6'], own: 16, adopted: 8 }
+    : { founders: ['n1', 'n2'], own: 1, adopted: EARLIER_DEFAULT };
+  const nodes = await nodesOf(t, [...founders, 'n3'].sort());
   nodes.partitions = null;
-  const started = nodes.start(TODAY, ['n1', 'n2']);
-  for (const node of ['n1', 'n2']) assert.equal(await partitionsOf(nodes, node), 1);
+  const started = nodes.start(TODAY, founders);
+  for (const node of founders) assert.equal(await partitionsOf(nodes, node), own);
   await Promise.all([started, nodes.start(old, ['n3'])]);
-  for (const node of nodes.names) assert.equal(await partitionsOf(nodes, node), EARLIER_DEFAULT);
+  for (const node of nodes.names) assert.equal(await partitionsOf(nodes, node), adopted);
   const keys = Array.from({ length: 100 }, (_, i) => `key:${i}`);
   const writer = nodes.client(TODAY, '', [nodes.endpointOf('n1')]);
   await Promise.all(keys.map((key) => writer.put(key, key)));

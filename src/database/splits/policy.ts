@@ -5,8 +5,8 @@
 
 import { MAX_PARTITIONS } from '../../base/split-json.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
-import type { ClusterMap, MapNode } from '../../replication/cluster/members/cluster-map.js';
-import { balancedPartitionCount } from '../../replication/cluster/members/partition-count.js';
+import { versionOf, type ClusterMap, type MapNode } from '../../replication/cluster/members/cluster-map.js';
+import { balancedPartitionCount, UNLEVELLED_VERSION } from '../../replication/cluster/members/partition-count.js';
 import type { SplitPlan, SplitState } from '../../replication/cluster/members/split-state.js';
 import type { NodeReport } from './requests.js';
 import type { SplitTuning } from './tuning.js';
@@ -27,8 +27,8 @@ export class SplitPolicy {
   /** When each silent node first failed to respond. */
   #silentSinceMs = new Map<string, number>();
   #silentInTerm = 0;
-  /** Caches `balancedPartitionCount`, which places all replicas several times. */
-  #balance: { readonly key: string; readonly count: number } | null = null;
+  /** Caches `balancedPartitionCount` by cluster version, because it places all replicas several times. */
+  readonly #balances = new Map<number, { readonly key: string; readonly count: number }>();
   /** Since when the term, the counted nodes and the wanted count have been the same. */
   #unchanged: { readonly key: string; readonly sinceMs: number; readonly sinceWallMs: number } | null = null;
 
@@ -41,6 +41,8 @@ export class SplitPolicy {
     const { host, clock, replicationFactor, splitTuning } = this.#options;
     const { length: from } = host.groups;
     const { term } = host.meta.raft;
+    const inherited = map.balancedNodes === undefined ? this.#inheritedNodes(map) : null;
+    if (inherited !== null) return { balancedNodes: inherited };
     const nodes = this.#countedNodes(map, reports);
     const wanted = this.#wanted(map, nodes, reports);
     const key = JSON.stringify([term, wanted, nodes.map(({ incarnation }) => incarnation)]);
@@ -79,6 +81,18 @@ export class SplitPolicy {
     return nodes.length >= (split.nodes ?? Infinity) && this.#wanted(map, nodes, reports)?.to === split.to;
   }
 
+  /**
+   * Release 0.5.0 has not recorded `balancedNodes`. If its rule was content with the count, all staying nodes are
+   * recorded, also those that are down or drained for the upgrade. So the stricter rule of today starts no split.
+   */
+  #inheritedNodes(map: ClusterMap): number | null {
+    const staying = map.nodes.filter(({ state }) => state !== 'leaving');
+    const nodes = staying.map((node): MapNode => ({ ...node, state: 'active' }));
+    const { host, replicationFactor } = this.#options;
+    const suffices = this.#countForNodes({ ...map, version: UNLEVELLED_VERSION }, nodes) === host.groups.length;
+    return suffices ? Math.max(nodes.length, replicationFactor) : null;
+  }
+
   /** The nodes that respond and are staying. A node that is silent for less than `problemMs` still counts. */
   #countedNodes(map: ClusterMap, reports: readonly NodeReport[]): MapNode[] {
     const { host, clock, splitTuning } = this.#options;
@@ -112,9 +126,10 @@ export class SplitPolicy {
     const partitions = this.#options.host.groups.length;
     if (nodes.length <= (map.balancedNodes ?? 0)) return partitions;
     const key = JSON.stringify(nodes);
-    if (this.#balance?.key !== key) {
-      this.#balance = { key, count: balancedPartitionCount({ ...map, nodes }, { ...this.#options, partitions }) };
-    }
-    return this.#balance.count;
+    const cached = this.#balances.get(versionOf(map));
+    if (cached?.key === key) return cached.count;
+    const count = balancedPartitionCount({ ...map, nodes }, { ...this.#options, partitions });
+    this.#balances.set(versionOf(map), { key, count });
+    return count;
   }
 }

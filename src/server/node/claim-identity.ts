@@ -96,7 +96,9 @@ export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity
 function founderIdentity(options: ClaimOptions): NodeIdentity {
   const { partitions, highestVersion = HIGHEST_VERSION, random, clock } = options;
   const identity = createIdentity(identityOptions(options), random, clock);
-  return partitions === 0 && featuresOf(highestVersion).has('splits') ? withAutomaticCount(identity) : identity;
+  return partitions === 0 && featuresOf(highestVersion).has('splits')
+    ? withAutomaticCount(identity, highestVersion)
+    : identity;
 }
 
 /** The nodes that this one was told of, by --cluster or when it joined. */

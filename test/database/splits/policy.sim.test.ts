@@ -4,6 +4,7 @@ import type { Host } from '../../../sim/cluster/host.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { Prng } from '../../../sim/prng.js';
 import { placed, putOperation, write } from '../../../sim/writing.js';
+import { FEATURE_VERSIONS, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import { problemsOf } from '../../../src/client/management/node-problems.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import type { SplitTuning } from '../../../src/database/splits/tuning.js';
@@ -113,7 +114,7 @@ test('one node grows to three without a split, and to nine with one split that s
   await growTo(world, 9);
   assert.equal(await untilAnySplit(world), 16);
   const replicas = await settledReplicas(world);
-  assert.ok(Math.max(...replicas) <= (1.35 * 16 * 3) / 9, replicas.join());
+  assert.ok(Math.max(...replicas) <= (1.2 * 16 * 3) / 9, replicas.join());
   await assertStays(world, 16);
   assert.equal(await world.run(world.get(world.host('n9'), 'a')), 'kept');
   world.cluster.stopAll();
@@ -126,7 +127,7 @@ test('after an automatic split, a node holds replicas according to its weight', 
   const partitions = await untilAnySplit(world);
   const [heavy, ...light] = await settledReplicas(world);
   const share = (partitions * 3) / 7;
-  assert.ok(heavy! > Math.max(...light) && Math.max(...light) <= 1.35 * share, `${heavy}, ${light.join()}`);
+  assert.ok(heavy! > Math.max(...light) && Math.max(...light) <= 1.2 * share, `${heavy}, ${light.join()}`);
   world.cluster.stopAll();
 });
 
@@ -140,7 +141,7 @@ test('after an automatic split, each zone has one replica of each partition, spr
   const partitions = await untilAnySplit(world);
   const replicas = await settledReplicas(world);
   for (const zone of [0, 1, 2]) assert.equal(replicas[zone]! + replicas[zone + 3]!, partitions);
-  assert.ok(Math.max(...replicas) <= (1.35 * partitions) / 2, replicas.join());
+  assert.ok(Math.max(...replicas) <= (1.2 * partitions) / 2, replicas.join());
   world.cluster.stopAll();
 });
 
@@ -183,6 +184,29 @@ test('five nodes that grow to nine do not wait for a replacement', async () => {
   await growTo(world, 5, patient);
   await untilSplit(world, 8);
   await growTo(world, 9, patient);
+  await untilSplit(world, 16);
+  world.cluster.stopAll();
+});
+
+test('an upgrade from release 0.5.0 levels the replicas, and only a further node causes a split', async () => {
+  const released = (host: Host): void => {
+    host.highestVersion = FEATURE_VERSIONS.splits;
+    configure(host);
+  };
+  const world = await founded(6, released, 8);
+  for (const host of world.cluster.hosts) {
+    host.highestVersion = HIGHEST_VERSION;
+    world.cluster.kill(host, 'exit');
+  }
+  await world.start();
+  await world.run(nodesOf(world)[0]!.upgrade.run());
+  // Release 0.5.0 does not record for how many nodes the count suffices.
+  const { settings, membership } = world.metaLeader()!.running!.node;
+  const clusterMap = settings.all.find(({ current }) => current === membership.map)!;
+  await world.run(clusterMap.change((map) => ({ ...map!, balancedNodes: undefined })));
+  await assertStays(world, 8);
+  assert.deepEqual(await settledReplicas(world), [4, 4, 4, 4, 4, 4]);
+  await growTo(world, 7);
   await untilSplit(world, 16);
   world.cluster.stopAll();
 });

@@ -12,8 +12,8 @@ import { placePartitions } from './ring.js';
  * initial members, a partition on those that the ring gives it. All initial members compute the
  * same, so their first configurations agree. For a node that joined later the lists are empty.
  *
- * Each start computes this again, so the result must never change, and knows no zones. A new
- * cluster with zones moves its replicas after it has begun.
+ * Each start computes this again, so the result must never change, and knows neither zones nor
+ * levelling. A new cluster moves its replicas after it has begun.
  */
 export function initialReplicas(
   identity: Pick<NodeIdentity, 'members' | 'partitions' | 'replicationFactor'>,

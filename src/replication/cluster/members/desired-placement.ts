@@ -1,4 +1,5 @@
-import type { ClusterMap, MapNode } from './cluster-map.js';
+import { featuresOf } from '../../../base/versions.js';
+import { versionOf, type ClusterMap, type MapNode } from './cluster-map.js';
 import { placePartitions } from './ring.js';
 import { chooseVoters, oddCount } from './voters.js';
 import { zonesApply, zonesOf } from './zones.js';
@@ -42,6 +43,7 @@ export function desiredPlacementsOf(
   const members = isSpread ? active : active.map(({ nodeId, weight }) => ({ nodeId, weight }));
   const leaders = isSpread && map.leaderZone !== undefined ? active.filter(({ zone }) => zone === map.leaderZone) : [];
   const leaderZone = leaders[0]?.zone;
+  const isLevelled = hasLevelling(map) && active.length > replicationFactor;
   // Without a leader zone, nothing is gained by moving the votes of an even number of nodes.
   const chosen = (voters: readonly string[] | undefined): Partial<DesiredPlacement> | undefined =>
     voters && (voters.length % 2 === 1 || leaderZone !== undefined)
@@ -55,17 +57,23 @@ export function desiredPlacementsOf(
       leader: null,
       ...chosen(isSpread ? idsOf(chooseVoters(active, META_VOTERS, leaderZone)) : undefined),
     },
-    partitions: placePartitions(members, partitions, replicationFactor, leaderZone, foundingPartitions).map(
-      (placement) => ({
-        nodes: placement.replicas,
-        candidates: placement.replicas,
-        maxVoters: replicationFactor,
-        leader: placement.preferredLeader,
-        ...chosen(placement.voters),
-      }),
-    ),
+    partitions: placePartitions(members, partitions, replicationFactor, {
+      leaderZone,
+      foundingPartitions,
+      isLevelled,
+    }).map((placement) => ({
+      nodes: placement.replicas,
+      candidates: placement.replicas,
+      maxVoters: replicationFactor,
+      leader: placement.preferredLeader,
+      ...chosen(placement.voters),
+    })),
     leaders: idsOf(leaders),
   };
+}
+
+export function hasLevelling(map: ClusterMap): boolean {
+  return featuresOf(versionOf(map)).has('levelling');
 }
 
 /**

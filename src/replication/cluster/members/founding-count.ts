@@ -1,46 +1,50 @@
 // Founders have no leader that could choose their partition count, so each founder computes the count from the list of
-// founders. Releases without splits begin with 64 partitions instead, and so does a founder with `--partitions 64`. The
-// cluster id cannot tell these founders apart, because it must stay equal across releases. So a founder that has chosen
-// its own count adopts 64 when it meets such a founder (rule founders-agree-on-the-count).
+// founders. Release 0.5.0 computes another count for some lists. Releases without splits begin with 64 partitions, and
+// so does a founder with `--partitions 64`. The cluster id cannot tell these founders apart, because it must stay equal
+// across releases. So a founder that has chosen its own count adopts the count of such a founder when they meet. It
+// never leaves 64, so all founders end at the same count (rule founders-agree-on-the-count).
 
 import { isOutOfSpace, type SyncDisk } from '../../../ports/disk.js';
 import type { PeerIdentity } from '../../peers/handshake.js';
 import { firstMap } from './cluster-map.js';
 import { changeIdentity, EARLIER_DEFAULT_PARTITIONS, type NodeIdentity } from './node-identity.js';
-import { balancedPartitionCount } from './partition-count.js';
+import { balancedPartitionCount, UNLEVELLED_VERSION } from './partition-count.js';
+
+/** The identity of a founder without `--partitions`, whose release has this highest cluster version. */
+export function withAutomaticCount(identity: NodeIdentity, version: number): NodeIdentity {
+  return { ...identity, partitions: automaticCount(identity, version), hasAutomaticCount: true };
+}
 
 /**
- * The identity of a founder without `--partitions`. All releases with splits must compute the same count, or 64.
- *
  * A mirror cannot split, so a standby starts with enough partitions to grow. The count is 64 because founders of
  * release 0.5.0 adopt no other count.
  */
-export function withAutomaticCount(identity: NodeIdentity): NodeIdentity {
-  const { members, replicationFactor, mirror } = identity;
-  const map = firstMap(members.map((nodeId) => ({ nodeId, incarnation: '', host: '', port: 0, clientPort: 0 })));
-  const balanced = balancedPartitionCount(map, { partitions: 1, replicationFactor });
-  const partitions = mirror?.isStandby === true ? Math.max(balanced, EARLIER_DEFAULT_PARTITIONS) : balanced;
-  return { ...identity, partitions, hasAutomaticCount: true };
+function automaticCount({ members, replicationFactor, mirror }: NodeIdentity, version: number): number {
+  const nodes = members.map((nodeId) => ({ nodeId, incarnation: '', host: '', port: 0, clientPort: 0 }));
+  const balanced = balancedPartitionCount(firstMap(nodes, undefined, version), { partitions: 1, replicationFactor });
+  return mirror?.isStandby === true ? Math.max(balanced, EARLIER_DEFAULT_PARTITIONS) : balanced;
 }
 
-/** Whether a founder that has stored no data yet must adopt the count of this peer. */
-export function mustAdoptCountOf(peer: PeerIdentity, identity: NodeIdentity): boolean {
+/** The count of this peer if a founder that has stored no data yet must adopt it, and otherwise null. */
+export function countToAdopt(peer: PeerIdentity, identity: NodeIdentity): number | null {
   // A peer that does not support its own cluster version is older than the lowest version, and is no founder.
   const isFounder = identity.members.includes(peer.nodeId) && peer.highestVersion >= peer.clusterVersion;
+  const mayAdopt = identity.hasAutomaticCount === true && identity.partitions !== EARLIER_DEFAULT_PARTITIONS;
   const count = peer.partitions ?? EARLIER_DEFAULT_PARTITIONS;
-  const isOtherDefault = count === EARLIER_DEFAULT_PARTITIONS && count !== identity.partitions;
-  return identity.hasAutomaticCount === true && isFounder && isOtherDefault;
+  if (!isFounder || !mayAdopt || count === identity.partitions) return null;
+  return count === EARLIER_DEFAULT_PARTITIONS || count === automaticCount(identity, UNLEVELLED_VERSION) ? count : null;
 }
 
 /**
- * Makes the next start treat the directory like an interrupted first start, with 64 partitions. Returns false if the
- * disk is full.
+ * Makes the next start treat the directory like an interrupted first start, with this count. Returns false if the disk
+ * is full.
  */
-export function adoptEarlierDefault(disk: SyncDisk, dataDir: string): boolean {
+export function adoptCount(disk: SyncDisk, dataDir: string, partitions: number): boolean {
   try {
     changeIdentity(disk, dataDir, ({ hasAutomaticCount: _, ...identity }) => ({
       ...identity,
-      partitions: EARLIER_DEFAULT_PARTITIONS,
+      ...(partitions !== EARLIER_DEFAULT_PARTITIONS && { hasAutomaticCount: true }),
+      partitions,
       logId: '',
     }));
     return true;

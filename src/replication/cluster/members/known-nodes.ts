@@ -1,6 +1,6 @@
 import { isOutOfSpace } from '../../../ports/disk.js';
 import { bugPlanted } from '../../../base/mutations.js';
-import { adoptEarlierDefault, mustAdoptCountOf } from './founding-count.js';
+import { adoptCount, countToAdopt } from './founding-count.js';
 import { EARLIER_DEFAULT_PARTITIONS, type Contact, type NodeIdentity } from './node-identity.js';
 import { PeerBindings } from './peer-bindings.js';
 import type { PeerIdentity, PeerAddress } from '../../peers/handshake.js';
@@ -120,14 +120,15 @@ export class KnownNodes {
   #adoptionRefusal(peer: PeerIdentity): Refusal | null {
     const { identity, disk, dataDir, logger, onReopen } = this.#options;
     if (!this.#hasAdoptedCount) {
-      if (!mustAdoptCountOf(peer, identity) || !this.#isStillFounding) return null;
-      if (!adoptEarlierDefault(disk, dataDir)) return { code: 'not_admitted', text: this.#diskFullReason };
+      const count = this.#isStillFounding ? countToAdopt(peer, identity) : null;
+      if (count === null) return null;
+      if (!adoptCount(disk, dataDir, count)) return { code: 'not_admitted', text: this.#diskFullReason };
       this.#hasAdoptedCount = true;
-      logger.info(
-        { peer: peer.nodeId },
-        `the new cluster starts with ${EARLIER_DEFAULT_PARTITIONS} partitions and without automatic splits, ` +
-          'because a node runs an older release or has --partitions',
-      );
+      const rest =
+        count === EARLIER_DEFAULT_PARTITIONS
+          ? ' and without automatic splits, because a node runs an older release or has --partitions'
+          : ', because a node runs release 0.5.0';
+      logger.info({ peer: peer.nodeId }, `the new cluster starts with ${count} partitions${rest}`);
       onReopen();
     }
     return { code: 'not_admitted', text: `node "${identity.nodeId}" is adopting the partition count of its cluster` };
@@ -146,7 +147,7 @@ export class KnownNodes {
     const text =
       `node "${identity.nodeId}" has ${identity.partitions} partitions, and node "${nodeId}" has ${partitions}: ` +
       (this.missingMembers.length > 0
-        ? `they connect when both have adopted ${EARLIER_DEFAULT_PARTITIONS}`
+        ? 'they connect when one of them has adopted the count of the other'
         : 'they connect when both have finished the split. A node whose directory was set back to before the split ' +
           'cannot finish it: remove that node, and let it join with an empty directory');
     if (partitions < identity.partitions) return { code: 'split', text };

@@ -1,10 +1,21 @@
 import { MAX_PARTITIONS } from '../../../base/split-json.js';
-import type { ClusterMap } from './cluster-map.js';
-import { desiredPlacementsOf } from './desired-placement.js';
+import { FEATURE_VERSIONS } from '../../../base/versions.js';
+import type { ClusterMap, MapNode } from './cluster-map.js';
+import { desiredPlacementsOf, hasLevelling } from './desired-placement.js';
+import { REPLICA_TOLERANCE } from './levelling.js';
 import { byZone, zonesApply } from './zones.js';
 
-/** The fullest node may hold this many times its share of the replicas. */
-const MAX_IMBALANCE = 1.35;
+/** The highest cluster version of release 0.5.0. Its counts must never change, because founders compare them. */
+export const UNLEVELLED_VERSION: number = FEATURE_VERSIONS.levelling - 1;
+
+/** The highest load of a node, as a multiple of its share. */
+interface Imbalance {
+  readonly replicas: number;
+  readonly leaders: number;
+}
+
+const MAX_IMBALANCE: Imbalance = { replicas: REPLICA_TOLERANCE, leaders: 1.35 };
+const MAX_UNLEVELLED_IMBALANCE = 1.35;
 /** If weights allow no such balance, a count must come this close to the balance of the highest count. */
 const NEAR_BEST = 1.15;
 
@@ -16,29 +27,44 @@ export interface CurrentLayout {
 
 /**
  * The lowest partition count, from the current count on, that gives each active node a partition to lead and spreads
- * the replicas evenly. While every node stores every key, more partitions only cost.
+ * the load evenly. While every node stores every key, more partitions only cost.
  */
 export function balancedPartitionCount(map: ClusterMap, layout: CurrentLayout): number {
   const activeCount = map.nodes.filter(({ state }) => state === 'active').length;
   if (activeCount <= layout.replicationFactor) return layout.partitions;
-  const limit = Math.max(MAX_IMBALANCE, NEAR_BEST * imbalanceOf(map, MAX_PARTITIONS, layout));
+  const limit = limitOf(map, imbalanceOf(map, MAX_PARTITIONS, layout));
+  const isEven = ({ replicas, leaders }: Imbalance): boolean => replicas <= limit.replicas && leaders <= limit.leaders;
   let count = layout.partitions;
-  while (count < MAX_PARTITIONS && (count < activeCount || imbalanceOf(map, count, layout) > limit)) count *= 2;
+  while (count < MAX_PARTITIONS && (count < activeCount || !isEven(imbalanceOf(map, count, layout)))) count *= 2;
   return count;
 }
 
-/** The replicas of the fullest node, divided by its weighted share of the replicas in its zone. */
-function imbalanceOf(map: ClusterMap, count: number, layout: CurrentLayout): number {
-  const { partitions } = desiredPlacementsOf(map, count, layout.replicationFactor, layout.foundingPartitions);
-  const replicasOf = (nodeId: string): number => partitions.filter(({ nodes }) => nodes.includes(nodeId)).length;
+function limitOf(map: ClusterMap, best: Imbalance): Imbalance {
+  if (!hasLevelling(map))
+    return { replicas: Math.max(MAX_UNLEVELLED_IMBALANCE, NEAR_BEST * best.replicas), leaders: Infinity };
+  const limit = (kind: keyof Imbalance): number =>
+    best[kind] <= MAX_IMBALANCE[kind] ? MAX_IMBALANCE[kind] : NEAR_BEST * best[kind];
+  return { replicas: limit('replicas'), leaders: limit('leaders') };
+}
+
+/** A node's replicas are compared within its zone, and its leaderships among the nodes that may lead. */
+function imbalanceOf(map: ClusterMap, count: number, layout: CurrentLayout): Imbalance {
+  const { partitions, leaders } = desiredPlacementsOf(map, count, layout.replicationFactor, layout.foundingPartitions);
+  const storedBy = (nodeId: string): number => partitions.filter(({ nodes }) => nodes.includes(nodeId)).length;
+  const ledBy = (nodeId: string): number => partitions.filter(({ leader }) => leader === nodeId).length;
   const active = map.nodes.filter(({ state }) => state === 'active');
-  let imbalance = 0;
-  for (const nodes of zonesApply(map) ? byZone(active).values() : [active]) {
-    const replicas = nodes.reduce((sum, { nodeId }) => sum + replicasOf(nodeId), 0);
-    const weights = nodes.reduce((sum, { weight }) => sum + weight, 0);
-    for (const { nodeId, weight } of nodes) {
-      if (replicas > 0) imbalance = Math.max(imbalance, replicasOf(nodeId) / ((replicas * weight) / weights));
-    }
-  }
-  return imbalance;
+  const zones = zonesApply(map) ? [...byZone(active).values()] : [active];
+  const leading = active.filter(({ nodeId }) => leaders.length === 0 || leaders.includes(nodeId));
+  return {
+    replicas: Math.max(...zones.map((nodes) => highestLoad(nodes, storedBy))),
+    leaders: highestLoad(leading, ledBy),
+  };
+}
+
+/** The load of the busiest node, divided by its weighted share of the load of these nodes. */
+function highestLoad(nodes: readonly MapNode[], loadOf: (nodeId: string) => number): number {
+  const total = nodes.reduce((sum, { nodeId }) => sum + loadOf(nodeId), 0);
+  const weights = nodes.reduce((sum, { weight }) => sum + weight, 0);
+  if (total === 0) return 0;
+  return Math.max(...nodes.map(({ nodeId, weight }) => loadOf(nodeId) / ((total * weight) / weights)));
 }

@@ -1,6 +1,8 @@
 import { AssertionFailure } from '../../../base/assert.js';
 import { binarySearch } from '../../../base/binary-search.js';
 import { xxHash32 } from '../../../base/hash.js';
+import { levelReplicas, type LevelledNode } from './levelling.js';
+import { chooseLeaders, type LeadingNode } from './preferred-leaders.js';
 import { chooseVoters, oddCount } from './voters.js';
 import { zoneQuotas, type ZoneQuota } from './zone-quotas.js';
 import { byZone } from './zones.js';
@@ -15,7 +17,7 @@ export interface RingMember {
 }
 
 export interface RingPlacement {
-  /** Distinct nodes, clockwise from the partition's token. */
+  /** Distinct nodes, in the order in which they were chosen. */
   readonly replicas: readonly string[];
   /** The replica that leads when all replicas are healthy. */
   readonly preferredLeader: string;
@@ -25,19 +27,23 @@ export interface RingPlacement {
 
 /** The number of ring positions of a node with weight 1. */
 const VIRTUAL_NODES = 150;
-/** No node has more than this times its share of the replicas. */
+/** The walk gives no node more than this times its share of the replicas, rounded up. */
 const LOAD_BOUND = 1.15;
 const RING_LENGTH = 2 ** 53;
 
-interface Node extends RingMember {
-  /** The nodes of a zone share this object. */
-  readonly quota: ZoneQuota;
+interface Node extends RingMember, LevelledNode, LeadingNode {
   readonly maxReplicas: number;
-  readonly maxLeaders: number;
   /** The node's positions on the ring, sorted. */
   readonly points: Float64Array;
-  replicas: number;
-  leaders: number;
+}
+
+export interface RingOptions {
+  /** This zone must have a member. It gets a replica of each partition, and leads. */
+  readonly leaderZone?: string | undefined;
+  /** The count before the first split. */
+  readonly foundingPartitions?: number;
+  /** See levelling.ts. Nodes must agree on the placement, so this needs the feature `levelling`. */
+  readonly isLevelled?: boolean;
 }
 
 /**
@@ -46,27 +52,27 @@ interface Node extends RingMember {
  * same. A partition goes to the first `replicationFactor` distinct nodes clockwise from its token
  * that have room. With fewer members than that, it goes to all of them.
  *
- * The walk skips a node whose zone has its quota of the partition. If a `leaderZone` is given, it
- * must have a member. It gets a replica of each partition, and leads.
+ * The walk skips a node whose zone has its quota of the partition.
  */
 export function placePartitions(
   members: readonly RingMember[],
   partitionCount: number,
   replicationFactor: number,
-  leaderZone?: string,
-  foundingPartitions: number = partitionCount,
+  { leaderZone, foundingPartitions = partitionCount, isLevelled = false }: RingOptions = {},
 ): RingPlacement[] {
   const replicaCount = Math.min(replicationFactor, members.length);
   const nodes = nodesOf(members, partitionCount, replicaCount, leaderZone);
   const quotas = [...new Set(nodes.map(({ quota }) => quota))];
   const spare = quotas.reduce((left, { least }) => left - least, replicaCount);
-  const chosen = Array.from({ length: partitionCount }, (_, partition) =>
-    chooseReplicas(nodes, partitionToken(partition, partitionCount, foundingPartitions), replicaCount, spare),
+  const tokens = Array.from({ length: partitionCount }, (_, i) =>
+    partitionToken(i, partitionCount, foundingPartitions),
   );
+  const chosen = tokens.map((token) => chooseReplicas(nodes, token, replicaCount, spare));
+  if (isLevelled) levelReplicas(nodes, chosen, ({ points }, partition) => distanceTo(points, tokens[partition]!));
   const voters = quotas.length > 1 ? chosen.map((all) => chooseVoters(all, replicaCount, leaderZone)) : null;
   const inLeaderZone = (all: readonly Node[]): Node[] =>
     all.slice(0, oddCount(all.length)).filter(({ zone }) => zone === leaderZone);
-  const leaders = chooseLeaders((leaderZone === undefined ? voters : voters?.map(inLeaderZone)) ?? chosen);
+  const leaders = chooseLeaders((leaderZone === undefined ? voters : voters?.map(inLeaderZone)) ?? chosen, isLevelled);
   return chosen.map((replicas, partition) => ({
     replicas: replicas.map(({ nodeId }) => nodeId),
     preferredLeader: leaders[partition]!.nodeId,
@@ -104,7 +110,8 @@ function nodesOf(
         zone,
         quota,
         maxReplicas: Math.ceil(LOAD_BOUND * (quota.share / partitionCount) * share),
-        maxLeaders: mayLead(member) ? Math.ceil((partitionCount * weight) / leadingWeight) : 0,
+        replicaShare: (quota.share * weight) / sizes[i]!.weight,
+        leaderShare: mayLead(member) ? (partitionCount * weight) / leadingWeight : 0,
         points: pointsOf(member),
         replicas: 0,
         leaders: 0,
@@ -163,58 +170,6 @@ function chooseReplicas(nodes: readonly Node[], token: number, count: number, sp
   // Ignore the load bounds. They leave too little room if a heavy node's share exceeds one replica per partition.
   take(() => true);
   return [...chosen];
-}
-
-/**
- * Chooses the first replica that is below its limit of leaders. If all replicas are at their limit, tries to make room
- * by reassigning the leaders of other partitions.
- */
-function chooseLeaders(chosen: readonly (readonly Node[])[]): Node[] {
-  const leaders: Node[] = [];
-  for (const [partition, replicas] of chosen.entries()) {
-    const free = replicas.find((node) => node.leaders < node.maxLeaders) ?? makeRoom(chosen, leaders, replicas);
-    const leader = free ?? leastLed(replicas);
-    leader.leaders++;
-    leaders[partition] = leader;
-  }
-  return leaders;
-}
-
-/**
- * Moves leaders along the shortest chain that ends at a node with room. Returns the replica that
- * has room now.
- */
-function makeRoom(chosen: readonly (readonly Node[])[], leaders: Node[], replicas: readonly Node[]): Node | undefined {
-  /** The partition through whose leader a node was reached. */
-  const reachedBy = new Map<Node, number>();
-  const queue = [...replicas];
-  for (const node of queue) {
-    for (const [partition, leader] of leaders.entries()) {
-      if (leader !== node) continue;
-      for (const next of chosen[partition]!) {
-        if (reachedBy.has(next) || replicas.includes(next)) continue;
-        reachedBy.set(next, partition);
-        if (next.leaders === next.maxLeaders) {
-          queue.push(next);
-          continue;
-        }
-        next.leaders++;
-        let to = next;
-        for (let via = reachedBy.get(to); via !== undefined; via = reachedBy.get(to)) {
-          const from = leaders[via]!;
-          leaders[via] = to;
-          to = from;
-        }
-        to.leaders--;
-        return to;
-      }
-    }
-  }
-  return undefined;
-}
-
-function leastLed(replicas: readonly Node[]): Node {
-  return replicas.reduce((least, node) => (node.leaders / node.weight < least.leaders / least.weight ? node : least));
 }
 
 /** The first child of a partition inherits its token, so that this child usually need not move after a split. */

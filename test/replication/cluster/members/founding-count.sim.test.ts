@@ -6,6 +6,7 @@ import { StagedCluster } from '../../../../sim/cluster/staged-cluster.js';
 import { FEATURE_VERSIONS } from '../../../../src/base/versions.js';
 import { readCheckedJson } from '../../../../src/encoding/codec/checked-json.js';
 import { IDENTITY_FILE, type NodeIdentity } from '../../../../src/replication/cluster/members/node-identity.js';
+import { UNLEVELLED_VERSION } from '../../../../src/replication/cluster/members/partition-count.js';
 import { nodesOf, split, untilSplit } from '../../../database/splits/splitting.js';
 
 const BEFORE_SPLITS = FEATURE_VERSIONS.splits - 1;
@@ -48,6 +49,7 @@ for (const [nodes, partitions, discovery] of [
   [1, 1, 'never'],
   [3, 1, 'never'],
   [3, 1, 'always'],
+  [6, 16, 'never'],
   [9, 16, 'always'],
 ] as const) {
   const option = discovery === 'never' ? '--cluster' : '--discover';
@@ -95,6 +97,25 @@ for (const [what, prepare] of Object.entries(FOUNDERS_WITH_64)) {
     });
   }
 }
+
+for (const order of ['n1 n2 n3 n4 n5 n6', 'n2 n3 n4 n5 n6 n1']) {
+  test(`Rule founders-agree-on-the-count: n1 has release 0.5.0, and the founders start in the order ${order}`, async () => {
+    const world = founders(6, 8);
+    world.host('n1').highestVersion = UNLEVELLED_VERSION;
+    await startInTurn(world, order.split(' '));
+    await assertFormed(world, 8, true);
+    world.cluster.stopAll();
+  });
+}
+
+test('Rule founders-agree-on-the-count: founders adopt the count of release 0.5.0, and then 64', async () => {
+  const world = founders(6, 64);
+  world.host('n5').highestVersion = UNLEVELLED_VERSION;
+  world.host('n6').highestVersion = BEFORE_SPLITS;
+  await startInTurn(world, ['n1', 'n2', 'n3', 'n4', 'n5', 'n6']);
+  await assertFormed(world, 64, false);
+  world.cluster.stopAll();
+});
 
 test('Rule founders-agree-on-the-count: a founder adopts 64 from another founder that has adopted it', async () => {
   const world = founders(3, 64);

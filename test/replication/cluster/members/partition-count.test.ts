@@ -39,7 +39,7 @@ test('nine nodes get 16 partitions, whatever their names', () => {
   }
 });
 
-test('founders get the same count in every release, or they could not form a cluster', () => {
+test('the counts of release 0.5.0 never change, because founders adopt them', () => {
   const found = [4, 5, 6, 7, 8, 12].map((nodes) => balancedPartitionCount(unzonedMap(numbered(nodes)), FOUNDING));
   assert.deepEqual(found, [4, 8, 8, 8, 8, 16]);
 });
@@ -79,7 +79,7 @@ test('with zones, a node is compared with the other nodes of its zone', () => {
 test('the first child inherits the place of its parent on the ring, also after several splits', () => {
   const members = numbered(9).map((nodeId) => ({ nodeId, weight: 1 }));
   const replicasOf = (count: number, founding: number): string[] =>
-    placePartitions(members, count, 3, undefined, founding).map(({ replicas }) => replicas.join());
+    placePartitions(members, count, 3, { foundingPartitions: founding }).map(({ replicas }) => replicas.join());
   // Only the bound on a node's load moves a first child.
   const staying = (parents: string[], children: string[]): number =>
     parents.filter((replicas, i) => children[(i * children.length) / parents.length] === replicas).length;

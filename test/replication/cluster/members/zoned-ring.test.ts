@@ -36,7 +36,7 @@ function moved(before: readonly RingPlacement[], after: readonly RingPlacement[]
 test('the replicas of each partition are as evenly spread as the sizes of the zones allow', () => {
   fc.assert(
     fc.property(clusters, ({ sizes, members, factor, leaderZone }) => {
-      for (const { replicas } of placePartitions(members, PARTITIONS, factor, leaderZone)) {
+      for (const { replicas } of placePartitions(members, PARTITIONS, factor, { leaderZone, isLevelled: true })) {
         assert.equal(new Set(replicas).size, Math.min(factor, members.length));
         const held = counts(replicas.map(zoneOf));
         const most = Math.max(...held.values());
@@ -50,7 +50,10 @@ test('the replicas of each partition are as evenly spread as the sizes of the zo
 test('Rule no-zone-has-a-majority: each partition with three replicas or more bears the loss of any of three zones or more', () => {
   fc.assert(
     fc.property(clusters, ({ sizes, members, factor, leaderZone }) => {
-      for (const { replicas, voters, preferredLeader } of placePartitions(members, PARTITIONS, factor, leaderZone)) {
+      for (const { replicas, voters, preferredLeader } of placePartitions(members, PARTITIONS, factor, {
+        leaderZone,
+        isLevelled: true,
+      })) {
         assert.ok(voters!.every((nodeId) => replicas.includes(nodeId)) && voters!.includes(preferredLeader));
         assert.equal(zoneOf(preferredLeader), leaderZone ?? zoneOf(preferredLeader));
         if (sizes.length >= 3 && factor >= 3) assert.ok(bearsAnyLoss(voters!), voters!.join());
@@ -63,7 +66,8 @@ test('Rule no-zone-has-a-majority: each partition with three replicas or more be
 test('the placement with zones is the same in whatever order a node knows the members', () => {
   fc.assert(
     fc.property(clusters, ({ members, factor, leaderZone }) => {
-      const place = (order: readonly RingMember[]): RingPlacement[] => placePartitions(order, 16, factor, leaderZone);
+      const place = (order: readonly RingMember[]): RingPlacement[] =>
+        placePartitions(order, 16, factor, { leaderZone, isLevelled: true });
       assert.deepEqual(place(members.toReversed()), place(members));
     }),
     SEEDED,
@@ -74,7 +78,7 @@ test('a leader zone moves no data if there are no more zones than replicas', () 
   fc.assert(
     fc.property(clusters, ({ sizes, members, factor }) => {
       const place = (zone?: string): RingPlacement[] =>
-        placePartitions(members, 16, Math.max(factor, sizes.length), zone);
+        placePartitions(members, 16, Math.max(factor, sizes.length), { leaderZone: zone, isLevelled: true });
       assert.equal(moved(place(), place('b')), 0);
     }),
     SEEDED,
@@ -88,7 +92,9 @@ test('the placement with zones never changes, as another one would move the data
     [4, 3, 2, 1, 1],
   ].flatMap((sizes) => {
     const members = membersIn(sizes).map((member, i) => ({ ...member, weight: 1 + ((i * 7) % 3) }));
-    return [2, 3, 4, 5].flatMap((factor) => [undefined, 'b'].map((zone) => placePartitions(members, 64, factor, zone)));
+    return [2, 3, 4, 5].flatMap((factor) =>
+      [undefined, 'b'].map((zone) => placePartitions(members, 64, factor, { leaderZone: zone })),
+    );
   });
   assert.equal(createHash('sha256').update(JSON.stringify(places)).digest('hex').slice(0, 16), '21fd905476b1ab4e');
 });
