@@ -9,7 +9,7 @@ import type { Bench } from '../../runner/row.js';
 import { sum } from '../../runner/statistics.js';
 import type { Round, Side } from './figures.js';
 import { LoadGenerator, type Sample } from './generator.js';
-import { BATCH_POLICY, type Host } from './host.js';
+import { BATCH_POLICY, stolenMs, type Host } from './host.js';
 import { stableLayout } from './layout.js';
 import { fill, type Load } from './loads.js';
 import { SlowClock } from './slow-clock.js';
@@ -24,6 +24,9 @@ const WARM_UP_STEP_SECONDS_PER_NODE = 1 / 7;
 const MAX_WARM_UP_STEPS = 18;
 /** V8 is still compiling while its threads take a larger share of the CPU time. */
 const MAX_WARM_V8_SHARE = 0.08;
+/** A node cannot catch up on a quota that it has missed, so time that the hypervisor takes distorts a round. */
+const MAX_STOLEN_SHARE = 0.03;
+const MAX_REPEATS = 4;
 
 const PACES = {
   start: { slowdown: 1, isLimited: false },
@@ -78,8 +81,14 @@ export class Emulation {
     });
   }
 
-  measure(load: Load, seconds: number): Promise<Round> {
-    return this.#turn('measure', () => this.#send(load, RAMP_SECONDS, seconds));
+  /** Repeats a round that the hypervisor has disturbed, whatever its rate was. */
+  async measure(load: Load, seconds: number): Promise<Round> {
+    const maxStolenMs = MAX_STOLEN_SHARE * this.#host.cores.length * (RAMP_SECONDS + seconds) * 1000;
+    for (let repeats = 0; ; repeats++) {
+      const beforeMs = stolenMs(this.#host);
+      const round = await this.#turn('measure', () => this.#send(load, RAMP_SECONDS, seconds));
+      if (stolenMs(this.#host) - beforeMs <= maxStolenMs || round.errors > 0 || repeats === MAX_REPEATS) return round;
+    }
   }
 
   async #addCluster(): Promise<void> {

@@ -3,10 +3,12 @@ import fs from 'node:fs';
 import { compiled } from '../../runner/c-program.js';
 import { Child, isInstalled, stopAll } from '../../runner/child.js';
 import { Unavailable } from '../../runner/row.js';
+import { sum } from '../../runner/statistics.js';
 import { CpuGroups } from './cpu-groups.js';
 
 /** Arguments of `chrt`. Under this policy the receiver of a packet does not preempt the sender, as between machines. */
 export const BATCH_POLICY = ['--batch', '0'];
+const STEAL_COLUMN = 8;
 
 export interface Host {
   readonly groups: CpuGroups;
@@ -33,6 +35,15 @@ export async function withHost(work: (host: Host) => Promise<void>): Promise<voi
     process.off('exit', restore);
     restore();
   }
+}
+
+/** The time for which the hypervisor has kept these cores from running. /proc/stat counts in ticks of 10 ms. */
+export function stolenMs({ cores }: Host): number {
+  const lines = fs
+    .readFileSync('/proc/stat', 'utf8')
+    .split('\n')
+    .map((line) => line.split(' '));
+  return sum(cores.map((core) => 10 * Number(lines.find(([name]) => name === `cpu${core}`)![STEAL_COLUMN])));
 }
 
 function firstTwoCores(): number[] {
