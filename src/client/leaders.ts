@@ -117,6 +117,7 @@ export class Leaders {
       const name = { nodeId, clusterId, host, port };
       const text = textOf(name);
       const node = before.get(text) ?? new ReplicaNode(() => this.#newRoute(name), this.#ports.clock);
+      node.demand >>>= 1;
       before.delete(text);
       this.#nodes.set(text, node);
       return node;

@@ -31,6 +31,8 @@ export class ReplicaNode {
   probedChannel: Channel | null = null;
   /** The scans that are waiting for a page from this node. */
   scanCount = 0;
+  /** The recent gets of the partitions that this node leads, wherever they were sent. Each new map halves the count. */
+  demand = 0;
   readonly #probeRoute: NodeRoute;
   readonly #clock: Clock;
   /** By preferred node. */

@@ -10,6 +10,11 @@ import type { Alternative, ReplicaNode } from './replica-probes.js';
 
 /** With fewer calls in flight, the leader is not worth relieving, and gets that share its round trip cost less. */
 export const BUSY_CALLS = 16;
+/**
+ * A follower relieves a leader only if the follower's own demand is below this share of the leader's. Equally loaded
+ * nodes gain nothing by exchanging gets, and each would need more peers to confirm its reads.
+ */
+const RELIEVING_DEMAND = 0.85;
 /** A scan costs as much as dozens of gets. */
 export const BUSY_SCANS = 2;
 
@@ -34,10 +39,12 @@ export class ReplicaSet {
 
   ofGet(key: Uint8Array): Channels {
     let route: Channels = this.leader.route;
+    const maxDemand = RELIEVING_DEMAND * ++this.leader.demand;
     let fewest = this.leader.callCount;
     if (fewest < BUSY_CALLS) return route;
     this.#followers ??= this.#alternativesTo(this.leader);
     for (const follower of this.#followers) {
+      if (follower.node.demand >= maxDemand) continue;
       follower.requestProbe(key);
       const { callCount } = follower.node;
       if (callCount > fewest || follower.trustedChannel === null) continue;

@@ -250,6 +250,20 @@ for (const [name, read] of Object.entries({ gets: GET, ranges: RANGE, queries: Q
   });
 }
 
+test('equally loaded leaders keep their own gets, until one partition becomes hot', async () => {
+  const world = new World().place([1, 2, 3], [2, 1, 3], [3, 1, 2]);
+  world.tags = [0, 1, 2].map((partition) => world.tagsOf(partition)[0]!);
+  await world.read(4 * BUSY_CALLERS);
+  world.received.length = 0;
+  await world.read(4 * BUSY_CALLERS);
+  assert.deepEqual(
+    new Set(world.received.map(({ node, key }) => node === NODES[world.tags.indexOf(key)])),
+    new Set([true]),
+  );
+  world.tags.length = 1;
+  assert.deepEqual(await world.readers(2000), NODES);
+});
+
 test('a stall repeats the diverted gets, but not the writes and scans at the same node', async () => {
   const world = new World().place([1, 2], [2, 3]);
   await world.readers();
