@@ -90,6 +90,7 @@ export class RevisionClock {
   stop(): Revision {
     const now = this.now();
     this.#isStopped = true;
+    this.#anchor = now;
     this.#durableBound = now;
     return now;
   }
@@ -151,6 +152,7 @@ export class RevisionClock {
    */
   boundToAppend(highestRevision: Revision): Revision {
     const needed = Math.max(this.now(), highestRevision);
+    if (this.#isStopped && needed <= this.#durableBound) return 0;
     if (needed + BOUND_RENEWAL <= this.#requestedBound) return 0;
     // With a higher bound the node could never start again.
     this.#requestedBound = Math.min(needed + BOUND_LEAD, MAX_REVISION);

@@ -220,3 +220,12 @@ test('the next revision is the first one with its residue, for any partition cou
     { numRuns: 2000 },
   );
 });
+
+test('a clock that stops before it has met a peer keeps its last timestamp, and needs no further bound', () => {
+  const wall = { ms: START_MS, runMs: 0 };
+  const clock = new RevisionClock(clockAt(wall), 0, () => 0);
+  wall.runMs = 5000;
+  const last = clock.stop();
+  assert.ok(last > 0);
+  assert.deepEqual([clock.now(), clock.boundToAppend(0)], [last, 0]);
+});
