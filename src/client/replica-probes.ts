@@ -13,6 +13,8 @@ import type { NodeRoute } from './node-route.js';
 import type { Channels } from './pool.js';
 
 const PROBE_INTERVAL_MS = 50;
+/** Probes count against the user's rate limit, so a pair of nodes gets one probe for this many reads at most. */
+const READS_PER_PROBE = 32;
 /** A probe is prompt if it takes at most this many times as long as at the preferred node, plus the slack. */
 const PROMPT_FACTOR = 1.5;
 const PROMPT_SLACK_MS = 1;
@@ -134,6 +136,7 @@ export class Alternative implements Channels {
   readonly #clock: Clock;
   #score = SCORE.first;
   #isQueued = false;
+  #readsSinceProbe = 0;
   #dequeuedMs = -Infinity;
 
   constructor(node: ReplicaNode, preferred: NodeRoute, clock: Clock) {
@@ -169,6 +172,8 @@ export class Alternative implements Channels {
   requestProbe(key: Uint8Array): void {
     if (this.#isQueued) return;
     if (this.#clock.monotonicMs() - this.#dequeuedMs > TRUST_MS) this.limitScore(SCORE.first);
+    if (++this.#readsSinceProbe < READS_PER_PROBE) return;
+    this.#readsSinceProbe = 0;
     this.#isQueued = true;
     this.key = copyBytes(key);
     this.node.enqueue(this);

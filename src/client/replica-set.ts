@@ -8,7 +8,7 @@
 import type { Channels } from './pool.js';
 import type { Alternative, ReplicaNode } from './replica-probes.js';
 
-/** With fewer calls in flight, the leader is not worth relieving, and gets that share its round trip cost less. */
+/** With fewer calls in flight, gets cost less at the leader alone, where they share one confirmation. */
 export const BUSY_CALLS = 16;
 /**
  * A follower relieves a leader only if the follower's own demand is below this share of the leader's. Equally loaded
@@ -63,8 +63,10 @@ export class ReplicaSet {
     const endpointId = endpoints.ready?.server.nodeId;
     const endpoint = this.#voters.find(({ route }) => route.name.nodeId === endpointId);
     const node = this.#withFewestScans(endpoint ?? this.leader, key);
+    // During an upgrade, an older node may not know a request that the endpoint serves.
+    const staysAtEndpoint = node === endpoint || protocolOf(node.route) < protocolOf(endpoints);
     return {
-      route: node === endpoint ? endpoints : node.route,
+      route: staysAtEndpoint ? endpoints : node.route,
       waitFor: (page) => {
         node.scanCount++;
         return page.finally(() => node.scanCount--);
@@ -86,4 +88,8 @@ export class ReplicaSet {
   #alternativesTo(preferred: ReplicaNode): Alternative[] {
     return this.#voters.filter((node) => node !== preferred).map((node) => node.alternativeTo(preferred.route));
   }
+}
+
+function protocolOf({ ready }: Channels): number {
+  return ready?.server.versionMinor ?? 0;
 }

@@ -58,6 +58,7 @@ class World {
   #reads = 0;
   /** The nodes that need another time than GET_MS for a get. */
   readonly getMs = new Map<string, number>();
+  readonly older = new Set<string>();
   readonly refusing = new Set<string>();
   /** Includes probes. */
   receivedGets = 0;
@@ -120,7 +121,7 @@ class World {
   }
 
   #answer(nodeId: string, { hello, clusterMap, get, put, range, query }: Request): ResponseFields {
-    const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
+    const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: this.older.has(nodeId) ? 11 : PROTOCOL_MINOR };
     if (hello) return { hello: { magic: PROTOCOL_MAGIC, ...version, nodeId, clusterId: 'cluster' } };
     if (clusterMap) {
       return { clusterMap: { nodes: NODES.map((host) => ({ nodeId: host, host, port: PORT })), ...this.map } };
@@ -283,6 +284,21 @@ test('few scans stay at an endpoint that has a replica, without probes or furthe
   world.readOne = RANGE;
   assert.deepEqual((await world.read(BUSY_SCANS)).slice(1), [0, 0]);
   assert.deepEqual([world.receivedGets, world.connections], [0, 1]);
+});
+
+test('occasional parallel scans cause few probes, which count against a rate limit', async () => {
+  const world = Object.assign(new World(), { readOne: RANGE });
+  for (let burst = 0; burst < 60; burst++) {
+    await world.read(BUSY_SCANS + 1, 1);
+    await world.scheduler.runFor(150);
+  }
+  assert.ok(world.receivedGets <= 8, `${world.receivedGets} probes`);
+});
+
+test('scans stay at the endpoint if the leader has an older release', async () => {
+  const world = Object.assign(new World().place([2, 3]), { readOne: RANGE });
+  world.older.add('n2');
+  assert.deepEqual((await world.read(1)).slice(1), [0, 0]);
 });
 
 test('scans that wait for their consumers cause no probes', async () => {
