@@ -11,6 +11,8 @@ import type { SplitPlan, SplitState } from '../../replication/cluster/members/sp
 import type { NodeReport } from './requests.js';
 import type { SplitTuning } from './tuning.js';
 
+const MAX_CACHED_COUNTS = 8;
+
 export interface SplitPolicyOptions extends Pick<ClusterContext, 'host' | 'clock'> {
   readonly replicationFactor: number;
   readonly foundingPartitions: number;
@@ -27,8 +29,8 @@ export class SplitPolicy {
   /** When each silent node first failed to respond. */
   #silentSinceMs = new Map<string, number>();
   #silentInTerm = 0;
-  /** Caches `balancedPartitionCount` by cluster version, because it places all replicas several times. */
-  readonly #balances = new Map<number, { readonly key: string; readonly count: number }>();
+  /** Caches `balancedPartitionCount`, which places all replicas several times. */
+  readonly #counts = new Map<string, number>();
   /** Since when the term, the counted nodes and the wanted count have been the same. */
   #unchanged: { readonly key: string; readonly sinceMs: number; readonly sinceWallMs: number } | null = null;
 
@@ -82,15 +84,17 @@ export class SplitPolicy {
   }
 
   /**
-   * Release 0.5.0 has not recorded `balancedNodes`. If its rule was content with the count, all staying nodes are
-   * recorded, also those that are down or drained for the upgrade. So the stricter rule of today starts no split.
+   * Release 0.5.0 does not record `balancedNodes`. Returns the number of nodes for which that release would not split,
+   * if possible with the nodes that are down or drained for the upgrade. The stricter bounds apply only to more nodes.
    */
   #inheritedNodes(map: ClusterMap): number | null {
-    const staying = map.nodes.filter(({ state }) => state !== 'leaving');
-    const nodes = staying.map((node): MapNode => ({ ...node, state: 'active' }));
     const { host, replicationFactor } = this.#options;
-    const suffices = this.#countForNodes({ ...map, version: UNLEVELLED_VERSION }, nodes) === host.groups.length;
-    return suffices ? Math.max(nodes.length, replicationFactor) : null;
+    const staying = map.nodes.filter(({ state }) => state !== 'leaving');
+    const active = staying.filter(({ state }) => state === 'active');
+    const sufficed = [staying.map((node): MapNode => ({ ...node, state: 'active' })), active].find(
+      (nodes) => this.#countForNodes({ ...map, version: UNLEVELLED_VERSION }, nodes) === host.groups.length,
+    );
+    return sufficed === undefined ? null : Math.max(sufficed.length, replicationFactor);
   }
 
   /** The nodes that respond and are staying. A node that is silent for less than `problemMs` still counts. */
@@ -125,11 +129,12 @@ export class SplitPolicy {
   #countForNodes(map: ClusterMap, nodes: readonly MapNode[]): number {
     const partitions = this.#options.host.groups.length;
     if (nodes.length <= (map.balancedNodes ?? 0)) return partitions;
-    const key = JSON.stringify(nodes);
-    const cached = this.#balances.get(versionOf(map));
-    if (cached?.key === key) return cached.count;
+    const key = JSON.stringify([versionOf(map), map.leaderZone, nodes]);
+    const cached = this.#counts.get(key);
+    if (cached !== undefined) return cached;
+    if (this.#counts.size === MAX_CACHED_COUNTS) this.#counts.clear();
     const count = balancedPartitionCount({ ...map, nodes }, { ...this.#options, partitions });
-    this.#balances.set(versionOf(map), { key, count });
+    this.#counts.set(key, count);
     return count;
   }
 }

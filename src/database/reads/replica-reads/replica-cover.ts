@@ -63,7 +63,7 @@ export class ReplicaCover {
     return working.filter((nodeId) => roundTrips.fastestMs(nodeId) <= maxMs);
   }
 
-  /** Sorts the nodes in a circle that begins behind this node. */
+  /** Sorts the nodes in a circle that begins after this node. */
   #fromOwnPosition(nodes: readonly string[]): string[] {
     const sorted = nodes.toSorted();
     const before = sorted.filter((nodeId) => nodeId <= this.#options.nodeId);

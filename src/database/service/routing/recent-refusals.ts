@@ -12,7 +12,7 @@ import { isQueueRefusal } from '../../transactions/txn-queue.js';
 
 /** A queue counts as full for this share of its expected wait, from its latest refusal. */
 const REMEMBERED_SHARE = 1 / 2;
-/** The surplus finds out whether the queue has room again. Otherwise it brings the next refusal. */
+/** Sending a few more transactions than come back tests whether the queue has room again. */
 const CREDITS_PER_RESPONSE = 1.1;
 
 interface FullQueue {
@@ -35,8 +35,6 @@ export class RecentRefusals {
   admit(txn: Txn, partition: number): CairnError | null {
     const queue = this.#fullQueueOf(txn, partition);
     if (queue === undefined) return null;
-    // The coordinator may have the recorded response of an earlier request.
-    if (txn.retry?.by === 'key' || txn.retry?.isRepeated === true) return null;
     if (queue.credits < 1) return queue.refusal;
     queue.credits--;
     return null;
@@ -55,7 +53,8 @@ export class RecentRefusals {
   }
 
   #fullQueueOf(txn: Txn, partition: number): FullQueue | undefined {
-    if (this.#queues.size === 0) return undefined;
+    // A possible retry is always sent, because the coordinator may have the recorded response of an earlier request.
+    if (this.#queues.size === 0 || txn.retry?.by === 'key' || txn.retry?.isRepeated === true) return undefined;
     let queue: FullQueue | undefined;
     for (const { bytes } of keysOf(txn)) queue ??= this.#queues.get(keyName(bytes));
     return queue ?? this.#queues.get(partition);

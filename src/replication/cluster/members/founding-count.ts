@@ -1,8 +1,8 @@
 // Founders have no leader that could choose their partition count, so each founder computes the count from the list of
 // founders. Release 0.5.0 computes another count for some lists. Releases without splits begin with 64 partitions, and
 // so does a founder with `--partitions 64`. The cluster id cannot tell these founders apart, because it must stay equal
-// across releases. So a founder that has chosen its own count adopts the count of such a founder when they meet. It
-// never leaves 64, so all founders end at the same count (rule founders-agree-on-the-count).
+// across releases. So a founder that has chosen its own count adopts the count of such a founder when they meet. A
+// founder with 64 adopts no other count, so all founders end at the same count (rule founders-agree-on-the-count).
 
 import { isOutOfSpace, type SyncDisk } from '../../../ports/disk.js';
 import type { PeerIdentity } from '../../peers/handshake.js';
