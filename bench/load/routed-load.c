@@ -10,8 +10,8 @@
  *            The others use the binary protocol, and must match the routing of the TypeScript client.
  *            CLIENTS clients have one connection to each node, and each knows only its own calls.
  *            leader        the leader of the partition
- *            leader-first  the leader while it has fewer than BUSY_CALLS calls, and else as least-busy
- *                          among the voters whose demand is below RELIEVING_DEMAND of the leader's
+ *            leader-first  the leader while it has fewer than BUSY_CALLS calls or no EXCESS_DEMAND, and
+ *                          else as least-busy among the voters with RELIEVING_DEMAND
  *            least-busy    the voter of the partition with the fewest calls
  *
  * Prints "measuring" after RAMP_SECONDS, one line of JSON after SECONDS more, and "done" after the last
@@ -35,7 +35,7 @@ enum { BUFFER_BYTES = 1 << 18, MAX_EVENTS = 256, TIMEOUT_MS = 60000, ERROR_BYTES
 /* A frame (proto/README.md) starts with its length, the tag of the id, the id, and the tag of the body.
  * The ids from FIRST_ID on are varints of two bytes, so a call can overwrite the id of a prepared frame. */
 enum { LENGTH_BYTES = 4, ID_AT = 5, BODY_TAG_AT = 7, FIRST_ID = 128, ERROR_TAG = 0x12, HELLO_TAG = 0x1a };
-static const double RELIEVING_DEMAND = 0.85;
+static const double EXCESS_DEMAND = 1.17, RELIEVING_DEMAND = 0.85;
 
 struct request {
   /* Nodes are numbered in the order of their ports. `voters` has one bit for each node. */
@@ -78,7 +78,10 @@ static struct connection *route(struct connection *previous, const struct reques
   struct connection *by_node = previous - (previous - connections) % node_count;
   struct connection *chosen = by_node + request->leader;
   double max_demand = RELIEVING_DEMAND * ++chosen->demand;
-  if (routing == LEADER || (routing == LEADER_FIRST && chosen->calls < BUSY_CALLS)) return chosen;
+  long all_demand = 0;
+  for (int node = 0; node < node_count; node++) all_demand += by_node[node].demand;
+  int needs_relief = chosen->calls >= BUSY_CALLS && chosen->demand > EXCESS_DEMAND * all_demand / node_count;
+  if (routing == LEADER || (routing == LEADER_FIRST && !needs_relief)) return chosen;
   for (int node = 0; node < node_count; node++) {
     if (routing == LEADER_FIRST && by_node[node].demand >= max_demand) continue;
     if ((request->voters >> node & 1) && by_node[node].calls < chosen->calls) chosen = by_node + node;

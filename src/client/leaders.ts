@@ -30,6 +30,8 @@ export class Leaders {
   #nodes = new Map<string, ReplicaNode>();
   /** Null for a partition whose leader is unknown. */
   #partitions: readonly (ReplicaSet | null)[] = [];
+  /** The sum of `demand` over all nodes. */
+  #demand = 0;
   #askedMs = -Infinity;
   #isAsking = false;
   #isClosed = false;
@@ -47,7 +49,7 @@ export class Leaders {
 
   /** The route of a linearizable get, which may lead to a follower. */
   ofGet(key: Uint8Array): Channels {
-    return this.#replicasOf(key, 0, key.length)?.ofGet(key) ?? this.#others;
+    return this.#replicasOf(key, 0, key.length)?.ofGet(key, ++this.#demand / this.#nodes.size) ?? this.#others;
   }
 
   /** The route of a linearizable scan. Null unless the range lies in one partition whose voters are known. */
@@ -126,6 +128,7 @@ export class Leaders {
       gone.close();
       for (const node of this.#nodes.values()) node.forget(gone.route);
     }
+    this.#demand = [...this.#nodes.values()].reduce((sum, { demand }) => sum + demand, 0);
     const names = [...this.#nodes.values()].map(({ route }) => route.name);
     this.#others.addresses.learn(names.map((name) => ({ ...name, learnedIn: clusterId })));
     this.#partitions = (map.leaders ?? []).map((position, partition) => {

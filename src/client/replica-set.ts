@@ -11,9 +11,11 @@ import type { Alternative, ReplicaNode } from './replica-probes.js';
 /** With fewer calls in flight, gets cost less at the leader alone, where they share one confirmation. */
 export const BUSY_CALLS = 16;
 /**
- * A follower relieves a leader only if the follower's own demand is below this share of the leader's. Equally loaded
- * nodes gain nothing by exchanging gets, and each would need more peers to confirm its reads.
+ * A node that serves gets as a follower needs more peers to confirm its reads, which costs more than a small imbalance.
+ * So a leader is relieved only if its demand exceeds this multiple of the mean.
  */
+const EXCESS_DEMAND = 1.17;
+/** A follower relieves a leader only if the follower's own demand is below this share of the leader's. */
 const RELIEVING_DEMAND = 0.85;
 /** A scan costs as much as dozens of gets. */
 export const BUSY_SCANS = 2;
@@ -37,14 +39,15 @@ export class ReplicaSet {
     this.#voters = voters;
   }
 
-  ofGet(key: Uint8Array): Channels {
+  /** `meanDemand` is the mean of `demand` over all nodes. */
+  ofGet(key: Uint8Array, meanDemand: number): Channels {
     let route: Channels = this.leader.route;
-    const maxDemand = RELIEVING_DEMAND * ++this.leader.demand;
+    const demand = ++this.leader.demand;
     let fewest = this.leader.callCount;
-    if (fewest < BUSY_CALLS) return route;
+    if (fewest < BUSY_CALLS || demand <= EXCESS_DEMAND * meanDemand) return route;
     this.#followers ??= this.#alternativesTo(this.leader);
     for (const follower of this.#followers) {
-      if (follower.node.demand >= maxDemand) continue;
+      if (follower.node.demand >= RELIEVING_DEMAND * demand) continue;
       follower.requestProbe(key);
       const { callCount } = follower.node;
       if (callCount > fewest || follower.trustedChannel === null) continue;

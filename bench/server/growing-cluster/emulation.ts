@@ -25,8 +25,8 @@ const MAX_WARM_UP_STEPS = 18;
 /** V8 is still compiling while its threads take a larger share of the CPU time. */
 const MAX_WARM_V8_SHARE = 0.08;
 /** A node cannot catch up on a quota that it has missed, so time that the hypervisor takes distorts a round. */
-const MAX_STOLEN_SHARE = 0.03;
-const MAX_REPEATS = 4;
+const MAX_STOLEN_SHARE = 0.08;
+const MAX_REPEATS = 2;
 
 const PACES = {
   start: { slowdown: 1, isLimited: false },
