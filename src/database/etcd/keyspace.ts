@@ -131,7 +131,9 @@ export class EtcdKeyspace {
   async #stalePosition(): Promise<Position> {
     const { role } = this.#options.settings;
     if (!role.isUnconfirmedSource) await this.whenUsable();
-    const local = await this.readablePosition();
+    // A replica that is being removed receives no more entries.
+    const { configuration, id } = this.group.raft;
+    const local = configuration.keeps(id) ? await this.readablePosition() : null;
     const isUsable = local !== null && (await role.isSourceAt(this.group, local.revision));
     return isUsable ? local : this.position();
   }
