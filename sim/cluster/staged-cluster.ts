@@ -3,6 +3,7 @@ import { Prng } from '../prng.js';
 import type { GroupHost } from '../../src/replication/groups/group-host.js';
 import { hashKey } from '../../src/database/commands/key.js';
 import { put } from '../writing.js';
+import { desiredPlacementsOf } from '../../src/replication/cluster/members/desired-placement.js';
 import type { Group } from '../../src/replication/groups/group.js';
 import { Scheduler } from '../ports/scheduler.js';
 import type { Host } from './host.js';
@@ -45,6 +46,17 @@ export class StagedCluster {
   async start(): Promise<void> {
     await this.run(this.cluster.startAll());
     await this.until('every partition has a leader', () => this.cluster.isWhole);
+  }
+
+  /** A new cluster with more nodes than replicas levels its replicas. This waits until the old replicas have left. */
+  async untilLevelled(): Promise<void> {
+    const isLevelled = ({ running }: Host): boolean => {
+      const { membership, host, identity } = running!.node;
+      if (membership.map === null) return false;
+      const { partitions } = desiredPlacementsOf(membership.map, host.groups.length, identity.replicationFactor);
+      return host.groups.every(({ isPresent }, i) => isPresent === partitions[i]!.nodes.includes(host.nodeId));
+    };
+    await this.until('the replicas are levelled', () => this.cluster.hosts.every(isLevelled) && this.cluster.isWhole);
   }
 
   /** Runs the simulated time until the promise is settled. */

@@ -38,6 +38,7 @@ test('indexes that are created at the same time as each other and as a schema al
 test('the progress counts the partitions of other nodes, as far as those answer', async () => {
   const world = new StagedCluster(3, { nodes: 3, groups: 8, replicationFactor: 1 });
   await world.start();
+  await world.untilLevelled();
   const asked = world.metaLeader() ?? world.cluster.hosts[0]!;
   const { indexes } = asked.running!.node;
   await world.run(indexes.create('by-status', BY_STATUS));

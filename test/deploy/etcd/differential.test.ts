@@ -11,7 +11,7 @@ import type { RequestOp } from '../../../src/encoding/codec/etcd-messages.js';
 import type { Fields } from '../../../src/encoding/codec/etcd-protocol.js';
 import { read, tableRows } from '../../docs/pages.js';
 import { Cluster } from '../../integration/cluster-processes.js';
-import { afterwards, temporaryDirectory } from '../../integration/data-directory.js';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
 import { call, member } from '../../integration/http-call.js';
 import { EtcdClient } from '../../../bench/runner/etcd-client.js';
 import { projectRoot } from '../../tidy/source-tree.js';
@@ -33,6 +33,13 @@ async function startCairn(t: TestContext): Promise<string[]> {
   afterwards(t, () => cluster.stopAll());
   await cluster.whole();
   const servers = cluster.names.map((name) => cluster.servers.get(name)!);
+  for (const { managementPort } of servers) {
+    await until('the new cluster has levelled its replicas', async () => {
+      const { body } = await call(cluster.agent, managementPort, 'GET', '/api/v1/cluster', undefined, cluster.host);
+      const members = member(body, 'members') as { waiting: number; moving: number } | null;
+      return members?.waiting === 0 && members.moving === 0;
+    });
+  }
   const enabled = await call(
     cluster.agent,
     servers[0]!.managementPort,

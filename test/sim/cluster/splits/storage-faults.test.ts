@@ -45,11 +45,13 @@ test('Rule children-equal-their-parent: a node whose copy is damaged copies agai
 
 test('a damaged log does not hold up the split of a partition that the node has no replica of', async () => {
   const world = await new DamagedWorld({ nodes: 4, groups: 4, replicationFactor: 3 }).fill();
-  const host = world.cluster.hosts.find((each) => !world.group(each, 0).isPresent)!;
+  const lackedBy = (each: Host): number => world.groupsOf(each).findIndex(({ isPresent }) => !isPresent);
+  const host = world.cluster.hosts.find((each) => lackedBy(each) >= 0)!;
+  const partition = lackedBy(host);
   world.cluster.kill(host, 'power-loss');
   assert.ok(FlippedRecord.inNeighbours(host.machine.disk, new Prng(2)) !== null);
   await world.run(world.cluster.start(host));
-  assert.ok(world.group(host, 0).raft.repairing);
+  assert.ok(world.group(host, partition).raft.repairing);
   await requestSplit(world, 8);
   await untilSplit(world, 8);
   await world.finish();

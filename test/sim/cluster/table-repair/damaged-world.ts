@@ -32,6 +32,7 @@ export class DamagedWorld extends StagedCluster {
     await this.until('all nodes have the map', () =>
       cluster.hosts.every(({ running }) => running!.node.membership.map !== null),
     );
+    if (cluster.hosts.length > 3) await this.untilLevelled();
     this.keys = Array.from({ length: PARTITIONS }, (_, partition) => this.#sortedKeys(partition)).flat();
     for (const key of this.keys) assert.equal(await this.run(this.put(this.host('n1'), key, textOf(key))), 'ok');
     if (writeMore !== undefined) await this.run(writeMore());
