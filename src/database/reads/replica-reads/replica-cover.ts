@@ -65,7 +65,7 @@ export class ReplicaCover {
 
   /** Sorts the nodes in a circle that begins after this node. */
   #fromOwnPosition(nodes: readonly string[]): string[] {
-    const sorted = nodes.toSorted();
+    const sorted = nodes.toSorted((a, b) => (a < b ? -1 : 1));
     const before = sorted.filter((nodeId) => nodeId <= this.#options.nodeId);
     return [...sorted.slice(before.length), ...before];
   }
