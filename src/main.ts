@@ -255,6 +255,7 @@ export async function startNode(
           ...hooks,
           // The other nodes know the port that was picked for 0.
           peerPort: previous?.peers.port ?? config.peerPort,
+          isStartStored: previous?.timelines.isStored === true,
           logWriter: new LogThreadWriter(),
           ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
         }),

@@ -716,6 +716,7 @@ export class SimCluster {
     const { blockReaderThread, tuning } = options;
     await this.#run(host, machine, {
       ...options,
+      isStartStored: running.node.timelines.isStored,
       logWriter: logWriterOf(host),
       ...(blockReaderThread && { blockReaderThread: blockReaderOf(machine) }),
       tuning: { ...tuning, ...(this.splitTuning && { splits: this.splitTuning() }) },

@@ -65,7 +65,7 @@ const NEVER_BEGUN: Position = { lastChange: 0, revision: 0 };
 export interface TimelinesOptions extends ClusterContext {
   readonly clusterId: string;
   readonly settings: Settings;
-  /** What the disk had at the start. Null unless the node was the only member of its cluster. */
+  /** What the disk had at the start. Null after a reopening, and unless the node was the only member of its cluster. */
   readonly recovered: Position | null;
   /** Counts the changes that this node has delivered to readers. */
   readonly deliveredChanges: () => number;

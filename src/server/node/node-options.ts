@@ -67,6 +67,11 @@ export interface NodeOptions
   readonly holdRequests?: () => RequestHold;
   /** The node must be closed and opened again, and will then have another partition count. */
   readonly onReopen: () => void;
+  /**
+   * The process has stored its start before this reopening. A reopening must end no timeline, because connections
+   * outlive it, and a mirror goes on reading with its token (rule readers-notice-a-rewind).
+   */
+  readonly isStartStored?: boolean;
   /** True while requests are held. Nodes then close their connections to each other on purpose. */
   readonly isHolding?: () => boolean;
   /** Returns why the ports refuse new connections, or null. */

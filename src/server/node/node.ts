@@ -222,7 +222,7 @@ async function startServices(
   const access = await Access.open({ ...context, isJoining });
   const role = await Role.open({ ...context, writer, lacksSettings: () => isJoining && access.known.ageMs === null });
   context.settings.role = role;
-  const { revisionClock, recovered } = local;
+  const { revisionClock } = local;
   const historyBegin = new HistoryBegin({ ...context, map: () => membership.map });
   const beganAt = (): number | null => membership.map && historyBegin.revision;
   await ClockMonitor.start({ ...context, revisionClock, beganAt, isOff: options.tuning?.ignoresClockSteps });
@@ -267,6 +267,7 @@ async function startServices(
     openScan: (scan) => localService.openScan(scan),
   });
   const deliveredChanges = (): number => watches.deliveredChanges;
+  const recovered = options.isStartStored === true ? null : local.recovered;
   const timelines = await Timelines.open({ ...context, recovered, deliveredChanges });
   const planner = new IndexPlanner({ ...context, indexes, groups: context.host.groups });
   const queries = new Queries({ ...context, ...reads, historyBegin, gate: transactions.gate, planner, indexes });

@@ -63,3 +63,15 @@ test('a standby with one partition warns of an unused node, and uses it after a 
     assert.deepEqual(await valuesAt(world, b, 'a/before', 'a/between', 'a/after'), [1, 2, 3]);
     assert.deepEqual([b.status().role, b.status().warnings], ['standby', undefined]);
   }));
+
+test('Rule readers-notice-a-rewind: a token from before a split covers the changes after it, up to the next restart', () =>
+  staged({ kind: 'standby', sourceNodes: 1, sourcePartitions: 1 }, async (world) => {
+    const { a } = world;
+    const { token } = a.node.timelines;
+    await split(world, a, 4);
+    await world.put('a/after', 1);
+    const lastChange = Math.max(...a.node.host.groups.map(({ appliedRevision }) => appliedRevision));
+    assert.equal(await world.run(a.node.timelines.endOf(token)), null);
+    await world.restart(a);
+    assert.ok((await world.run(a.node.timelines.endOf(token)))!.lastChange >= lastChange);
+  }));
