@@ -39,6 +39,7 @@ static const volatile struct setting {
 } *setting;
 
 __attribute__((constructor)) static void map_setting(void) {
+  if (setting) return;
   const char *file = getenv("SLOW_CLOCK_FILE");
   int fd = file ? open(file, O_RDONLY) : -1;
   setting = mmap(NULL, sizeof *setting, PROT_READ, MAP_SHARED, fd, 0);
@@ -63,7 +64,10 @@ static int64_t real_ns(clockid_t clock) {
 static int64_t slow_ns(clockid_t clock) {
   int is_wall = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE;
   int is_monotonic = clock == CLOCK_MONOTONIC || clock == CLOCK_MONOTONIC_COARSE;
-  if (!setting || !(is_wall || is_monotonic)) return real_ns(clock);
+  if (!is_wall && !is_monotonic) return real_ns(clock);
+  /* A shared libnode reads its start time before this library's constructor. The real time would lie in the node's
+   * future, so performance.now() would wrap around. */
+  map_setting();
   int64_t start, now;
   /* The node may be stopped in the middle of this computation, and continue with another setting. */
   do {
