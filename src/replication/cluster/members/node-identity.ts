@@ -142,10 +142,12 @@ export function foundingPartitionsOf(counts: PartitionCounts): number {
 /**
  * A split does not change the options of its nodes, so `--partitions` may be any count that the cluster has passed. It
  * may also be 64 in a smaller cluster: releases without splits accept that count in a cluster founded without the option.
+ * And it may be 8 in a cluster that began with 16, because release 0.5.0 founds some of these clusters with 8.
  */
 export function acceptsPartitionsOption(counts: PartitionCounts, configured: number): boolean {
   if (configured > counts.partitions) return configured === EARLIER_DEFAULT_PARTITIONS;
-  return configured === 0 || configured >= foundingPartitionsOf(counts);
+  const founding = foundingPartitionsOf(counts);
+  return configured === 0 || configured >= founding || (configured === 8 && founding === 16);
 }
 
 function refuseChange(flag: string, stored: number, configured: number, directory: string): void {
