@@ -202,7 +202,6 @@ export async function startNode(
       }),
       connectionProblem: () => descriptors.problem,
       isDirectoryInPlace: () => lock.isInPlace,
-      keepsBallast: true,
       stopSignal,
       executor,
       workers: config.scanWorkers,

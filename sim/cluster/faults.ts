@@ -125,7 +125,8 @@ const INFLICT: Partial<Record<Fault, Inflict>> = {
     const host = prng.pick([...cluster.hosts]);
     host.mayFail = true;
     const { disk } = host.machine;
-    disk.capacityBytes = disk.usedBytes + prng.pick([0, 5000, 100_000]);
+    // Below zero, freed space does not come back, as on ext4 after root has filled it.
+    disk.capacityBytes = disk.usedBytes + prng.pick([-200_000, 0, 5000, 100_000]);
     // After a restart, the host's new machine has inherited the reduced capacity.
     return () => void (host.machine.disk.capacityBytes = Infinity);
   },

@@ -225,6 +225,11 @@ export class SimDisk implements Disk {
     return this.#core.later(() => this.#core.exists(path));
   }
 
+  /** This disk has no hard links. */
+  hasOtherNames(): Promise<boolean> {
+    return this.#core.later(() => false);
+  }
+
   freeBytes(path: string): Promise<number> {
     return this.#core.later(() => this.#core.freeBytes(path));
   }

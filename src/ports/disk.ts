@@ -67,6 +67,8 @@ export interface Disk {
   makeDirectory(directory: string): Promise<void>;
   syncDirectory(directory: string): Promise<void>;
   exists(path: string): Promise<boolean>;
+  /** Whether the file has another hard link, for example in an operator's copy of the data directory. */
+  hasOtherNames(path: string): Promise<boolean>;
   freeBytes(path: string): Promise<number>;
 }
 

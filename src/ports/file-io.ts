@@ -92,6 +92,15 @@ export async function writeFully(file: DiskFile, source: Uint8Array, offset: num
   }
 }
 
+export function fileSizeSync(disk: SyncDisk, path: string): number {
+  const file = disk.open(path, 'read');
+  try {
+    return file.size();
+  } finally {
+    file.close();
+  }
+}
+
 /** The whole content of a file that nobody is writing. */
 export function readFileSync(disk: SyncDisk, path: string): Uint8Array {
   const file = disk.open(path, 'read');

@@ -122,12 +122,10 @@ test('a full disk: writes get 507, reads go on, writes resume by themselves; kil
 
   for (let round = 0; round < 2; round++) {
     // What a start on a full disk uses is made again when there is space.
-    await until('the log has its reserve', () =>
-      readdirSync(join(dataDir, 'log')).some((name) => name.endsWith('.reserve')),
-    );
+    await until('the ballast has its start piece', () => readdirSync(dataDir).includes('cairn.ballast.start'));
     makeBallast(ballast);
     await load.fill(server);
-    // The first start takes the reserve, the others what the log's last segment does not need.
+    // The first start takes the start piece, the others what the log's last segment does not need.
     for (let start = 0; start < 3; start++) {
       await server.stop('SIGKILL');
       makeBallast(ballast);

@@ -92,7 +92,7 @@ export class Children {
     // A damaged log also marks the groups that this node has no replica of, and no leader ever repairs those.
     const lacksEntries = host.allGroups.some(({ isPresent, raft }) => isPresent && raft.repairing);
     if (lacksEntries || engine.damage.replicas.size > 0) return 'damaged data must be repaired first';
-    return host.proposing.isUnable || engine.isInReserve || engine.pressureReason === 'disk_full'
+    return host.proposing.isUnable || engine.space.isInReserve || engine.pressureReason === 'disk_full'
       ? 'the disk is full'
       : null;
   }
@@ -106,7 +106,7 @@ export class Children {
 
   async #spaceProblem(to: number): Promise<string | null> {
     const neededBytes = bytesForCopy(this.#options, to);
-    if ((await this.#options.engine.freeDiskBytes()) >= neededBytes) return null;
+    if ((await this.#options.engine.space.freeBytes()) >= neededBytes) return null;
     return `the disk needs ${Math.ceil(neededBytes / GIB)} GiB of free space for a copy of the data`;
   }
 

@@ -148,7 +148,7 @@ export class Splits {
     const hasFewPartitions = length <= Math.max(this.#activeNodes, identity.replicationFactor);
     this.space =
       this.#isAutomatic && hasFewPartitions && !holdsMoves(clusterMap.current?.split, length)
-        ? { neededBytes: bytesForCopy(this.#options, USUAL_FACTOR * length), freeBytes: await engine.freeDiskBytes() }
+        ? { neededBytes: bytesForCopy(this.#options, USUAL_FACTOR * length), freeBytes: await engine.space.freeBytes() }
         : undefined;
   }
 

@@ -13,7 +13,6 @@ import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { Timer } from '../../ports/clock.js';
-import type { Disk } from '../../ports/disk.js';
 import type { Watches } from './watches.js';
 import { ALL_KEYS } from '../../base/key-ranges.js';
 import { MIN_FREE_BYTES } from './version-spills.js';
@@ -42,11 +41,9 @@ export const DEFAULT_HOLD_LIMITS: StoredHoldLimits = {
 };
 
 export interface ConsumersOptions extends Pick<ClusterContext, 'clock' | 'logger'> {
-  readonly engine: Pick<Engine, 'keepFrom'>;
+  readonly engine: Pick<Engine, 'keepFrom' | 'space'>;
   readonly host: Pick<GroupHost, 'now'>;
   readonly watches: Pick<Watches, 'open'>;
-  readonly disk: Pick<Disk, 'freeBytes'>;
-  readonly dataDir: string;
 }
 
 export interface ConsumerSpec extends HoldLimits {
@@ -141,14 +138,14 @@ export class Consumer {
   }
 
   async #refresh(): Promise<void> {
-    const { disk, dataDir, logger } = this.#options;
+    const { engine, logger } = this.#options;
     const { name, fetchCheckpoint, minFreeBytes } = this.#spec;
     try {
       this.#checkpoint = (await fetchCheckpoint()) ?? this.#checkpoint;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
     }
-    const freeBytes = await disk.freeBytes(dataDir).catch(() => Infinity);
+    const freeBytes = await engine.space.freeBytes(Infinity);
     if (this.hasRoom && freeBytes < minFreeBytes) {
       logger.warn({ freeBytes }, `the disk is nearly full: old versions are dropped before the ${name} has read them`);
     }

@@ -7,6 +7,7 @@ import { coversRanges } from './range-index.js';
 import { ScratchFile } from './scratch-file.js';
 import { coversScope, type VersionIndex, type VersionScope } from './version-index.js';
 import { VersionSpill } from './version-spill.js';
+import type { DiskSpace } from '../../storage/space/disk-space.js';
 
 /** Below this much free disk space the retention holds of consumers are suspended. A spill must not cause that. */
 export const MIN_FREE_BYTES = 5e9;
@@ -20,6 +21,7 @@ const IDLE_MS = 120_000;
 const PAUSE_MS = 600_000;
 
 export interface SpillOptions extends Pick<ClusterContext, 'clock' | 'random' | 'logger'> {
+  readonly engine: { readonly space: DiskSpace };
   readonly disk: Disk;
   readonly dataDir: string;
 }
@@ -50,12 +52,12 @@ export class VersionSpills {
 
   /** Moves the runs of an index to the spill of its pass. The caller ends the pass with `endPass`. */
   async spill(index: VersionIndex): Promise<void> {
-    const { clock, disk, dataDir, random } = this.#options;
+    const { clock, engine, disk, dataDir, random } = this.#options;
     const mayBegin =
       clock.monotonicMs() >= this.#pausedUntilMs && this.#growing.size + this.#complete.size < MAX_SPILLS;
     if (!mayBegin && !this.isSpilling(index)) return;
     try {
-      const freeBytes = await disk.freeBytes(dataDir);
+      const freeBytes = await engine.space.freeBytes();
       const spareBytes = freeBytes < MIN_FREE_BYTES ? freeBytes : freeBytes - MIN_FREE_BYTES;
       const maxBytes = Math.min(MAX_SPILLED_BYTES, Math.floor(MAX_SHARE_OF_FREE_SPACE * spareBytes));
       if (this.bytes + index.bytes > maxBytes)

@@ -1,6 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { Semaphore } from '../../base/semaphore.js';
 import type { Clock, Timer } from '../../ports/clock.js';
+import { errorCodeOf } from '../disk/error-code.js';
 
 const AT_ONCE = 2;
 const LIMIT_MS = 60_000;
@@ -67,7 +68,8 @@ export class FolderCalls {
 /** Converts a file system error to `disk_full` or `unavailable`. A CairnError is returned unchanged. */
 export function folderError(folder: string, error: unknown): CairnError {
   if (error instanceof CairnError) return error;
-  const { code, message, path } = error as NodeJS.ErrnoException;
+  const { message, path } = error as NodeJS.ErrnoException;
+  const code = errorCodeOf(error as NodeJS.ErrnoException);
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
   const found = (path === folder ? MISSING_FOLDER[code ?? ''] : undefined) ?? message;
   const text = `folder ${folder}: ${problemOf(code, path === folder)} (${found})`;

@@ -47,8 +47,7 @@ export class DataDirectoryLock {
         const holder = tryLock(descriptor, { shared: true }) ? '`cairn salvage`' : holderOf(descriptor);
         throw new CairnError('configuration', `data directory ${directory} is in use by ${holder}`);
       }
-      fs.ftruncateSync(descriptor, 0);
-      fs.writeSync(descriptor, `${process.pid}\n`, 0);
+      writeHolder(descriptor);
       return new DataDirectoryLock(descriptor, directory);
     } catch (error) {
       fs.closeSync(descriptor);
@@ -93,6 +92,15 @@ function inodesOf(directory: string): string {
     .map((name) => fs.statSync(name, { bigint: true, throwIfNoEntry: false }))
     .map((stats) => `${stats?.dev}:${stats?.ino}`)
     .join();
+}
+
+/** Overwrites before it truncates, because a full disk may not give the file's block back. */
+function writeHolder(descriptor: number): void {
+  try {
+    fs.ftruncateSync(descriptor, fs.writeSync(descriptor, `${process.pid}\n`, 0));
+  } catch {
+    // The process id only serves an error message, and must not keep a node on a full disk from starting.
+  }
 }
 
 function holderOf(descriptor: number): string {

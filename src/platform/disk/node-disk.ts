@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 import { DiskError, type Disk, type DiskFile, type OpenMode, type SyncDisk, type SyncFile } from '../../ports/disk.js';
 import { diskSpace, diskSpaceSync } from './disk-space.js';
+import { errorCodeOf } from './error-code.js';
 import { countFailedOpen } from './failed-opens.js';
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL, O_DSYNC } = fs.constants;
@@ -43,9 +44,9 @@ function needsSyncAfterWrite(mode: OpenMode): boolean {
  */
 function diskError(error: unknown, operation: string, path: string): unknown {
   if (!(error instanceof Error)) return error;
-  const { code, errno } = error as NodeJS.ErrnoException;
-  if (code === undefined || errno === undefined) return error;
-  // ZFS and btrfs say so when the quota is used up.
+  const code = errorCodeOf(error);
+  if (code === undefined || !('errno' in error)) return error;
+  // A used-up quota acts as a full disk.
   return new DiskError(code === 'EDQUOT' ? 'ENOSPC' : code, operation, path, error);
 }
 
@@ -333,6 +334,10 @@ export class NodeDisk implements Disk {
         else settle(error, false);
       }),
     );
+  }
+
+  async hasOtherNames(path: string): Promise<boolean> {
+    return (await completion<fs.Stats>('stat', path, (settle) => fs.stat(path, settle))).nlink > 1;
   }
 
   async freeBytes(path: string): Promise<number> {

@@ -107,7 +107,7 @@ export class LogRelease {
   /** Beyond this limit, lagging members need another snapshot. The log leaves as much disk space free as it uses. */
   async #affordsLargeLog(): Promise<boolean> {
     const tableBytes = this.#engine.stats().levels.reduce((sum, { bytes }) => sum + bytes, 0);
-    const maxBytes = Math.min(KEPT_LOG_TO_TABLES * tableBytes, await this.#engine.freeDiskBytes());
+    const maxBytes = Math.min(KEPT_LOG_TO_TABLES * tableBytes, await this.#engine.space.freeBytes());
     return this.#log.sizeBytes < maxBytes && !bugPlanted('log-kept-size-fixed');
   }
 

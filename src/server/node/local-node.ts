@@ -45,7 +45,8 @@ import { LogMonitor } from '../../replication/groups/host/log-monitor.js';
 import { LogRelease } from '../../replication/groups/log-release.js';
 import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
 import { GARBAGE_INTERVAL_MS, GarbageRounds } from './garbage-rounds.js';
-import { Ballast, type DiskShares } from './ballast.js';
+import { Ballast } from '../../storage/space/ballast.js';
+import { DiskSpace } from '../../storage/space/disk-space.js';
 import { withRemedy } from './damage-remedy.js';
 import { KeyRotation, ROTATION_INTERVAL_MS } from './key-rotation.js';
 import type { NodeJobs } from './node-jobs.js';
@@ -91,8 +92,6 @@ export interface LocalNodeOptions {
   readonly compactionThreads?: number;
   /** The number of blocks that may be read through `disk` at once. */
   readonly concurrentReads?: number;
-  /** Watches the free disk space, and holds a part of the reserve as a file when space is low. Default: false. */
-  readonly keepsBallast?: boolean;
   readonly historyWindowMs: number;
   /** Compactions keep all history from this revision on. */
   readonly keepFrom?: Revision;
@@ -164,9 +163,10 @@ export interface LocalNode {
  */
 export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNode> {
   const { clock, disk, dataDir, tuning } = options;
-  const ballast = options.keepsBallast ? new Ballast({ ...options, ...diskSharesOf(options) }) : null;
+  const space = diskSpaceOf(options);
+  await space.prepareStart();
   const parts: Parts = { log: null, host: null, revisionClock: null, logRelease: null, watching: null, groups: [] };
-  const engine = await openEngine(options, parts, ballast).catch((error: unknown) => {
+  const engine = await openEngine(options, parts, space).catch((error: unknown) => {
     throw withRemedy(error, dataDir);
   });
   let isRepairable = true;
@@ -177,6 +177,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const firstReplicas = initialReplicas(identity);
     const replay = new GroupRecovery(engine, identity.nodeId, firstReplicas, states);
     isRepairable = states.some(({ configuration }, i) => isShared(configuration, firstReplicas[i]!));
+    await space.measure();
     const log = openLog(options, parts, engine, replay, isRepairable);
     parts.log = log;
     const logWatch = new LogMonitor(log, options.onHangingDisk);
@@ -193,12 +194,11 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const bound: NodeIdentity = { ...identity, logId: Buffer.from(log.logId).toString('hex') };
     if (identity.logId === '') writeIdentity(disk.blocking, dataDir, bound);
 
+    space.review().catch(options.onFatal);
     const intervalMs = tuning?.garbageIntervalMs ?? GARBAGE_INTERVAL_MS;
     const rounds = new GarbageRounds({ engine, host, intervalMs });
     const garbage = every(clock, intervalMs, () => {
-      if (ballast !== null) void engine.measureDisk().then((freeBytes) => ballast.review(freeBytes));
-      if (log.isDiskFull) void ballast?.release();
-      if (engine.isManifestBlocked) log.giveReserveBack();
+      space.review().catch(options.onFatal);
       if (host.proposing.isDiskFull) purge(engine, host, revisionClock).catch(options.onFatal);
       rounds.run().catch(options.onFatal);
       parts.logRelease?.releaseExcess().catch(options.onFatal);
@@ -239,7 +239,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
         await rotated;
         // A repair that is being written down may wait for a flush.
         await repairs.close();
-        await ballast?.close();
+        await space.close();
         await log.close(() => revisionClock.stop());
         watching.cancel();
       },
@@ -250,14 +250,12 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     await parts.log?.close().catch(() => undefined);
     parts.watching?.cancel();
     await engine.close().catch(() => undefined);
+    await space.close();
     throw withRemedy(error, dataDir, isRepairable);
   }
 }
 
-/**
- * Parts of a node that call each other. Each is null until it is open: the engine may ask for disk
- * space before there is a log.
- */
+/** Parts of a node that call each other. Each is null until it is open. */
 interface Parts {
   log: Log | null;
   host: GroupHost | null;
@@ -267,7 +265,7 @@ interface Parts {
   groups: readonly Group[];
 }
 
-function openEngine(options: LocalNodeOptions, parts: Parts, ballast: Ballast | null): Promise<Engine> {
+function openEngine(options: LocalNodeOptions, parts: Parts, space: DiskSpace): Promise<Engine> {
   const { blockReaderThread, keys, onFatal } = options;
   return Engine.open({
     ...options.tuning,
@@ -291,23 +289,16 @@ function openEngine(options: LocalNodeOptions, parts: Parts, ballast: Ballast | 
       clockBound: parts.log?.clockBound ?? 0,
     }),
     onFlushed: () => void parts.logRelease?.run().catch(onFatal),
-    giveSpaceBack: () => {
-      shrinkLog(parts, onFatal);
-      const fromLog = parts.log?.giveSpaceBack() ?? Promise.resolve(false);
-      return ballast === null ? fromLog : fromLog.then((hasFreed) => hasFreed || ballast.release());
-    },
-    reserve: {
-      bytes: diskSharesOf(options).reserveBytes,
-      releasableBytes: () => (parts.log?.releasableBytes ?? 0) + (ballast?.bytes ?? 0),
-    },
+    space,
     onError: onFatal,
     log: options.logger,
   });
 }
 
-/** The ballast has room to flush a memtable, and for a log segment that takes the deletes. */
-function diskSharesOf({ memtableSizeBytes: memtable, logSegmentSizeBytes: segment }: LocalNodeOptions): DiskShares {
-  return { reserveBytes: RESERVED_MEMTABLES * memtable + segment, ballastBytes: memtable + segment };
+function diskSpaceOf(options: LocalNodeOptions): DiskSpace {
+  const { disk, dataDir, logger, memtableSizeBytes, logSegmentSizeBytes } = options;
+  const reserveBytes = RESERVED_MEMTABLES * memtableSizeBytes + logSegmentSizeBytes;
+  return new DiskSpace({ disk, directory: dataDir, logger, reserveBytes, ballast: new Ballast(options) });
 }
 
 /** `host.now()` stands still while the log is full, so the time comes from the clock itself. */
@@ -315,10 +306,6 @@ function purge(engine: Engine, host: GroupHost, revisionClock: RevisionClock): P
   const now = revisionClock.now();
   // If the log takes no record, the history floor goes as far as the durable bound allows.
   return engine.purge(now, () => host.raiseClockDurably(now)?.catch(() => undefined) ?? Promise.resolve());
-}
-
-function shrinkLog({ logRelease }: Parts, onFatal: (error: Error) => void): void {
-  logRelease?.shrink().catch(onFatal);
 }
 
 /** Reads the log into `replay`. `isRepairable`: other nodes may have what is damaged here. */
@@ -347,9 +334,9 @@ function openLog(
       isRepairable,
       ...options.tuning,
       onDurable: (sequence) => parts.host?.durable(sequence),
-      isSpaceNeeded: () => engine.needsSpace,
+      space: engine.space,
       onAdmission: () => parts.host?.admissionChanged(),
-      onNoSpace: () => shrinkLog(parts, onFatal),
+      onNoSpace: () => void parts.logRelease?.shrink().catch(onFatal),
       onEntriesReleased: (ranges) => parts.host?.logReleased(ranges),
       onFatal,
       // Small records fill whole blocks of 512 bytes, so segments may be full long before the

@@ -15,6 +15,7 @@ import type { PageThreads } from './pages/page-protocol.js';
 import type { TableMeta } from '../lsm/table/table-meta.js';
 import type { SeekLimits } from './seek-memory.js';
 import type { TombstoneRunLimits } from './tombstone-runs/run-scan.js';
+import type { DiskSpace } from '../space/disk-space.js';
 
 /** The applied state that a memtable covers. Always captured between two entries (rule data-and-index-together). */
 export interface CapturedState {
@@ -80,13 +81,8 @@ export interface EngineOptions {
    * needed any more.
    */
   readonly onFlushed?: (groups: readonly GroupState[]) => void;
-  /**
-   * Called when the disk is full, to free preallocated space such as spare log segments. Resolves to whether any space
-   * was freed. Writes are rejected only if none was.
-   */
-  readonly giveSpaceBack?: () => Promise<boolean>;
-  /** The disk space that is kept for deletes and for the purge, and how much space `giveSpaceBack` can free. Default: none. */
-  readonly reserve?: { readonly bytes: number; readonly releasableBytes: () => number };
+  /** Default: the engine has the disk to itself, and keeps no reserve. */
+  readonly space?: DiskSpace;
   /** Called once, for a failure that must end the node, such as EIO while a table is written. */
   readonly onError: (error: Error) => void;
   readonly log?: Logger;

@@ -74,12 +74,12 @@ import { TombstoneRuns } from './tombstone-runs/tombstone-runs.js';
 import { ScanShortcuts } from './tombstone-runs/scan-shortcuts.js';
 import { DEFAULT_TOMBSTONE_RUN_LIMITS, type RunScanContext } from './tombstone-runs/run-scan.js';
 import { Compactor, type CompactionWork } from './tree/compactor.js';
-import { DiskReserve } from './tree/disk-reserve.js';
 import { History, type RevisionPin } from './tree/history.js';
 import { KeyRewrite } from './tree/key-rewrite.js';
 import { Purge } from './tree/purge.js';
 import { TableStore } from './tree/table-store.js';
 import { VersionSet } from './tree/version-set.js';
+import { DiskSpace } from '../space/disk-space.js';
 
 export { ABSENT, BLOCKED, FOUND } from '../lsm/table/table-reader.js';
 
@@ -121,6 +121,7 @@ export class Engine {
   /** Re-encrypts files with the current key. Does nothing until `run` is called. */
   readonly keyRewrite: KeyRewrite;
   readonly damage: TableDamage;
+  readonly space: DiskSpace;
   readonly seekMemory: SeekMemory;
 
   readonly #options: EngineOptions;
@@ -139,7 +140,6 @@ export class Engine {
   readonly #history: History;
   readonly #flushes: FlushPipeline;
   readonly #compactor: Compactor;
-  readonly #reserve: DiskReserve;
   readonly #purge: Purge;
   readonly #transfers: ReplicaTransfers;
   readonly #retry: Retry;
@@ -162,7 +162,7 @@ export class Engine {
   #arenaJobs: Promise<void> = Promise.resolve();
 
   static async open(options: EngineOptions): Promise<Engine> {
-    const { disk, directory } = options;
+    const { disk, directory, space = new DiskSpace({ disk, directory }) } = options;
     const log = options.log ?? SILENT_LOGGER;
     const tablesDirectory = `${directory}/${TABLES_DIRECTORY}`;
     const manifestKeys = new ManifestKeys(options.keys, options.random);
@@ -178,7 +178,7 @@ export class Engine {
             options.clock.defer(callback),
           );
     const loader = new BlockLoader(cache, reader, options.clock, options.concurrentReads ?? CONCURRENT_BLOCK_READS);
-    const store = new TableStore(disk, tablesDirectory, keys, cache, loader, reader);
+    const store = new TableStore(disk, space, tablesDirectory, keys, cache, loader, reader);
     const tables = await openTables(store, version, options.tableMetas).catch(async (error: unknown) => {
       await store.closeAll();
       await reader?.close();
@@ -186,19 +186,19 @@ export class Engine {
       throw error;
     });
     options.tableMetas?.clear();
-    const retry = new Retry(options);
+    const retry = new Retry({ ...options, space });
     let engine: Engine | null = null;
     const onError = (error: unknown): void => {
       if (engine !== null) engine.#fail(error);
     };
     const versions = new VersionSet(manifest, store, retry, version, tables, onError);
-    engine = new Engine(options, tablesDirectory, manifest, cache, store, versions, retry);
+    engine = new Engine({ ...options, space }, tablesDirectory, manifest, cache, store, versions, retry);
     engine.#compactor.wake();
     return engine;
   }
 
   private constructor(
-    options: EngineOptions,
+    options: EngineOptions & { readonly space: DiskSpace },
     tablesDirectory: string,
     manifest: Manifest,
     cache: BlockCache,
@@ -206,9 +206,10 @@ export class Engine {
     versions: VersionSet,
     retry: Retry,
   ) {
-    const { disk, executor, clock, pageThreads } = options;
+    const { disk, space, executor, clock, pageThreads } = options;
     const logger = options.log ?? SILENT_LOGGER;
     this.#options = options;
+    this.space = space;
     this.#level0 = { ...DEFAULT_LEVEL0_LIMITS, ...options.level0 };
     this.#maxFrozenMemtables = options.maxFrozenMemtables ?? DEFAULT_MAX_FROZEN_MEMTABLES;
     this.#manifest = manifest;
@@ -244,6 +245,7 @@ export class Engine {
       store,
       history: this.#history,
       disk,
+      space,
       executor,
       retry,
       tablesDirectory,
@@ -272,18 +274,14 @@ export class Engine {
       flushesWaiting,
       threads: options.compactionThreads ?? 1,
       automatic: options.automaticCompaction ?? true,
-      onFreeBytes: (freeBytes) => this.#reserve.measured(freeBytes),
     });
-    this.#reserve = new DiskReserve({
+    space.tree = {
       versions,
       retry,
-      reserveBytes: options.reserve?.bytes ?? -Infinity,
-      freeBytes: () => this.freeDiskBytes(),
-      releasableBytes: () => options.reserve?.releasableBytes() ?? 0,
       frozenBytes: () => this.#memtables.frozen.reduce((sum, { memtable }) => sum + memtable.usedBytes, 0),
       isMerging: () => this.#compactor.merging !== null,
-    });
-    this.#purge = new Purge({ ...compacting, compactor: this.#compactor, reserve: this.#reserve });
+    };
+    this.#purge = new Purge({ ...compacting, compactor: this.#compactor });
     this.#splitting = { ...compacting, compactor: this.#compactor };
     const writingId = options.keys?.writingId ?? PLAIN;
     this.keyRewrite = new KeyRewrite({ ...compacting, writingId, manifest, compactor: this.#compactor });
@@ -305,7 +303,7 @@ export class Engine {
         this.hit.clear();
         if (added !== null && added.reader.meta.properties.tombstoneCount > 0) this.#purge.resetBackoff();
         options.onFlushed?.(captured.groups);
-        this.#reserve.update();
+        space.update();
         this.#compactor.wake();
       },
       onError,
@@ -542,21 +540,6 @@ export class Engine {
     return Math.max(0, this.#compactor.backlogTables - this.#level0.slowTables + 1);
   }
 
-  /** True while a flush or compaction is short of disk space. Other components must not preallocate space then. */
-  get needsSpace(): boolean {
-    return this.#retry.needsSpace;
-  }
-
-  /** True while only the reserve of the disk is left (tree/disk-reserve.ts). Writes that add data must be rejected. */
-  get isInReserve(): boolean {
-    return this.#reserve.isReached;
-  }
-
-  /** True while the manifest has no space for an edit. Not even a table of garbage can be dropped then. */
-  get isManifestBlocked(): boolean {
-    return this.#versions.waitsForSpace;
-  }
-
   /** The cause of `pressure`; null when there is none. */
   get pressureReason(): PressureReason | null {
     if (this.#retry.diskFull) return 'disk_full';
@@ -726,7 +709,7 @@ export class Engine {
   async compact(): Promise<void> {
     await this.#retry.unlessFull(async () => {
       await this.flush();
-      if (this.isInReserve) await this.#purge.run(this.#history.attainable, () => Promise.resolve());
+      if (this.space.isInReserve) await this.#purge.run(this.#history.attainable, () => Promise.resolve());
       await this.#compactor.compactAll();
     });
     const failure = this.#failure ?? this.#compactor.failure;
@@ -741,7 +724,7 @@ export class Engine {
     const floor = this.historyFloorAt(now);
     const { versionCount, minRevision, usedBytes } = this.#memtables.active.memtable;
     // The purge sees only the tombstones that are in tables.
-    if (versionCount > 0 && minRevision <= floor && usedBytes < this.#reserve.roomBytes) {
+    if (versionCount > 0 && minRevision <= floor && usedBytes < this.space.roomBytes) {
       await this.#retry.unlessFull(() => this.flush()).catch(() => {});
     }
     if (this.#purge.isDue(floor)) await this.#purge.run(floor, persistNow);
@@ -760,22 +743,9 @@ export class Engine {
     };
   }
 
-  /** Resolves with 0 if the disk does not tell. */
-  freeDiskBytes(): Promise<number> {
-    const { disk, directory } = this.#options;
-    return disk.freeBytes(`${directory}/${TABLES_DIRECTORY}`).catch(() => 0);
-  }
-
-  /** Like `freeDiskBytes`, and updates `isInReserve`, because another program may fill the disk of an idle engine. */
-  async measureDisk(): Promise<number> {
-    const freeBytes = await this.freeDiskBytes();
-    this.#reserve.measured(freeBytes);
-    return freeBytes;
-  }
-
   /** Whether the free disk space is at least twice the size of the active memtable. */
   async hasSpaceToFlush(): Promise<boolean> {
-    return (await this.freeDiskBytes()) > 2 * this.#memtables.active.memtable.usedBytes;
+    return (await this.space.freeBytes()) > 2 * this.#memtables.active.memtable.usedBytes;
   }
 
   /** Whether `collectGarbage` would have work if the revision clock showed `now`. */

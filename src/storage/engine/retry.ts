@@ -1,7 +1,8 @@
 import { CairnError } from '../../base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
 import type { Clock } from '../../ports/clock.js';
-import { isOutOfSpace, DiskError, type Disk } from '../../ports/disk.js';
+import { isOutOfSpace, DiskError } from '../../ports/disk.js';
+import type { DiskSpace } from '../space/disk-space.js';
 
 const FIRST_DELAY_MS = 50;
 const LONGEST_DELAY_MS = 5_000;
@@ -30,12 +31,8 @@ export function isMoreSpace(freeBytes: number, tooFewBytes: number): boolean {
 
 export interface RetryOptions {
   readonly clock: Clock;
-  readonly disk: Disk;
-  /** A directory on the disk whose free space counts. */
-  readonly directory: string;
+  readonly space: DiskSpace;
   readonly log?: Logger;
-  /** Frees preallocated disk space, and resolves to whether any was freed. */
-  readonly giveSpaceBack?: () => Promise<boolean>;
 }
 
 /**
@@ -45,9 +42,8 @@ export interface RetryOptions {
  */
 export class Retry {
   readonly #clock: Clock;
-  readonly #freeBytes: () => Promise<number>;
+  readonly #space: DiskSpace;
   readonly #log: Logger;
-  readonly #giveSpaceBack: () => Promise<boolean>;
   /** The number of tasks that hit a full disk and have not succeeded since. */
   #short = 0;
   /** The names of those tasks that wait because there was no reserved space to free. */
@@ -56,12 +52,10 @@ export class Retry {
   readonly #wakers = new Set<() => void>();
   readonly #onFull = new Set<() => void>();
 
-  constructor(options: RetryOptions) {
-    const { clock, disk, directory, log = SILENT_LOGGER, giveSpaceBack = () => Promise.resolve(false) } = options;
+  constructor({ clock, space, log = SILENT_LOGGER }: RetryOptions) {
     this.#clock = clock;
-    this.#freeBytes = () => disk.freeBytes(directory);
+    this.#space = space;
     this.#log = log;
-    this.#giveSpaceBack = giveSpaceBack;
   }
 
   /** Some work found too little disk space. It may still get reserved space. */
@@ -100,7 +94,7 @@ export class Retry {
           if (isOutOfSpace(error)) {
             if (!isShort) this.#short++;
             isShort = true;
-            if (await this.#giveSpaceBack()) continue;
+            if (await this.#space.release(whenFull === 'wait')) continue;
             if (whenFull === 'fail') throw error;
             if (!isWaiting) this.#waiting.push(what);
             isWaiting = true;
@@ -140,10 +134,10 @@ export class Retry {
   }
 
   async #moreSpace(longestMs: number): Promise<void> {
-    const tooFewBytes = await this.#freeBytes();
+    const tooFewBytes = await this.#space.freeBytes();
     for (let leftMs = longestMs; leftMs > 0 && !this.#closing; leftMs -= SPACE_CHECK_MS) {
       await this.sleep(Math.min(leftMs, SPACE_CHECK_MS));
-      if (isMoreSpace(await this.#freeBytes(), tooFewBytes)) return;
+      if (isMoreSpace(await this.#space.freeBytes(), tooFewBytes)) return;
     }
   }
 

@@ -1,5 +1,6 @@
 /**
- * The files in the log's directory, see FORMAT.md. The names of `unfinished` ones end in `.new`.
+ * The files in the log's directory, see FORMAT.md. The names of `unfinished` ones end in `.new`. Only releases up to
+ * 0.5.0 write a `reserve`.
  */
 export type LogFileKind = 'segment' | 'spare' | 'reserve' | 'unfinished';
 
@@ -26,9 +27,6 @@ export function segmentPath(directory: string, segment: number): string {
 }
 export function sparePath(directory: string, number: number): string {
   return path(directory, number, 'spare');
-}
-export function reservePath(directory: string, number: number): string {
-  return path(directory, number, 'reserve');
 }
 export function unfinishedPath(directory: string, number: number): string {
   return path(directory, number, 'new');

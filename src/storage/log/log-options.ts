@@ -13,6 +13,7 @@ import {
   RECORD_HEADER_BYTES,
 } from './format.js';
 import type { ReplicaRange } from './segment.js';
+import type { DiskSpace } from '../space/disk-space.js';
 
 export interface LogOptions {
   readonly directory: string;
@@ -50,15 +51,15 @@ export interface LogOptions {
   readonly confirmAfterMs?: number;
   /** `onWarning` is called when the segments together are larger. */
   readonly sizeBoundBytes?: number;
-  /** Returns true while the engine is short of disk space. The log then removes its spares, but keeps the reserve. */
-  readonly isSpaceNeeded?: () => boolean;
+  /** Default: the log has the disk to itself, and there is no ballast. */
+  readonly space?: DiskSpace;
   /** Called by the event loop when everything up to the sequence is on disk. The numbers rise. */
   readonly onDurable: (sequence: number) => void;
   /** Called once: nothing more becomes durable, and the process must end. */
   readonly onFatal: (error: Error) => void;
   /** Called when `admission` may have changed. */
   readonly onAdmission?: () => void;
-  /** Called each second while the next segment finds no space. A flush may release old ones. */
+  /** Called while the next segment or a table finds no space. A flush may release old segments. */
   readonly onNoSpace?: () => void;
   /** The log calls it once for each synced write, for the metrics. */
   readonly onWrite?: (durationMs: number, bytes: number, records: number) => void;
@@ -75,7 +76,8 @@ export interface LogSizes {
   /** The space in the last segment that is reserved for hard states and clock bounds while there is no spare. */
   readonly urgentSegmentBytes: number;
   readonly urgentRingBytes: number;
-  readonly reserveBytes: number;
+  /** On a nearly full disk, segments are multiples of this size. */
+  readonly smallSegmentBytes: number;
   readonly spareCount: number;
   readonly maxSpareCount: number;
   readonly sizeBoundBytes: number;
@@ -119,7 +121,7 @@ export function logSizes(options: LogOptions): LogSizes {
     ringBytes,
     urgentSegmentBytes,
     urgentRingBytes,
-    reserveBytes: Math.min(MIB, segmentBytes),
+    smallSegmentBytes: Math.min(MIB, segmentBytes),
     spareCount: options.spareCount ?? 1,
     maxSpareCount: options.maxSpareCount ?? 3,
     sizeBoundBytes: options.sizeBoundBytes ?? Infinity,

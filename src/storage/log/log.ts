@@ -45,6 +45,7 @@ import {
   WRITE_FIGURES,
 } from './shared-area.js';
 import { endPosition, startLog, type StartedLog } from './start.js';
+import { DiskSpace } from '../space/disk-space.js';
 
 /** A record of this size is closed, so that the writer begins before a large loop turn ends. */
 const RECORD_FULL_BYTES = 1024 * 1024;
@@ -129,19 +130,13 @@ export class Log {
    */
   static open(options: LogOptions, sink: LogRecoverySink): Log {
     const sizes = logSizes(options);
-    const { directory, random } = options;
-    const expectedLogId = options.expectedLogId ?? null;
-    const disk = options.disk.blocking;
-    const { segmentBytes, reserveBytes, isRepairable, maxContentsBytes } = sizes;
+    const { disk, directory, random, expectedLogId = null, space = new DiskSpace({ disk, directory }) } = options;
     const keyring = new Keyring(options.keys);
-    const started = startLog(
-      { disk, directory, random, keyring, expectedLogId, segmentBytes, reserveBytes, isRepairable, maxContentsBytes },
-      sink,
-    );
-    return new Log(options, sizes, keyring, started);
+    const started = startLog({ ...sizes, disk: disk.blocking, space, directory, random, keyring, expectedLogId }, sink);
+    return new Log(options, sizes, space, keyring, started);
   }
 
-  private constructor(options: LogOptions, sizes: LogSizes, keyring: Keyring, started: StartedLog) {
+  private constructor(options: LogOptions, sizes: LogSizes, space: DiskSpace, keyring: Keyring, started: StartedLog) {
     const ring = new SharedArrayBuffer(sizes.ringBytes);
     const control = new SharedArrayBuffer(CONTROL_BYTES);
     this.#options = options;
@@ -152,7 +147,8 @@ export class Log {
     this.logId = started.logId;
     this.recovered = started;
     const onFatal = (error: Error): void => this.#fail(error);
-    this.#segments = new Segments(options, sizes, started, () => this.#isStalled, onFatal);
+    this.#segments = new Segments(options, sizes, started, space, onFatal);
+    space.log = this;
     this.#itemsAt = recordOverheadBytes(keyring.keys.writingId);
     this.#hardStates = started.hardStates;
     this.#clockBound = started.clockBound;
@@ -178,6 +174,11 @@ export class Log {
     const bytes = this.#openRecordBytes() + ADMISSION_BYTES;
     if (!this.#segments.takes(bytes)) return this.#segments.noSpare;
     return this.#ring.find(bytes, false) < 0 ? 'overloaded' : 'open';
+  }
+
+  /** A write to an allocated segment waits for space, which happens on a copy-on-write file system. */
+  get isStalled(): boolean {
+    return this.#isStalled;
   }
 
   /** Whether `admission` is 'disk_full'. Every write checks this, so it avoids searching the ring buffer. */
@@ -422,15 +423,11 @@ export class Log {
 
   /**
    * Removes the spares, and segments that are becoming spares, when others need the space
-   * (`isSpaceNeeded`). Resolves to whether there was anything to remove.
+   * (`DiskSpace.isNeeded`). Resolves to whether there was anything to remove.
    */
   giveSpaceBack(): Promise<boolean> {
+    this.#options.onNoSpace?.();
     return this.#segments.spares.giveBack();
-  }
-
-  /** The last resort on a full disk. Until the reserve is made again, a start must truncate segments for its space. */
-  giveReserveBack(): void {
-    this.#segments.spares.giveReserveBack();
   }
 
   /** The replicas that pin the oldest segment. Empty if only the newest segment is left. */

@@ -6,6 +6,7 @@ import type { LogOptions, LogSizes } from './log-options.js';
 import { Segment, type ReplicaRange } from './segment.js';
 import { type Spare, Spares } from './spares.js';
 import type { StartedLog } from './start.js';
+import type { DiskSpace } from '../space/disk-space.js';
 
 /** The highest flushed index of a replica; Infinity for one that is no longer alive. */
 export type FlushedIndexOf = (group: number, replicaId: number) => number;
@@ -29,12 +30,11 @@ export class Segments {
   /** Set when a record needs the next segment, even though the current segment may be nearly empty. */
   #lacksSpare = false;
 
-  /** `isStalled`: a write to the current segment waits for disk space. */
   constructor(
     options: LogOptions,
     sizes: LogSizes,
     started: StartedLog,
-    isStalled: () => boolean,
+    space: DiskSpace,
     onFatal: (error: Error) => void,
   ) {
     this.#options = options;
@@ -47,12 +47,12 @@ export class Segments {
       ...sizes,
       keyId: this.current.keyId,
       ready: started.spares,
-      hasReserve: started.hasReserve,
+      space,
       isDiskFull: started.isShortOfSpace,
       nextNumber: started.nextSpareNumber,
       isSpareDue: () => this.#isSpareDue,
       isSpareLate: () => this.#isSpareLate,
-      isSpaceNeeded: () => isStalled() || options.isSpaceNeeded?.() === true,
+      currentBytes: () => this.current.fileBytes,
       onChange: () => options.onAdmission?.(),
       onNoSpace: () => options.onNoSpace?.(),
       onReleased: (segment) => this.#released(segment),
@@ -156,7 +156,7 @@ export class Segments {
 
   get #isSpareLate(): boolean {
     const { end, fileBytes } = this.current;
-    return this.spares.readyCount === 0 && (this.#lacksSpare || end >= fileBytes / 2);
+    return this.spares.readyCount === 0 && (this.#lacksSpare || this.current === this.#small || end >= fileBytes / 2);
   }
 
   /** The current segment is past its first quarter, so the next one is needed before long. */

@@ -1,9 +1,10 @@
 import type { KeyId } from '../../base/key-id.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import { type Disk, DiskError, type SyncDisk } from '../../ports/disk.js';
-import { writeFully, writeFullySync } from '../../ports/file-io.js';
-import { parseLogFileName, reservePath, segmentPath, sparePath, unfinishedPath } from './file-names.js';
+import { type Disk, DiskError, isOutOfSpace } from '../../ports/disk.js';
+import { writeFully } from '../../ports/file-io.js';
+import { segmentPath, sparePath, unfinishedPath } from './file-names.js';
+import { affordableBytes, fittingBytes, roundDown, type SegmentSizing } from './segment-size.js';
 import type { Segment } from './segment.js';
 
 /** Zeros are written in slices, so that the log's own writes find the disk free in between. */
@@ -16,12 +17,11 @@ export interface Spare {
   readonly sizeBytes: number;
 }
 
-export interface SparesOptions {
+export interface SparesOptions extends SegmentSizing {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly directory: string;
-  readonly segmentBytes: number;
-  readonly reserveBytes: number;
+  readonly urgentSegmentBytes: number;
   /** The number of spare segment files to preallocate. */
   readonly spareCount: number;
   /** How many released segments are kept as spares; more are removed. */
@@ -29,16 +29,15 @@ export interface SparesOptions {
   /** The key of new segments. A released one with another key is removed. */
   readonly keyId: KeyId;
   readonly ready: number[];
-  readonly hasReserve: boolean;
   readonly isDiskFull: boolean;
-  /** No spare and no reserve has this number or a higher one. */
+  /** No spare has this number or a higher one. */
   readonly nextNumber: number;
   /** False while a released segment may still come in time to become the next spare. */
   readonly isSpareDue: () => boolean;
   /** True if the log will soon reject writes unless it gets a spare. */
   readonly isSpareLate: () => boolean;
-  /** Returns true while the engine is short of disk space. Only the reserve is kept then. */
-  readonly isSpaceNeeded: () => boolean;
+  /** The size of the segment that is being written. */
+  readonly currentBytes: () => number;
   /** Called when a spare was removed or made, or the disk became full or has space again. */
   readonly onChange: () => void;
   /** Called once for each attempt that finds no space for a spare. */
@@ -55,8 +54,6 @@ export class Spares {
   readonly #options: SparesOptions;
   /** The spares that have the size of a segment come first. */
   readonly #ready: Spare[];
-  #hasReserve: boolean;
-  #isReserveWanted = false;
   #nextNumber: number;
   #released: Segment[] = [];
   #running: Promise<void> | null = null;
@@ -70,7 +67,6 @@ export class Spares {
   constructor(options: SparesOptions) {
     this.#options = options;
     this.#ready = options.ready.map((number) => ({ number, sizeBytes: options.segmentBytes }));
-    this.#hasReserve = options.hasReserve;
     this.#diskFull = options.isDiskFull;
     this.#nextNumber = options.nextNumber;
   }
@@ -105,21 +101,12 @@ export class Spares {
     this.#runNow();
   }
 
-  /**
-   * Removes all spares but not the reserve. Called when others have begun to need space
-   * (`isSpaceNeeded`). Resolves to whether there was anything to remove.
-   */
+  /** Removes all spares, once `DiskSpace.isNeeded` is true. Resolves to whether there was anything to remove. */
   giveBack(): Promise<boolean> {
     this.#givingBack ??= this.#giveBack().finally(() => {
       this.#givingBack = null;
     });
     return this.#givingBack;
-  }
-
-  /** Removes the reserve. It is made again as soon as there is space. */
-  giveReserveBack(): void {
-    this.#isReserveWanted = this.#hasReserve;
-    this.#runNow();
   }
 
   /** Makes missing spares, if they are due. */
@@ -158,15 +145,13 @@ export class Spares {
   }
 
   async #work(): Promise<void> {
-    const { spareCount, isSpareDue, isSpaceNeeded } = this.#options;
+    const { spareCount, isSpareDue, space } = this.#options;
     try {
       for (;;) {
         if (this.#closed) return;
         if (this.#released.length > 0) await this.#takeBack(this.#released[0]!);
-        else if (this.#ready.length > 0 && isSpaceNeeded()) await this.#removeSpare();
+        else if (this.#ready.length > 0 && space.isNeeded) await this.#removeSpare();
         else if (this.#wholeCount > 0 && this.#wholeCount < this.#ready.length) await this.#removeSpare();
-        else if (this.#isReserveWanted) await this.#removeReserve();
-        else if (!this.#hasReserve) await this.#makeReserve();
         else if (this.#wholeCount < spareCount && isSpareDue()) await this.#makeSpare();
         else break;
       }
@@ -199,19 +184,30 @@ export class Spares {
 
   /**
    * If there is too little space for a full-size spare, creates a small spare from half of the free space. Once the log
-   * has moved on to it, the current segment can be released and becomes a full-size spare.
+   * has moved on to it, the current segment can be released. On an exhausted disk, a piece of the ballast is the spare.
    */
   async #makeSpare(): Promise<void> {
     const number = this.#nextNumber++;
-    const { disk, directory, segmentBytes, reserveBytes } = this.#options;
-    const freeBytes = await disk.freeBytes(directory);
-    const smallBytes = Math.floor(freeBytes / 2 / reserveBytes) * reserveBytes;
-    const isSmall = freeBytes < segmentBytes && smallBytes > 0 && this.#ready.length === 0;
-    const sizeBytes = isSmall ? smallBytes : segmentBytes;
-    await this.#fill(number, sizeBytes, sparePath(directory, number));
+    const { space, directory, segmentBytes, smallSegmentBytes, urgentSegmentBytes, isSpareLate } = this.#options;
+    const path = unfinishedPath(directory, number);
+    const freeBytes = await space.freeBytes();
+    const usableBytes = freeBytes >= segmentBytes ? segmentBytes : roundDown(freeBytes / 2, smallSegmentBytes);
+    const wantsPiece = freeBytes === 0 && isSpareLate() && !space.isNeeded;
+    const pieceBytes = wantsPiece ? await space.preallocate(path, segmentBytes / 8) : 0;
+    const sizeBytes =
+      pieceBytes > 0 ? fittingBytes(this.#options, pieceBytes) : Math.min(usableBytes, this.#affordableBytes);
+    if (sizeBytes < (this.#ready.length > 0 ? segmentBytes : 2 * urgentSegmentBytes)) {
+      if (pieceBytes > 0) await this.#options.disk.remove(path);
+      throw new DiskError('ENOSPC', 'write', path);
+    }
+    await this.#fill(number, sizeBytes, pieceBytes > 0);
     this.#addReady({ number, sizeBytes });
     this.#diskFull = false;
     this.#options.onChange();
+  }
+
+  get #affordableBytes(): number {
+    return affordableBytes(this.#options, this.#options.currentBytes());
   }
 
   #addReady(spare: Spare): void {
@@ -220,40 +216,23 @@ export class Spares {
   }
 
   async #removeSpare(): Promise<void> {
-    const { disk, directory, onChange } = this.#options;
-    await disk.remove(sparePath(directory, this.#ready.pop()!.number));
+    const { space, directory, onChange } = this.#options;
+    await space.discard(sparePath(directory, this.#ready.pop()!.number));
     await this.#syncDirectory();
     onChange();
   }
 
-  async #removeReserve(): Promise<void> {
-    const { disk, directory } = this.#options;
-    for (const name of await disk.list(directory)) {
-      if (parseLogFileName(name)?.kind === 'reserve') await disk.remove(`${directory}/${name}`);
-    }
-    this.#hasReserve = this.#isReserveWanted = false;
-    await this.#syncDirectory();
-  }
-
-  async #makeReserve(): Promise<void> {
-    const number = this.#nextNumber++;
-    const { directory, reserveBytes } = this.#options;
-    await this.#fill(number, reserveBytes, reservePath(directory, number));
-    this.#hasReserve = true;
-  }
-
   /** Writes a file of zeros. They are durable before the file gets its name. */
-  async #fill(number: number, sizeBytes: number, to: string): Promise<void> {
-    const { disk, directory, isSpaceNeeded, isSpareLate } = this.#options;
+  async #fill(number: number, sizeBytes: number, isPreallocated: boolean): Promise<void> {
+    const { disk, directory, space, isSpareLate } = this.#options;
     const path = unfinishedPath(directory, number);
-    const full = new DiskError('ENOSPC', 'write', path);
-    if ((await disk.freeBytes(directory)) < sizeBytes) throw full;
-    const file = await disk.open(path, 'create');
+    const file = await disk.open(path, isPreallocated ? 'write' : 'create');
     try {
       try {
+        if (isPreallocated) await file.truncate(sizeBytes);
         const zeros = new Uint8Array(Math.min(FILL_SYNC_BYTES, sizeBytes));
         for (let at = 0; at < sizeBytes;) {
-          if (isSpaceNeeded()) throw full;
+          if (space.isNeeded && !isPreallocated) throw new DiskError('ENOSPC', 'write', path);
           // Each write waits for a loop turn. On a busy node, small slices would limit the rate of a growing log.
           const sliceBytes = isSpareLate() ? FILL_SYNC_BYTES - (at % FILL_SYNC_BYTES) : FILL_SLICE_BYTES;
           await writeFully(file, zeros.subarray(0, Math.min(sliceBytes, sizeBytes - at)), at);
@@ -264,7 +243,7 @@ export class Spares {
       } finally {
         await file.close();
       }
-      await disk.rename(path, to);
+      await disk.rename(path, sparePath(directory, number));
     } catch (error) {
       // Remove the partial file to free its space. If that fails too, the next start removes it.
       await disk.remove(path).catch(() => undefined);
@@ -284,19 +263,20 @@ export class Spares {
    * If two names changed at once, a crash could keep only the later change and leave a gap.
    */
   async #takeBack(segment: Segment): Promise<void> {
-    const { disk, directory, segmentBytes, maxSpareCount, keyId, isSpaceNeeded } = this.#options;
+    const { disk, directory, segmentBytes, maxSpareCount, keyId, space } = this.#options;
     const path = segmentPath(directory, segment.number);
-    const isWanted = this.#wholeCount < maxSpareCount && !isSpaceNeeded();
+    const isWanted = this.#wholeCount < maxSpareCount && !space.isNeeded && this.#affordableBytes === segmentBytes;
     const hasSameKey = segment.keyId === keyId || bugPlanted('log-old-segment-recycled');
-    if (isWanted && hasSameKey && segment.fileBytes === segmentBytes) {
-      const number = this.#nextNumber++;
-      await disk.rename(path, sparePath(directory, number));
-      this.#released.shift();
-      await this.#syncDirectory();
-      this.#addReady({ number, sizeBytes: segmentBytes });
-    } else {
-      await disk.remove(path);
-      this.#released.shift();
+    const isRecycled = isWanted && hasSameKey && segment.fileBytes === segmentBytes;
+    const number = this.#nextNumber++;
+    // `discard` may erase the file, which must not have a segment's name then.
+    const newPath = (isRecycled ? sparePath : unfinishedPath)(directory, number);
+    const isRenamed = await renameOrRemove(disk, path, newPath);
+    this.#released.shift();
+    await this.#syncDirectory();
+    if (isRenamed && isRecycled) this.#addReady({ number, sizeBytes: segmentBytes });
+    else if (isRenamed) {
+      await space.discard(newPath).catch(this.#options.onFatal);
       await this.#syncDirectory();
     }
     this.#options.onReleased(segment);
@@ -304,25 +284,14 @@ export class Spares {
   }
 }
 
-/** Synchronously creates a spare or a reserve, for a start that finds none. */
-export function makeZerosSync(disk: SyncDisk, directory: string, number: number, sizeBytes: number, to: string): void {
-  const path = unfinishedPath(directory, number);
-  if (disk.freeBytes(directory) < sizeBytes) throw new DiskError('ENOSPC', 'write', path);
-  const file = disk.open(path, 'create');
+/** Resolves to false if the file was removed, because the file system had no space for its new name. */
+async function renameOrRemove(disk: Disk, from: string, to: string): Promise<boolean> {
   try {
-    try {
-      const zeros = new Uint8Array(Math.min(FILL_SLICE_BYTES, sizeBytes));
-      for (let at = 0; at < sizeBytes; at += zeros.length) {
-        writeFullySync(file, zeros.subarray(0, Math.min(zeros.length, sizeBytes - at)), at);
-      }
-      file.sync();
-    } finally {
-      file.close();
-    }
-    disk.rename(path, to);
+    await disk.rename(from, to);
+    return true;
   } catch (error) {
-    if (disk.exists(path)) disk.remove(path);
-    throw error;
+    if (!isOutOfSpace(error)) throw error;
+    await disk.remove(from);
+    return false;
   }
-  disk.syncDirectory(directory);
 }

@@ -4,9 +4,9 @@ import { bugPlanted } from '../../base/mutations.js';
 import type { Keyring } from '../../encoding/codec/keyring.js';
 import { isOutOfSpace, DiskError, type SyncDisk } from '../../ports/disk.js';
 import type { Random } from '../../ports/random.js';
-import { makeDirectoryDurablySync, writeFullySync } from '../../ports/file-io.js';
+import { fileSizeSync, makeDirectoryDurablySync, writeFullySync } from '../../ports/file-io.js';
 import { copyRecords, fitsCopies } from './copy-records.js';
-import { parseLogFileName, reservePath, segmentPath, sparePath, unfinishedPath } from './file-names.js';
+import { parseLogFileName, segmentPath, sparePath, unfinishedPath } from './file-names.js';
 import {
   checksumSeed,
   finishRecord,
@@ -18,11 +18,9 @@ import {
 import { type LogRecoverySink, type RecoveredLog, recoverSegments } from './recovery.js';
 import { Segment } from './segment.js';
 import { hasOnlyKey } from './spare-keys.js';
-import { makeZerosSync } from './spares.js';
+import { affordableBytes, fittingBytes, type SegmentSizing } from './segment-size.js';
 
-/** The smallest new segment on a full disk: enough for first entries and votes of 256 groups. */
-const MIN_SEGMENT_BYTES = 32 * 1024;
-const PAGE_BYTES = 4096;
+const ZEROS_BYTES = 1024 * 1024;
 const POSITIONS_PER_SEGMENT = 2 ** 22;
 
 export interface StartedLog extends Omit<
@@ -33,9 +31,8 @@ export interface StartedLog extends Omit<
   /** The recovered segments and a new last one. */
   readonly segments: Segment[];
   readonly spares: number[];
-  readonly hasReserve: boolean;
   readonly nextSpareNumber: number;
-  /** The disk is full. The new segment is the reserve or smaller, and kept for recovery. */
+  /** The disk is full. The new segment is small, and kept for recovery. */
   readonly isShortOfSpace: boolean;
   /** The `endPosition` of the last recovered segment, or 0. */
   readonly position: number;
@@ -49,20 +46,17 @@ export function endPosition({ number, end }: Pick<Segment, 'number' | 'end'>): n
 interface LogFiles {
   readonly segments: number[];
   readonly spares: number[];
-  readonly reserves: number[];
-  /** The paths of spares and reserves that can't become a segment. */
+  /** The paths of files that can't become a segment. */
   readonly unusable: string[];
   nextSpareNumber: number;
 }
 
-export interface StartOptions {
+export interface StartOptions extends SegmentSizing {
   readonly disk: SyncDisk;
   readonly directory: string;
   readonly random: Random;
   readonly keyring: Keyring;
   readonly expectedLogId: Uint8Array | null;
-  readonly segmentBytes: number;
-  readonly reserveBytes: number;
   readonly isRepairable: boolean;
   readonly maxContentsBytes: number;
 }
@@ -106,19 +100,14 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
     lastContents: recovered.lastContents,
     segments: [...recovered.segments, current],
     spares: files.spares,
-    hasReserve: files.reserves.length > 0,
     nextSpareNumber: files.nextSpareNumber,
     isShortOfSpace,
   };
 }
 
 function listFiles(options: StartOptions): LogFiles {
-  const { disk, directory, segmentBytes, reserveBytes } = options;
-  const files: LogFiles = { segments: [], spares: [], reserves: [], unusable: [], nextSpareNumber: 1 };
-  const sort = (path: string, sizeBytes: number, number: number, usable: number[]): void => {
-    if (isUsable(options, path, sizeBytes)) usable.push(number);
-    else files.unusable.push(path);
-  };
+  const { disk, directory } = options;
+  const files: LogFiles = { segments: [], spares: [], unusable: [], nextSpareNumber: 1 };
   for (const name of disk.list(directory)) {
     const parsed = parseLogFileName(name);
     if (parsed === null) continue;
@@ -128,27 +117,17 @@ function listFiles(options: StartOptions): LogFiles {
       continue;
     }
     files.nextSpareNumber = Math.max(files.nextSpareNumber, number + 1);
-    if (kind === 'unfinished') files.unusable.push(unfinishedPath(directory, number));
-    else if (kind === 'reserve') sort(reservePath(directory, number), reserveBytes, number, files.reserves);
-    else sort(sparePath(directory, number), segmentBytes, number, files.spares);
+    if (kind === 'spare' && isUsable(options, sparePath(directory, number))) files.spares.push(number);
+    else files.unusable.push(`${directory}/${name}`);
   }
   files.segments.sort((a, b) => a - b);
   return files;
 }
 
-function isUsable({ disk, keyring }: StartOptions, path: string, sizeBytes: number): boolean {
-  if (fileSize(disk, path) !== sizeBytes) return false;
+function isUsable({ disk, keyring, segmentBytes }: StartOptions, path: string): boolean {
+  if (fileSizeSync(disk, path) !== segmentBytes) return false;
   const { keys, writingId } = keyring.keys;
   return keys.length === 0 || bugPlanted('log-old-spare-kept') || hasOnlyKey(disk, path, writingId);
-}
-
-function fileSize(disk: SyncDisk, path: string): number {
-  const file = disk.open(path, 'read');
-  try {
-    return file.size();
-  } finally {
-    file.close();
-  }
 }
 
 /**
@@ -161,7 +140,7 @@ function beginSegment(options: StartOptions, path: string, recovered: RecoveredL
   const { writingId } = options.keyring.keys;
   const previous = recovered.segments.at(-1) ?? null;
   const number = previous === null ? 1 : previous.number + 1;
-  const segment = new Segment(number, writingId, fileSize(disk, path), FIRST_RECORD_OFFSET);
+  const segment = new Segment(number, writingId, fileSizeSync(disk, path), FIRST_RECORD_OFFSET);
   let bytes = new Uint8Array(FIRST_RECORD_OFFSET);
   if (previous !== null && fitsCopies(recovered.unconfirmed, previous, segment)) {
     bytes = copyRecords(options, recovered, previous, segment, checksumSeed(logId));
@@ -193,48 +172,47 @@ function takeFile(
   files: LogFiles,
   segments: readonly Segment[],
 ): { path: string; isShortOfSpace: boolean } {
-  const { disk, directory, segmentBytes } = options;
+  const { disk, space, directory, segmentBytes, smallSegmentBytes } = options;
   const spare = files.spares.shift();
   if (spare !== undefined) return { path: sparePath(directory, spare), isShortOfSpace: false };
-  const path = sparePath(directory, files.nextSpareNumber);
-  try {
-    makeZerosSync(disk, directory, files.nextSpareNumber++, segmentBytes, path);
+  const path = unfinishedPath(directory, files.nextSpareNumber++);
+  const wantedBytes = affordableBytes(options, segments.at(-1)?.fileBytes ?? segmentBytes);
+  if (space.freeBytesSync() >= wantedBytes && writeZeros(disk, path, wantedBytes, 'create')) {
     return { path, isShortOfSpace: false };
-  } catch (error) {
-    if (!isOutOfSpace(error) || segments.length === 0) throw error;
-    const reserve = files.reserves.shift();
-    if (reserve !== undefined) return { path: reservePath(directory, reserve), isShortOfSpace: true };
-    return { path: makeSmallFile(options, files, segments, error), isShortOfSpace: true };
   }
-}
-
-/**
- * Creates a file on a full disk after an earlier start has used the reserve: truncates all segments to their ends and
- * takes the free space. A crash after the truncation loses no record (FORMAT.md, "What recovery concludes", 6). The new
- * segment takes only urgent items, to leave room for the next start.
- */
-function makeSmallFile(
-  options: StartOptions,
-  files: LogFiles,
-  segments: readonly Segment[],
-  fullDisk: DiskError,
-): string {
-  const { disk, directory, segmentBytes, reserveBytes } = options;
+  const fullDisk = new DiskError('ENOSPC', 'write', path);
+  if (segments.length === 0) throw fullDisk;
+  const small = { path, isShortOfSpace: true };
+  const pieceBytes = fittingBytes(options, space.preallocateForStart(path));
+  if (pieceBytes > 0 && writeZeros(disk, path, pieceBytes, 'write')) return small;
+  if (disk.exists(path)) disk.remove(path);
+  // A crash after the truncation loses no record (FORMAT.md, "What recovery concludes", 6).
   for (const segment of segments) if (segment.fileBytes > segment.end) cutFile(disk, directory, segment);
-  const least = Math.max(PAGE_BYTES, Math.min(MIN_SEGMENT_BYTES, segmentBytes / 16));
-  let sizeBytes = Math.min(reserveBytes, disk.freeBytes(directory));
-  for (; sizeBytes >= least; sizeBytes /= 2) {
-    sizeBytes -= sizeBytes % PAGE_BYTES;
-    const path = reservePath(directory, files.nextSpareNumber);
-    try {
-      makeZerosSync(disk, directory, files.nextSpareNumber++, sizeBytes, path);
-      return path;
-    } catch (error) {
-      // The free bytes may include some that the file system needs for itself.
-      if (!isOutOfSpace(error)) throw error;
-    }
+  // The free bytes may include some that the file system needs for itself.
+  for (let bytes = Math.min(smallSegmentBytes, space.freeBytesSync()); fittingBytes(options, bytes) > 0; bytes /= 2) {
+    if (writeZeros(disk, path, fittingBytes(options, bytes), 'create')) return small;
   }
   throw fullDisk;
+}
+
+/** Returns false, and leaves no file, if there is no space. */
+function writeZeros(disk: SyncDisk, path: string, sizeBytes: number, mode: 'create' | 'write'): boolean {
+  try {
+    const file = disk.open(path, mode);
+    try {
+      if (mode === 'write') file.truncate(sizeBytes);
+      const zeros = new Uint8Array(Math.min(ZEROS_BYTES, sizeBytes));
+      for (let at = 0; at < sizeBytes; at += zeros.length) writeFullySync(file, zeros.subarray(0, sizeBytes - at), at);
+      file.sync();
+    } finally {
+      file.close();
+    }
+    return true;
+  } catch (error) {
+    if (disk.exists(path)) disk.remove(path);
+    if (!isOutOfSpace(error)) throw error;
+    return false;
+  }
 }
 
 /**

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { DiskSpace } from '../../../src/storage/space/disk-space.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../sim/prng.js';
 import type { Cursor } from '../../../src/storage/lsm/cursor.js';
@@ -33,7 +34,8 @@ class World {
   constructor(maxBytes?: number) {
     this.disk.blocking.makeDirectory('/data');
     const ports = { clock: new SimClock(this.scheduler), disk: this.disk, random: new SimRandom(1) };
-    this.indexes = new VersionIndexes({ ...ports, dataDir: '/data', logger: SILENT_LOGGER }, maxBytes);
+    const engine = { space: new DiskSpace({ disk: this.disk, directory: '/data' }) };
+    this.indexes = new VersionIndexes({ ...ports, engine, dataDir: '/data', logger: SILENT_LOGGER }, maxBytes);
   }
 
   /** Reads list after list, and asserts that each version comes once and in order. */

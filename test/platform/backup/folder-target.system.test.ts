@@ -3,6 +3,8 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs/promises';
 import os from 'node:os';
+import { constants } from 'node:os';
+import { getSystemErrorName } from 'node:util';
 import path from 'node:path';
 import { test } from 'node:test';
 import { folderError } from '../../../src/platform/backup/folder-calls.js';
@@ -139,14 +141,16 @@ test('a folder that is itself a link works', () =>
 
 const ERRORS: readonly (readonly [string, string, RegExp])[] = [
   ['ENOSPC', 'disk_full', /the disk is full.* \(ENOSPC/],
-  ['EDQUOT', 'disk_full', /the disk is full.* \(EDQUOT/],
+  ['EDQUOT', 'disk_full', /the disk is full, or its quota is used up/],
   ['EACCES', 'unavailable', /user \d+ of this process lacks the permission to read or write there \(EACCES/],
   ['EROFS', 'unavailable', /is read-only; under systemd, ReadWritePaths=.*\(EROFS/],
-  ['ESTALE', 'unavailable', /a file operation has failed \(ESTALE/],
+  ['ESTALE', 'unavailable', /a file operation has failed \(/],
 ];
-for (const [code, expected, message] of ERRORS) {
-  test(`${code} becomes an error that names the folder`, () => {
-    const found = folderError('/mnt/backup', Object.assign(new Error(`${code}: reason`), { code }));
+for (const [name, expected, message] of ERRORS) {
+  test(`${name} becomes an error that names the folder`, () => {
+    const errno = -constants.errno[name as 'ENOSPC'];
+    const code = getSystemErrorName(errno);
+    const found = folderError('/mnt/backup', Object.assign(new Error(`${code}: reason`), { code, errno }));
     assert.equal(found.code, expected);
     assert.match(found.message, /^folder \/mnt\/backup: /);
     assert.match(found.message, message);

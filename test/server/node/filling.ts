@@ -8,7 +8,7 @@ import { SimNode } from './sim-node.js';
 
 export const KIB = 1024;
 
-/** A node whose log has its spare segment and its reserve. */
+/** A node that has its spare segment and the start piece of its ballast. */
 export async function start(machine: SimMachine, options: Partial<NodeOptions> = {}): Promise<SimNode> {
   const node = await SimNode.start(machine, { logSegmentSizeBytes: 128 * KIB, ...options });
   await machine.scheduler.runFor(1000);

@@ -27,7 +27,10 @@ test('tables get the disk space that the log holds ready: a flush, a compaction,
     leaveFree(machine, 0);
     await node.run(work(node), 10_000);
     assert.equal(node.node.engine.pressure, 'none', `work ${i}`);
-    assert.ok(logFiles(machine).includes('reserve'), 'what the next start on a full disk needs stays');
+    assert.ok(
+      machine.disk.paths().includes('/data/cairn.ballast.start'),
+      'what the next start on a full disk needs stays',
+    );
     await write(node, 12, 1);
   }
 });
@@ -103,7 +106,7 @@ test('Rule full-disks-can-be-emptied: expired tables are dropped although anothe
   assert.equal(await put(0), 'disk_full');
   await machine.scheduler.runFor(45_000);
   assert.equal(await put(0), 'ok');
-  assert.ok(logFiles(machine).includes('reserve'));
+  assert.ok(machine.disk.paths().includes('/data/cairn.ballast.start'));
 });
 
 test('Rule full-disks-can-be-emptied: deleted values stay for the history window, and a restart frees no reserve', async () => {

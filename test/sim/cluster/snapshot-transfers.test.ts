@@ -149,7 +149,7 @@ test('the log that is retained for a transfer grows with the tables', () =>
 
 test('no large log is retained for a transfer if less disk space is free than the log uses', async () => {
   const transfer = await Transfer.begin({ minKeptLogBytes: 128 * 1024 });
-  transfer.leader.running!.node.engine.freeDiskBytes = () => Promise.resolve(128 * 1024);
+  transfer.leader.running!.node.engine.space.freeBytes = () => Promise.resolve(128 * 1024);
   await transfer.write(KEYS);
   await transfer.finish();
   assert.equal(transfer.snapshots.length, 2);

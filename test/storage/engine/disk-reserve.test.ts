@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
-import { DiskReserve, type DiskReserveContext } from '../../../src/storage/engine/tree/disk-reserve.js';
+import { DiskSpace, type TreeUsage } from '../../../src/storage/space/disk-space.js';
 import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';
 import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write, type Harness } from './engine-harness.js';
@@ -53,7 +53,7 @@ test('obsolete tables that a scan pins do not count as lost capacity', async () 
   const disk = newDisk();
   const harness = await openHarness(disk, {
     clock: new StandingClock(),
-    reserve: { bytes: 100 * KIB, releasableBytes: () => 0 },
+    space: new DiskSpace({ disk, directory: '/', reserveBytes: 100 * KIB }),
   });
   const { engine } = harness;
   const [replicaId] = await engine.createReplicas([1]);
@@ -73,23 +73,23 @@ test('obsolete tables that a scan pins do not count as lost capacity', async () 
   disk.capacityBytes = disk.usedBytes + 10 * KIB;
   await engine.flush();
   await engine.settled();
-  assert.equal(engine.isInReserve, false);
+  assert.equal(engine.space.isInReserve, false);
   scan.release();
 });
 
-test('a running flush counts once, but does not hide that another program has taken space', () => {
+test('a running flush counts once, but does not hide that another program has taken space', async () => {
   let frozenBytes = 0;
-  const reserve = new DiskReserve({
-    versions: { current: { version: { levels: [] } }, heldBytes: 0, isRemoving: false },
-    reserveBytes: 0,
-    releasableBytes: () => 0,
-    frozenBytes: () => frozenBytes,
-    isMerging: () => false,
-  } as unknown as DiskReserveContext);
-  reserve.measured(1000);
+  const disk = newDisk();
+  const space = new DiskSpace({ disk, directory: '/' });
+  const versions = { tableBytes: 0, heldBytes: 0, isRemoving: false };
+  space.tree = { versions, frozenBytes: () => frozenBytes, isMerging: () => false } as TreeUsage;
+  const roomWith = async (freeBytes: number): Promise<number> => {
+    disk.capacityBytes = freeBytes;
+    await space.measure();
+    return space.roomBytes;
+  };
+  assert.equal(await roomWith(1000), 1000);
   frozenBytes = 100;
-  reserve.measured(920);
-  assert.equal(reserve.roomBytes, 900);
-  reserve.measured(300);
-  assert.equal(reserve.roomBytes, 300);
+  assert.equal(await roomWith(920), 900);
+  assert.equal(await roomWith(300), 300);
 });

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { DiskSpace } from '../../../src/storage/space/disk-space.js';
 import { DiskError } from '../../../src/ports/disk.js';
 import { append, DIRECTORY, indexes, type Life, World } from './harness.js';
 
@@ -99,7 +100,7 @@ test('Rule failed-sync-ends-process: a full disk refuses entries before they are
 });
 
 test('a full disk: space that the log itself gives back is used at once', async () => {
-  const world = new World(6, { capacityBytes: 4 * 8192 - 1 });
+  const world = new World(6, { capacityBytes: 3 * 8192 - 1 });
   const life = world.start();
   await world.settle();
   const next = await fillUntilRefused(world, life, 1);
@@ -109,17 +110,21 @@ test('a full disk: space that the log itself gives back is used at once', async 
   assert.ok(append(life.log, 1, next, 500));
 });
 
-test('the log gives its spares to others who need disk space, keeps its reserve, and makes spares again afterwards', async () => {
+function spaceOf({ disk }: World, isNeeded: () => boolean): DiskSpace {
+  return Object.defineProperty(new DiskSpace({ disk, directory: DIRECTORY }), 'isNeeded', { get: isNeeded });
+}
+
+test('the log gives its spares to others who need disk space, and makes spares again afterwards', async () => {
   const world = new World(11);
   const files = (kind: string): number => world.disk.paths().filter((path) => path.endsWith(kind)).length;
   let isSpaceNeeded = false;
-  const life = world.start({ isSpaceNeeded: () => isSpaceNeeded });
+  const life = world.start({ space: spaceOf(world, () => isSpaceNeeded) });
   await world.settle();
   assert.equal(files('.spare'), 1);
   isSpaceNeeded = true;
   assert.equal(await world.scheduler.run(life.log.giveSpaceBack()), true);
   assert.equal(await world.scheduler.run(life.log.giveSpaceBack()), false, 'nothing is left to give');
-  assert.deepEqual([files('.spare'), files('.reserve')], [0, 1]);
+  assert.equal(files('.spare'), 0);
   let index = await fillUntilRefused(world, life, 1);
   assert.equal(life.log.refusal, 'disk_full');
   assert.equal(files('.spare'), 0);
@@ -138,17 +143,17 @@ test('the log gives its spares to others who need disk space, keeps its reserve,
 test('a spare that is half made is given up when others need the disk space', async () => {
   const world = new World(12);
   let isSpaceNeeded = false;
-  const life = world.start({ segmentBytes: 4 * MIB, isSpaceNeeded: () => isSpaceNeeded });
-  const halfMade = `${DIRECTORY}/000003.new`;
+  const life = world.start({ segmentBytes: 4 * MIB, space: spaceOf(world, () => isSpaceNeeded) });
+  const halfMade = `${DIRECTORY}/000002.new`;
   while (!world.disk.paths().includes(halfMade)) await world.scheduler.runFor(1);
   isSpaceNeeded = true;
   assert.equal(await world.scheduler.run(life.log.giveSpaceBack()), true);
-  assert.deepEqual(world.disk.paths(), [`${DIRECTORY}/000001.log`, `${DIRECTORY}/000002.reserve`]);
+  assert.deepEqual(world.disk.paths(), [`${DIRECTORY}/000001.log`]);
 });
 
 test('with too little space for a whole segment the log goes on in small ones and takes turns with what is released', async () => {
   const sizes = { segmentBytes: 4 * MIB, ringBytes: 256 * 1024, maxEntryBytes: 50_000, maxSpareCount: 1 };
-  const world = new World(13, { capacityBytes: 7.5 * MIB });
+  const world = new World(13, { capacityBytes: 6.5 * MIB });
   const life = world.start(sizes);
   let refusals = 0;
   for (let index = 1; index <= 400;) {
@@ -164,7 +169,6 @@ test('with too little space for a whole segment the log goes on in small ones an
   world.crash();
   const recovered = indexes(world.start(sizes).entries);
   assert.equal(recovered.at(-1), 400);
-  assert.ok(world.disk.paths().some((path) => path.endsWith('.reserve')));
 });
 
 test('a file system without space for a write to an allocated file stalls the log until there is space; nothing is lost', async () => {

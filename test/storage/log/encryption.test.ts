@@ -290,7 +290,7 @@ test('a start keeps spares that have only zeros or its own key', async () => {
   const { spareCount } = life.log.statistics;
   assert.ok(spareCount >= 2);
   const { log } = world.start({ keys: UNDER_A });
-  assert.deepEqual([log.statistics.spareCount, log.recovered.hasReserve], [spareCount - 1, true]);
+  assert.equal(log.statistics.spareCount, spareCount - 1);
 });
 
 test('Rule damaged-is-not-absent: a flipped bit in an encrypted record is damage that the next record describes', async () => {

@@ -2,6 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PowerLoss } from '../../../sim/ports/power-loss.js';
 import { isMutation } from '../../../sim/ports/sim-disk.js';
+import { SimRandom } from '../../../sim/ports/sim-random.js';
+import { Ballast } from '../../../src/storage/space/ballast.js';
+import { DiskSpace } from '../../../src/storage/space/disk-space.js';
 import { append, fillDisk, indexes, keyPlanOf, type Life, testSeeds, upTo, World } from './harness.js';
 
 const SIZES = { segmentBytes: 128 * 1024, ringBytes: 128 * 1024 };
@@ -24,17 +27,26 @@ async function beginTerm(world: World, life: Life, index: number): Promise<void>
   await world.durably(life);
 }
 
-/** A log on a disk that is full to the last byte, whose first start took the reserve. */
+function ballastOf({ disk }: World): Ballast {
+  const sizes = { memtableSizeBytes: 0, logSegmentSizeBytes: SIZES.segmentBytes };
+  return new Ballast({ ...sizes, disk, dataDir: '/data', random: new SimRandom(1) });
+}
+
+/** A log on a disk that is full to the last byte, whose first start took the ballast's start piece. */
 async function fullDisk(seed: number): Promise<{ world: World; last: number }> {
   const world = new World(seed, {}, keyPlanOf(seed));
   let life = world.start(SIZES);
+  await world.scheduler.run(ballastOf(world).fillStartPiece());
   await world.settle();
   fillDisk(world);
   let last = await fillLog(world, life, 0);
   assert.equal(life.log.refusal, 'disk_full');
   world.crash();
   fillDisk(world);
-  life = world.start(SIZES);
+  life = world.start({
+    ...SIZES,
+    space: new DiskSpace({ disk: world.disk, directory: '/data', ballast: ballastOf(world) }),
+  });
   await beginTerm(world, life, ++last);
   // A write that nobody was answered for leaves a torn tail, or none.
   life.log.appendHardState(2, 2, 1, 1, 1);
@@ -69,10 +81,6 @@ test('Rule failed-sync-ends-process: start after start on a disk that stays full
     assert.deepEqual(indexes(life.entries), upTo(last));
     await world.settle();
     assert.ok(append(life.log, 1, last + 1), 'and takes entries when there is space');
-    assert.ok(
-      world.disk.paths().some((path) => path.endsWith('.reserve')),
-      'and makes its reserve again',
-    );
   }
 });
 

@@ -138,7 +138,9 @@ export class Proposing {
   get isDiskFull(): boolean {
     const { log, engine } = this.#options;
     return (
-      engine.isInReserve || log.isDiskFull || (engine.pressure === 'stop' && engine.pressureReason === 'disk_full')
+      engine.space.isInReserve ||
+      log.isDiskFull ||
+      (engine.pressure === 'stop' && engine.pressureReason === 'disk_full')
     );
   }
 
@@ -148,10 +150,11 @@ export class Proposing {
    */
   hasRoom({ raft }: Group): boolean {
     const { engine, health } = this.#options;
-    if (!engine.isInReserve && !health.hasFullPeers) return true;
+    if (!engine.space.isInReserve && !health.hasFullPeers) return true;
     const { voters, members } = raft.configuration;
     const voting = members.filter(({ id }) => voters.includes(id));
-    const isFull = ({ id, nodeId }: Member): boolean => (id === raft.id ? engine.isInReserve : health.isFull(nodeId));
+    const isFull = ({ id, nodeId }: Member): boolean =>
+      id === raft.id ? engine.space.isInReserve : health.isFull(nodeId);
     if (!voting.some(isFull)) return true;
     const roomy = voting.filter((member) => !isFull(member) && (member.id === raft.id || health.hears(member.nodeId)));
     return 2 * roomy.length > voting.length;
@@ -178,7 +181,7 @@ export class Proposing {
   trouble(): CairnError | null {
     const isRecent = this.#options.clock.monotonicMs() - this.#fullMs < RECENT_MS;
     const refusal = this.refusal() ?? (isRecent ? diskFull('the log') : null);
-    return refusal ?? (this.#options.engine.isInReserve ? onlyDeletes() : null);
+    return refusal ?? (this.#options.engine.space.isInReserve ? onlyDeletes() : null);
   }
 
   logRefusal(): CairnError {

@@ -38,6 +38,8 @@ export interface CompactionSliceInput extends MergedTables {
   readonly lastRow: Uint8Array | null;
   readonly fileNumber: number;
   readonly path: string;
+  /** The file exists, and is overwritten. */
+  readonly isPreallocated?: boolean;
   readonly targetBytes: number;
   readonly table: Partial<TableOptions>;
   readonly keys: DirectoryKeys;
@@ -74,8 +76,10 @@ export function* compactionSliceSteps(
   input: CompactionSliceInput,
 ): Generator<void, CompactionSliceOutput> {
   let writer: TableWriter | null = null;
+  const encryption = { keys: input.keys, random };
   const open = (): TableBuilder =>
-    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, { keys: input.keys, random })).builder;
+    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, encryption, input.isPreallocated))
+      .builder;
   try {
     const resumeAfter = yield* mergeSliceSteps(disk, input, open);
     return { table: (writer as TableWriter | null)?.finish() ?? null, resumeAfter };

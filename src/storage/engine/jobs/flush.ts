@@ -16,6 +16,8 @@ export interface FlushInput {
   readonly buffer: SharedArrayBuffer;
   readonly fileNumber: number;
   readonly path: string;
+  /** The file exists, and is overwritten. */
+  readonly isPreallocated?: boolean;
   readonly table: Partial<TableOptions>;
   readonly keys: DirectoryKeys;
   /** The durable history floor. Versions that it hides are not written. */
@@ -37,8 +39,10 @@ export function* flushSteps(disk: SyncDisk, random: Random, input: FlushInput): 
   cursor.seekToFirst();
   const liveReplicas = new Set(input.liveReplicas);
   let writer: TableWriter | null = null;
+  const encryption = { keys: input.keys, random };
   const open = (): TableBuilder =>
-    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, { keys: input.keys, random })).builder;
+    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, encryption, input.isPreallocated))
+      .builder;
   try {
     yield* mergeInto(cursor, open, {
       floor: input.floor,

@@ -18,6 +18,7 @@ export class TableWriter {
   readonly builder: TableBuilder;
   readonly #file: SyncFile;
   readonly #fileNumber: number;
+  readonly #isPreallocated: boolean;
   readonly #buffer = new Uint8Array(WRITE_BYTES);
   #buffered = 0;
   #written = 0;
@@ -29,9 +30,11 @@ export class TableWriter {
     fileNumber: number,
     options: Partial<TableOptions>,
     encryption: TableEncryption | null,
+    isPreallocated = false,
   ) {
+    this.#isPreallocated = isPreallocated;
     this.#fileNumber = fileNumber;
-    this.#file = disk.open(path, 'create');
+    this.#file = disk.open(path, isPreallocated ? 'write' : 'create');
     this.builder = new TableBuilder(fileNumber, options, encryption, (bytes) => this.#take(bytes));
   }
 
@@ -39,6 +42,7 @@ export class TableWriter {
   finish(): TableFile {
     const finished = this.builder.finish();
     this.#writeBuffer();
+    if (this.#isPreallocated) this.#file.truncate(this.#written);
     return describe(this.#fileNumber, finished);
   }
 

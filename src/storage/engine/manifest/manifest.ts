@@ -87,13 +87,19 @@ export class Manifest {
     // The rename of CURRENT may not be durable, if its process was killed.
     await disk.syncDirectory(directory);
     await removeOthers(disk, directory, names, number);
-    const { version, slot: found, end, unconfirmed, encryption } = await replay(disk, directory, number, keys);
+    const {
+      version,
+      slot: found,
+      end,
+      unconfirmed,
+      hasTornTail,
+      encryption,
+    } = await replay(disk, directory, number, keys);
     const file = await disk.open(`${directory}/${manifestName(number)}`, 'write');
     const slot = { ...found, sequence: found.sequence + 1, durableEnd: end };
     const manifest = new Manifest(disk, directory, keys, { number, file, encryption, slot });
     try {
-      // After the end there may be a torn edit.
-      if ((await file.size()) > end) await file.truncate(end);
+      if (hasTornTail) await file.truncate(end);
       // Edits after the slot's durable end may exist only in the page cache, if the process was killed or a sync
       // failed. Another sync would prove nothing, so they are rewritten before anything relies on them. This matters
       // most for the removal of orphaned tables.
@@ -137,6 +143,15 @@ export class Manifest {
       open.slot = slot;
     }
     if (this.sizeBytes > this.#rewriteAt || this.#oldKeyBytes > 0) await this.#tryRewrite(after);
+  }
+
+  /** Keeps this many zeros after the records, so that edits need no free space. Must not run during an append. */
+  async preallocate(bytes: number): Promise<void> {
+    const { file, slot } = this.#open;
+    const size = await file.size();
+    if (size >= slot.durableEnd + bytes) return;
+    await writeFully(file, new Uint8Array(slot.durableEnd + bytes - size), size);
+    await file.sync();
   }
 
   /**
@@ -228,6 +243,8 @@ interface Replayed {
   readonly end: number;
   /** The records between the slot's durable end and `end`. */
   readonly unconfirmed: Uint8Array;
+  /** Something other than preallocated zeros follows the records. */
+  readonly hasTornTail: boolean;
   readonly encryption: RecordEncryption | null;
 }
 
@@ -269,7 +286,15 @@ async function replay(disk: Disk, directory: string, number: number, keys: Manif
   if (at < newest.durableEnd) {
     throw new CorruptionError(`${path} offset ${at}`, 'a valid record before the durable end', 'a damaged record');
   }
-  return { version, slot: newest, end: at, unconfirmed: bytes.subarray(newest.durableEnd, at), encryption };
+  const hasTornTail = bytes.subarray(at).some((byte) => byte !== 0);
+  return {
+    version,
+    slot: newest,
+    end: at,
+    unconfirmed: bytes.subarray(newest.durableEnd, at),
+    hasTornTail,
+    encryption,
+  };
 }
 
 /** Throws CorruptionError unless the file has both slots, and all records up to the `newest` slot. */

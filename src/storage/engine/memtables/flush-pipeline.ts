@@ -130,10 +130,10 @@ export class FlushPipeline {
       };
       Atomics.add(this.#waitingFlag, 0, 1);
       try {
-        return (await executor.run('flush', input, 'urgent')).table;
-      } catch (error) {
-        await store.remove(fileNumber).catch(() => {});
-        throw error;
+        const output = await store.write(fileNumber, held.memtable.usedBytes, (isPreallocated) =>
+          executor.run('flush', { ...input, isPreallocated }, 'urgent'),
+        );
+        return output.table;
       } finally {
         Atomics.sub(this.#waitingFlag, 0, 1);
       }

@@ -109,7 +109,7 @@ export class ChildTables {
 
   /** Compactions that are behind get the worker first, and flushes keep their disk space. */
   async #waitForTurn(parent: ParentReplica): Promise<void> {
-    const { compactor, urgentLevel0Tables, retry, disk, tablesDirectory, flushSpaceBytes } = this.#context;
+    const { compactor, urgentLevel0Tables, retry, space, flushSpaceBytes } = this.#context;
     this.#checkRunning();
     while (compactor.backlogTables >= urgentLevel0Tables) {
       const { backlogTables } = compactor;
@@ -117,7 +117,7 @@ export class ChildTables {
       if (compactor.backlogTables < backlogTables) this.steps++;
       this.#checkRunning();
     }
-    if ((await disk.freeBytes(tablesDirectory)) < flushSpaceBytes + this.#sliceBytes(parent)) {
+    if ((await space.freeBytes()) < flushSpaceBytes + this.#sliceBytes(parent)) {
       throw new CairnError('disk_full', 'the disk has no room for a copy of the data');
     }
   }

@@ -28,6 +28,7 @@ import type { History } from './history.js';
 import { shareOutside, tablesOutside } from './outside-tables.js';
 import type { OpenTable, TableStore } from './table-store.js';
 import type { TreeView, VersionSet } from './version-set.js';
+import type { DiskSpace } from '../../space/disk-space.js';
 
 /**
  * A table is rewritten when a quarter of it is garbage, which exceeds the normal space amplification of the levels. It
@@ -58,6 +59,7 @@ export interface TreeContext {
   readonly store: TableStore;
   readonly history: History;
   readonly disk: Disk;
+  readonly space: DiskSpace;
   readonly executor: Executor<EngineJobs>;
   readonly retry: Retry;
   readonly tablesDirectory: string;
@@ -83,8 +85,6 @@ export interface CompactorContext extends TreeContext {
   readonly threads: number;
   /** False: only `compactAll` compacts. */
   readonly automatic: boolean;
-  /** Is told the free disk space whenever the compactor has looked it up. */
-  readonly onFreeBytes: (freeBytes: number) => void;
   readonly damage: TableDamage;
   readonly logger: Logger;
 }
@@ -216,7 +216,7 @@ export class Compactor {
 
   /** Compacts until the damaged table has left the tree. A failure goes to the caller alone. */
   mergePatch(patch: TablePatch): Promise<void> {
-    const { versions, disk, tablesDirectory, flushSpaceBytes } = this.#context;
+    const { versions, space, flushSpaceBytes } = this.#context;
     const { fileNumber } = patch.table.file;
     const isLive = (): boolean => versions.current.version.levels.flat().some((file) => file.fileNumber === fileNumber);
     const patchBytes = totalBytes(patch.tables.map(({ file }) => file));
@@ -224,7 +224,7 @@ export class Compactor {
       this.#patch = patch;
       try {
         while (isLive()) {
-          const spaceBytes = (await disk.freeBytes(tablesDirectory)) - flushSpaceBytes;
+          const spaceBytes = (await space.freeBytes()) - flushSpaceBytes;
           const step = planRemoval(versions.current.version, fileNumber, this.#unreadable);
           if (step === null) throw new CairnError('corruption', 'other damaged tables must be repaired first');
           if (mostOutputBytes(step) + patchBytes >= spaceBytes)
@@ -260,11 +260,11 @@ export class Compactor {
 
   /** Whether `collectGarbage` would have work if the history floor could go to `floor`. */
   async hasGarbage(floor: Revision): Promise<boolean> {
-    const { automatic, disk, tablesDirectory } = this.#context;
+    const { automatic, space } = this.#context;
     if (!automatic || this.running || this.#failure !== null || this.#garbageAt(floor) === null) return false;
     if (this.#tooFewBytesForGarbage === -1) return true;
     // Each attempt would fill the disk again.
-    return isMoreSpace(await disk.freeBytes(tablesDirectory).catch(() => 0), this.#tooFewBytesForGarbage);
+    return isMoreSpace(await space.freeBytes(), this.#tooFewBytesForGarbage);
   }
 
   /**
@@ -336,7 +336,7 @@ export class Compactor {
   }
 
   async #compactWhereNeeded(): Promise<void> {
-    const { retry, disk, tablesDirectory, logger } = this.#context;
+    const { retry, space, logger } = this.#context;
     while (!retry.closing && this.#fullWanted.length === 0) {
       await this.#letOthers();
       await this.#dropDeadTables();
@@ -360,7 +360,7 @@ export class Compactor {
           return;
         }
         if (!isOutOfSpace(error)) throw error;
-        this.#tooFewBytes = await disk.freeBytes(tablesDirectory);
+        this.#tooFewBytes = await space.freeBytes();
         if (needed === null) this.#tooFewBytesForGarbage = this.#tooFewBytes;
         // Retry later, because the reported free space may be unusable, for example because of a quota.
         this.#lookAgain();
@@ -374,9 +374,8 @@ export class Compactor {
    * urgent one anyway, because much of its inputs may be garbage.
    */
   async #pick(): Promise<Compaction | null> {
-    const { versions, limits, damage, flushSpaceBytes, disk, tablesDirectory } = this.#context;
-    const freeBytes = await disk.freeBytes(tablesDirectory);
-    this.#context.onFreeBytes(freeBytes);
+    const { versions, limits, damage, flushSpaceBytes, space } = this.#context;
+    const freeBytes = await space.measure();
     const { version } = versions.current;
     const spaceBytes = Math.max(0, freeBytes - flushSpaceBytes);
     const removal = this.#pickRemoval(spaceBytes);
@@ -525,9 +524,10 @@ export class Compactor {
     const mergePart = async (part: Subcompaction): Promise<void> => {
       const note = newDamageNote();
       const base = this.#sliceBase(view, part, note);
+      const ballastBytes = compaction.isPurge ? Math.min(base.targetBytes, mostOutputBytes(part)) : 0;
       let resumeAfter = part.after;
       do {
-        const output: CompactionSliceOutput = await this.#runSlice(base, resumeAfter).finally(() =>
+        const output: CompactionSliceOutput = await this.#runSlice(base, resumeAfter, ballastBytes).finally(() =>
           damage.takeNote(note),
         );
         if (output.table !== null) written.push(output.table);
@@ -541,7 +541,7 @@ export class Compactor {
     written.sort((a, b) => compareBytes(a.smallestRow, b.smallestRow));
   }
 
-  #runSlice(base: SliceBase, resumeAfter: Uint8Array | null): Promise<CompactionSliceOutput> {
+  #runSlice(base: SliceBase, resumeAfter: Uint8Array | null, ballastBytes: number): Promise<CompactionSliceOutput> {
     const { executor, retry, store, versions, flushesWaiting, closing } = this.#context;
     const slice = async (): Promise<CompactionSliceOutput> => {
       const fileNumber = await versions.allocateFileNumber();
@@ -550,10 +550,9 @@ export class Compactor {
       const stopFlags = urgent ? [closing, flushesWaiting] : [closing];
       const input = { ...base, resumeAfter, fileNumber, path: store.path(fileNumber), stopFlags };
       try {
-        return await executor.run('compactionSlice', input, urgent ? 'urgent' : 'background');
-      } catch (error) {
-        await store.remove(fileNumber).catch(() => {});
-        throw error;
+        return await store.write(fileNumber, ballastBytes, (isPreallocated) =>
+          executor.run('compactionSlice', { ...input, isPreallocated }, urgent ? 'urgent' : 'background'),
+        );
       } finally {
         if (urgent) this.#hasUrgentSlice = false;
       }

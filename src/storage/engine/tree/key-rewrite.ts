@@ -20,7 +20,15 @@ import type { Compactor, CompactorContext } from './compactor.js';
 
 export interface KeyRewriteContext extends Pick<
   CompactorContext,
-  'versions' | 'store' | 'damage' | 'disk' | 'retry' | 'tablesDirectory' | 'urgentLevel0Tables' | 'flushSpaceBytes'
+  | 'versions'
+  | 'store'
+  | 'damage'
+  | 'disk'
+  | 'space'
+  | 'retry'
+  | 'tablesDirectory'
+  | 'urgentLevel0Tables'
+  | 'flushSpaceBytes'
 > {
   readonly writingId: KeyId;
   readonly manifest: Pick<Manifest, 'oldKeyBytes'>;
@@ -131,7 +139,7 @@ export class KeyRewrite {
   }
 
   async #spaceBytes(): Promise<number> {
-    const { disk, tablesDirectory, flushSpaceBytes } = this.#context;
-    return Math.max(0, (await disk.freeBytes(tablesDirectory)) - flushSpaceBytes);
+    const { space, flushSpaceBytes } = this.#context;
+    return Math.max(0, (await space.freeBytes()) - flushSpaceBytes);
   }
 }

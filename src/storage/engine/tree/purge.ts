@@ -15,7 +15,6 @@ import { isCorruption, newDamageNote } from '../damage/read-errors.js';
 import { EngineClosing } from '../retry.js';
 import { shareTable } from '../shared-scan.js';
 import type { Compactor, CompactorContext } from './compactor.js';
-import type { DiskReserve } from './disk-reserve.js';
 import { shareOutside, overlappingTables, tablesOutside } from './outside-tables.js';
 
 /** A table with less garbage than this is not rewritten. */
@@ -29,10 +28,9 @@ const TABLES_PER_ROUND = 32;
 
 export interface PurgeContext extends Pick<
   CompactorContext,
-  'versions' | 'store' | 'history' | 'executor' | 'retry' | 'damage' | 'onError'
+  'versions' | 'store' | 'history' | 'executor' | 'retry' | 'space' | 'damage' | 'onError'
 > {
   readonly compactor: Compactor;
-  readonly reserve: DiskReserve;
 }
 
 export class Purge {
@@ -124,7 +122,7 @@ export class Purge {
   }
 
   #fits(bytes: number): boolean {
-    return bytes <= Math.max(0, this.#context.reserve.roomBytes);
+    return bytes <= Math.max(0, this.#context.space.roomBytes);
   }
 
   /** Null if the table has left the level, or if a damaged table is in the way. */

@@ -6,7 +6,7 @@ import type { Block, ReadKind } from '../../lsm/table/block.js';
 import { footerRange, metaRanges, parseMeta, type TableMeta } from '../../lsm/table/table-meta.js';
 import { TableReader, type BlockReceiver, type BlockSource } from '../../lsm/table/table-reader.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
-import type { Disk, DiskFile } from '../../../ports/disk.js';
+import { isOutOfSpace, type Disk, type DiskFile } from '../../../ports/disk.js';
 import type { BlockCache } from '../cache/block-cache.js';
 import { readRange, type BlockLoader, type LoadableTable } from '../block-reader/block-loader.js';
 import type { BlockReader, SearchWaiter } from '../block-reader/block-reader.js';
@@ -14,6 +14,7 @@ import { lostTableReader } from '../damage/lost-table.js';
 import { asCorruption, checkTableSize } from '../damage/read-errors.js';
 import { EngineClosing } from '../retry.js';
 import { tableName } from './table-name.js';
+import type { DiskSpace } from '../../space/disk-space.js';
 
 /** A table of the tree: its description in the manifest, and its open file. */
 export interface OpenTable {
@@ -33,6 +34,7 @@ export class TableStore implements BlockSource {
   /** Called when other threads must close their descriptors of a table. */
   onClose: (fileNumber: number) => void = () => {};
   readonly #disk: Disk;
+  readonly #space: DiskSpace;
   readonly #directory: string;
   readonly #keyring: Keyring;
   readonly #cache: BlockCache;
@@ -46,6 +48,7 @@ export class TableStore implements BlockSource {
   /** `reader`: the block reader's thread, if there is one. */
   constructor(
     disk: Disk,
+    space: DiskSpace,
     directory: string,
     keys: DirectoryKeys,
     cache: BlockCache,
@@ -53,6 +56,7 @@ export class TableStore implements BlockSource {
     reader: BlockReader | null = null,
   ) {
     this.#disk = disk;
+    this.#space = space;
     this.#directory = directory;
     this.#keyring = new Keyring(keys);
     this.#cache = cache;
@@ -194,10 +198,27 @@ export class TableStore implements BlockSource {
     await table.file.close();
   }
 
+  /**
+   * Runs a job that writes a table, and removes the file if the job fails. On an exhausted disk, the job runs again over
+   * a piece of the ballast with about `ballastBytes`, unless that size is 0.
+   */
+  async write<T>(fileNumber: number, ballastBytes: number, job: (isPreallocated: boolean) => Promise<T>): Promise<T> {
+    const path = this.path(fileNumber);
+    for (let isPreallocated = false; ; isPreallocated = true) {
+      try {
+        return await job(isPreallocated);
+      } catch (error) {
+        await this.#disk.remove(path).catch(() => {});
+        const mayUseBallast = isOutOfSpace(error) && ballastBytes > 0 && !isPreallocated;
+        if (!mayUseBallast || (await this.#space.preallocate(path, ballastBytes)) === 0) throw error;
+      }
+    }
+  }
+
   /** Removes a file that the manifest does not name, if it is there. See `Disk.remove` for `pause`. */
   async remove(fileNumber: number, pause?: () => Promise<void>): Promise<void> {
     const path = this.path(fileNumber);
-    if (await this.#disk.exists(path)) await this.#disk.remove(path, pause);
+    if (await this.#disk.exists(path)) await this.#space.discard(path, pause);
   }
 
   /** The indexes and filters of the open tables, unless they are damaged. */

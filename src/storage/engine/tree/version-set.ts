@@ -1,6 +1,7 @@
 import { assert, AssertionFailure } from '../../../base/assert.js';
 import { failpoint } from '../../../base/failpoints.js';
 import { Semaphore } from '../../../base/semaphore.js';
+import { totalBytes } from '../../lsm/version/table-file.js';
 import { applyEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
 import type { Manifest } from '../manifest/manifest.js';
@@ -68,6 +69,10 @@ export class VersionSet {
 
   get current(): TreeView {
     return this.#current;
+  }
+
+  get tableBytes(): number {
+    return totalBytes(this.#current.version.levels.flat());
   }
 
   /** The size of the current tables, and of the obsolete tables that readers still pin. */
@@ -140,6 +145,10 @@ export class VersionSet {
         throw error;
       });
     });
+  }
+
+  preallocateManifest(bytes: number): Promise<void> {
+    return this.#retry.closing ? Promise.resolve() : this.#enqueue(() => this.#manifest.preallocate(bytes));
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {

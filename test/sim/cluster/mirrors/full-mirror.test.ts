@@ -10,7 +10,7 @@ test('Rule full-disks-can-be-emptied: a full standby stores deletions but no put
       const { b } = world;
       for (const key of ['a/deleted', 'a/kept']) await world.put(key, 1);
       await world.catchUp();
-      const full = b.nodes.map(({ engine }) => t.mock.getter(engine, 'isInReserve', () => true));
+      const full = b.nodes.map(({ engine }) => t.mock.getter(engine.space, 'isInReserve', () => true));
       await world.remove('a/deleted');
       await world.catchUp();
       const revision = await world.put('a/new', 1);

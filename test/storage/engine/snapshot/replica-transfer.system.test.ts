@@ -445,11 +445,10 @@ test('an import that waits can be aborted, and an engine closes beside imports a
   assert.deepEqual(disk.blocking.list(TABLES), []);
 });
 
-test('a worker that dies is replaced; a full disk ends the import instead of holding writers up', async () => {
+test('a worker that dies is replaced; a full disk ends the import instead of holding writers up', async (t) => {
   const { chunks, revision } = await smallSnapshot(200);
-  let asked = 0;
-  const giveSpaceBack = (): Promise<boolean> => Promise.resolve(asked++ < 0);
-  const { engine, executor, disk, errors } = await openHarness(newDisk(), { giveSpaceBack });
+  const { engine, executor, disk, errors } = await openHarness();
+  const release = t.mock.method(engine.space, 'release').mock;
   let deaths = 0;
   executor.beforeJob = (name) => {
     if (name === 'buildSnapshotTable' && deaths++ % 2 === 0) throw new CairnError('unavailable', 'its worker died');
@@ -465,7 +464,7 @@ test('a worker that dies is replaced; a full disk ends the import instead of hol
   disk.inject({ operation: 'write', code: 'ENOSPC', path: /tables/, times: Infinity });
   const isFull = (error: unknown): boolean => error instanceof DiskError && error.code === 'ENOSPC';
   await assert.rejects(addChunks(refused, chunks), isFull);
-  assert.equal(asked, 1, 'others were asked for space first');
+  assert.equal(release.callCount(), 1, 'others were asked for space first');
   assert.equal(engine.pressure, 'none');
   await refused.abort();
   assert.deepEqual(disk.blocking.list(TABLES), files);
