@@ -225,11 +225,6 @@ export class SimDisk implements Disk {
     return this.#core.later(() => this.#core.exists(path));
   }
 
-  /** This disk has no hard links. */
-  hasOtherNames(): Promise<boolean> {
-    return this.#core.later(() => false);
-  }
-
   freeBytes(path: string): Promise<number> {
     return this.#core.later(() => this.#core.freeBytes(path));
   }
@@ -488,6 +483,11 @@ class SimSyncDisk implements SyncDisk {
 
   exists(path: string): boolean {
     return this.#core.exists(path);
+  }
+
+  /** This disk has no hard links. */
+  hasOtherNames(): boolean {
+    return false;
   }
 
   freeBytes(path: string): number {

@@ -30,6 +30,8 @@ export interface SyncDisk {
   /** Makes the directory's new, renamed and removed names durable. */
   syncDirectory(directory: string): void;
   exists(path: string): boolean;
+  /** Whether the file has another hard link, for example in an operator's copy of the data directory. */
+  hasOtherNames(path: string): boolean;
   /** Bytes that an ordinary user may still write to the file system that holds `path`. */
   freeBytes(path: string): number;
 }
@@ -67,8 +69,6 @@ export interface Disk {
   makeDirectory(directory: string): Promise<void>;
   syncDirectory(directory: string): Promise<void>;
   exists(path: string): Promise<boolean>;
-  /** Whether the file has another hard link, for example in an operator's copy of the data directory. */
-  hasOtherNames(path: string): Promise<boolean>;
   freeBytes(path: string): Promise<number>;
 }
 

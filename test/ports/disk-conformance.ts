@@ -4,7 +4,7 @@ import { DiskError, type Disk, type DiskFile, type OpenMode } from '../../src/po
 import { inWorld, type PortWorld } from './port-world.js';
 
 /** What both flavours have in common, so that each test is written once. */
-export type DiskUnderTest = Omit<Disk, 'blocking' | 'hasOtherNames'>;
+export type DiskUnderTest = Omit<Disk, 'blocking'>;
 
 export interface DiskWorld extends PortWorld<DiskUnderTest> {
   /** An existing empty directory. */

@@ -159,6 +159,10 @@ export class NodeSyncDisk implements SyncDisk {
     });
   }
 
+  hasOtherNames(path: string): boolean {
+    return attempt('stat', path, () => fs.statSync(path)).nlink > 1;
+  }
+
   freeBytes(path: string): number {
     return attempt('statfs', path, () => diskSpaceSync(path)).freeBytes;
   }
@@ -334,10 +338,6 @@ export class NodeDisk implements Disk {
         else settle(error, false);
       }),
     );
-  }
-
-  async hasOtherNames(path: string): Promise<boolean> {
-    return (await completion<fs.Stats>('stat', path, (settle) => fs.stat(path, settle))).nlink > 1;
   }
 
   async freeBytes(path: string): Promise<number> {

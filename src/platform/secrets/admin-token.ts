@@ -2,6 +2,7 @@ import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { CairnError } from '../../base/errors.js';
+import { errorCodeOf } from '../disk/error-code.js';
 import { syncIfPossible } from '../disk/user-files.js';
 
 const FILE = 'admin-token';
@@ -50,6 +51,8 @@ export class AdminToken {
       if (hasUsers && this.#text.startsWith('first-')) this.used();
       if (!hasUsers && this.#text === '') this.#write('first');
     } catch (error) {
+      // A full disk takes no administrator either. The next start writes the token.
+      if (['ENOSPC', 'EDQUOT'].includes(errorCodeOf(error as Error) ?? '')) return;
       throw new CairnError('configuration', `${this.#file}: ${(error as Error).message}`, { cause: error });
     }
   }

@@ -6,6 +6,7 @@ import type { Revision } from '../../base/times.js';
 import type { Features } from '../../base/versions.js';
 import type { DirectoryKeys } from '../../encoding/codec/keyring.js';
 import { Engine } from '../../storage/engine/engine.js';
+import { TABLES_DIRECTORY } from '../../storage/engine/open-tree.js';
 import type { EngineOptions } from '../../storage/engine/engine-options.js';
 import { Log } from '../../storage/log/log.js';
 import type { LogOptions } from '../../storage/log/log-options.js';
@@ -13,7 +14,7 @@ import type { RoundTrips } from '../../replication/peers/round-trips.js';
 import type { PageThreads } from '../../storage/engine/pages/page-protocol.js';
 import type { BlockReaderThread } from '../../ports/block-reader-thread.js';
 import type { Clock, Timer } from '../../ports/clock.js';
-import type { Disk } from '../../ports/disk.js';
+import { isOutOfSpace, type Disk } from '../../ports/disk.js';
 import type { Executor } from '../../ports/executor.js';
 import type { LogWriter } from '../../ports/log-writer.js';
 import type { Random } from '../../ports/random.js';
@@ -73,6 +74,7 @@ export const MAX_UNCOMMITTED_BYTES: number = 64 << 20;
 const MAX_SENT_BYTES = 32 << 20;
 /** How often the node checks whether damaged groups are whole again. */
 const REPAIR_CHECK_MS = 1000;
+const START_REVIEW_MS = 1000;
 const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
 /** A batch's part for one partition: an HTTP body of 16 MiB and what the operations add. */
 export const MAX_ENTRY_BYTES: number = 17 << 20;
@@ -166,7 +168,8 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
   const space = diskSpaceOf(options);
   await space.prepareStart();
   const parts: Parts = { log: null, host: null, revisionClock: null, logRelease: null, watching: null, groups: [] };
-  const engine = await openEngine(options, parts, space).catch((error: unknown) => {
+  const engine = await openEngine(options, parts, space).catch(async (error: unknown) => {
+    if (isOutOfSpace(error)) await space.releaseAfterFailedStart();
     throw withRemedy(error, dataDir);
   });
   let isRepairable = true;
@@ -190,7 +193,9 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     const position = { lastChange: lastRevisionOf(recovered), revision: revisionClock.floor };
     const host = openGroups(options, parts, { engine, log, logWatch, recovered, repairs, revisionClock });
     tuning?.onRecovered?.(host, log);
-    await host.startAlone();
+    // On a full copy-on-write file system, the first entries may need the ballast's space.
+    const reviewing = every(clock, START_REVIEW_MS, () => void space.review().catch(options.onFatal));
+    await host.startAlone().finally(() => reviewing.cancel());
     const bound: NodeIdentity = { ...identity, logId: Buffer.from(log.logId).toString('hex') };
     if (identity.logId === '') writeIdentity(disk.blocking, dataDir, bound);
 
@@ -251,6 +256,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
     parts.watching?.cancel();
     await engine.close().catch(() => undefined);
     await space.close();
+    if (isOutOfSpace(error)) await space.releaseAfterFailedStart();
     throw withRemedy(error, dataDir, isRepairable);
   }
 }
@@ -298,7 +304,13 @@ function openEngine(options: LocalNodeOptions, parts: Parts, space: DiskSpace): 
 function diskSpaceOf(options: LocalNodeOptions): DiskSpace {
   const { disk, dataDir, logger, memtableSizeBytes, logSegmentSizeBytes } = options;
   const reserveBytes = RESERVED_MEMTABLES * memtableSizeBytes + logSegmentSizeBytes;
-  return new DiskSpace({ disk, directory: dataDir, logger, reserveBytes, ballast: new Ballast(options) });
+  return new DiskSpace({
+    disk,
+    directory: `${dataDir}/${TABLES_DIRECTORY}`,
+    logger,
+    reserveBytes,
+    ballast: new Ballast(options),
+  });
 }
 
 /** `host.now()` stands still while the log is full, so the time comes from the clock itself. */

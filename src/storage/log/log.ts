@@ -194,7 +194,7 @@ export class Log {
     if (this.#failure !== null || this.#closing) return this.#refuse('failed') > 0;
     if (this.#isStalled) return this.#refuse('disk_full') > 0;
     const needed = this.#openRecordBytes() + bytes + count * ITEM_HEADER_BYTES;
-    if (!this.#segments.takes(needed)) return this.#refuseForSpare() > 0;
+    if (!this.#segments.takes(needed)) return this.#refuseForSpare(needed) > 0;
     if (this.#ring.find(needed, false) >= 0) return true;
     // Wrapping around the ring buffer wastes at most the size of the last item.
     const spread = needed + lastBytes + ADMISSION_BYTES;
@@ -509,7 +509,7 @@ export class Log {
     if (urgent && !this.#hasRoom(this.#emptyRecordBytes() + itemBytes)) this.#lastContents.leaveOut();
     const bytes = this.#emptyRecordBytes() + itemBytes;
     if (!this.#segments.hasRoom(bytes, urgent)) {
-      if (!this.#segments.hasSpareFor(bytes)) return this.#refuseForSpare() > 0;
+      if (!this.#segments.hasSpareFor(bytes)) return this.#refuseForSpare(bytes) > 0;
       if (this.#ring.find(FIRST_RECORD_OFFSET + bytes, urgent) < 0) return this.#refuse('overloaded') > 0;
       this.#rotate(urgent);
     }
@@ -617,8 +617,8 @@ export class Log {
     this.#segments.begin(spare);
   }
 
-  #refuseForSpare(): -1 {
-    this.#segments.makeMissingSpare();
+  #refuseForSpare(recordBytes: number): -1 {
+    this.#segments.makeMissingSpare(recordBytes);
     return this.#refuse(this.#segments.noSpare);
   }
 

@@ -120,7 +120,8 @@ export class Segments {
   }
 
   /** Makes a spare, because a record found no room. */
-  makeMissingSpare(): void {
+  makeMissingSpare(recordBytes: number): void {
+    this.spares.neededBytes = FIRST_RECORD_OFFSET + recordBytes + this.#sizes.urgentSegmentBytes;
     this.#lacksSpare = true;
     this.spares.run();
   }
@@ -133,6 +134,7 @@ export class Segments {
   /** Goes on to the next segment, which the log's writer makes from the spare. */
   begin(spare: Spare): void {
     this.#lacksSpare = false;
+    this.spares.neededBytes = 0;
     const { number, keyId } = this.current;
     this.current = new Segment(number + 1, keyId, spare.sizeBytes, FIRST_RECORD_OFFSET);
     this.#all.push(this.current);

@@ -51,8 +51,10 @@ export interface SparesOptions extends SegmentSizing {
  * Also recycles released segments, oldest first. The work runs sequentially in the background.
  */
 export class Spares {
+  /** The segment size that a rejected record needs, or 0. */
+  neededBytes = 0;
   readonly #options: SparesOptions;
-  /** The spares that have the size of a segment come first. */
+  /** The largest spare comes first. */
   readonly #ready: Spare[];
   #nextNumber: number;
   #released: Segment[] = [];
@@ -190,13 +192,14 @@ export class Spares {
     const number = this.#nextNumber++;
     const { space, directory, segmentBytes, smallSegmentBytes, urgentSegmentBytes, isSpareLate } = this.#options;
     const path = unfinishedPath(directory, number);
-    const freeBytes = await space.freeBytes();
+    const freeBytes = await space.freeBytes(0, directory);
     const usableBytes = freeBytes >= segmentBytes ? segmentBytes : roundDown(freeBytes / 2, smallSegmentBytes);
     const wantsPiece = freeBytes === 0 && isSpareLate() && !space.isNeeded;
     const pieceBytes = wantsPiece ? await space.preallocate(path, segmentBytes / 8) : 0;
     const sizeBytes =
       pieceBytes > 0 ? fittingBytes(this.#options, pieceBytes) : Math.min(usableBytes, this.#affordableBytes);
-    if (sizeBytes < (this.#ready.length > 0 ? segmentBytes : 2 * urgentSegmentBytes)) {
+    const secondBytes = this.neededBytes > this.nextBytes ? Math.min(this.neededBytes, segmentBytes) : segmentBytes;
+    if (sizeBytes < (this.#ready.length > 0 ? secondBytes : 2 * urgentSegmentBytes)) {
       if (pieceBytes > 0) await this.#options.disk.remove(path);
       throw new DiskError('ENOSPC', 'write', path);
     }
@@ -207,11 +210,12 @@ export class Spares {
   }
 
   get #affordableBytes(): number {
-    return affordableBytes(this.#options, this.#options.currentBytes());
+    const { currentBytes, smallSegmentBytes } = this.#options;
+    return affordableBytes(this.#options, Math.max(currentBytes(), this.neededBytes + smallSegmentBytes));
   }
 
   #addReady(spare: Spare): void {
-    if (spare.sizeBytes === this.#options.segmentBytes) this.#ready.unshift(spare);
+    if (spare.sizeBytes >= this.nextBytes) this.#ready.unshift(spare);
     else this.#ready.push(spare);
   }
 

@@ -75,6 +75,9 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   const recovered = recoverSegments(disk, directory, files.segments, expectedLogId, sink, options);
   const position = endPosition(recovered.segments.at(-1) ?? { number: 0, end: 0 });
   // Nothing changes before this line, so a start without the right keys leaves the log as it is.
+  // An exhausted disk may not give freed blocks back, so one of these files can become the new segment.
+  const isExhausted = options.space.freeBytesSync(directory) === 0;
+  const leftover = isExhausted && files.spares.length === 0 ? files.unusable.pop() : undefined;
   for (const path of files.unusable) disk.remove(path);
   // Names that were changed before a crash may not be durable either.
   disk.syncDirectory(directory);
@@ -83,10 +86,11 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
     logId = new Uint8Array(LOG_ID_BYTES);
     options.random.fill(logId);
   }
-  const { path, isShortOfSpace } = takeFile(options, files, recovered.segments);
+  const { path, isShortOfSpace } = takeFile(options, files, recovered.segments, leftover);
   const current = beginSegment(options, path, recovered, logId);
   const previous = recovered.segments.at(-1) ?? null;
-  if (previous !== null && previous.fileBytes > previous.end) cutFile(disk, directory, previous);
+  const isWorthReusing = isExhausted && (previous?.fileBytes ?? 0) >= options.smallSegmentBytes;
+  if (previous !== null && previous.fileBytes > previous.end && !isWorthReusing) cutFile(disk, directory, previous);
   return {
     logId,
     position,
@@ -171,26 +175,37 @@ function takeFile(
   options: StartOptions,
   files: LogFiles,
   segments: readonly Segment[],
+  leftover: string | undefined,
 ): { path: string; isShortOfSpace: boolean } {
   const { disk, space, directory, segmentBytes, smallSegmentBytes } = options;
   const spare = files.spares.shift();
   if (spare !== undefined) return { path: sparePath(directory, spare), isShortOfSpace: false };
+  if (leftover !== undefined) {
+    const bytes = fittingBytes(options, fileSizeSync(disk, leftover));
+    const isReused = bytes > 0 && bytes < segmentBytes && writeZeros(disk, leftover, bytes, 'write');
+    if (isReused) return { path: leftover, isShortOfSpace: bytes <= smallSegmentBytes };
+    if (disk.exists(leftover)) disk.remove(leftover);
+  }
   const path = unfinishedPath(directory, files.nextSpareNumber++);
   const wantedBytes = affordableBytes(options, segments.at(-1)?.fileBytes ?? segmentBytes);
-  if (space.freeBytesSync() >= wantedBytes && writeZeros(disk, path, wantedBytes, 'create')) {
+  if (space.freeBytesSync(directory) >= wantedBytes && writeZeros(disk, path, wantedBytes, 'create')) {
     return { path, isShortOfSpace: false };
   }
   const fullDisk = new DiskError('ENOSPC', 'write', path);
   if (segments.length === 0) throw fullDisk;
-  const small = { path, isShortOfSpace: true };
   const pieceBytes = fittingBytes(options, space.preallocateForStart(path));
-  if (pieceBytes > 0 && writeZeros(disk, path, pieceBytes, 'write')) return small;
+  if (pieceBytes > 0 && writeZeros(disk, path, pieceBytes, 'write'))
+    return { path, isShortOfSpace: pieceBytes <= smallSegmentBytes };
   if (disk.exists(path)) disk.remove(path);
   // A crash after the truncation loses no record (FORMAT.md, "What recovery concludes", 6).
   for (const segment of segments) if (segment.fileBytes > segment.end) cutFile(disk, directory, segment);
   // The free bytes may include some that the file system needs for itself.
-  for (let bytes = Math.min(smallSegmentBytes, space.freeBytesSync()); fittingBytes(options, bytes) > 0; bytes /= 2) {
-    if (writeZeros(disk, path, fittingBytes(options, bytes), 'create')) return small;
+  for (
+    let bytes = Math.min(smallSegmentBytes, space.freeBytesSync(directory));
+    fittingBytes(options, bytes) > 0;
+    bytes /= 2
+  ) {
+    if (writeZeros(disk, path, fittingBytes(options, bytes), 'create')) return { path, isShortOfSpace: true };
   }
   throw fullDisk;
 }

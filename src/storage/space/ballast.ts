@@ -3,10 +3,10 @@
 //
 // Removing a file may free nothing: after root has filled ext4, freed blocks first refill the share that only root may
 // use. So the ballast consists of *pieces* of several sizes, each of which can be renamed and overwritten as a table or
-// a log segment. The *start piece* is always held, and is kept for the next start.
+// a log segment. The *start piece* is held even while space is ample, and is kept for the next start.
 
 import { Semaphore } from '../../base/semaphore.js';
-import { isOutOfSpace, type Disk } from '../../ports/disk.js';
+import { DiskError, isOutOfSpace, type Disk } from '../../ports/disk.js';
 import { fileSizeSync, writeFully } from '../../ports/file-io.js';
 import type { Random } from '../../ports/random.js';
 
@@ -37,7 +37,6 @@ export class Ballast {
   /** The sizes of the pieces that exist and are not being written, by name. */
   readonly #held = new Map<string, number>();
   readonly #permit = new Semaphore(1);
-  #isClosed = false;
 
   constructor(options: BallastOptions) {
     const { disk, dataDir, memtableSizeBytes, logSegmentSizeBytes } = options;
@@ -88,14 +87,15 @@ export class Ballast {
 
   /** Renames the smallest piece with `wantedBytes`, or else the largest piece. Returns its size, or 0 without a piece. */
   moveTo(path: string, wantedBytes: number): number {
-    const pieces = this.#pieces;
+    const pieces = this.#pieces.filter(([name]) => this.#isOwn(this.#path(name)));
     const piece = pieces.find(([, bytes]) => bytes >= wantedBytes) ?? pieces.at(-1);
     return piece === undefined ? 0 : this.#move(piece[0], path);
   }
 
   /** Like `moveTo`, but prefers the start piece. */
   moveForStart(path: string): number {
-    return this.#held.has(START_PIECE) ? this.#move(START_PIECE, path) : this.moveTo(path, this.startBytes);
+    const hasStartPiece = this.#held.has(START_PIECE) && this.#isOwn(this.#path(START_PIECE));
+    return hasStartPiece ? this.#move(START_PIECE, path) : this.moveTo(path, this.startBytes);
   }
 
   /** Makes an obsolete file a piece. Its data is erased first, because key rotation does not look at the ballast. */
@@ -103,7 +103,7 @@ export class Ballast {
     const { disk } = this.#options;
     return this.#permit.run(async () => {
       const bytes = fileSizeSync(disk.blocking, path);
-      if (bytes < this.startBytes / 16 || (await disk.hasOtherNames(path))) return false;
+      if (bytes < this.startBytes / 16 || !this.#isOwn(path)) return false;
       if (!(await this.#overwrite(path, bytes, new Uint8Array(this.startBytes)))) return false;
       let number = SEGMENT_DIVISORS.length;
       while (this.#held.has(`${NAME}.${number}`)) number++;
@@ -115,42 +115,53 @@ export class Ballast {
 
   /** False on a full copy-on-write file system, such as btrfs, which needs free space even to overwrite a file. */
   async isReusable(): Promise<boolean> {
-    const [piece] = this.#held;
+    const piece = [...this.#held].find(([name, bytes]) => bytes >= this.startBytes && this.#isOwn(this.#path(name)));
     if (piece === undefined) return true;
-    return this.#overwrite(this.#path(piece[0]), Math.min(piece[1], this.startBytes), this.#randomSlice());
+    return this.#overwrite(this.#path(piece[0]), this.startBytes, this.#randomSlice());
   }
 
-  /** Resolves when nothing is written any more. */
-  close(): Promise<void> {
-    this.#isClosed = true;
+  /** Gives up the piece that is being written, and resolves when the earlier calls have ended. */
+  interrupt(): Promise<void> {
     return this.#permit.run(() => Promise.resolve());
+  }
+
+  /** An operator may have deleted the file, or have linked it into a copy of the data directory. */
+  #isOwn(path: string): boolean {
+    const { blocking } = this.#options.disk;
+    return blocking.exists(path) && !blocking.hasOtherNames(path);
   }
 
   #move(name: string, path: string): number {
     const { disk, dataDir } = this.#options;
     const bytes = this.#held.get(name)!;
+    try {
+      disk.blocking.rename(this.#path(name), path);
+    } catch (error) {
+      // The new name may need space too, or be on another file system.
+      if (error instanceof DiskError && (error.code === 'ENOSPC' || error.code === 'EXDEV')) return 0;
+      throw error;
+    }
     this.#held.delete(name);
-    // An operator may have deleted the piece.
-    if (!disk.blocking.exists(this.#path(name))) return 0;
-    disk.blocking.rename(this.#path(name), path);
     // If a crash brought the old name back, the file could be overwritten while it holds data.
     disk.blocking.syncDirectory(dataDir);
     return bytes;
   }
 
   async #create(name: string, bytes: number): Promise<void> {
-    if (this.#held.get(name) === bytes || this.#isClosed || this.#permit.hasWaiters) return;
+    const isHeld = this.#held.get(name) === bytes && (await this.#options.disk.exists(this.#path(name)));
+    if (isHeld || this.#permit.hasWaiters) return;
     await this.#remove(name);
     await (await this.#options.disk.open(this.#path(name), 'create')).close();
-    if (await this.#overwrite(this.#path(name), bytes, this.#randomSlice())) this.#held.set(name, bytes);
+    if (await this.#overwrite(this.#path(name), bytes, this.#randomSlice(), true)) this.#held.set(name, bytes);
     else await this.#remove(name);
   }
 
-  /** Repeats the slice. Resolves to false if there is no space. */
-  async #overwrite(path: string, bytes: number, slice: Uint8Array): Promise<boolean> {
+  /** Repeats the slice. Resolves to false if there is no space, or if it `yields` and other work is waiting. */
+  async #overwrite(path: string, bytes: number, slice: Uint8Array, yields = false): Promise<boolean> {
     const file = await this.#options.disk.open(path, 'write');
     try {
       for (let at = 0; at < bytes; at += slice.length) {
+        if (yields && this.#permit.hasWaiters) return false;
         await writeFully(file, slice.subarray(0, bytes - at), at);
         await file.sync();
       }

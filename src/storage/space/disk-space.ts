@@ -22,6 +22,7 @@ const AMPLE_SPACE_FACTOR = 2 * LOW_SPACE_FACTOR;
 
 export interface DiskSpaceOptions {
   readonly disk: Disk;
+  /** The folder of the tables. */
   readonly directory: string;
   readonly logger?: Logger;
   /** Default: no reserve. */
@@ -36,7 +37,7 @@ export interface TreeUsage {
     readonly heldBytes: number;
     readonly isRemoving: boolean;
     readonly waitsForSpace: boolean;
-    preallocateManifest(bytes: number): Promise<void>;
+    preallocateManifest(bytes: number): void;
   };
   readonly retry: { readonly needsSpace: boolean; readonly closing: boolean; sleep(ms: number): Promise<void> };
   /** The memtables that are waiting for their flush. */
@@ -62,6 +63,8 @@ export class DiskSpace {
   #wasExhausted = false;
   #isInReserve = false;
   #isWatching = false;
+  #reviewing: Promise<unknown> | null = null;
+  #isClosed = false;
 
   constructor(options: DiskSpaceOptions) {
     this.#options = options;
@@ -69,14 +72,14 @@ export class DiskSpace {
 
   // --- The measure.
 
-  /** Resolves with `fallback` if the disk does not tell. */
-  freeBytes(fallback = 0): Promise<number> {
-    return this.#options.disk.freeBytes(this.#options.directory).catch(() => fallback);
+  /** Resolves with `fallback` if the disk does not tell. The log may be on another disk than the tables. */
+  freeBytes(fallback = 0, directory = this.#options.directory): Promise<number> {
+    return this.#options.disk.freeBytes(directory).catch(() => fallback);
   }
 
   /** Blocks, so it is only for the start. */
-  freeBytesSync(): number {
-    return this.#options.disk.blocking.freeBytes(this.#options.directory);
+  freeBytesSync(directory: string): number {
+    return this.#options.disk.blocking.freeBytes(directory);
   }
 
   /** Like `freeBytes`, and updates `roomBytes` and `isInReserve`. */
@@ -137,6 +140,7 @@ export class DiskSpace {
       await this.measure();
     }
     this.#isWatching = false;
+    await this.review();
   }
 
   // --- The release of space.
@@ -154,24 +158,36 @@ export class DiskSpace {
     });
   }
 
+  /** Some starts must write new files, for example after a split. */
+  async releaseAfterFailedStart(): Promise<void> {
+    const hasFreed = await this.#withBallast((ballast) => ballast.release());
+    const remedy = hasFreed ? 'the node has removed its ballast, so start it again' : 'free some space';
+    this.#options.logger?.warn({}, `the disk is too full for this start: ${remedy}`);
+  }
+
   /** Call it periodically, because another program may fill the disk of an idle node. */
   async review(): Promise<void> {
-    await this.#withBallast(async (ballast) => {
-      const { tree, log } = this;
-      const { fullBytes, startBytes } = ballast;
-      const freeBytes = await this.measure();
-      // On an exhausted disk, a log without a spare takes a piece instead.
-      const isLogStuck = log !== null && (log.isStalled || (log.isDiskFull && freeBytes > 0));
-      if (isLogStuck || freeBytes >= AMPLE_SPACE_FACTOR * fullBytes) await ballast.release();
-      // Without an edit of the manifest, not even a table of garbage can be dropped.
-      if (tree?.versions.waitsForSpace === true) await ballast.releaseStartPiece();
-      if (this.isNeeded || freeBytes < 2 * startBytes) return;
-      await ballast.fillStartPiece();
-      const leavesReserve = freeBytes + ballast.bytes >= fullBytes + (this.#options.reserveBytes ?? Infinity);
-      if (isLogStuck || !leavesReserve || freeBytes >= LOW_SPACE_FACTOR * fullBytes) return;
-      await tree?.versions.preallocateManifest(startBytes);
-      await ballast.fill();
-    });
+    if (this.#isClosed) return;
+    await (this.#reviewing ??= this.#withBallast((ballast) => this.#review(ballast)).finally(
+      () => (this.#reviewing = null),
+    ));
+  }
+
+  async #review(ballast: Ballast): Promise<void> {
+    const { tree, log } = this;
+    const { fullBytes, startBytes } = ballast;
+    const freeBytes = await this.measure();
+    // On an exhausted disk, a log without a spare takes a piece instead.
+    const isLogStuck = log !== null && (log.isStalled || (log.isDiskFull && freeBytes > 0));
+    if (isLogStuck || freeBytes >= AMPLE_SPACE_FACTOR * fullBytes) await ballast.release();
+    // Without an edit of the manifest, not even a table of garbage can be dropped.
+    if (tree?.versions.waitsForSpace === true) await ballast.releaseStartPiece();
+    if (this.isNeeded || freeBytes < 2 * startBytes) return;
+    await ballast.fillStartPiece();
+    const leavesReserve = freeBytes + ballast.bytes >= fullBytes + (this.#options.reserveBytes ?? Infinity);
+    if (isLogStuck || !leavesReserve || freeBytes >= LOW_SPACE_FACTOR * fullBytes) return;
+    tree?.versions.preallocateManifest(startBytes);
+    if (!this.#isClosed) await ballast.fill();
   }
 
   // --- The reuse of files.
@@ -197,7 +213,9 @@ export class DiskSpace {
   }
 
   async close(): Promise<void> {
-    await this.#options.ballast?.close();
+    this.#isClosed = true;
+    await this.#options.ballast?.interrupt();
+    await this.#reviewing;
   }
 
   async #isExhausted(): Promise<boolean> {

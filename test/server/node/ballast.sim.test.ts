@@ -89,11 +89,11 @@ test('Rule full-disks-can-be-emptied: the purge rewrites tables although freed b
 
 test('Rule full-disks-can-be-emptied: a node starts and deletes repeatedly although freed blocks never come back', async () => {
   let node = await filledByRoot(2);
-  for (let round = 0; round < 3; round++) {
+  for (let round = 0; round < 8; round++) {
     node = await start(node.machine.restart(new Prng(round)), LARGER);
     assert.equal((await node.run(node.delete(`key:${round}`))).code, 'ok', `round ${round}`);
   }
-  assert.equal((await node.run(node.scan())).length, KEYS - 3);
+  assert.equal((await node.run(node.scan())).length, KEYS - 8);
 });
 
 test('Rule full-disks-can-be-emptied: a power loss while files are reused loses nothing', async () => {

@@ -179,7 +179,7 @@ test('a table that a reader pins counts until it is removed', rotatePastReader);
 
 async function rotatePastSegment(): Promise<void> {
   const node = await restart(await filled(), keys(A));
-  node.machine.disk.inject({ operation: 'remove', code: 'EACCES', path: /\.log$/, times: Infinity });
+  node.machine.disk.inject({ operation: 'rename', code: 'EACCES', path: /\.log$/, times: Infinity });
   await node.machine.scheduler.runFor(20 * ROUND_MS);
   assert.equal(node.node.engine.keyRewrite.bytesLeft, 0);
   assert.ok(node.node.encryption.status().bytesLeft > 0, 'the old segments do not count');

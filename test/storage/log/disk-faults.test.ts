@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { writeNewFileSync } from '../../../src/ports/file-io.js';
 import { DiskSpace } from '../../../src/storage/space/disk-space.js';
 import { DiskError } from '../../../src/ports/disk.js';
 import { append, DIRECTORY, indexes, type Life, World } from './harness.js';
@@ -297,4 +298,31 @@ test('Rule io-errors-are-errors: no file descriptor for the next segment ends th
   world.kill();
   const recovered = indexes(world.start().entries);
   assert.ok(acknowledged > 0 && recovered.length >= acknowledged, `${recovered.length} of ${acknowledged}`);
+});
+
+test('a log that must not grow its segments still makes a spare for a large entry', async () => {
+  const sizes = { segmentBytes: 16 * MIB, ringBytes: 8 * MIB, maxEntryBytes: 2 * MIB };
+  const world = new World(14, { capacityBytes: 16 * MIB });
+  await world.close(world.start(sizes));
+  const space = Object.defineProperty(
+    spaceOf(world, () => false),
+    'surplusBytes',
+    { value: 0 },
+  );
+  const life = world.start({ ...sizes, space });
+  world.disk.capacityBytes = Infinity;
+  await world.scheduler.runFor(2000);
+  assert.equal(append(life.log, 1, 1, 2 * MIB), false);
+  await world.scheduler.runFor(2000);
+  assert.ok(append(life.log, 1, 1, 2 * MIB));
+  assert.ok(life.log.sizeBytes < 8 * MIB);
+});
+
+test('a start takes the reserve of an earlier release if freed blocks do not come back', async () => {
+  const sizes = { segmentBytes: 2 * MIB };
+  const world = new World(15, { capacityBytes: 3 * MIB });
+  await world.close(world.start(sizes));
+  writeNewFileSync(world.disk.blocking, `${DIRECTORY}/000090.reserve`, new Uint8Array(MIB));
+  world.disk.capacityBytes = 0;
+  assert.equal(world.start(sizes).log.segmentCount, 2);
 });

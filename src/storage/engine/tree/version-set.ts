@@ -1,6 +1,7 @@
 import { assert, AssertionFailure } from '../../../base/assert.js';
 import { failpoint } from '../../../base/failpoints.js';
 import { Semaphore } from '../../../base/semaphore.js';
+import { isOutOfSpace } from '../../../ports/disk.js';
 import { totalBytes } from '../../lsm/version/table-file.js';
 import { applyEdit, type Version } from '../../lsm/version/version.js';
 import type { VersionEdit } from '../../lsm/version/version-edit.js';
@@ -147,8 +148,11 @@ export class VersionSet {
     });
   }
 
-  preallocateManifest(bytes: number): Promise<void> {
-    return this.#retry.closing ? Promise.resolve() : this.#enqueue(() => this.#manifest.preallocate(bytes));
+  preallocateManifest(bytes: number): void {
+    if (this.#retry.closing) return;
+    this.#enqueue(() => this.#manifest.preallocate(bytes)).catch((error: unknown) => {
+      if (!isOutOfSpace(error)) this.#onError(error);
+    });
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
