@@ -5,6 +5,7 @@
 // the read drops all its values, waits for a share, and runs again. A waiting read thus holds no memory.
 
 import { CairnError } from '../base/errors.js';
+import type { Caller } from './admission-queue.js';
 import { MAX_MEMORY_WAIT_MS, SMALL_MESSAGE_BYTES, type MemoryShare } from './memory-budget.js';
 
 /** An error would waste the earlier pages of a stream, so a later page waits longer than a request. */
@@ -55,17 +56,19 @@ export class ResponseMemory {
 
 /**
  * Runs `attempt`, which must be repeatable, and must pass its response and the share to the transport. A repeated
- * attempt starts with a share of at least `retryBytes`.
+ * attempt starts with a share of at least `retryBytes`. The wait for that share ends early if `caller` cancels.
  */
 export async function withResponseMemory<T>(
   recipient: Recipient,
   retryBytes: number,
   attempt: (memory: ResponseMemory) => Promise<T>,
+  maxWaitMs: number = MAX_MEMORY_WAIT_MS,
+  caller?: Caller,
 ): Promise<T> {
   for (let reservedBytes = 0; ;) {
     const memory = new ResponseMemory(recipient.newShare());
     try {
-      if (reservedBytes > 0) await reserve(recipient, memory.share, reservedBytes, MAX_MEMORY_WAIT_MS);
+      if (reservedBytes > 0) await reserve(recipient, memory.share, reservedBytes, maxWaitMs, caller);
       return await attempt(memory);
     } catch (error) {
       if (error !== NO_ROOM) throw error;
@@ -82,7 +85,8 @@ export async function reserve(
   share: MemoryShare,
   bytes: number,
   maxWaitMs: number,
+  caller?: Caller,
 ): Promise<void> {
-  await share.grow(bytes, { maxWaitMs, user: recipient.identity?.user });
+  await share.grow(bytes, { maxWaitMs, user: recipient.identity?.user, caller });
   if (!recipient.isOpen) throw new CairnError('unavailable', 'the client has disconnected');
 }

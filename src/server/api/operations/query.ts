@@ -23,7 +23,9 @@ import {
 } from './openapi-parts.js';
 import type { HttpOperation, Operation, Route } from './operation.js';
 import { AGGREGATE_BODY, EXPLANATION, GROUPS, QUERY_BODY, QUERY_PAGE } from './query-schemas.js';
-import { withResponseMemory } from '../../../ports/response-memory.js';
+import type { Caller } from '../../../ports/admission-queue.js';
+import { MAX_MEMORY_WAIT_MS } from '../../../ports/memory-budget.js';
+import { withResponseMemory, type Recipient, type ResponseMemory } from '../../../ports/response-memory.js';
 import { MAX_PAGE_BYTES } from '../../../database/queries/best-items.js';
 
 /** A full page, with the ranks of its items and the items that it has dropped. */
@@ -76,7 +78,7 @@ export const QUERY: Operation<'query'> = {
       const request = parseMessage(fields);
       const { at: _, ...consistency } = readOptionsOf(fields);
       const stream = new SinglePageStream(id, session, (caller) =>
-        withResponseMemory(session, QUERY_BYTES, async (memory) => {
+        withQueryMemory(session, caller, request, async (memory) => {
           let stalenessMs = 0;
           const onStaleness = (ms: number): number => (stalenessMs = stalenessField(ms));
           const json = await session.service.query(request, { caller, onStaleness, memory, ...consistency });
@@ -129,12 +131,25 @@ function answer(exchange: Exchange, request: AnyRequest, consistency: Consistenc
   if (exchange.audited !== null) exchange.audited.names['prefix'] = request.prefix;
   let stalenessMs = 0;
   const onStaleness = (ms: number): number => (stalenessMs = ms);
-  return withResponseMemory(exchange, QUERY_BYTES, async (memory) => {
+  return withQueryMemory(exchange, exchange, request, async (memory) => {
     const json = await exchange.service.query(request, { caller: exchange, onStaleness, memory, ...consistency });
     memory.growTo(json.length);
     const staleness = stalenessHeader(consistency !== LINEARIZABLE, stalenessMs);
     exchange.answer(200, `application/json${exchange.context.dataHeaders(-1)}${staleness}`, json);
   });
+}
+
+/**
+ * A query without room returns its permit, so a whole burst soon waits for memory, behind queries that may each run for
+ * long. The wait therefore follows the query's timeout (rule busy-nodes-queue).
+ */
+function withQueryMemory<T>(
+  recipient: Recipient,
+  caller: Caller,
+  { timeoutMs }: AnyRequest,
+  attempt: (memory: ResponseMemory) => Promise<T>,
+): Promise<T> {
+  return withResponseMemory(recipient, QUERY_BYTES, attempt, Math.max(MAX_MEMORY_WAIT_MS, timeoutMs), caller);
 }
 
 function parseMessage({ kind, json }: FieldsOf<'query'>): AnyRequest {

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
 import type { AuditedFields } from '../../../../src/server/observability/audit-log.js';
 import { until } from '../../../integration/data-directory.js';
 import { heldQueries } from '../held-queries.js';
-import { bytes, RawClient, startServer } from './harness.js';
+import { bytes, ManualClock, RawClient, startServer } from './harness.js';
 
 const json = bytes('{"prefix":"a","filter":{"name":"hidden"}}');
 
@@ -46,6 +47,29 @@ test('queries beyond the limit run in their order, unless they were stopped, and
     const response = (await client.next())!;
     assert.deepEqual([response.id, response.body], [id, 'query']);
   }
+});
+
+test('Rule busy-nodes-queue: a query waits for memory until its timeout ends or its client stops it', async (t) => {
+  const clock = new ManualClock();
+  const memory = new MemoryBudget(1 << 20, clock);
+  const holders = [memory.share('response'), memory.share('response')];
+  for (const holder of holders) assert.ok(holder.tryGrow(800_000));
+  const { server, service } = await startServer(t, {}, undefined, { memory });
+  t.mock.method(service, 'query', () => Promise.resolve(new Uint8Array(500_000)));
+  const client = await RawClient.open(t, server.port);
+  const patient = { json: bytes('{"prefix":"a","timeout":60}') };
+  client.send({ id: 2, query: { json } }, { id: 3, query: patient }, { id: 4, query: patient });
+  await until('all wait', () => memory.queues.response.length === 3);
+  clock.advance(9000);
+  assert.equal(memory.queues.response.length, 3);
+  clock.advance(50_000);
+  const rejected = (await client.next())!;
+  assert.deepEqual([rejected.id, rejected.error?.code], [2, 'overloaded']);
+  client.send({ id: 3, rangeStop: { rangeId: 3 } });
+  await until('the stopped query has left the queue', () => memory.queues.response.length === 1);
+  for (const holder of holders) holder.release();
+  const answered = (await client.next())!;
+  assert.deepEqual([answered.id, answered.body], [4, 'query']);
 });
 
 test('the audit log has the prefix of a query once, and not its filter', async (t) => {
