@@ -15,11 +15,13 @@ RUN npm run build \
   && npm prune --omit=dev --ignore-scripts && node scripts/image-trim.mjs
 
 FROM node:24-trixie-slim
-# The malloc thresholds make glibc return large freed buffers to the system (docs/operate/tune.md).
+# jemalloc returns freed memory that glibc's allocator would keep (docs/operate/tune.md#memory-allocator).
+RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2 && rm -rf /var/lib/apt/lists/*
+# LD_PRELOAD has no path, because the library's directory depends on the architecture.
 ENV NODE_ENV=production \
     UV_THREADPOOL_SIZE=16 \
-    MALLOC_MMAP_THRESHOLD_=524288 \
-    MALLOC_TRIM_THRESHOLD_=2097152 \
+    LD_PRELOAD=libjemalloc.so.2 \
+    MALLOC_CONF=background_thread:true,dirty_decay_ms:1000,thp:never \
     CAIRN_HOST=0.0.0.0 \
     CAIRN_DATA_DIR=/data
 WORKDIR /app

@@ -8,6 +8,8 @@ import { parseArgs } from 'node:util';
 import { Child, root, runTool, stopAll } from '../../bench/runner/child.js';
 import { localPort } from '../../bench/runner/loopback.js';
 import { errorMessage } from '../../src/base/error-message.js';
+import { loadedAllocator } from '../../src/platform/process/allocator.js';
+import { allocatorVariables } from '../deploy/image-allocator.js';
 import { Clients } from './clients.js';
 import { fill, LOADS } from './loads.js';
 import { MemoryGroup, systemdLauncher } from './memory-group.js';
@@ -16,8 +18,8 @@ const LOAD_TIMEOUT_MS = 20_000;
 const PROBE_INTERVAL_MS = 100;
 /** A killed process closes its sockets shortly before it is gone. */
 const EXIT_MS = 1000;
-/** As in the Docker image. */
-const ALLOCATOR = { MALLOC_MMAP_THRESHOLD_: '524288', MALLOC_TRIM_THRESHOLD_: '2097152' };
+/** The node has the allocator of the Docker image, unless the caller sets `LD_PRELOAD`. */
+const ALLOCATOR = process.env['LD_PRELOAD'] === undefined ? allocatorVariables() : {};
 
 const { values: flags } = parseArgs({
   options: {
@@ -111,6 +113,8 @@ async function cleanUp(): Promise<void> {
 async function runAll(): Promise<void> {
   const clients = new Clients(ports, flags.tls ? await createCertificate() : null);
   let node = await startNode();
+  const allocator = loadedAllocator(node.pid) ?? 'glibc, unlike the image, which has libjemalloc2';
+  console.log(`Node.js ${process.version}, ${flags['memory-mb']} MiB, allocator: ${allocator}`);
   const names = Object.keys(LOADS).filter((each) => new RegExp(flags.only).test(each));
   await fill(clients, names);
   for (const name of names) {

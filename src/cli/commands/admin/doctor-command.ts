@@ -3,6 +3,7 @@ import { createServer } from 'node:net';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
 import { build } from 'hdr-histogram-js';
+import { loadedAllocator } from '../../../platform/process/allocator.js';
 import { readSystemFile } from '../../../platform/process/machine-limits.js';
 import { diskSpaceSync } from '../../../platform/disk/disk-space.js';
 import { NodeSyncDisk } from '../../../platform/disk/node-disk.js';
@@ -106,6 +107,7 @@ async function runDoctor(terminal: Terminal, options: Options): Promise<void> {
   const machine: Finding[] = [
     nodeVersion(),
     glibc(),
+    allocator(),
     httpServer(options),
     descriptors(),
     ...disk(options.dataDir, options.syncs),
@@ -149,6 +151,11 @@ function glibc(): Finding {
     status: isLinux ? 'fail' : 'ok',
     detail: isLinux ? 'none; musl is not supported' : process.platform,
   };
+}
+
+function allocator(): Finding {
+  const system = glibcVersion() === undefined ? 'system' : 'glibc; use jemalloc if the node has less than 1 GiB';
+  return { check: 'allocator', status: 'ok', detail: loadedAllocator() ?? system };
 }
 
 function httpServer(options: Options): Finding {
