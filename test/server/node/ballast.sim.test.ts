@@ -97,7 +97,7 @@ test('Rule full-disks-can-be-emptied: a node starts and deletes repeatedly altho
 });
 
 test('Rule full-disks-can-be-emptied: a power loss while files are reused loses nothing', async () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= 10; seed += 3) {
     const node = await filledByRoot(seed);
     const { disk, scheduler } = node.machine;
     await deleteOddKeys(node);

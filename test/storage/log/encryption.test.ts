@@ -245,7 +245,7 @@ for (const [from, to] of CHANGES) {
   });
 
   for (const isFull of [false, true]) {
-    test(`${change(from, to)}, a start copies records that fill their sectors${isFull ? ' into the reserve' : ''}`, async () => {
+    test(`${change(from, to)}, a start copies records that fill their sectors${isFull ? ' into a small segment' : ''}`, async () => {
       const sizes = { segmentBytes: (isFull ? 2048 : 32) * 1024, ringBytes: 64 * 1024 };
       const world = await unstated(10, SECTOR_PAYLOAD_BYTES, { ...sizes, keys: from });
       if (isFull) {
