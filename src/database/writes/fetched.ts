@@ -7,6 +7,7 @@ import { keyName, type Key } from '../commands/key.js';
 import type { TrackedRead, TrackedReads } from '../../replication/groups/tracked-reads.js';
 import type { FetchedRanges } from './fetched-ranges.js';
 import type { FetchedRows } from './fetched-rows.js';
+import { ResponseMemory } from '../../ports/response-memory.js';
 import { workSpecOf, type Work } from './step.js';
 
 /** What a write has waited for between its evaluations. Must be closed. */
@@ -16,6 +17,8 @@ export class Fetched {
   /** The index rows of the values that the write replaces. */
   indexRows: FetchedRows | null = null;
   ranges: FetchedRanges | null = null;
+  /** Counts the values that a writing transaction has read. */
+  memory: ResponseMemory | null = null;
   /** The results of reads from disk. Null means that the row is absent. */
   readonly versions = new WeakMap<TrackedRead, FoundRecord | null>();
   readonly #ofGroup: TrackedReads;
@@ -46,9 +49,21 @@ export class Fetched {
     return read.isCurrent || bugPlanted('store-fetched-outlives-write') ? this.versions.get(read) : undefined;
   }
 
+  /** Drops the values that were read, and waits until the budget has room for them and for `moreBytes`. */
+  async waitForMemory(moreBytes: number, maxWaitMs: number): Promise<void> {
+    const { share, bytes } = this.memory!;
+    for (const read of this.#reads.values()) this.versions.delete(read);
+    share.release();
+    this.memory = new ResponseMemory(share);
+    await share.grow(bytes + moreBytes, { maxWaitMs });
+  }
+
   close(): void {
     for (const read of this.#reads.values()) this.#ofGroup.end(read);
     this.ranges?.close();
+    if (this.memory === null) return;
+    this.memory.isRefused = true;
+    this.memory.share.release();
   }
 }
 

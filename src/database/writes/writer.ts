@@ -31,6 +31,7 @@ import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { WAIT_SHARE } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
+import { ResponseMemory } from '../../ports/response-memory.js';
 import { SliceScheduler } from '../../ports/slice-scheduler.js';
 import { SLICE_MS } from '../../ports/slice.js';
 import type { QueuePool } from '../../ports/queue-pool.js';
@@ -70,7 +71,7 @@ export interface WriterOptions extends WriteLimits {
   readonly clock: Clock;
   readonly features: Features;
   readonly locks: LockTable;
-  readonly memory: Pick<MemoryBudget, 'maxBytes'>;
+  readonly memory: Pick<MemoryBudget, 'maxBytes' | 'share'>;
   readonly queuePool: QueuePool;
   readonly validator: ValueValidator;
   readonly seals: WriteGuard;
@@ -97,6 +98,7 @@ export class Writer {
   readonly #locks: LockTable;
   readonly #validator: ValueValidator;
   readonly #seals: WriteGuard;
+  readonly #memory: WriterOptions['memory'];
   readonly #maxFetchedBytes: number;
 
   constructor({
@@ -125,6 +127,7 @@ export class Writer {
     this.#locks = locks;
     this.#validator = validator;
     this.#seals = seals;
+    this.#memory = memory;
     this.#maxFetchedBytes = MAX_FETCHED_MULTIPLE * Math.max(memory.maxBytes, MAX_READ_BYTES);
     locks.resume = (group, work, done, sinceMs) => void this.#fetchAndEvaluate(group, work, done, sinceMs);
   }
@@ -328,8 +331,17 @@ export class Writer {
           else done(refusalIfDamaged([group], asCairnError(error)));
           return;
         }
-        const refusal = this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, done);
-        if (refusal === null) return;
+        const share = fetched.memory?.share;
+        const releaseAndAnswer: Done = (outcome) => {
+          share?.release();
+          done(outcome);
+        };
+        const refusal = this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, releaseAndAnswer);
+        if (refusal === null) {
+          // The outcome holds the values until the entry has committed.
+          fetched.memory = null;
+          return;
+        }
         const failure = refusal === 'locked' ? this.#locks.wait(group, work, done, waitedSinceMs) : refusal;
         if (failure !== 'needs-fetch') {
           if (failure !== null) done(failure);
@@ -363,6 +375,9 @@ export class Writer {
     }
     // The evaluation of an etcd write asks for only a few values at a time.
     let roomBytes = work.kind === 'etcd' ? Infinity : this.#maxFetchedBytes;
+    if (work.kind === 'txn' && work.memory === undefined)
+      fetched.memory ??= new ResponseMemory(this.#memory.share('response'));
+    const { memory } = fetched;
     await Promise.all(
       missing.map(async ({ key, namespace }) => {
         const read = fetched.track(namespace, key);
@@ -370,9 +385,12 @@ export class Writer {
         const needed = neededRecord(work, key, namespace, found);
         if (namespace === USER_DATA) roomBytes -= needed?.record.length ?? 0;
         if (roomBytes < 0) throw readsTooMuch(this.#maxFetchedBytes);
+        if (memory?.tryAdd(needed?.record.length ?? 0) === false) return;
         fetched.versions.set(read, needed);
       }),
     );
+    if (memory?.isRefused === true)
+      await fetched.waitForMemory(this.#maxFetchedBytes - roomBytes, this.#maxQueuedMs(work));
     if (ranges.length > 0 && fetched.ranges === null) {
       fetched.ranges = await FetchedRanges.open(group, this.#rangePermits);
       // Short scans never yield, and a permit passes to the next write within the same loop turn.

@@ -11,7 +11,13 @@ import { LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js'
 import { ApplyStep } from '../../../src/streams/mirror/apply-step.js';
 import { leadingGroup } from '../../replication/groups/leading-group.js';
 import { IndexWorld, keyOf, PARTITIONS, reset } from '../indexes/index-world.js';
-import { deletionOf, put, putOperation } from '../../../sim/writing.js';
+import { deletionOf, put, putOperation, write } from '../../../sim/writing.js';
+import { Prng } from '../../../sim/prng.js';
+import { SimMachine } from '../../../sim/sim-machine.js';
+import { hashKey } from '../../../src/database/commands/key.js';
+import { MemoryBudget } from '../../../src/ports/memory-budget.js';
+import { SimNode } from '../../server/node/sim-node.js';
+import { StandingClock } from '../../storage/engine/engine-harness.js';
 import { answered } from '../transactions/txn-world.js';
 
 afterEach(() => {
@@ -67,6 +73,25 @@ test('a transaction that names gigabytes on disk is rejected before all its valu
   const gets = keys.map((key): TxnOperation => ({ kind: 'get', key: keyOf(key) }));
   const outcome = await world.write(txnOf(...gets, putOperation(PARTITIONS, written!, '1')));
   assert.equal((outcome as CairnError).code, 'too_large');
+});
+
+test('Rule memory-is-budgeted: a writing transaction waits for memory before it keeps large values from disk', async () => {
+  const memory = new MemoryBudget(1 << 20, new StandingClock());
+  const sim = await SimNode.start(SimMachine.first(new Prng(1)), { memory });
+  const names = Array.from({ length: 40 }, (_, i) => `{a}${i}`);
+  for (const name of names) await sim.run(sim.put(name, '1'.repeat(4000)));
+  await sim.run(sim.node.engine.flush());
+  const { partitionCount } = sim.service;
+  const gets = names.map((name): TxnOperation => ({ kind: 'get', key: hashKey(Buffer.from(name), partitionCount) }));
+  const others = [memory.share('response'), memory.share('response')] as const;
+  others[0].resize(1 << 20);
+  assert.ok(others[1].tryGrow(1 << 20));
+  const outcome = write(sim.node.service, txnOf(...gets, putOperation(partitionCount, '{a}new', '1')));
+  await sim.machine.scheduler.runFor(500);
+  assert.equal(await sim.run(sim.get('{a}new')), null);
+  for (const share of others) share.release();
+  assert.equal(answered(await sim.run(outcome)).results!.length, 41);
+  assert.equal(memory.usedBytes, 0);
 });
 
 test('every kind of write that reads from disk gets through beside other writes and flushes', async () => {
