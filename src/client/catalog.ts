@@ -16,6 +16,8 @@ import type { SchemaChange, SchemaEntry } from './results.js';
 const { CATALOG_LIST, CATALOG_GET, CATALOG_SET, CATALOG_DELETE } = wire.CatalogAction;
 const FIRST_POLL_MS = 10;
 const LONGEST_POLL_MS = 250;
+/** Zod has `parse`, Yup and Joi have `validate`, and Valibot has `~run`. */
+const VALIDATOR_METHODS = ['parse', 'validate', '~run'];
 
 export function createIndex(
   calls: Calls,
@@ -67,8 +69,26 @@ export function setSchema(
 ): Promise<SchemaChange> {
   checkMembers(options, OPTIONS.schema, 'options');
   const { mode = 'enforce', ...call } = options;
+  calls.hint('CAIRN_NOT_JSON_SCHEMA', () => validatorHint(prefix, schema));
   const json = binaryOf(schema) ?? jsonBytes(schema, 'schema');
   return send(calls, { schemas: { action: CATALOG_SET, prefix: checkedText(prefix, 'prefix'), json, mode } }, call);
+}
+
+/** The JSON of a validator is often a valid JSON Schema, but its rules are under keywords that nodes do not know. */
+function validatorHint(prefix: string, schema: unknown): string | null {
+  const parts = new Set([schema]);
+  for (const part of parts) {
+    if (Object(part) !== part || ArrayBuffer.isView(part)) continue;
+    const members = part as Readonly<Record<string, unknown>>;
+    if (VALIDATOR_METHODS.some((name) => typeof members[name] === 'function')) {
+      return (
+        `the schema for ${found(prefix)} has an object of a validation library, whose rules Cairn does not check; ` +
+        'convert it to JSON Schema, for example with z.toJSONSchema(schema) in Zod 4 or zodToJsonSchema(schema) in Zod 3'
+      );
+    }
+    for (const member of Object.values(members)) parts.add(member);
+  }
+  return null;
 }
 
 export async function listSchemas(calls: Calls, options: CallOptions): Promise<SchemaEntry[]> {

@@ -563,7 +563,7 @@ export class BinaryClient {
 
   /**
    * Sets the JSON Schema that values under a prefix must fit from now on. Setting the same schema again changes nothing.
-   * A Uint8Array holds the schema as JSON text.
+   * A Uint8Array holds the schema as JSON text. Convert a Zod schema first, with `z.toJSONSchema`.
    */
   async setSchema(
     prefix: string,

@@ -83,8 +83,8 @@ export class Schemas {
    */
   async set(wanted: Omit<PrefixSchema, 'version'>): Promise<SchemaChange & { readonly unchecked: readonly string[] }> {
     this.#options.setting.refuseOnMirror();
-    const { unchecked } = await this.#compile(wanted.schema);
-    const request = (epoch: number): SchemaRequest => ({ kind: 'set', ...wanted, epoch });
+    const { schema, unchecked } = await this.#compile(wanted.schema);
+    const request = (epoch: number): SchemaRequest => ({ kind: 'set', ...wanted, schema, epoch });
     const { epoch = 0, version = 0 } = await this.#options.setting.submit(this.#endpoint, request);
     return { ...(await this.#adoptAll(epoch)), version, unchecked };
   }
@@ -109,9 +109,9 @@ export class Schemas {
    * `invalid_schema`.
    */
   async trial(wanted: Omit<PrefixSchema, 'version'>): Promise<Trial> {
-    const { unchecked } = await this.#compile(wanted.schema);
+    const { schema, unchecked } = await this.#compile(wanted.schema);
     const others = (await this.list()).filter(({ prefix }) => prefix !== wanted.prefix);
-    const rules = rulesOf([...others, { ...wanted, version: 0 }]);
+    const rules = rulesOf([...others, { ...wanted, schema, version: 0 }]);
     const rule = rules.find(({ source }) => source.prefix === wanted.prefix)!;
     return new Trial(rules, rule, unchecked, this.known.longChecks);
   }

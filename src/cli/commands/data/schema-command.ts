@@ -23,8 +23,8 @@ export function defineSchema(schema: Command, terminal: Terminal): void {
   schema.addHelpText(
     'after',
     `
-A JSON Schema (2020-12) for a prefix checks every value that is written under it. The longest prefix
-of a key applies. A value that does not fit is refused, and the error names each violation.
+A JSON Schema (2020-12 or draft-07) for a prefix checks every value that is written under it. The longest
+prefix of a key applies. A value that does not fit is refused, and the error names each violation.
 
 Examples:
   cairn schema check user: user.schema.json      which stored values would not fit; exit code 1 if some

@@ -97,7 +97,10 @@ class Compiler {
     }
     const dialect = keywords.get('$schema');
     if (dialect !== undefined && text.string(dialect).replace(/#$/, '') !== DIALECT) {
-      throw invalid([...steps, '$schema'], `${DIALECT}, found ${shortened(text.string(dialect))}`);
+      throw invalid(
+        [...steps, '$schema'],
+        `${DIALECT}, or draft-07 for the whole schema, found ${shortened(text.string(dialect))}`,
+      );
     }
     for (const keyword of ['$anchor', '$dynamicAnchor']) {
       const position = keywords.get(keyword);
@@ -237,7 +240,7 @@ function invalid(steps: readonly string[], expected: string): CairnError {
   return invalidSchema([{ path: shortened(pointerTo(steps)), message: `expected ${expected}` }]);
 }
 
-function invalidSchema(violations: readonly Violation[]): CairnError {
+export function invalidSchema(violations: readonly Violation[]): CairnError {
   const [first] = violations;
   const where = first!.path === '' ? 'the schema' : first!.path;
   const more = violations.length > 1 ? `; and ${violations.length - 1} more` : '';

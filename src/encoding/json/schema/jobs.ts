@@ -1,6 +1,7 @@
 import type { Violation } from '../../../base/errors.js';
 import { JsonText } from '../json-text.js';
 import { compileSchema } from './compile.js';
+import { convertDraft07 } from './draft-07.js';
 import type { Schema } from './schema.js';
 
 /** Values whose check takes too long for the main thread, and their schemas as JSON text. */
@@ -19,15 +20,21 @@ export type CheckValuesOutput = readonly (readonly Violation[])[];
 /** The jobs that workers do for schemas. */
 export type SchemaJobs = {
   checkValues: { input: CheckValuesInput; output: CheckValuesOutput };
-  /** Rejects with `invalid_schema`. `unchecked`: as in Schema. */
-  compileSchema: { input: { readonly schema: string }; output: { readonly unchecked: readonly string[] } };
+  /** Rejects with `invalid_schema`. The output has the text to store, and `unchecked` as in Schema. */
+  compileSchema: {
+    input: { readonly schema: string };
+    output: { readonly schema: string; readonly unchecked: readonly string[] };
+  };
 };
 
 export const schemaJobs: {
   readonly [Name in keyof SchemaJobs]: (input: SchemaJobs[Name]['input']) => SchemaJobs[Name]['output'];
 } = {
   checkValues,
-  compileSchema: ({ schema }) => ({ unchecked: compiledOnce(schema).unchecked }),
+  compileSchema(input) {
+    const schema = convertDraft07(input.schema);
+    return { schema, unchecked: compiledOnce(schema).unchecked };
+  },
 };
 
 /** The limit for one value, which takes up to a second. After this many steps a job starts no further value. */

@@ -104,6 +104,11 @@ export const WITH_LIST = KEYWORDS.filter((keyword) => ARGUMENTS.get(keyword) ===
 export const WITH_NAMED = KEYWORDS.filter((keyword) => ARGUMENTS.get(keyword) === NAMED_SCHEMAS);
 /** The keywords that Cairn validates or resolves, and the annotations. `format` is reported as unchecked. */
 export const KNOWN_KEYWORDS: ReadonlySet<string> = new Set(KEYWORDS.filter((keyword) => keyword !== 'format'));
+/** The keywords that can reject a value, apart from `$ref`. */
+export const VALIDATING_KEYWORDS: ReadonlySet<string> = new Set([
+  '$dynamicRef',
+  ...['applicator', 'unevaluated', 'validation'].flatMap((name) => Object.keys(PARTS[name]!.properties)),
+]);
 
 const COMMON = { $schema: DIALECT, $dynamicAnchor: 'meta', type: ['object', 'boolean'] };
 

@@ -102,7 +102,7 @@ export interface Inner {
   readonly steps: readonly string[];
 }
 
-/** The schemas that the keywords of a schema have as arguments. */
+/** The schemas that the keywords of a schema have as arguments. The schema need not be valid. */
 export function innerSchemas(text: JsonText, keywords: ReadonlyMap<string, number>): Inner[] {
   const inner: Inner[] = [];
   const each = (names: readonly string[], take: (name: string, position: number) => void): void => {
@@ -112,10 +112,11 @@ export function innerSchemas(text: JsonText, keywords: ReadonlyMap<string, numbe
     }
   };
   each(WITH_SCHEMA, (name, value) => inner.push({ value, steps: [name] }));
-  each(WITH_LIST, (name, list) =>
-    text.children(list).forEach((value, i) => inner.push({ value, steps: [name, String(i)] })),
-  );
+  each(WITH_LIST, (name, list) => {
+    if (text.isArray(list)) text.children(list).forEach((value, i) => inner.push({ value, steps: [name, String(i)] }));
+  });
   each(WITH_NAMED, (name, object) => {
+    if (!text.isObject(object)) return;
     for (const [member, value] of membersOf(text, object)) inner.push({ value, steps: [name, member] });
   });
   return inner;

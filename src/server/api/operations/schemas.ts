@@ -124,7 +124,10 @@ export const SCHEMAS: Operation<'schemas'> = {
       ],
       requestBody: {
         required: true,
-        content: json({ type: ['object', 'boolean'], description: 'JSON Schema 2020-12' }),
+        content: json({
+          type: ['object', 'boolean'],
+          description: 'JSON Schema 2020-12, or draft-07 where it means the same',
+        }),
       },
       responses: {
         200: ok(

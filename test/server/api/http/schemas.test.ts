@@ -66,7 +66,7 @@ test('what is no schema is refused, with every place', async (t) => {
     [{ $ref: 'http://example.com/other.json' }, /Cairn fetches no others/],
     [{ $ref: '#/$defs/none' }, /found none at #\/\$defs\/none/],
     [{ allOf: [{ $ref: '#' }] }, /in a circle/],
-    [{ $schema: 'http://json-schema.org/draft-07/schema#' }, /2020-12/],
+    [{ $schema: 'http://json-schema.org/draft-04/schema#' }, /2020-12/],
     [{ enum: ['x'.repeat(70_000)] }, /at most 65536 bytes/],
   ] as const) {
     const { detail } = await problemOf(await api.set('a', schema));
