@@ -54,6 +54,12 @@ export function covers(ranges: readonly KeyRange[], key: Uint8Array): boolean {
   return false;
 }
 
+/** Moves a bound that lies outside of the range to the nearest bound of the range. */
+export function clampBound(bound: Uint8Array, { startKey, endKey }: KeyRange): Uint8Array {
+  const capped = endKey !== null && compareBytes(bound, endKey) > 0 ? endKey : bound;
+  return compareBytes(capped, startKey) < 0 ? startKey : capped;
+}
+
 /** Returns a hint if the bounds of a range are swapped, or null. Some other stores swap them for a reverse range. */
 export function swappedBoundsHint(startKey: Uint8Array, endKey: Uint8Array | null): string | null {
   if (endKey === null || compareBytes(startKey, endKey) <= 0) return null;

@@ -199,6 +199,8 @@ const VERSIONS = {
     'etcd-two-phase',
     /** Replicas and leaders are levelled after the walk around the ring. An earlier leader would move them back. */
     'levelling',
+    /** The cursor of a query has a checksum that omits the filter. An earlier release would reject that cursor. */
+    'position-cursors',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -3,7 +3,7 @@
 // is untrusted: it only chooses a position among the keys that the other options select.
 
 import { errorOrThrow } from '../base/errors.js';
-import { immediateSuccessor } from '../base/key-ranges.js';
+import { clampBound, immediateSuccessor } from '../base/key-ranges.js';
 import { MINOR_WITH_AFTER } from '../encoding/codec/client-protocol.js';
 import { decodeAfter, encodeAfter } from '../encoding/codec/range-cursor.js';
 import type { Calls } from './calls.js';
@@ -43,8 +43,11 @@ export async function rangePage(
 function remainingKeys(calls: Calls, options: RangePageOptions): CountOptions {
   if (!options.after) return {};
   try {
-    const lastKey = decodeAfter(options.after, boundsOf(calls, options));
-    return options.reverse === true ? { endKey: lastKey } : { startKey: immediateSuccessor(lastKey) };
+    const lastKey = decodeAfter(options.after);
+    const bounds = boundsOf(calls, options);
+    return options.reverse === true
+      ? { endKey: clampBound(lastKey, bounds) }
+      : { startKey: clampBound(immediateSuccessor(lastKey), bounds) };
   } catch (error) {
     throw clientError(errorOrThrow(error));
   }

@@ -106,18 +106,20 @@ test('a forged cursor does not move a range or a deletion outside its keys', asy
   const { revision } = await cairn.count();
   const forged = (key: string, parameters = ''): string =>
     encodeCursor({ revision, lastKey: Buffer.from(key) }, parameters);
-  for (const [key, reverse] of [
-    ['c:1', false],
-    ['e:5', true],
+  for (const [key, reverse, expected] of [
+    ['c:1', false, '123456'],
+    ['c:1', true, ''],
+    ['e:5', false, ''],
+    ['e:5', true, '654321'],
   ] as const) {
-    await assert.rejects(cairn.rangePage({ prefix: 'd:', reverse, after: forged(key) }), { code: 'invalid_cursor' });
-    const cursor = forged(key, `["prefix","d:"],["reverse","${reverse}"]`);
-    for (const name of ['after', 'cursor']) {
-      assert.equal(
-        (await http(node, `kv/range?prefix=d:&reverse=${reverse}&${name}=${cursor}`)).code,
-        'invalid_cursor',
-      );
+    for (const bounds of [{ prefix: 'd:' }, { startKey: 'd:', endKey: 'e' }]) {
+      assert.equal(ids(await cairn.rangePage({ ...bounds, reverse, after: forged(key) })), expected);
     }
+    const cursor = forged(key, `["prefix","d:"],["reverse","${reverse}"]`);
+    const url = `kv/range?prefix=d:&reverse=${reverse}`;
+    assert.equal(ids(await http(node, `${url}&after=${cursor}`)), expected);
+    assert.equal(ids(await http(node, `${url}&delimiter=/&after=${forged(`${key}/a`)}`)), expected);
+    assert.equal((await http(node, `${url}&cursor=${cursor}`)).code, 'invalid_cursor');
   }
   await assert.rejects(cairn.rangePage({ prefix: 'd:', after: '<script>' }), { name: 'InvalidRequestError' });
   const deleteAfter = (key: string): Promise<HttpPage> =>
@@ -154,6 +156,26 @@ test('pages of a query without sort are in key order, whichever index it uses', 
   assert.deepEqual([ids(first), ids(await cairn.queryPage({ ...query, after: first.cursor }))], ['1234', '56']);
 });
 
+test('after continues with another filter or prefix, by a scan and by an index', async (t) => {
+  const cairn = node.client(t);
+  for (const prefix of ['l:a', 'l:b']) await fill(cairn, prefix);
+  await cairn.createIndex('by-n', { prefix: 'l:', fields: ['n'] });
+  await cairn.waitForIndex('by-n');
+  for (const index of [false, true]) {
+    const query = { prefix: 'l:b', sort: ['-n'], index };
+    const after = (await http(node, 'query', { ...query, filter: { n: { $lte: 9 } }, limit: 2 })).cursor!;
+    for (const [n, expected] of [
+      [{ $lte: 10 }, '3456'],
+      [{ $lte: 5 }, '56'],
+      [{ $gt: 8 }, ''],
+      [{ $in: [4, 9] }, '6'],
+    ] as const) {
+      assert.equal(ids(await cairn.queryPage({ ...query, filter: { n }, after })), expected);
+    }
+    assert.equal(ids(await http(node, 'query', { ...query, prefix: 'l:a', after })), '23456');
+  }
+});
+
 test('the command prints a page, and its cursor on standard error', async (t) => {
   await fill(node.client(t), 'i:');
   const rest = ['i:', '--keys-only', '-o', 'raw', '--endpoints', `127.0.0.1:${node.running.clientPort}`];
@@ -161,6 +183,8 @@ test('the command prints a page, and its cursor on standard error', async (t) =>
     const first = await runCli([command, ...rest, '--limit', '4', '--after', '']);
     const second = await runCli([command, ...rest, '--after', /^next page: --after (\S+)\n$/.exec(first.err)![1]!]);
     assert.deepEqual([first.out, second.out, second.err], ['i:1\ni:2\ni:3\ni:4\n', 'i:5\ni:6\n', '']);
+    const narrower = await runCli([command, 'i:6', ...rest.slice(1), '--after', first.err.trim().split(' ').at(-1)!]);
+    assert.equal(narrower.out, 'i:6\n');
   }
 });
 

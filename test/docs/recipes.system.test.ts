@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { transform } from 'esbuild';
 import { CairnClient, type Page, type RangeItem } from '../../src/client/index.js';
+import { encodeAfter } from '../../src/encoding/codec/range-cursor.js';
 import { WatchedNode } from '../server/node/watched-node.js';
 import { read } from './pages.js';
 
@@ -10,7 +11,7 @@ const CODE = Array.from(read('docs/guides/recipes.md').matchAll(/```ts\n(.*?)```
 
 /** What the examples define. */
 interface Recipes {
-  products(url: URL): Promise<{ items: readonly RangeItem<number>[]; next: string | null }>;
+  products(url: URL): Promise<{ items: readonly RangeItem<number>[]; next: string | null; previous: string | null }>;
   logIn(user: string): Promise<string>;
   userOf(id: string): Promise<unknown>;
   isAllowed(user: string): Promise<boolean>;
@@ -41,7 +42,7 @@ function upTo(count: number): number[] {
   return Array.from({ length: count }, (_, i) => i);
 }
 
-test('the links of the pages lead through all products', async (t) => {
+test('the links of the pages lead through all products, forwards and backwards', async (t) => {
   const { cairn, recipes } = await start(t);
   await cairn.batch(upTo(45).map((i) => ({ put: `product:${100 + i} &?é`, value: i })));
   const seen: number[] = [];
@@ -51,6 +52,16 @@ test('the links of the pages lead through all products', async (t) => {
     link = next;
   }
   assert.deepEqual(seen, upTo(45));
+  const open = (link: string | null): ReturnType<Recipes['products']> =>
+    recipes.products(new URL(link!, 'http://shop.example'));
+  const first = await open('/products');
+  const second = await open(first.next);
+  const secondAgain = await open((await open(second.next)).previous);
+  const firstAgain = await open(secondAgain.previous);
+  assert.deepEqual([secondAgain.items, firstAgain.items, firstAgain.previous], [second.items, first.items, null]);
+  const beyond = await open(`/products?after=${encodeAfter({ revision: 1, lastKey: Buffer.from('z') }, '')}`);
+  assert.deepEqual([beyond.items, (await open(beyond.previous)).items.at(-1)!.value], [[], 44]);
+  assert.deepEqual((await open('/products?from=z')).items, []);
 });
 
 test('using a session extends it, and an unknown session has no user', async (t) => {

@@ -8,6 +8,10 @@
 //
 // A cursor in `after` may come from a stranger, through a URL. It chooses only the rank: a timestamp would show deleted
 // values, and an order would put a member that `fields` omits into the next cursor.
+//
+// `after` allows another prefix and filter, so it cannot verify that checksum. A *wrapper* therefore precedes the cursor:
+// version u8, checksum u32 of the cursor and the sort. Clusters below version 17 return bare cursors. A bare cursor needs
+// the same request, because nothing else shows that the cursor is complete and has the same order.
 
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -27,8 +31,10 @@ export interface QueryCursor {
   readonly after: Rank;
 }
 
-/** The cursors of range reads have version 1. */
+/** The cursors of range reads have versions 1 and 3. */
 const VERSION = 2;
+const WRAPPER_VERSION = 4;
+const WRAPPER_BYTES = 5;
 const REVISION_AT = 5;
 const ORDER_AT = 17;
 
@@ -46,17 +52,16 @@ export function encodeQueryCursor({ revision, order, after }: QueryCursor, reque
   return token.toString('base64url');
 }
 
+/** Returns a cursor that `after` accepts in every request with the same sort. */
+export function wrapQueryCursor(cursor: string, request: QueryRequest): string {
+  const bytes = Buffer.concat([Buffer.alloc(WRAPPER_BYTES, WRAPPER_VERSION), Buffer.from(cursor, 'base64url')]);
+  writeUint32(bytes, 1, wrapperChecksumOf(bytes, request));
+  return bytes.toString('base64url');
+}
+
 /** Throws `invalid_cursor` for a token that was altered or made for another request. */
 export function decodeQueryCursor(text: string, request: QueryRequest): QueryCursor {
-  const token = Buffer.from(text, 'base64url');
-  if (token.length < ORDER_AT || token[0] !== VERSION || token.toString('base64url') !== text)
-    throw notACursor(request);
-  if (readUint32(token, 1) !== checksumOf(token, request)) {
-    throw invalidCursor(
-      request,
-      'the prefix, filter and sort must be the same as for the previous page, and the cursor must be complete',
-    );
-  }
+  const token = verifiedToken(text, request);
   const revision = readUint53(token, REVISION_AT);
   const fieldsAt = ORDER_AT + readUint32(token, ORDER_AT - 4) + 4;
   const keyAt = fieldsAt + readUint32(token, fieldsAt - 4);
@@ -80,6 +85,23 @@ export function decodeQueryCursor(text: string, request: QueryRequest): QueryCur
   return { revision, order, after };
 }
 
+/** Returns the cursor without its wrapper. */
+function verifiedToken(text: string, request: QueryRequest): Buffer {
+  const bytes = Buffer.from(text, 'base64url');
+  const isWrapped = bytes[0] === WRAPPER_VERSION;
+  const token = isWrapped ? bytes.subarray(WRAPPER_BYTES) : bytes;
+  if (token.length < ORDER_AT || token[0] !== VERSION || bytes.toString('base64url') !== text)
+    throw notACursor(request);
+  const isPosition = isWrapped && request.usesAfter;
+  const fitsSort = !isWrapped || readUint32(bytes, 1) === wrapperChecksumOf(bytes, request);
+  if (fitsSort && (isPosition || readUint32(token, 1) === checksumOf(token, request))) return token;
+  const members = isPosition ? 'sort' : 'prefix, filter and sort';
+  throw invalidCursor(
+    request,
+    `the ${members} must be the same as for the previous page, and the cursor must be complete`,
+  );
+}
+
 function signedPath({ path, isDescending }: Order[number]): string {
   return `${isDescending ? '-' : '+'}${path.text}`;
 }
@@ -101,6 +123,11 @@ function orderOf(json: string, request: QueryRequest): Order {
 function checksumOf(token: Buffer, { prefix, filter, sort }: QueryRequest): number {
   const bytes = Buffer.concat([token, Buffer.from(JSON.stringify([prefix, filter, sort.map(signedPath)]))]);
   return xxHash32(bytes, REVISION_AT, bytes.length - REVISION_AT);
+}
+
+function wrapperChecksumOf(wrapped: Buffer, { sort }: QueryRequest): number {
+  const bytes = Buffer.concat([wrapped, Buffer.from(JSON.stringify(sort.map(signedPath)))]);
+  return xxHash32(bytes, WRAPPER_BYTES, bytes.length - WRAPPER_BYTES);
 }
 
 function notACursor(request: QueryRequest): CairnError {

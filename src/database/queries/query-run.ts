@@ -20,7 +20,7 @@ import { PointQuery, type PointQueryOptions } from './index-reads/point-query.js
 import { PageRead, type RunningQuery, type PageReadOptions } from './page-read.js';
 import { indexNamesOf, type Plan, type Planning } from './plan.js';
 import { pointPlanOf } from './planner/point-plan.js';
-import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from './query-cursor.js';
+import { decodeQueryCursor, encodeQueryCursor, wrapQueryCursor, type QueryCursor } from './query-cursor.js';
 import type { QueryOptions } from './query-options.js';
 import { CancellableSlice, type QuerySlices } from './query-slices.js';
 import type { Order, Rank } from './rank.js';
@@ -257,7 +257,9 @@ export class QueryRun implements RunningQuery {
   /** A full page always has a cursor, because finding out whether an item follows might mean reading all keys. */
   #cursorBehind(items: BestItems, order: Order, revision: Revision): string | null {
     if (items.bound === null) return null;
-    return encodeQueryCursor({ revision, order, after: items.lastRank }, this.#request as QueryRequest);
+    const request = this.#request as QueryRequest;
+    const cursor = encodeQueryCursor({ revision, order, after: items.lastRank }, request);
+    return this.#options.features.has('position-cursors') ? wrapQueryCursor(cursor, request) : cursor;
   }
 }
 

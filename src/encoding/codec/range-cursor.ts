@@ -15,7 +15,7 @@ import type { Revision } from '../../base/times.js';
 const VERSION = 1;
 const HEADER_BYTES = 1 + 4 + 8;
 const MAX_KEY_BYTES = 4096;
-/** The cursors of queries have version 2. */
+/** The cursors of queries have versions 2 and 4. */
 const WRAPPER_VERSION = 3;
 const WRAPPER_BYTES = 1 + 4;
 
@@ -53,12 +53,14 @@ export function decodeCursor(text: string, parameters: string, range: KeyRange):
       'cursor: the other parameters must be the same as for the previous page, and the cursor must be complete',
     );
   }
-  return { revision: readUint53(token, 5), lastKey: lastKeyOf(token, range, 'cursor') };
+  const lastKey = new Uint8Array(token.subarray(HEADER_BYTES));
+  if (covers([range], lastKey)) return { revision: readUint53(token, 5), lastKey };
+  throw new CairnError('invalid_cursor', 'cursor: this cursor belongs to other keys; start again at the first page');
 }
 
-/** Reads `after`, which uses only the key of a cursor. The other parameters may therefore differ. */
-export function decodeAfter(text: string, range: KeyRange): Uint8Array {
-  return lastKeyOf(tokenOf(text, 'after'), range, 'after');
+/** Reads `after`, which uses only the key of a cursor. The key may lie outside of the request's range: see `clampBound`. */
+export function decodeAfter(text: string): Uint8Array {
+  return new Uint8Array(tokenOf(text, 'after').subarray(HEADER_BYTES));
 }
 
 function tokenOf(text: string, name: string): Buffer {
@@ -73,12 +75,6 @@ function tokenOf(text: string, name: string): Buffer {
     bytes.toString('base64url') === text;
   if (isWhole) return token;
   throw new CairnError('invalid_cursor', `${name}: not a valid cursor; pass the cursor of the previous page unchanged`);
-}
-
-function lastKeyOf(token: Buffer, range: KeyRange, name: string): Uint8Array {
-  const lastKey = new Uint8Array(token.subarray(HEADER_BYTES));
-  if (covers([range], lastKey)) return lastKey;
-  throw new CairnError('invalid_cursor', `${name}: this cursor belongs to other keys; start again at the first page`);
 }
 
 function check(token: Buffer, parameters: string): number {

@@ -3,7 +3,12 @@ import { test } from 'node:test';
 import type { QueryJson } from '../../../sim/checkers/queries/request-json.js';
 import { parseQuery } from '../../../src/encoding/json/query/parse-request.js';
 import type { QueryRequest } from '../../../src/encoding/json/query/request.js';
-import { decodeQueryCursor, encodeQueryCursor, type QueryCursor } from '../../../src/database/queries/query-cursor.js';
+import {
+  decodeQueryCursor,
+  encodeQueryCursor,
+  wrapQueryCursor,
+  type QueryCursor,
+} from '../../../src/database/queries/query-cursor.js';
 import { keysOf, orderKey, orders, query, QueryWorld } from './query-world.js';
 
 const JSON_OF_REQUEST = { prefix: 'order:', filter: { kind: { $gte: 0 } } };
@@ -28,6 +33,20 @@ test('a cursor keeps the order that its plan chose, and is bound to what selects
   for (const other of [{ prefix: 'order' }, { filter: { kind: { $gte: 1 } } }, { sort: ['n'] }, { at: 8 }]) {
     assert.throws(() => decodeQueryCursor(text, requestWith(other)), INVALID);
   }
+});
+
+test('after needs only the same sort and a complete cursor, but a bare cursor needs its request', () => {
+  const request = requestWith({ sort: ['n'] });
+  const bare = encodeQueryCursor(CURSOR, request);
+  const wrapped = wrapQueryCursor(bare, request);
+  const other = requestWith({ sort: ['n'], prefix: '', filter: {} });
+  const rankOf = (text: string, next: QueryRequest): unknown =>
+    decodeQueryCursor(text, { ...next, usesAfter: true }).after;
+  assert.deepEqual([rankOf(wrapped, other), rankOf(bare, request)], [CURSOR.after, CURSOR.after]);
+  assert.throws(() => rankOf(bare, other), INVALID);
+  assert.throws(() => decodeQueryCursor(wrapped, other), INVALID);
+  assert.throws(() => rankOf(wrapped, requestWith({ sort: ['-n'] })), /the sort must be the same/);
+  for (let i = 0; i < wrapped.length; i++) assert.throws(() => rankOf(wrapped.slice(0, i), other), INVALID);
 });
 
 test('the error for an invalid cursor names the member that held the cursor', () => {

@@ -29,11 +29,11 @@ function calls(): Call[] {
   return [...requests, ['GET', 'indexes'], ...changes];
 }
 
-/** An answer and its cursor name the read timestamp, which is a time. The cursor's checksum covers it. */
+/** An answer and its cursor name the read timestamp, which is a time. The cursor's checksums cover it. */
 function withoutTimestamp(answer: string): string {
   return answer
     .replace(/"cursor":"([^"]+)"/, (_, cursor: string) =>
-      Buffer.from(cursor, 'base64url').fill(0, 1, 13).toString('hex'),
+      Buffer.from(cursor, 'base64url').fill(0, 1, 18).toString('hex'),
     )
     .replace(/\],"revision":\d+/, ']')
     .replace(/"requestId":"[^"]+"/, '');

@@ -1,6 +1,6 @@
 import { invalidRequest } from '../../../../base/errors.js';
 import { compareBytes } from '../../../../base/bytes.js';
-import { swappedBoundsHint, withinPrefix } from '../../../../base/key-ranges.js';
+import { clampBound, swappedBoundsHint, withinPrefix } from '../../../../base/key-ranges.js';
 import { decodeAfter, decodeCursor } from '../../../../encoding/codec/range-cursor.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
 import type { ScanOptions } from '../../../../database/reads/scan.js';
@@ -57,9 +57,12 @@ export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
   if (cursor !== undefined) {
     if (query.has('after')) throw invalidRequest('the parameters cursor and after cannot be combined');
     ({ revision: at, lastKey } = decodeCursor(cursor, parameters.text, { startKey, endKey }));
-  } else if (after !== '') lastKey = decodeAfter(after, { startKey, endKey });
+  } else if (after !== '') lastKey = decodeAfter(after);
   if (lastKey !== null) {
-    ({ startKey, endKey } = rangeAfter({ startKey, endKey, reverse, keysOnly, ...(groups && { groups }) }, lastKey));
+    const bounds = { startKey, endKey };
+    const rest = rangeAfter({ ...bounds, reverse, keysOnly, ...(groups && { groups }) }, lastKey);
+    startKey = clampBound(rest.startKey, bounds);
+    endKey = rest.endKey && clampBound(rest.endKey, bounds);
   }
   if (endKey !== null && compareBytes(startKey, endKey) > 0) endKey = startKey;
   return {
