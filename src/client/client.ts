@@ -531,7 +531,7 @@ export class BinaryClient {
 
   /**
    * Creates an index, which the nodes build in the background. Creating the same index again changes nothing, so a
-   * program can do so at every start. It needs the right `admin`, like all changes of indexes and schemas.
+   * program can do so at every start. That needs only the right to read the prefix. A new index needs `admin`.
    *
    * @throws QueryError with the code `index_refused` if an index of this name has another definition.
    * @example
@@ -563,6 +563,7 @@ export class BinaryClient {
 
   /**
    * Sets the JSON Schema that values under a prefix must fit from now on. Setting the same schema again changes nothing.
+   * Only a change needs the right `admin`.
    * A Uint8Array holds the schema as JSON text. Convert a Zod schema first, with `z.toJSONSchema`.
    */
   async setSchema(

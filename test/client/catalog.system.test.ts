@@ -2,11 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
 import { NodeClock } from '../../src/platform/node-clock.js';
+import { runCli } from '../cli/run-cli.js';
 import { peopledAccess } from '../database/access/memory-access.js';
 import { afterwards } from '../integration/data-directory.js';
 import { startServer } from '../server/api/binary/harness.js';
 import { memoryIndexes } from '../server/api/http/memory-indexes.js';
 import { memorySchemas } from '../server/api/http/memory-schemas.js';
+import { GuardedNode } from '../server/node/guarded-node.js';
 import { WatchedNode } from '../server/node/watched-node.js';
 
 const node = await WatchedNode.shared();
@@ -78,6 +80,41 @@ test('only an administrator changes indexes and schemas, and others see those of
     ['orders/', 'orders/'],
   );
   await assert.rejects(ann.waitForIndex('secret'), { code: 'index_not_found' });
+});
+
+test('a reader may repeat an identical index or schema, and other users cannot tell that it exists', async (t) => {
+  const guarded = await GuardedNode.start(t);
+  const { clientPort, httpPort } = guarded.running;
+  const clientOf = (token: string): CairnClient => node.client(t, { endpoints: [`127.0.0.1:${clientPort}`], token });
+  const token = await guarded.addUser('ann', { allow: [{ prefix: 'orders/', rights: ['read'] }] });
+  const [ann, root] = [clientOf(token), clientOf(await guarded.tokenOf('root'))];
+  const bob = clientOf(await guarded.addUser('bob', { allow: [{ prefix: 'other/', rights: ['read'] }] }));
+  const schema = { $schema: 'http://json-schema.org/draft-07/schema#', type: 'object', format: 'x' };
+  const declare = (cairn: CairnClient): Promise<unknown[]> =>
+    Promise.all(
+      [cairn.createIndex('a', definition), cairn.setSchema('orders/', schema)].map((call) => call.catch(String)),
+    );
+  const hidden = await declare(bob);
+  for (const error of [...hidden, ...(await declare(ann))]) assert.match(String(error), /the right "admin"/);
+  const { version } = await root.setSchema('orders/', schema);
+  await root.createIndex('a', definition);
+  const [index, set] = [await root.waitForIndex('a'), await ann.setSchema('orders/', schema)];
+  assert.deepEqual([set.version, set.unchecked, set.revision! > 0], [version, ['/format'], true]);
+  assert.deepEqual([await declare(ann), await declare(bob)], [[index, set], hidden]);
+  const changes = [
+    ann.createIndex('a', { ...definition, fields: ['n'] }),
+    ann.setSchema('orders/', { ...schema, type: 'array' }),
+    ann.setSchema('orders/', schema, { mode: 'warn' }),
+  ];
+  await Promise.all(changes.map((change) => assert.rejects(change, { code: 'forbidden' })));
+  const environment = { CAIRN_URL: `http://127.0.0.1:${httpPort}`, CAIRN_TOKEN: token };
+  const reordered = JSON.stringify(schema, Object.keys(schema).reverse(), 2);
+  for (const line of ['index create a orders/ status', 'schema set orders/']) {
+    assert.equal((await runCli(line.split(' '), reordered, environment)).code, 0, line);
+  }
+  for (const line of ['index create b orders/ status', 'schema set orders/ --warn', 'schema check orders/']) {
+    assert.match((await runCli(line.split(' '), reordered, environment)).err, /the right "admin"/, line);
+  }
 });
 
 test('the wait for an index outlasts the deadline of the client, and ends by its own deadline or signal', async (t) => {

@@ -3,10 +3,18 @@ import { test, type TestContext } from 'node:test';
 import { transform } from 'esbuild';
 import { CairnClient, type Page, type RangeItem } from '../../src/client/index.js';
 import { encodeAfter } from '../../src/encoding/codec/range-cursor.js';
+import { GuardedNode } from '../server/node/guarded-node.js';
 import { WatchedNode } from '../server/node/watched-node.js';
 import { read } from './pages.js';
 
 const node = await WatchedNode.shared();
+const guarded = await GuardedNode.guard(node);
+const PREFIXES = ['product:', 'session:', 'calls:', 'email:', 'user:', 'player:', 'event:', 'job:'];
+const token = await guarded.addUser('app', {
+  allow: PREFIXES.map((prefix) => ({ prefix, rights: ['read', 'write'] })),
+});
+const adminToken = await guarded.tokenOf('root');
+let firstStart: Promise<unknown> | undefined;
 const CODE = Array.from(read('docs/guides/recipes.md').matchAll(/```ts\n(.*?)```/gs), ([, block]) => block!).join('\n');
 
 /** What the examples define. */
@@ -25,7 +33,7 @@ interface Recipes {
   work(run: (task: unknown) => Promise<void>): Promise<boolean>;
 }
 
-/** Runs the examples as a program with its own client. */
+/** Runs the examples as a program with its own client and without `admin`. An administrator has run it once. */
 async function start(t: TestContext, source = CODE): Promise<{ cairn: CairnClient; recipes: Recipes }> {
   const names = Array.from(source.matchAll(/^(?:async function|const) (\w+)/gm), ([, name]) => name);
   const { code } = await transform(`export default async (cairn) => {${source}; return {${names.join()}};}`, {
@@ -34,7 +42,8 @@ async function start(t: TestContext, source = CODE): Promise<{ cairn: CairnClien
   const program = (await import(`data:text/javascript,${encodeURIComponent(code)}`)) as {
     default: (cairn: CairnClient) => Promise<Recipes>;
   };
-  const cairn = node.client(t, { strict: true });
+  await (firstStart ??= program.default(node.client(t, { token: adminToken })));
+  const cairn = node.client(t, { strict: true, token });
   return { cairn, recipes: await program.default(cairn) };
 }
 

@@ -139,6 +139,15 @@ test('requests to an edge', async (t) => {
     await assert.rejects(client.setSchema(prefix, true), { code: 'read_only' });
   });
 
+  await t.test('an application may repeat an index and a schema of the source', async () => {
+    const definition = { prefix: 'a/declared/', fields: ['n'] };
+    await source.api('PUT', 'indexes/declared', definition);
+    const version = member((await source.api('PUT', 'schemas/a/declared/', {})).body, 'version');
+    await until('the edge has the schema', async () => (await client.listSchemas()).length > 0);
+    assert.equal((await client.createIndex('declared', definition)).name, 'declared');
+    assert.deepEqual(await client.setSchema('a/declared/', {}), { prefix: 'a/declared/', version, mode: 'enforce' });
+  });
+
   await t.test('locks and transactions of a stale client exclude each other', async () => {
     const add = (): Promise<void> =>
       client.transaction(async (tx) => tx.put('a/sum', ((await tx.get<number>('a/sum'))?.value ?? 0) + 1));

@@ -8,7 +8,7 @@ import type { Setting } from '../../replication/cluster/settings.js';
 import type { Index, IndexDefinition } from '../commands/index-rows.js';
 import { unlessDamaged } from '../../replication/groups/damage-refusal.js';
 import type { Group } from '../../replication/groups/group.js';
-import { indexNotFound, parseIndexDefinition } from '../index-catalog/index-definitions.js';
+import { indexNotFound, meaningOf, parseIndexDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
 import { indexNamed, withIndex, withoutIndex, type SchemaSet } from '../schemas/schema-set.js';
 import type { Writer } from '../writes/writer.js';
 import { IndexBuilder, type BuilderStats, type IndexBuilderOptions } from './index-builder.js';
@@ -103,6 +103,14 @@ export class Indexes {
       return next;
     });
     const [index] = await this.#withProgress([stored!]);
+    return index!;
+  }
+
+  /** Resolves as `create` does if this index exists, and otherwise with null. */
+  async findIdentical(wanted: NewIndex): Promise<IndexJson | null> {
+    const stored = indexNamed(await this.#options.setting.read(), wanted.name);
+    if (stored === undefined || meaningOf(stored) !== meaningOf(wanted)) return null;
+    const [index] = await this.#withProgress([stored]);
     return index!;
   }
 

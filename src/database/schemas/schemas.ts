@@ -5,6 +5,9 @@
 // schemas-never-go-back).
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
+import { TextValue } from '../../encoding/json/draft.js';
+import { equalValues } from '../../encoding/json/equal.js';
+import { JsonText } from '../../encoding/json/json-text.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { RpcEndpoint, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
@@ -32,7 +35,7 @@ export interface SchemasOptions extends ClusterContext {
 export interface SchemaChange {
   /** The version of the schema that was set, or the epoch after a removal. */
   readonly version: number;
-  /** Later writes are checked with the change. */
+  /** Later writes are checked with the change. It is 0 on a mirror, whose source checks the writes. */
   readonly revision: Revision;
   /**
    * The partitions that may not enforce the change yet. They will later. `revision` applies to all other
@@ -60,6 +63,8 @@ export class Schemas {
   readonly known: SchemaCache;
   readonly #options: SchemasOptions;
   readonly #endpoint: RpcEndpoint<SchemaRequest, SchemaResponse>;
+  /** The last complete adoption. `findIdentical` reuses it, so that readers do not keep appending log entries. */
+  #adopted = { epoch: 0, revision: 0 };
 
   constructor(options: SchemasOptions) {
     this.known = options.known;
@@ -87,6 +92,20 @@ export class Schemas {
     const request = (epoch: number): SchemaRequest => ({ kind: 'set', ...wanted, schema, epoch });
     const { epoch = 0, version = 0 } = await this.#options.setting.submit(this.#endpoint, request);
     return { ...(await this.#adoptAll(epoch)), version, unchecked };
+  }
+
+  /** Resolves as `set` does if this schema is set, and otherwise with null. Spacing and member order may differ. */
+  async findIdentical(wanted: Omit<PrefixSchema, 'version'>): Promise<Awaited<ReturnType<Schemas['set']>> | null> {
+    const set = await this.latest();
+    const stored = schemaOf(set, wanted.prefix);
+    if (set === null || stored?.mode !== wanted.mode) return null;
+    const { schema, unchecked } = await this.#compile(wanted.schema);
+    const valueOf = (json: string): TextValue => new TextValue(new JsonText(Buffer.from(json)), 0);
+    if (!equalValues(valueOf(stored.schema), valueOf(schema))) return null;
+    const found = { version: stored.version, unchecked, pending: [] };
+    if (this.#options.setting.isReadOnly) return { ...found, revision: 0 };
+    if (this.#adopted.epoch === set.epoch) return { ...found, revision: this.#adopted.revision };
+    return { ...found, ...(await this.#adoptAll(set.epoch)) };
   }
 
   /** Resolves as `set` does. `removed`: there was a schema. */
@@ -146,7 +165,9 @@ export class Schemas {
     };
     const partitions = host.groups.map(({ partition }) => partition);
     const { confirmations, pending } = await barrier(clock, partitions, requestTimeoutMs * ADOPTION_SHARE, adopt);
-    return { revision: Math.max(0, ...confirmations.map(({ revision = 0 }) => revision)), pending };
+    const revision = Math.max(0, ...confirmations.map((each) => each.revision ?? 0));
+    if (pending.length === 0) this.#adopted = { epoch, revision };
+    return { revision, pending };
   }
 
   #adopt(partition: number, epoch: number): Promise<Revision> {

@@ -325,6 +325,12 @@ export class Setting<T extends Versioned> {
     if (mirrorRefuses !== undefined) this.#settings.refuseOnMirror(mirrorRefuses);
   }
 
+  /** True on a mirror, if the setting comes from its source. */
+  get isReadOnly(): boolean {
+    const { mirrorRefuses } = this.definition;
+    return mirrorRefuses !== undefined && this.#settings.role.changeRefusal(mirrorRefuses) !== null;
+  }
+
   /** A change appended after this source was fenced would be acknowledged, but might not reach the new source. */
   #mustBeSource(): void {
     this.refuseOnMirror();

@@ -25,12 +25,31 @@ export class GuardedNode {
     const directory = temporaryDirectory(t);
     const running = await startInProcess(directory, [...SMALL, '--partitions', '4', ...flags]);
     afterwards(t, () => running.stop());
+    return GuardedNode.guard({ running, directory }, tlsCa);
+  }
+
+  /** Turns authentication on in a node without users. */
+  static async guard(
+    { running, directory }: { running: RunningNode; directory: string },
+    tlsCa?: string,
+  ): Promise<GuardedNode> {
     const node = new GuardedNode(running, tlsCa);
     node.#adminToken = readFileSync(join(directory, 'admin-token'), 'utf8').trim();
     await node.admin('POST', 'init', ADMIN);
     node.#adminToken = (await node.admin('POST', 'login', ADMIN))['token'] as string;
     await node.admin('PUT', '', { enabled: true });
     return node;
+  }
+
+  /** Creates a user with a role of the same name, and resolves with a token. */
+  async addUser(user: string, role: object): Promise<string> {
+    await this.admin('PUT', `roles/${user}`, role);
+    await this.admin('PUT', `users/${user}`, { roles: [user] });
+    return this.tokenOf(user);
+  }
+
+  async tokenOf(user: string): Promise<string> {
+    return (await this.admin('POST', 'tokens', { user }))['token'] as string;
   }
 
   /** A call to `/api/v1/auth/...` as the administrator. */

@@ -10,8 +10,10 @@ import { startInProcess } from '../../integration/node-in-process.js';
 /** A real node for tests of watches. */
 export class WatchedNode {
   readonly running: RunningNode;
+  readonly directory: string;
 
-  private constructor(running: RunningNode) {
+  private constructor(running: RunningNode, directory: string) {
+    this.directory = directory;
     this.running = running;
   }
 
@@ -23,15 +25,16 @@ export class WatchedNode {
       await running.stop();
       rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
     });
-    return new WatchedNode(running);
+    return new WatchedNode(running, directory);
   }
 
   /** A node that forgets old versions as soon as it compacts. */
   static async forgetful(t: TestContext): Promise<WatchedNode> {
     const flags = [...SMALL, '--partitions', '4', '--history-window', '0ms'];
-    const running = await startInProcess(temporaryDirectory(t), flags);
+    const directory = temporaryDirectory(t);
+    const running = await startInProcess(directory, flags);
     afterwards(t, () => running.stop());
-    return new WatchedNode(running);
+    return new WatchedNode(running, directory);
   }
 
   client(t: TestContext, options: Partial<ClientOptions> = {}): CairnClient {

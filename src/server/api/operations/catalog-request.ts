@@ -41,7 +41,8 @@ export function catalogRequest<B extends 'indexes' | 'schemas'>(spec: CatalogSpe
       }
       if (idempotencyKey)
         throw invalidRequest('a request about indexes or schemas does not support an idempotency key');
-      if (action === 'set' || action === 'delete') throwIf(host.admission.refusal(identity, { right: 'admin' }));
+      // For 'set', `changeOrConfirm` checks the right `admin`.
+      throwIf(host.admission.refusal(identity, { right: action === 'delete' ? 'admin' : 'user' }));
       // It counts as a read, because a connection may have far fewer reads in flight, and a list can be large.
       session.began('read', -1);
       void spec

@@ -16,7 +16,7 @@ export interface OpenPorts {
   readonly ports: Readonly<Partial<Record<PortName | 'etcd', number>>>;
 }
 
-export type IndexCalls = Pick<Indexes, 'isAvailable' | 'list' | 'get' | 'create' | 'remove'>;
+export type IndexCalls = Pick<Indexes, 'isAvailable' | 'list' | 'get' | 'create' | 'findIdentical' | 'remove'>;
 
 export type LoginCalls = Pick<Logins, 'login' | 'knows'>;
 
@@ -42,7 +42,7 @@ export interface PluginCalls extends Pick<PluginStatus, 'status'> {
   named(name: string): ServedPlugin | undefined;
 }
 
-export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'remove' | 'trial'>;
+export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'findIdentical' | 'remove' | 'trial'>;
 
 export interface CatalogCalls {
   readonly schemas: SchemaCalls;

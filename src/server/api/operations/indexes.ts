@@ -3,11 +3,12 @@ import type { IndexJson } from '../../../base/query-json.js';
 import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
 import { readRequest } from '../../../encoding/json/query/request-object.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import { indexNotFound } from '../../../database/index-catalog/index-definitions.js';
+import { indexNotFound, parseIndexDefinition } from '../../../database/index-catalog/index-definitions.js';
 import { NO_BYTES } from '../binary/requests.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { decodePercent } from '../http/request/key.js';
+import { changeOrConfirm } from './catalog-change.js';
 import { catalogRequest } from './catalog-request.js';
 import type { IndexCalls } from './data-calls.js';
 import { array, boolean, inPath, jsonBody, LIST_HEADERS, object, ok, problem, string } from './openapi-parts.js';
@@ -60,11 +61,12 @@ export const INDEXES: Operation<'indexes'> = {
     {
       method: 'put',
       path: `${PATH}/{name}`,
-      right: 'admin',
+      right: 'user',
       operationId: 'createIndex',
       summary: 'Create an index',
       description:
-        'Returns immediately, and builds the index in the background. Repeating the same definition is safe.',
+        'Returns immediately, and builds the index in the background. Repeating the same definition is safe. ' +
+        'The call needs the right admin, unless the user can see an identical index.',
       requestBody: jsonBody(INDEX_DEFINITION),
       responses: {
         200: ok('the index; `state` says whether queries can use it', INDEX, LIST_HEADERS),
@@ -79,7 +81,7 @@ export const INDEXES: Operation<'indexes'> = {
       handle(target, request, _query, calls) {
         const name = nameOf(request);
         const create = async (exchange: Exchange, definition: unknown): Promise<void> =>
-          answerJson(exchange, await calls.indexes.create(name, definition));
+          answerJson(exchange, await createIndex(calls.indexes, exchange.identity, name, definition));
         receiveJson(target, (exchange, body) => exchange.failOn(create(exchange, definitionOf(body))), MAX_QUERY_BYTES);
       },
     },
@@ -109,7 +111,7 @@ export const INDEXES: Operation<'indexes'> = {
         case 'get':
           return JSON.stringify(await getIndex(indexes, identity, name));
         case 'set':
-          return JSON.stringify(await indexes.create(name, definitionOf(fields.json ?? NO_BYTES)));
+          return JSON.stringify(await createIndex(indexes, identity, name, definitionOf(fields.json ?? NO_BYTES)));
         case 'delete':
           return JSON.stringify(await indexes.remove(name));
       }
@@ -128,8 +130,16 @@ async function getIndex(indexes: IndexCalls, identity: Identity | null, name: st
   return index;
 }
 
+function createIndex(indexes: IndexCalls, identity: Identity | null, name: string, body: unknown): Promise<IndexJson> {
+  const findIdentical = async (): Promise<IndexJson | null> => {
+    const wanted = parseIndexDefinition(name, body);
+    return maySee(identity, wanted) ? indexes.findIdentical(wanted) : null;
+  };
+  return changeOrConfirm(identity, () => indexes.create(name, body), findIdentical);
+}
+
 /** A definition reveals a prefix and the members of its values, so only users with a right there may see it. */
-function maySee(identity: Identity | null, { prefix }: IndexJson): boolean {
+function maySee(identity: Identity | null, { prefix }: Pick<IndexJson, 'prefix'>): boolean {
   return identity === null || identity.maySeeIndex(Buffer.from(prefix, 'utf8'));
 }
 

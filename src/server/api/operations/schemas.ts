@@ -21,6 +21,7 @@ import { booleanParameter, type Query } from '../http/request/query.js';
 import type { AnswerTarget } from '../http/response/answer.js';
 import { acceptsNdjson, streamLines } from '../http/response/line-stream.js';
 import { throwIf } from '../problem.js';
+import { changeOrConfirm } from './catalog-change.js';
 import { catalogRequest } from './catalog-request.js';
 import type { SchemaCalls, DataCalls } from './data-calls.js';
 import {
@@ -102,12 +103,13 @@ export const SCHEMAS: Operation<'schemas'> = {
     {
       method: 'put',
       path: `${PATH}/{prefix}`,
-      right: 'admin',
+      right: 'user',
       operationId: 'setSchema',
       summary: 'Set or test the schema of a prefix',
       description:
         'Sets the JSON Schema that values under the prefix must fit. ' +
-        'The call waits until all partitions have begun to validate writes against it.',
+        'The call waits until all partitions have begun to validate writes against it. ' +
+        'It needs the right admin, unless the user can see an identical schema. A dry run always needs that right.',
       parameters: [
         parameter(
           'mode',
@@ -175,7 +177,7 @@ export const SCHEMAS: Operation<'schemas'> = {
       if (action === 'get') return getText(schemas, identity, prefix);
       if (action === 'delete') return JSON.stringify(await remove(schemas, prefix));
       const wanted = { prefix, mode: modeOf(fields.mode || undefined), schema: schemaOf(fields.json ?? NO_BYTES) };
-      return JSON.stringify(await set(schemas, wanted));
+      return JSON.stringify(await set(schemas, identity, wanted));
     },
   }),
 };
@@ -195,7 +197,11 @@ async function visibleSchemas(schemas: SchemaCalls, identity: Identity | null): 
   const all = await schemas.list();
   // A token that has ended meanwhile must get its error, and not an empty list.
   throwIf(identity?.refusal() ?? null);
-  return all.filter(({ prefix }) => identity === null || identity.maySeeSchema(keyBytes(prefix)));
+  return all.filter(({ prefix }) => maySee(identity, prefix));
+}
+
+function maySee(identity: Identity | null, prefix: string): boolean {
+  return identity === null || identity.maySeeSchema(keyBytes(prefix));
 }
 
 function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, calls: DataCalls): void {
@@ -207,10 +213,11 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, cal
   if (mediaTypeOf(headers.contentType) !== 'application/schema+json') requireJson(headers.contentType);
   const exchange = new Exchange(target);
   readBody(exchange, MAX_BODY_BYTES, (body) => {
+    if (isDry) throwIf(exchange.context.admission.refusal(exchange.identity, { right: 'admin' }));
     const wanted = { prefix, mode, schema: schemaOf(body) };
     const { schemas } = calls;
     if (isDry) exchange.failOn(tryOut(exchange, schemas, wanted, isStream));
-    else exchange.failOn(set(schemas, wanted).then((change) => answerChange(exchange, change)));
+    else exchange.failOn(set(schemas, exchange.identity, wanted).then((change) => answerChange(exchange, change)));
   });
 }
 
@@ -227,8 +234,16 @@ function schemaOf(body: Uint8Array): string {
   return text.source(0);
 }
 
-async function set(schemas: SchemaCalls, wanted: Omit<PrefixSchema, 'version'>): Promise<object> {
-  const change = await schemas.set(wanted);
+async function set(
+  schemas: SchemaCalls,
+  identity: Identity | null,
+  wanted: Omit<PrefixSchema, 'version'>,
+): Promise<object> {
+  const change = await changeOrConfirm(
+    identity,
+    () => schemas.set(wanted),
+    async () => (maySee(identity, wanted.prefix) ? schemas.findIdentical(wanted) : null),
+  );
   const { prefix, mode } = wanted;
   const { version, unchecked } = change;
   return { prefix, version, mode, ...(unchecked.length === 0 ? {} : { unchecked }), ...progressOf(change) };
@@ -240,7 +255,8 @@ async function remove(schemas: SchemaCalls, prefix: string): Promise<object> {
 }
 
 function progressOf({ revision, pending }: SchemaChange): object {
-  return pending.length === 0 ? { revision } : { pending };
+  if (pending.length > 0) return { pending };
+  return revision === 0 ? {} : { revision };
 }
 
 /** 202 while some partitions don't know the change. */

@@ -22,6 +22,7 @@ export function memoryIndexes(): IndexCalls {
     isAvailable: true,
     list: async () => all.map(described),
     get,
+    findIdentical: async () => null,
     async create(name, definition) {
       const next = withDefinition(all, { ...parseIndexDefinition(name, definition), id: 1 });
       all = next ?? all;

@@ -11,6 +11,7 @@ export function memorySchemas(): SchemaCalls {
   const done = { revision: 1, pending: [] };
   return {
     list: async () => set.schemas,
+    findIdentical: async () => null,
     async set(wanted) {
       const { unchecked } = schemaJobs.compileSchema(wanted);
       set = withSchema(set, wanted) ?? set;
