@@ -83,7 +83,7 @@ function validatorHint(prefix: string, schema: unknown): string | null {
     if (VALIDATOR_METHODS.some((name) => typeof members[name] === 'function')) {
       return (
         `the schema for ${found(prefix)} has an object of a validation library, whose rules Cairn does not check; ` +
-        'convert it to JSON Schema, for example with z.toJSONSchema(schema) in Zod 4 or zodToJsonSchema(schema) in Zod 3'
+        'convert it to JSON Schema, as with z.toJSONSchema(schema) in Zod 4 or zodToJsonSchema(schema) in Zod 3'
       );
     }
     for (const member of Object.values(members)) parts.add(member);

@@ -9,9 +9,9 @@
 // A cursor in `after` may come from a stranger, through a URL. It chooses only the rank: a timestamp would show deleted
 // values, and an order would put a member that `fields` omits into the next cursor.
 //
-// `after` allows another prefix and filter, so it cannot verify that checksum. A *wrapper* therefore precedes the cursor:
-// version u8, checksum u32 of the cursor and the sort. Clusters below version 17 return bare cursors. A bare cursor needs
-// the same request, because nothing else shows that the cursor is complete and has the same order.
+// `after` allows another prefix and filter, so it cannot verify that checksum. A *wrapper* precedes the cursor:
+// version u8, checksum u32 of the cursor and the sort. Clusters below version 17 return bare cursors. A bare cursor
+// needs the same request, because nothing else shows that the cursor is complete and has the same order.
 
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';

@@ -58,7 +58,7 @@ export function decodeCursor(text: string, parameters: string, range: KeyRange):
   throw new CairnError('invalid_cursor', 'cursor: this cursor belongs to other keys; start again at the first page');
 }
 
-/** Reads `after`, which uses only the key of a cursor. The key may lie outside of the request's range: see `clampBound`. */
+/** Reads `after`, which uses only the key of a cursor. The key may lie outside of the range: see `clampBound`. */
 export function decodeAfter(text: string): Uint8Array {
   return new Uint8Array(tokenOf(text, 'after').subarray(HEADER_BYTES));
 }

@@ -47,7 +47,8 @@ function isDraft07(text: JsonText, dialect: number | undefined): boolean {
 /** Returns null if the keyword means the same in both drafts. */
 function differenceOf(text: JsonText, keyword: string, argument: number): string | null {
   if (keyword === 'items' && text.isArray(argument)) {
-    return `a list in "items" is not supported; rename it to "prefixItems" and any "additionalItems" to "items", and ${IN_2020}`;
+    const remedy = 'rename it to "prefixItems" and any "additionalItems" to "items"';
+    return `a list in "items" is not supported; ${remedy}, and ${IN_2020}`;
   }
   if (keyword === 'dependencies') {
     return `"dependencies" is not supported; use "dependentRequired" or "dependentSchemas", and ${IN_2020}`;
