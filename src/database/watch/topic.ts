@@ -13,7 +13,7 @@ export interface Waiting {
   readonly deliveredRevision: Revision;
   wake(): void;
   end(refusal: CairnError): void;
-  /** Delivers a progress event if one is due. Returns false if the watch has stopped waiting. */
+  /** Delivers a progress event. Returns false if the watch has stopped waiting. */
   tick(): boolean;
 }
 
@@ -56,6 +56,9 @@ export class Topic {
   after: Revision = 0;
   isReading = false;
   published = 0;
+  /** Which of the sweeps in each cycle gives this topic its tick. */
+  sweep = 0;
+  ticks = 0;
   /** The list that was published last. If it is null, each watch reads those changes itself. */
   last: ChangeList | null = null;
   readonly #clock: Pick<Clock, 'defer'>;
@@ -108,6 +111,7 @@ export class Topic {
 
   /** Gives a tick to all waiting watches. Called about once a second. */
   tick(): void {
+    this.ticks++;
     // The list may hold much memory, so it is dropped. A watch that has not taken it yet reads it again.
     this.last = null;
     const waiting = this.#waiting;

@@ -51,8 +51,8 @@ export interface WatchHost {
   ended(topic: Topic): void;
 }
 
-/** The interval of progress events. It is below a second, because the time is checked only at each sweep. */
-const PROGRESS_MS = 850;
+/** Each tick of the topic causes a progress event. A tick does not interrupt a read, so this limit applies too. */
+const PROGRESS_MS = 950;
 /** Clients abandon a watch that is silent for 5 seconds. */
 const MAX_SILENCE_MS = 3000;
 const PAUSE_MS = 100;
@@ -100,6 +100,8 @@ export class Watch implements Waiting {
   #delivered: Revision;
   readonly #beganMs: number;
   #progressMs = -Infinity;
+  /** The value of `topic.ticks` at the last progress event. It reveals a tick that came while the watch was busy. */
+  #progressTicks = 0;
   /** The revision for which `hurry` has requested a progress event, or 0. */
   #awaited: Revision = 0;
   #isHurrying = false;
@@ -204,7 +206,8 @@ export class Watch implements Waiting {
       const nowMs = clock.monotonicMs();
       // Until the first event is sent, a failure can still be reported as an ordinary error response.
       const hasBegun = this.#seen >= 0 || this.#isStalled || nowMs - this.#beganMs >= MAX_SILENCE_MS;
-      if (hasBegun && (nowMs - this.#progressMs >= PROGRESS_MS || this.#hasReachedAwaited())) {
+      const isDue = this.#progressTicks !== topic.ticks || nowMs - this.#progressMs >= PROGRESS_MS;
+      if (hasBegun && (isDue || this.#hasReachedAwaited())) {
         return { kind: 'progress', revision: this.#progress() };
       }
       const stalled = this.#isStalled ? [] : this.#host.stalled(topic);
@@ -268,7 +271,6 @@ export class Watch implements Waiting {
       this.wake();
       return false;
     }
-    if (this.#host.clock.monotonicMs() - this.#progressMs < PROGRESS_MS) return true;
     const isDelivered = this.onProgress !== null && this.#host.stalled(this.#topic).length === 0;
     if (isDelivered && this.onProgress!(this.#progress())) return true;
     // The watch wakes up, so that `next` returns the progress event instead.
@@ -318,6 +320,7 @@ export class Watch implements Waiting {
       if (isUpToDate) this.#after = upTo;
     }
     this.#progressMs = this.#host.clock.monotonicMs();
+    this.#progressTicks = this.#topic.ticks;
     return this.#delivered;
   }
 
@@ -332,8 +335,11 @@ export class Watch implements Waiting {
       // A promise keeps all its handlers, so a handler for each wait would leak memory during a long read.
       read.then(ended, ended);
     }
+    const { clock } = this.#host;
+    const dueMs = this.#progressMs === -Infinity ? this.#beganMs + MAX_SILENCE_MS : this.#progressMs + PROGRESS_MS;
+    const waitMs = Math.min(PROGRESS_MS, Math.max(1, dueMs - clock.monotonicMs()));
     return new Promise((resolve) => {
-      const timer = this.#host.clock.setTimer(PROGRESS_MS, resolve);
+      const timer = clock.setTimer(waitMs, resolve);
       this.#onRead = (read) => {
         timer.cancel();
         this.#onRead = null;

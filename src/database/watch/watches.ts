@@ -146,6 +146,7 @@ export class Watches implements WatchHost {
   deliveredChanges = 0;
   #count = 0;
   #sweeps = 0;
+  #createdTopics = 0;
   #timer: Timer | null = null;
   #isClosed = false;
 
@@ -268,6 +269,8 @@ export class Watches implements WatchHost {
       const isConsumer = consumer !== '';
       const partitions = isEtcd ? this.etcd.partitions : this.#partitionsOf(ranges);
       topic = new Topic(this.clock, name, { ranges, partitions, withPrevious, isConsumer });
+      // Blocks of 64 topics share a sweep. Neighbours often share a connection, which sends their events in one write.
+      topic.sweep = (this.#createdTopics++ >>> 6) % SWEEPS;
       this.#keys.add(topic);
       this.#topics.set(name, topic);
       if (isConsumer) this.#consumerTopics.add(topic);
@@ -283,7 +286,7 @@ export class Watches implements WatchHost {
       else if (!bugPlanted('watch-begins-late')) this.#mark(topic, this.feed.horizon(topic.partitions));
     }
     this.#count++;
-    this.#timer ??= this.clock.setTimer(SWEEP_MS, () => this.#sweep());
+    this.#timer ??= this.#scheduleSweep(this.clock.monotonicMs());
     return topic;
   }
 
@@ -455,16 +458,18 @@ export class Watches implements WatchHost {
     }
   }
 
+  /** Counts from the time at which the last sweep was due, so that the delays of a busy node do not add up. */
+  #scheduleSweep(lastDueMs: number): Timer {
+    const nowMs = this.clock.monotonicMs();
+    const dueMs = Math.max(nowMs, lastDueMs + SWEEP_MS);
+    return this.clock.setTimer(dueMs - nowMs, () => this.#sweep(dueMs));
+  }
+
   /** Gives a tick to a part of the watches. */
-  #sweep(): void {
-    this.#timer = this.#isClosed || this.#topics.size === 0 ? null : this.clock.setTimer(SWEEP_MS, () => this.#sweep());
+  #sweep(dueMs: number): void {
+    this.#timer = this.#isClosed || this.#topics.size === 0 ? null : this.#scheduleSweep(dueMs);
     this.#sweeps = (this.#sweeps + 1) % SWEEPS;
-    let position = 0;
-    for (const topic of this.#topics.values()) {
-      // Topics are visited in blocks of 64. Neighbours often share a connection, which then sends their events in one
-      // write.
-      if ((position++ >> 6) % SWEEPS === this.#sweeps) topic.tick();
-    }
+    for (const topic of this.#topics.values()) if (topic.sweep === this.#sweeps) topic.tick();
   }
 }
 

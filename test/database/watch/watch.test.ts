@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
 import type { Change } from '../../../src/database/watch/change.js';
 import { Topic } from '../../../src/database/watch/topic.js';
-import { Watch } from '../../../src/database/watch/watch.js';
+import { Watch, type WatchHost } from '../../../src/database/watch/watch.js';
 import { WatchFilters } from '../../../src/database/watch/watch-filters.js';
 import { WatchMemory } from '../../../src/database/watch/watch-memory.js';
 import { MemoryBudget } from '../../../src/ports/memory-budget.js';
@@ -11,6 +11,24 @@ import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';
 
 const NOTHING = { ranges: [], partitions: [0], withPrevious: false, isConsumer: false };
+
+function hostWith(clock: SimClock): Omit<WatchHost, 'resolvedRevision' | 'read'> {
+  return {
+    clock,
+    memory: new WatchMemory(new MemoryBudget(1 << 20, clock), clock),
+    whenResolved: () => Promise.resolve(),
+    previous: () => assert.fail('no previous value is missing'),
+    stalled: () => [],
+    clockSteps: [],
+    delivered: () => undefined,
+    ended: () => undefined,
+  };
+}
+
+function put(value: number, revision: number): Change {
+  const place = { partition: 0, position: null, keyStart: 0, keyLength: 1, recordStart: 1, recordLength: 2 };
+  return { kind: 'put', revision, bytes: Buffer.from(`k\0${value}`), ...place, previous: null };
+}
 
 test('a watch that reads a long history shows after some seconds that it is alive, then each second', async () => {
   const scheduler = new Scheduler(new Prng(1));
@@ -23,16 +41,9 @@ test('a watch that reads a long history shows after some seconds that it is aliv
   wake();
   const watch = new Watch(
     {
-      clock,
-      memory: new WatchMemory(new MemoryBudget(1 << 20, clock), clock),
+      ...hostWith(clock),
       resolvedRevision: () => 100,
-      whenResolved: () => Promise.resolve(),
       read: () => scheduler.sleep(8_000).then(() => ({ changes: [], to: 100, within: null })),
-      previous: () => assert.fail('nobody has asked for previous values'),
-      stalled: () => [],
-      clockSteps: [],
-      delivered: () => undefined,
-      ended: () => undefined,
     },
     topic,
     7,
@@ -52,23 +63,12 @@ test('a watch that reads a long history shows after some seconds that it is aliv
 test('when a filter drops the rest of a revision, a progress event says at once that it is whole', async () => {
   const scheduler = new Scheduler(new Prng(1));
   const clock = new SimClock(scheduler);
-  const place = { partition: 0, position: null, keyStart: 0, keyLength: 1, recordStart: 1, recordLength: 2 };
-  const put = (value: number, revision: number): Change => {
-    return { kind: 'put', revision, bytes: Buffer.from(`k\0${value}`), ...place, previous: null };
-  };
   // The first two parts of the list end amid a revision.
   const changes = [put(1, 9), ...Array.from({ length: 2500 }, () => put(0, 9))];
   const host = {
-    clock,
-    memory: new WatchMemory(new MemoryBudget(1 << 20, clock), clock),
+    ...hostWith(clock),
     resolvedRevision: () => 9,
-    whenResolved: () => Promise.resolve(),
     read: () => Promise.resolve({ changes, to: 9, within: null }),
-    previous: () => assert.fail('the list has all previous values'),
-    stalled: () => [],
-    clockSteps: [],
-    delivered: () => undefined,
-    ended: () => undefined,
   };
   const watch = new Watch(
     host,
@@ -83,3 +83,39 @@ test('when a filter drops the rest of a revision, a progress event says at once 
   assert.ok(scheduler.nowMs < 500);
   watch.close();
 });
+
+for (const [name, clientMs, readMs] of [
+  ['a watch', 0, 0],
+  ['a watch that is sending when its tick comes', 30, 0],
+  ['a watch that must read the changes itself', 0, 700],
+] as const) {
+  test(`${name} reports progress each second, whenever a burst of writes ends`, async () => {
+    for (let burstMs = 0; burstMs < 4000; burstMs += 40) {
+      const scheduler = new Scheduler(new Prng(1));
+      const clock = new SimClock(scheduler);
+      const topic = new Topic(clock, 'all', NOTHING);
+      let revision = 7;
+      const write = (): void => {
+        const changes = [put(1, ++revision)];
+        if (readMs > 0) topic.skipTo(revision);
+        else topic.publish({ changes, to: revision, within: null });
+      };
+      for (let atMs = 40; atMs < burstMs; atMs += 40) clock.setTimer(atMs, write);
+      for (let atMs = 500; atMs < 9000; atMs += 900) clock.setTimer(atMs, () => topic.tick());
+      const host: WatchHost = {
+        ...hostWith(clock),
+        resolvedRevision: () => revision,
+        read: () => scheduler.sleep(readMs).then(() => ({ changes: [], to: revision, within: null })),
+      };
+      const watch = new Watch(host, topic, revision, null);
+      await scheduler.run(watch.next());
+      for (let lastMs = scheduler.nowMs; lastMs < 6000;) {
+        const event = await scheduler.run(watch.next());
+        assert.ok(scheduler.nowMs - lastMs <= 1000, `no progress from ${lastMs} to ${scheduler.nowMs} ms`);
+        if (event?.kind === 'progress') lastMs = scheduler.nowMs;
+        else await scheduler.run(scheduler.sleep(clientMs));
+      }
+      watch.close();
+    }
+  });
+}
