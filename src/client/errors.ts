@@ -1,5 +1,7 @@
+import { inspect, type InspectOptions } from 'node:util';
 import { isVerdict, type CairnError, type ErrorExtra, type Violation } from '../base/errors.js';
 import type { IndexDefinitionJson } from '../base/query-json.js';
+import { shareAcrossCopies } from './class-identity.js';
 
 /**
  * What became of a write whose call failed.
@@ -31,6 +33,16 @@ export class ClientError extends Error {
     this.extra = (details.extra ?? {}) as Extra;
   }
 }
+
+// `JSON.stringify` omits the message of an Error. The method is not part of the type, so that an application's
+// subclasses and test doubles compile with or without a `toJSON` of their own.
+Object.defineProperty(ClientError.prototype, 'toJSON', {
+  configurable: true,
+  writable: true,
+  value(this: ClientError): object {
+    return Object.assign({ name: this.name, message: this.message }, this);
+  },
+});
 
 /** A condition of a write did not hold, or a transaction gave up after conflicts. */
 export class ConflictError extends ClientError {
@@ -142,6 +154,22 @@ export class LockLostError extends ClientError {
   override readonly name = 'LockLostError';
 }
 
+shareAcrossCopies({
+  ClientError,
+  ConflictError,
+  UnavailableError,
+  DeadlineError,
+  InvalidRequestError,
+  PatchError,
+  SchemaError,
+  QueryError,
+  AuthError,
+  MirrorError,
+  HistoryGoneError,
+  LockHeldError,
+  LockLostError,
+});
+
 type ErrorClass = new (...parameters: ConstructorParameters<typeof ClientError>) => ClientError;
 
 const CLASSES: Readonly<Record<string, ErrorClass>> = {
@@ -213,7 +241,17 @@ export function expectedWaitMs({ code, extra }: ClientError): number {
 export function clientError(error: CairnError): ClientError {
   const type = CLASSES[error.code] ?? ClientError;
   const outcome = error.extra?.['outcome'] === 'unknown' ? 'unknown' : outcomeOf(error.code);
-  return new type(error.code, error.message, outcome, { extra: error.extra ?? {}, cause: error.cause });
+  return new type(error.code, error.message, outcome, { extra: printedInFull(error.extra ?? {}), cause: error.cause });
+}
+
+/** Without this, `console.log` prints each violation of a schema as `[Object]`. */
+function printedInFull(extra: ErrorExtra): ErrorExtra {
+  if (!Object.values(extra).some((member) => typeof member === 'object')) return extra;
+  return Object.defineProperty({ ...extra }, inspect.custom, {
+    value(this: ErrorExtra, _depth: number, options: InspectOptions): string {
+      return inspect({ ...this }, { ...options, depth: null });
+    },
+  });
 }
 
 /**

@@ -10,6 +10,7 @@ import { NodeClock } from '../platform/node-clock.js';
 import { NodeNetwork, type NodeNetworkOptions } from '../platform/network/node-network.js';
 import { NodeRandom } from '../platform/node-random.js';
 import { problemOfCredentials } from '../platform/network/secure-sockets.js';
+import { shareAcrossCopies } from './class-identity.js';
 import { BinaryClient } from './client.js';
 import { invalid } from './errors.js';
 import type { ClientOptions, TlsFiles, Token } from './options.js';
@@ -32,6 +33,8 @@ export class CairnClient extends BinaryClient {
     });
   }
 }
+
+shareAcrossCopies({ CairnClient });
 
 function tlsOf(tls: ClientOptions['tls'] = false): Pick<NodeNetworkOptions, 'tls'> {
   if (tls === false) return {};
