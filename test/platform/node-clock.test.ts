@@ -3,10 +3,11 @@ import { test } from 'node:test';
 import { NodeClock } from '../../src/platform/node-clock.js';
 
 test('a timer of 30 days keeps the process alive, and asks Node for no more than it can wait', (t) => {
-  const { mock } = t.mock.method(globalThis, 'setTimeout');
+  const warnings = t.mock.method(process, 'emitWarning').mock;
+  const activeTimers = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
+  const before = activeTimers();
   const timer = new NodeClock({ keepsAlive: true }).setTimer(30 * 86_400_000, () => assert.fail('too early'));
   t.after(() => timer.cancel());
-  const [call] = mock.calls;
-  assert.equal(call!.arguments[1], 2 ** 31 - 1);
-  assert.equal(call!.result!.hasRef(), true);
+  assert.equal(warnings.callCount(), 0, 'Node.js warns of a delay that is too long');
+  assert.equal(activeTimers(), before + 1);
 });

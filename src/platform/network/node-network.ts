@@ -9,6 +9,7 @@ import { ChunkReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, wri
 import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.js';
 import { errorMessage } from '../../base/error-message.js';
+import { clearTimeout, nextTick, setImmediate, setTimeout } from '../real-timers.js';
 
 export interface NodeNetworkOptions {
   /** How long `connect` waits for the other end. Default: 5,000. */
@@ -197,7 +198,7 @@ class WriteCollector {
     return isTaken;
   }
 
-  readonly #afterMicrotasks = (): void => process.nextTick(this.#afterCallback);
+  readonly #afterMicrotasks = (): void => nextTick(this.#afterCallback);
 
   readonly #afterCallback = (): void => {
     if (this.#batchesByTurn && this.#waiting.length > 1) setImmediate(this.#flush);
