@@ -1,5 +1,6 @@
 // An AbortSignal searches all its listeners whenever one is added or removed. Thousands of watches may share a signal,
 // and each watch waits anew every second. The waits on a signal therefore share one listener.
+import { setMaxListeners } from 'node:events';
 
 interface SharedListener {
   readonly callbacks: Set<() => void>;
@@ -26,4 +27,13 @@ function listenTo(signal: AbortSignal): SharedListener {
   listeners.set(signal, shared);
   signal.addEventListener('abort', shared.listener);
   return shared;
+}
+
+/** Node.js warns of a leak when a signal has more than 10 listeners, and many calls may share a signal. */
+export function allowManyListeners(signal: AbortSignal): void {
+  try {
+    if (signal instanceof AbortSignal) setMaxListeners(0, signal);
+  } catch {
+    // Under jsdom, the global AbortSignal is not that of Node.js, and has no such limit.
+  }
 }

@@ -1,4 +1,4 @@
-import { setMaxListeners } from 'node:events';
+import { allowManyListeners } from './abort-listeners.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { Semaphore } from '../base/semaphore.js';
 import { LINEARIZABLE, ReadConsistency, type ConsistencyFields } from './consistency.js';
@@ -123,8 +123,7 @@ export class Calls {
 
   limitsOf(options: CallOptions): CallLimits {
     const { deadlineMs = this.#limits.deadlineMs, signal } = options;
-    // Node warns of a leak when a signal has more than 10 listeners, and many calls may share one.
-    if (signal instanceof AbortSignal) setMaxListeners(0, signal);
+    if (signal !== undefined) allowManyListeners(signal);
     return { ...this.#limits, deadlineMs, signal };
   }
 

@@ -1,4 +1,4 @@
-import { isUint8Array } from 'node:util/types';
+import { isDate, isUint8Array } from 'node:util/types';
 import { invalid } from './errors.js';
 import { found, kindOf } from './found.js';
 import type {
@@ -139,7 +139,7 @@ const EXPIRY: Rules<Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>> = {
   ),
   expiresAt: {
     expected: 'a valid Date',
-    isType: (value) => value instanceof Date,
+    isType: (value) => isDate(value) || value instanceof Date,
     isUsable: (value: Date) => !Number.isNaN(value.getTime()),
   },
 };
@@ -210,7 +210,7 @@ const DELETE_MANY: Rules<DeleteManyOptions> = {
   onProgress: FUNCTION,
 };
 
-const isPem = (value: unknown): boolean => value === undefined || isText(value) || value instanceof Uint8Array;
+const isPem = (value: unknown): boolean => value === undefined || isText(value) || isUint8Array(value);
 
 /** The options of each kind of call. */
 export const OPTIONS = {

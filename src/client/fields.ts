@@ -1,4 +1,4 @@
-import { isUint8Array } from 'node:util/types';
+import { isAnyArrayBuffer, isUint8Array } from 'node:util/types';
 import { CairnError } from '../base/errors.js';
 import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
 import { MAX_TTL_SECONDS } from './check-options.js';
@@ -62,7 +62,9 @@ function reportIllFormed(key: string, where: string, isStrict: boolean): void {
 export function binaryOf(value: unknown): Uint8Array | null {
   if (value instanceof Uint8Array) return value;
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
-  return value instanceof ArrayBuffer || value instanceof SharedArrayBuffer ? new Uint8Array(value) : null;
+  // The first test saves ordinary values a call into C++.
+  const mayBeBuffer = typeof value === 'object' && value !== null && 'byteLength' in value;
+  return mayBeBuffer && isAnyArrayBuffer(value) ? new Uint8Array(value) : null;
 }
 
 export function givenBytes(value: unknown, where: string): Uint8Array {

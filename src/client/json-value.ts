@@ -1,3 +1,4 @@
+import { isDate } from 'node:util/types';
 import { MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
 import { ClientError } from './errors.js';
 import { found, kindOf } from './found.js';
@@ -74,8 +75,9 @@ function isPlain(value: unknown): boolean {
 function lossIn(given: unknown, name: string | number, search: Search): Loss | null {
   if (isPlain(given)) return null;
   if (ArrayBuffer.isView(given)) return lossInBytes(given, search);
-  if (given instanceof Date && Number.isNaN(given.getTime())) return { pointer: '', found: 'an invalid Date' };
   const value = ownJson(given, name);
+  if (value === null && isDate(given) && Number.isNaN(given.getTime()))
+    return { pointer: '', found: 'an invalid Date' };
   if (isPlain(value)) return null;
   if (typeof value !== 'object' || value === null) return { pointer: '', found: found(value) };
   const { above } = search;

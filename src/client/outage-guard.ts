@@ -1,4 +1,4 @@
-import { setMaxListeners } from 'node:events';
+import { allowManyListeners } from './abort-listeners.js';
 import type { Clock } from '../ports/clock.js';
 import { UnavailableError, type CairnClient, type CallOptions } from './index.js';
 
@@ -82,7 +82,7 @@ export class OutageGuard {
 function newCalls(): Calls {
   const end = new AbortController();
   // Each call under way is a listener.
-  setMaxListeners(0, end.signal);
+  allowManyListeners(end.signal);
   return { end, underWay: 0 };
 }
 

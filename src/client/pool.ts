@@ -1,3 +1,4 @@
+import { isError } from '../base/error-message.js';
 import { backOffMs, sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Channel, ChannelOptions, Connecting } from './channel.js';
@@ -190,7 +191,7 @@ async function called(given: () => unknown): Promise<string> {
   try {
     text = await given();
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : found(cause);
+    const reason = isError(cause) ? cause.message : found(cause);
     throw noToken(`a token, found an error: ${reason}`, cause);
   }
   // A token that was read from a file usually ends with a newline.

@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types';
 import { immediateSuccessor, disjoint, successorOfPrefix, type KeyRange } from '../base/key-ranges.js';
 import type { Semaphore } from '../base/semaphore.js';
 import { wire, encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
@@ -308,7 +309,7 @@ export function watchedRanges({ key, prefix, startKey, endKey }: WatchOptions): 
     return [{ startKey: bytes, endKey: immediateSuccessor(bytes) }];
   }
   if (prefix !== undefined) {
-    const isOne = typeof prefix === 'string' || prefix instanceof Uint8Array;
+    const isOne = typeof prefix === 'string' || isUint8Array(prefix);
     const ranges = (isOne ? [prefix] : prefix).map((each) => {
       const bytes = bytesOf(each, 'options.prefix');
       return { startKey: bytes, endKey: successorOfPrefix(bytes) };

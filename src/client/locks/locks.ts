@@ -3,8 +3,8 @@
 // lease. Its revision is a fencing token, so a write that compares it is refused after the lock was
 // lost.
 
-import { setMaxListeners } from 'node:events';
 import { hostname } from 'node:os';
+import { allowManyListeners } from '../abort-listeners.js';
 import type { ClientPorts } from '../client-ports.js';
 import type { CallOptions, LockOptions } from '../options.js';
 import type { HeldLock, Leader } from '../results.js';
@@ -32,7 +32,7 @@ export class Locks {
 
   constructor(calls: LockCalls, ports: ClientPorts) {
     // Node warns of a leak when a signal has more than 10 listeners. Each lock has one.
-    setMaxListeners(0, this.#closing.signal);
+    allowManyListeners(this.#closing.signal);
     this.#calls = calls;
     this.#ports = ports;
   }

@@ -1,4 +1,4 @@
-import { setMaxListeners } from 'node:events';
+import { allowManyListeners } from '../abort-listeners.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { LockLostError } from '../errors.js';
 import type { HeldLock } from '../results.js';
@@ -47,7 +47,7 @@ export class RenewedLock implements HeldLock {
     this.#limit = this.#checkLater();
     this.#clusterLeft = calls.clusterLeft();
     // Node warns of a leak when a signal has more than 10 listeners. Each lock has one.
-    setMaxListeners(0, this.#clusterLeft);
+    allowManyListeners(this.#clusterLeft);
     this.#clusterLeft.addEventListener('abort', this.#onClusterLeft);
     request.signal?.addEventListener('abort', this.#onAbort);
     if (request.signal?.aborted) this.#onAbort();
