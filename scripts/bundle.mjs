@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { build } from 'esbuild';
+import { CLIENT_ENTRIES, writeCommonJs } from './commonjs.mjs';
 
 const root = path.dirname(import.meta.dirname);
 const dist = path.join(root, 'dist');
@@ -86,8 +87,8 @@ const options = {
   packages: 'external',
   banner: { js: "const DIST = import.meta.url.slice(0, import.meta.url.lastIndexOf('/bundle/') + 1);" },
 };
-// A plugin imports the single modules of the client. Its process must use the same ones, or
-// `instanceof` would not know the errors that its clients throw.
+// A plugin imports the single modules of the client. Its process must use the same ones, so that
+// both share the modules' classes and state.
 const workers = fs
   .readdirSync(path.join(dist, 'workers'))
   .filter((name) => name.endsWith('.js') && !name.startsWith('plugin-'));
@@ -102,3 +103,7 @@ for (const { outputFiles, metafile } of results) {
     fs.writeFileSync(file, enclosed(text, metafile.outputs[path.relative(root, file).replaceAll(path.sep, '/')]));
   }
 }
+
+const manifest = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'));
+const entryFolder = path.join(root, path.dirname(manifest.exports['.'].require));
+await writeCommonJs({ ...CLIENT_ENTRIES, plugin: 'dist/src/plugins/runtime/index' }, entryFolder);

@@ -10,60 +10,18 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { prepare, root } from './prepare.mjs';
 
-/** By the names under which programs import them. */
-const ENTRIES = {
-  client: 'dist/src/client/index',
-  keyv: 'dist/src/client/keyv',
-  unstorage: 'dist/src/client/unstorage',
-};
 const BUILD = path.join(root, '.build');
 const FOLDER = path.join(BUILD, 'client');
 /** The declarations in a relative import or export of a .d.ts file. */
 const DECLARED_IN = /\bfrom '([^']+)'/g;
 
-/** The adapters use the bundle of the client, so that there is one of its classes. */
-const usesClient = {
-  name: 'uses-client',
-  setup({ onResolve }) {
-    onResolve({ filter: /^\.\/index\.js$/ }, () => ({ path: './client.cjs', external: true }));
-  },
-};
-
-/**
- * A program that is bundled into an ES module has no `require` for the modules of Node.js.
- * `process.getBuiltinModule` works in both kinds of modules; Node.js 21 to 22.2 lack it.
- */
-const builtinModules = {
-  name: 'builtin-modules',
-  setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^node:/ }, ({ path: name, namespace }) =>
-      namespace === 'builtin' ? { path: name, external: true } : { path: name, namespace: 'builtin' },
-    );
-    onLoad({ filter: /^/, namespace: 'builtin' }, ({ path: name }) => ({
-      contents: `module.exports = process.getBuiltinModule?.('${name}') ?? require('${name}');`,
-    }));
-  },
-};
-
 prepare();
 fs.rmSync(FOLDER, { recursive: true, force: true });
 fs.mkdirSync(FOLDER, { recursive: true });
 // Not before `prepare`, which installs it.
-const { build } = await import('esbuild');
-const inputs = [];
-for (const [name, entry] of Object.entries(ENTRIES)) {
-  const { metafile } = await build({
-    absWorkingDir: root,
-    entryPoints: [`${entry}.js`],
-    outfile: path.join(FOLDER, `${name}.cjs`),
-    bundle: true,
-    platform: 'node',
-    target: 'node20.19',
-    format: 'cjs',
-    metafile: true,
-    plugins: name === 'client' ? [builtinModules] : [builtinModules, usesClient],
-  });
-  inputs.push(...Object.keys(metafile.inputs));
+const { CLIENT_ENTRIES, writeCommonJs } = await import('./commonjs.mjs');
+await writeCommonJs(CLIENT_ENTRIES, FOLDER);
+for (const [name, entry] of Object.entries(CLIENT_ENTRIES)) {
   const { default: main, ...named } = await import(pathToFileURL(path.join(root, `${entry}.js`)).href);
   // The default of a module also has a name, as `import` takes the whole of a CommonJS module for its default.
   const list = Object.entries(named).flatMap(([each, value]) => [
@@ -92,7 +50,7 @@ write(
       types: './client.d.ts',
       exports: {
         '.': filesOf('client'),
-        ...Object.fromEntries(Object.keys(ENTRIES).map((name) => [`./${name}`, filesOf(name)])),
+        ...Object.fromEntries(Object.keys(CLIENT_ENTRIES).map((name) => [`./${name}`, filesOf(name)])),
         './package.json': './package.json',
       },
     },
@@ -102,7 +60,6 @@ write(
 );
 write('README.md', readme());
 fs.copyFileSync(path.join(root, 'LICENSE'), path.join(FOLDER, 'LICENSE'));
-write('THIRD-PARTY-LICENSES', bundledLicenses(inputs));
 process.stdout.write(`${pack(`cairn-kv-client-${version}.tgz`)}\n`);
 
 /** The guide of the client. This package has no other pages, so each link to one becomes its path. */
@@ -133,7 +90,7 @@ function write(name, text) {
  * since none is installed with them.
  */
 function copyTypes() {
-  const reached = new Set(Object.values(ENTRIES).map((entry) => `${entry}.d.ts`));
+  const reached = new Set(Object.values(CLIENT_ENTRIES).map((entry) => `${entry}.d.ts`));
   for (const file of reached) {
     const text = fs.readFileSync(path.join(root, file), 'utf8');
     for (const [, specifier] of text.matchAll(DECLARED_IN)) {
@@ -147,18 +104,6 @@ function copyTypes() {
       text.replace(DECLARED_IN, (found) => found.replace(/\.js'$/, ".cjs'")),
     );
   }
-}
-
-/** The licenses of the packages whose code is in the bundle. */
-function bundledLicenses(inputs) {
-  const packages = new Set(inputs.flatMap((input) => /^node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []));
-  return [...packages]
-    .map((folder) => {
-      const license = fs.readdirSync(path.join(root, folder)).find((name) => /^licen[cs]e/i.test(name));
-      if (license === undefined) throw new Error(`${folder}: expected a license file, found none`);
-      return `${folder.slice('node_modules/'.length)}\n\n${fs.readFileSync(path.join(root, folder, license), 'utf8')}`;
-    })
-    .join(`\n${'-'.repeat(80)}\n\n`);
 }
 
 /** Returns the path of the package. */

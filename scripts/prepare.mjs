@@ -253,6 +253,7 @@ function build() {
     'package-lock.json',
     'scripts/prepare.mjs',
     'scripts/bundle.mjs',
+    'scripts/commonjs.mjs',
   ]);
   if (readText(STAMP) === stamp) return;
   say('building (tsc)');

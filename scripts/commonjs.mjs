@@ -1,0 +1,75 @@
+// Bundles the package's entries as CommonJS. The client-only package consists of such bundles. The full package has
+// them for loaders that cannot `require` an ES module, such as Jest. Node.js and bundlers take the ES modules instead,
+// through the conditions `module-sync` and `module`, so that a program has one copy of the client.
+import fs from 'node:fs';
+import path from 'node:path';
+import { build } from 'esbuild';
+
+const root = path.dirname(import.meta.dirname);
+
+/** By the names under which programs import them. */
+export const CLIENT_ENTRIES = {
+  client: 'dist/src/client/index',
+  keyv: 'dist/src/client/keyv',
+  unstorage: 'dist/src/client/unstorage',
+};
+
+/** The adapters use the bundle of the client, so that there is one of its classes. */
+const usesClient = {
+  name: 'uses-client',
+  setup({ onResolve }) {
+    onResolve({ filter: /^\.\/index\.js$/ }, () => ({ path: './client.cjs', external: true }));
+  },
+};
+
+/**
+ * A program that is bundled into an ES module has no `require` for the modules of Node.js.
+ * `process.getBuiltinModule` works in both kinds of modules; Node.js 21 to 22.2 lack it.
+ */
+const builtinModules = {
+  name: 'builtin-modules',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^node:/ }, ({ path: name, namespace }) =>
+      namespace === 'builtin' ? { path: name, external: true } : { path: name, namespace: 'builtin' },
+    );
+    onLoad({ filter: /^/, namespace: 'builtin' }, ({ path: name }) => ({
+      contents: `module.exports = process.getBuiltinModule?.('${name}') ?? require('${name}');`,
+    }));
+  },
+};
+
+/** protobufjs needs the global TextDecoder, which Jest removes under jsdom. */
+const TEXT_DECODER = "data:text/javascript,export { TextDecoder } from 'node:util'";
+
+/** Writes NAME.cjs for each entry, and the licenses of the bundled packages. */
+export async function writeCommonJs(entries, folder) {
+  const inputs = [];
+  for (const [name, entry] of Object.entries(entries)) {
+    const { metafile } = await build({
+      absWorkingDir: root,
+      entryPoints: [`${entry}.js`],
+      outfile: path.join(folder, `${name}.cjs`),
+      bundle: true,
+      platform: 'node',
+      target: 'node20.19',
+      format: 'cjs',
+      metafile: true,
+      inject: name === 'client' ? [TEXT_DECODER] : [],
+      plugins: name === 'client' ? [builtinModules] : [builtinModules, usesClient],
+    });
+    inputs.push(...Object.keys(metafile.inputs));
+  }
+  fs.writeFileSync(path.join(folder, 'THIRD-PARTY-LICENSES'), bundledLicenses(inputs));
+}
+
+/** The licenses of the packages whose code is in the bundle. */
+function bundledLicenses(inputs) {
+  const packages = new Set(inputs.flatMap((input) => /^node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []));
+  return [...packages]
+    .map((folder) => {
+      const license = fs.readdirSync(path.join(root, folder)).find((name) => /^licen[cs]e/i.test(name));
+      if (license === undefined) throw new Error(`${folder}: expected a license file, found none`);
+      return `${folder.slice('node_modules/'.length)}\n\n${fs.readFileSync(path.join(root, folder, license), 'utf8')}`;
+    })
+    .join(`\n${'-'.repeat(80)}\n\n`);
+}
