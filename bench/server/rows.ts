@@ -5,6 +5,7 @@ import { batch, deletion } from './batch.js';
 import { binaryGetPlain, binaryGetRedis } from './binary-get.js';
 import { binaryPut } from './binary-put.js';
 import { clientBalance } from './client-balance.js';
+import { clientCpu } from './client-cpu.js';
 import { encryption } from './encryption.js';
 import { engine } from './engine.js';
 import { etcdCalls } from './etcd/calls.js';
@@ -61,6 +62,7 @@ export const rows: readonly Row[] = [
   binaryGetRedis,
   binaryGetPlain,
   binaryPut,
+  clientCpu,
   range,
   batch,
   deletion,
