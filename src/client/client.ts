@@ -34,6 +34,7 @@ import {
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import { pagedVersions, parsedVersion } from './key-versions.js';
+import { keyedResult } from './keyed-result.js';
 import type { LockCalls } from './locks/lock-calls.js';
 import { Locks } from './locks/locks.js';
 import type {
@@ -382,8 +383,10 @@ export class BinaryClient {
   /** Works like `range`, but yields no values. */
   async *rangeKeys(
     options: RangeOptions = NO_OPTIONS,
-  ): AsyncGenerator<{ readonly keyBytes: Uint8Array; readonly revision: number }, void, undefined> {
-    for await (const { keyBytes, revision } of rangeItems(this.#calls, options, true)) yield { keyBytes, revision };
+  ): AsyncGenerator<{ readonly key: string; readonly keyBytes: Uint8Array; readonly revision: number }, void, undefined> {
+    for await (const { keyBytes, revision } of rangeItems(this.#calls, options, true)) {
+      yield keyedResult({ key: Buffer.from(keyBytes).toString(), keyBytes, revision });
+    }
   }
 
   /**

@@ -5,6 +5,7 @@ import { MAX_TTL_SECONDS } from './check-options.js';
 import { ClientError, clientError, invalid } from './errors.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
+import { keyedResult } from './keyed-result.js';
 import type { BatchOperation, Key, PutOptions, WriteOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
 import { TOLERANCES, tolerated } from './tolerated-options.js';
@@ -184,7 +185,7 @@ export function rangeItem(item: WireItem): RawRangeItem {
 
 export function namedItem<T>({ keyBytes, ...raw }: RawRangeItem): RangeItem<T> {
   const key = Buffer.from(keyBytes.buffer, keyBytes.byteOffset, keyBytes.length).toString('utf8');
-  return { key, keyBytes, ...parsed<T>(raw) };
+  return keyedResult({ key, keyBytes, ...parsed<T>(raw) });
 }
 
 export function parsed<T>(raw: RawEntry): Entry<T> {

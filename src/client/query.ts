@@ -11,6 +11,7 @@ import type { Channel } from './channel.js';
 import { checkMembers, MAX_DELAY_MS, OPTIONS, type RuleSet } from './check-options.js';
 import { ClientError } from './errors.js';
 import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
+import { keyedResult } from './keyed-result.js';
 import { exactJson, filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
 import type { CallOptions } from './options.js';
@@ -51,7 +52,7 @@ export async function* queryItems(calls: Calls, options: QueryOptions): AsyncGen
 export function parsedMatch<T>(item: RawRangeItem, { keysOnly }: QueryOptions): RangeItem<T> | KeyItem {
   if (keysOnly !== true) return namedItem<T>(item);
   const { bytes: _bytes, contentType: _type, ...rest } = item;
-  return { key: Buffer.from(item.keyBytes).toString(), ...rest };
+  return keyedResult({ key: Buffer.from(item.keyBytes).toString(), ...rest });
 }
 
 export async function aggregateAnswer(calls: Calls, options: AggregateOptions): Promise<QueryAnswer> {

@@ -6,6 +6,7 @@ import type { Channel } from './channel.js';
 import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, UnavailableError, isWorthFailover, retryAfterMs, atCaller } from './errors.js';
 import { NO_BYTES, bytesOf, rangeItem, type WireItem } from './fields.js';
+import { keyedResult } from './keyed-result.js';
 import type { CountOptions, ListOptions, RangeOptions } from './options.js';
 import type { ListEntry, RawRangeItem } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
@@ -77,7 +78,7 @@ export async function* listEntries(calls: Calls, options: ListOptions): AsyncGen
       if (group === 'again') continue;
       const bytes = group ?? keyBytes;
       const key = Buffer.from(bytes).toString('utf8');
-      yield { key, keyBytes: bytes, isGroup: group !== null, ...(group === null && { revision }), ...age };
+      yield keyedResult({ key, keyBytes: bytes, isGroup: group !== null, ...(group === null && { revision }), ...age });
       if (--left === 0) return;
     }
   }

@@ -36,6 +36,7 @@ type VersionOf<Found> =
 
 export interface RangeItem<T> extends Entry<T> {
   readonly key: string;
+  /** The exact key, which may not be valid UTF-8. `JSON.stringify` and `console.log` of the item omit this member. */
   readonly keyBytes: Uint8Array;
 }
 

@@ -8,6 +8,7 @@ import type { Channel } from './channel.js';
 import type { ConsistencyFields } from './consistency.js';
 import { DeadlineError, isWorthFailover, retryAfterMs, UnavailableError, invalid } from './errors.js';
 import { NO_BYTES, parsed, rangeItem, rawEntry, bytesOf } from './fields.js';
+import { keyedResult } from './keyed-result.js';
 import type { WatchOptions } from './options.js';
 import { requireQueries } from './query.js';
 import { rangePages } from './range.js';
@@ -287,7 +288,7 @@ export function parsedEvent<T>({
     Object.assign(event, { value }, expiresAt && { expiresAt });
   }
   if (previous !== undefined) Object.assign(event, { previous: previous && parsed<T>(previous).value });
-  return event;
+  return keyedResult(event);
 }
 
 const MAX_KEY_BYTES = 4096;

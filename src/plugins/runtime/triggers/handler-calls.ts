@@ -2,6 +2,7 @@
 // never return.
 
 import type { RawFilteredWatchEvent } from '../../../client/results.js';
+import { keyedResult } from '../../../client/keyed-result.js';
 import { parsedEvent } from '../../../client/watch.js';
 import type { Timer, Clock } from '../../../ports/clock.js';
 import type { Change, TriggerHandler } from '../types.js';
@@ -112,13 +113,13 @@ export class HandlerCalls {
 /** Shares nothing with `raw`, so a repeated list does not show what a failed call did to it. */
 function changeOf(raw: RawChange): Change {
   const { value, expiresAt, ...change } = parsedEvent(raw as RawFilteredWatchEvent);
-  return {
+  return keyedResult({
     ...change,
     type: raw.type,
     keyBytes: new Uint8Array(raw.keyBytes),
     ...(value !== undefined && { value: value instanceof Uint8Array ? new Uint8Array(value) : value }),
     ...(expiresAt !== undefined && { expiresAt: new Date(expiresAt) }),
-  };
+  });
 }
 
 /** A handler may throw anything, also a value that has no text. */
