@@ -31,6 +31,8 @@ export interface Call {
    * requests that it answered.
    */
   lost(executed: 'no' | 'unknown', cause: Error): void;
+  /** True if the call should keep waiting on a silent connection, instead of going to the same node again. */
+  prefersWaiting?(channel: Channel): boolean;
 }
 
 export interface ChannelOptions extends SilenceOptions {
@@ -40,6 +42,8 @@ export interface ChannelOptions extends SilenceOptions {
   readonly token: string;
   readonly clientName: string;
   readonly connectTimeoutMs: number;
+  /** Whether the client knows no other node. */
+  readonly isOnly: () => boolean;
 }
 
 /** A connection that is being made. */
@@ -90,7 +94,11 @@ export class Channel {
     this.#silence = new SilenceWatch(options, {
       hasCalls: () => this.hasCalls,
       ping: () => this.#ping(),
-      giveUp: () => this.destroy(new Error(`${endpoint} has not answered a ping for ${options.silenceMs} ms`)),
+      giveUp: () => {
+        const cause = new Error(`${endpoint} has not answered a ping for ${options.silenceMs} ms`);
+        if (options.isOnly()) this.#retire(cause);
+        else this.destroy(cause);
+      },
     });
     this.#clock = options.clock;
     this.#stream = stream;
@@ -247,6 +255,19 @@ export class Channel {
     this.#calls.clear();
     for (const call of calls) call.lost(this.#drained ? 'no' : 'unknown', cause);
     this.#stream.destroy();
+  }
+
+  /**
+   * Gives up a silent connection to the only node, because a proxy or NAT may have dropped it. The node or the link may
+   * also just be slow, so the connection stays open for the calls that a new connection would not help.
+   */
+  #retire(cause: Error): void {
+    this.end();
+    for (const [id, call] of this.#calls) {
+      if (call.prefersWaiting?.(this) === true) continue;
+      this.forget(id);
+      call.lost('unknown', cause);
+    }
   }
 
   #receive(chunk: Uint8Array): void {

@@ -31,7 +31,7 @@ export interface ClientOptions<GivenToken extends Token = any> {
   readonly connectTimeoutMs?: number;
   /**
    * If a node sends nothing for this long while calls are in flight, the client pings the node. If the node stays
-   * silent for the same time again, the client tries the next node. Default: 1,500.
+   * silent for the same time again, the client tries the next node, or reconnects to its only node. Default: 1,500.
    */
   readonly silenceMs?: number;
   /** The maximum number of attempts for one call, including the first. Default: as many as the deadline allows. */

@@ -27,7 +27,7 @@ export interface PoolOptions extends Omit<ChannelOptions, keyof ClientPorts | 'h
   readonly cluster: KnownCluster;
   /** If no node of the known cluster answers, the pool takes a node of another cluster. */
   readonly mayChangeCluster: boolean;
-  /** Calls can take another route than this pool, so even its only node is given up when it is silent. */
+  /** Calls can take another route than this pool, so no call keeps waiting for its node when that is silent. */
   readonly isOptional: boolean;
   readonly backoffMs: number;
   readonly maxBackoffMs: number;
@@ -99,9 +99,9 @@ export class EndpointPool implements Channels {
     this.#left = [...this.#left, channel].filter(({ hasCalls }) => hasCalls);
   }
 
-  /** Pings the node, and disconnects if it stays silent. A client that knows only this node stays connected. */
+  /** Pings the node, and disconnects if it stays silent. */
   suspect(): void {
-    if (!this.#isOnly()) this.ready?.suspect();
+    this.ready?.suspect();
   }
 
   readonly #isOnly = (): boolean => this.addresses.isOnly && !this.#options.isOptional;

@@ -1,6 +1,6 @@
 // A node that hangs, or whose zone is cut off, does not close its connections. Only a ping distinguishes such a node
 // from a slow node. So a node that has calls in flight and sends nothing for `silenceMs` gets a ping. If the node stays
-// silent for that time again, the client closes the connection.
+// silent for that time again, the client gives up the connection.
 
 import type { Clock, Timer } from '../ports/clock.js';
 
@@ -13,8 +13,6 @@ const CHECKS_PER_SILENCE = 6;
 export interface SilenceOptions {
   readonly clock: Clock;
   readonly silenceMs: number;
-  /** Whether the client knows no other node. A silent node is then pinged only after a call's deadline. */
-  readonly isOnly: () => boolean;
   /** Called when a node gets a ping because it is silent. */
   readonly onSilence: () => void;
 }
@@ -41,7 +39,7 @@ export class SilenceWatch {
   }
 
   sent(): void {
-    if (this.#timer === null && !this.#options.isOnly()) this.#begin(false);
+    if (this.#timer === null) this.#begin(false);
   }
 
   heard(): void {

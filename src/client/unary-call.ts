@@ -141,6 +141,12 @@ export class UnaryCall<T> implements Call {
     else this.#fail(error);
   }
 
+  /** A connection that is newer than the call is unlikely to be dead. A large request may still be on its way. */
+  prefersWaiting(channel: Channel): boolean {
+    const isRepeatable = (this.#request.isRead || this.#wasSentWithSlot) && this.#attempts < this.#limits.maxAttempts;
+    return !isRepeatable || channel.openedMs > this.#startedMs;
+  }
+
   /** Retries a write whose outcome is unknown. The node knows from the session slot whether it was executed. */
   #repeat(error: ClientError): void {
     this.#isUncertain = true;
