@@ -96,6 +96,10 @@ export class EndpointPool implements Channels {
     if (channel.usable) this.addresses.refused();
     this.#channel = null;
     channel.end();
+    this.#keepUntilClose(channel);
+  }
+
+  #keepUntilClose(channel: Channel): void {
     this.#left = [...this.#left, channel].filter(({ hasCalls }) => hasCalls);
   }
 
@@ -134,6 +138,7 @@ export class EndpointPool implements Channels {
     this.addresses.connected(endpoints[index]!, channel.server.nodeId ?? '');
     this.#failedRounds = 0;
     this.#headStartMs = HEAD_START_MS.later;
+    if (this.#channel !== null) this.#keepUntilClose(this.#channel);
     this.#channel = channel;
     this.cluster.take(channel);
     return channel;

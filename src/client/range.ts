@@ -142,6 +142,7 @@ export async function* rangePages(
   let left: AbortSignal | undefined;
   for (;;) {
     const stream = new PageStream(pagedRange(rest));
+    stream.prefersWaiting = ({ openedMs }) => failures + 1 >= limits.maxAttempts || openedMs > limit.startedMs;
     let channel: Channel | null = null;
     try {
       channel = scan.route.ready ?? (await limit.waitFor(pool.connect()));

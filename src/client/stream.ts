@@ -84,6 +84,8 @@ export interface PagedRequest<Page> {
 export class PageStream<Page> implements Call {
   /** Gets a page for which the reader is waiting. If it returns true, the page is dropped and the reader sleeps on. */
   absorb: ((page: Page) => boolean) | null = null;
+  /** See `Call`. By default the stream is lost, and its reader resumes on a new connection. */
+  prefersWaiting: (channel: Channel) => boolean = () => false;
   readonly #request: PagedRequest<Page>;
   readonly #pages: Page[] = [];
   #channel: Channel | null = null;

@@ -125,7 +125,7 @@ test('a node that is slow but answers pings is waited for', async (t) => {
   assert.ok((await answer).revision > 0);
 });
 
-test('with one endpoint a silent node is waited for until the deadline', async (t) => {
+test('with one endpoint a write that cannot be retried waits for a silent node until the deadline', async (t) => {
   const client = clientOf(t, [await silentNode(t)], { silenceMs: 5, deadlineMs: 100 });
   await assert.rejects(client.put('a', 1), (error) => error instanceof DeadlineError && error.outcome === 'unknown');
 });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../sim/prng.js';
 import { BinaryClient } from '../../src/client/client.js';
+import type { ClientOptions } from '../../src/client/options.js';
 import {
   decodeRequest,
   DEFAULT_MAX_FRAME_BYTES,
@@ -42,10 +43,15 @@ class World {
     connectTimeoutMs: 5000,
   });
 
-  constructor() {
+  /** The nodes' ends of the open connections. */
+  readonly connections = new Set<Connection>();
+  /** The time that a node takes for each response after the hello. */
+  delayMs = 0;
+
+  constructor(options: Partial<ClientOptions> = {}) {
     for (const node of NODES) void this.network.host(node).listen(node, PORT, (each) => this.#serve(node, each));
     this.client = new BinaryClient(
-      { endpoints: NODES.map((node) => `${node}:${PORT}`) },
+      { endpoints: NODES.map((node) => `${node}:${PORT}`), ...options },
       { network: this.network.host('client'), clock: new SimClock(this.scheduler), random: new SimRandom(3) },
     );
   }
@@ -61,18 +67,28 @@ class World {
     for (const node of ZONE_A) this.network.partition('client', node);
   }
 
+  /** Acts like a NAT gateway that forgets the open connections without a reset. */
+  dropConnections(): void {
+    for (const connection of this.connections) connection.onData = () => undefined;
+  }
+
   #serve(node: string, connection: Connection): void {
+    this.connections.add(connection);
+    connection.onEnd = connection.onClose = () => void this.connections.delete(connection);
     const frames = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
     connection.onData = (chunk) => {
       frames.push(chunk);
       while (frames.next()) {
         const request = decodeRequest(frames.bytes, frames.start, frames.end);
-        connection.write(encodeResponseFrame({ id: request.id, ...this.#answer(node, request) }));
+        const respond = (): void =>
+          connection.write(encodeResponseFrame({ id: request.id, ...this.#answer(node, request) }));
+        if (request.hello || this.delayMs === 0) respond();
+        else new SimClock(this.scheduler).setTimer(this.delayMs, respond);
       }
     };
   }
 
-  #answer(nodeId: string, { hello, clusterMap, put }: Request): ResponseFields {
+  #answer(nodeId: string, { hello, clusterMap, put, range }: Request): ResponseFields {
     if (hello) {
       this.greeted.push(nodeId);
       return { hello: { magic: PROTOCOL_MAGIC, versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR, nodeId } };
@@ -80,6 +96,7 @@ class World {
     if (clusterMap) {
       return { clusterMap: { nodes: ZONE_A.map((host) => ({ nodeId: host, host, port: PORT })), leaders: [1, 2, 3] } };
     }
+    if (range) return { rangePage: { revision: 1, done: true } };
     if (!put) return { ping: {} };
     return { put: { revision: this.writers.push(nodeId) } };
   }
@@ -129,4 +146,39 @@ test('a client that closes while it connects to several endpoints gives all of t
   world.network.heal();
   await world.scheduler.runFor(10_000);
   assert.deepEqual(world.greeted, []);
+});
+
+async function behindProxy(options: Partial<ClientOptions> = {}): Promise<World> {
+  const world = new World({ endpoints: [`a1:${PORT}`], routing: false, ...options });
+  await world.writeEach();
+  return world;
+}
+
+test('a client with one endpoint replaces a dropped connection as quickly as a client with two', async () => {
+  for (const endpoints of [[`a1:${PORT}`], [`a1:${PORT}`, `a2:${PORT}`]]) {
+    const world = await behindProxy({ endpoints, deadlineMs: 4000 });
+    const { client, scheduler } = world;
+    await scheduler.runFor(60_000);
+    world.dropConnections();
+    await scheduler.run(Promise.all([client.put('a', 1), client.ping(), client.count()]));
+    assert.deepEqual([world.greeted.length, world.connections.size], [2, 1]);
+  }
+});
+
+test('calls outlast a slow only node, with at most one new connection', async () => {
+  for (const maxAttempts of [1, 100]) {
+    const world = await behindProxy({ maxAttempts });
+    world.delayMs = 8000;
+    await world.scheduler.run(Promise.all([world.client.put('a', 1), world.client.count()]));
+    assert.equal(world.greeted.length, maxAttempts === 1 ? 1 : 2);
+  }
+});
+
+test('a call that waits on a dropped connection holds up neither later calls nor close', async () => {
+  const world = await behindProxy({ maxAttempts: 1 });
+  world.dropConnections();
+  const ended = assert.rejects(world.client.count(), /the client was closed/);
+  await world.scheduler.runFor(4000);
+  await world.writeEach();
+  await world.scheduler.run(Promise.all([world.client.close(), ended]));
 });

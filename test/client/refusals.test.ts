@@ -44,7 +44,8 @@ test('the client waits for the refusal of a node that has waited for a quorum, a
     }
   });
   const client = new BinaryClient(
-    { endpoints: [endpoint] },
+    // The scripted node would count a ping as a request.
+    { endpoints: [endpoint], silenceMs: 60_000 },
     { network: new NodeNetwork(), clock, random: new NodeRandom() },
   );
   const failed: { error: Error | null } = { error: null };
