@@ -2,6 +2,7 @@ import { allowManyListeners } from './abort-listeners.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { Semaphore } from '../base/semaphore.js';
 import { LINEARIZABLE, ReadConsistency, type ConsistencyFields } from './consistency.js';
+import { DeadlineQueue } from './deadline-queue.js';
 import { ConflictError, type UnavailableError, unavailable, atCaller, invalid } from './errors.js';
 import { found } from './found.js';
 import { KnownCluster } from './known-cluster.js';
@@ -34,13 +35,17 @@ export class Calls {
   readonly pool: EndpointPool;
   readonly #leaders: Leaders | null;
   readonly ports: ClientPorts;
-  readonly #limits: { readonly deadlineMs: number; readonly maxAttempts: number };
+  readonly #limits: CallLimits;
+  /** The deadlines of the calls that have the client's `deadlineMs`. */
+  readonly #deadlines: DeadlineQueue;
   readonly isStrict: boolean;
   readonly consistency: ReadConsistency;
   /** A watch holds a permit from its attempt to resume after a revision until its first part. */
   readonly resumingWatches = new Semaphore(MAX_RESUMING_WATCHES);
   readonly #names: SessionSlots;
-  readonly #underWay = new Set<Promise<unknown>>();
+  #callCount = 0;
+  /** Set while `close` waits for the calls in flight. */
+  #onIdle: (() => void) | null = null;
   isClosed = false;
   /** The `cairn` command turns the hints off, because it prints its own warnings. */
   givesHints = true;
@@ -55,7 +60,8 @@ export class Calls {
     } = options;
     this.isStrict = options.strict === true;
     this.consistency = new ReadConsistency(options.consistency === 'stale');
-    this.#limits = { deadlineMs, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
+    this.#limits = { deadlineMs, signal: undefined, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
+    this.#deadlines = new DeadlineQueue(ports.clock);
     this.ports = ports;
     this.#names = new SessionSlots(ports.random);
     // A caller in JavaScript may omit the endpoints.
@@ -122,18 +128,19 @@ export class Calls {
   }
 
   limitsOf(options: CallOptions): CallLimits {
+    if (options === NO_OPTIONS) return this.#limits;
     const { deadlineMs = this.#limits.deadlineMs, signal } = options;
     if (signal !== undefined) allowManyListeners(signal);
-    return { ...this.#limits, deadlineMs, signal };
+    return { deadlineMs, signal, maxAttempts: this.#limits.maxAttempts };
   }
 
   /** `close` waits for a call that is made of several requests. */
   async whileUnderWay<T>(call: Promise<T>): Promise<T> {
-    this.#underWay.add(call);
+    const isCounted = this.#begin();
     try {
       return await call;
     } finally {
-      this.#underWay.delete(call);
+      if (isCounted) this.#end();
     }
   }
 
@@ -146,14 +153,16 @@ export class Calls {
   ): Promise<T> {
     if (this.isClosed && !(runsWhileClosing && !this.pool.isClosed)) throw closedError();
     const isNoted = this.consistency.isStale && !request.isRead;
+    const limits = this.limitsOf(options);
     const { promise } = new UnaryCall(
       isNoted ? this.#noting(request) : request,
-      this.limitsOf(options),
+      limits,
       route,
       this.ports,
       this.#names,
+      limits.deadlineMs === this.#limits.deadlineMs ? this.#deadlines : undefined,
     );
-    this.#underWay.add(promise);
+    const isCounted = this.#begin();
     try {
       const result = await promise;
       if (route === this.pool) this.refreshMap();
@@ -163,8 +172,19 @@ export class Calls {
       if (isNoted && error instanceof ConflictError) this.consistency.demand(error.currentRevision);
       throw atCaller(error);
     } finally {
-      this.#underWay.delete(promise);
+      if (isCounted) this.#end();
     }
+  }
+
+  /** Counts a call, unless `close` already waits: the release of a lock has a shorter time limit than its requests. */
+  #begin(): boolean {
+    if (this.#onIdle !== null) return false;
+    this.#callCount++;
+    return true;
+  }
+
+  #end(): void {
+    if (--this.#callCount === 0) this.#onIdle?.();
   }
 
   #noting<T>(write: UnaryRequest<T>): UnaryRequest<T> {
@@ -180,7 +200,7 @@ export class Calls {
   /** Refuses new calls, and disconnects when `release` and the calls in flight have ended. */
   async close(release: () => Promise<void>): Promise<void> {
     this.isClosed = true;
-    await Promise.all([release(), Promise.allSettled(this.#underWay)]);
+    await Promise.all([release(), this.#callCount > 0 && new Promise<void>((resolve) => (this.#onIdle = resolve))]);
     this.#leaders?.close();
     this.pool.close();
   }

@@ -56,6 +56,7 @@ export interface Connecting {
 export type ServerHello = NonNullable<ResponseFields['hello']>;
 
 const HELLO_ID = 1;
+const MIN_SENDS_PER_RENEWAL = 1024;
 /** An HTTP port does not answer a hello: it waits for the rest of the request. */
 const ASK_FOR_PORT = 'is this the client port of a node, 9090 by default, and do both sides agree on using TLS?';
 const reader = new HotResponseReader();
@@ -75,7 +76,8 @@ export class Channel {
   readonly #clock: ChannelOptions['clock'];
   readonly #stream: Connection;
   readonly #splitter: FrameSplitter;
-  readonly #calls = new Map<number, Call>();
+  #calls = new Map<number, Call>();
+  #sendsSinceRenewal = 0;
   readonly #maxFrameBytes: number;
   #nextId = HELLO_ID + 1;
   #ending = false;
@@ -204,13 +206,23 @@ export class Channel {
         `the request is too large: expected at most ${this.#maxFrameBytes} bytes in a request, found ${messageBytes}`,
       );
     }
+    if (++this.#sendsSinceRenewal > Math.max(MIN_SENDS_PER_RENEWAL, 4 * this.#calls.size)) this.#renewCalls();
     this.#calls.set(id, call);
     this.#stream.write(frame);
     this.#silence.sent();
     return id;
   }
 
-  /** Sends a ping, and closes the connection if the node stays silent. */
+  /**
+   * In V8, an outdated table of a Map keeps its entries and points to the next table. Once a table is in the old
+   * generation, that chain moves every later call there too, which costs a quarter of a get. A new Map ends the chain.
+   */
+  #renewCalls(): void {
+    this.#calls = new Map(this.#calls);
+    this.#sendsSinceRenewal = 0;
+  }
+
+  /** Sends a ping, and gives up the connection if the node stays silent. */
   suspect(): void {
     if (this.usable || this.#calls.size > 0) this.#silence.suspect();
   }

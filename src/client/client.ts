@@ -26,6 +26,7 @@ import {
   listOf,
   namedItem,
   parsed,
+  parsedEntry,
   patchFields,
   rawEntry,
   wanted,
@@ -142,36 +143,40 @@ export class BinaryClient {
    * const entry = await cairn.get<User>('user:1'); // { value: { name: 'Ada' }, revision: ... }
    */
   async get<T = unknown>(key: Key, options: ReadOptions = NO_OPTIONS): Promise<Entry<T> | null> {
-    const raw = await this.#get(key, options);
-    return raw === null ? null : parsed<T>(raw);
+    return await this.#get(key, options, parsedEntryOf<T>);
   }
 
   /** Works like `get`, but returns the stored bytes. JSON text is not parsed, so numbers keep every digit. */
   async getRaw(key: Key, options: ReadOptions = NO_OPTIONS): Promise<RawEntry | null> {
-    return this.#get(key, options);
+    return await this.#get(key, options, entryOf);
   }
 
-  #get(key: Key, given: ReadOptions): Promise<RawEntry | null> {
+  #get<T>(key: Key, given: ReadOptions, decode: (response: ResponseFields) => T): Promise<T> {
     const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
     const options = this.#calls.tolerated(given, TOLERANCES.read);
     const { at = 0 } = options;
     const consistency = this.#calls.consistency.fieldsOf(options);
-    if (consistency !== LINEARIZABLE) return this.#getStale(keyBytes, options, consistency);
+    if (consistency !== LINEARIZABLE) return this.#getStale(keyBytes, options, consistency, decode);
     return this.#calls.unary(options, at === 0 ? this.#calls.routeOfGet(keyBytes) : this.#calls.routeTo(keyBytes), {
       isRead: true,
       encode: (id) => (at === 0 ? encodeGet(id, keyBytes) : encodeRequestFrame({ id, get: { key: keyBytes, at } })),
-      decode: entryOf,
+      decode,
     });
   }
 
   /** A stale read needs no leader: the connected node answers it. */
-  #getStale(key: Uint8Array, options: ReadOptions, consistency: ConsistencyFields): Promise<RawEntry | null> {
+  #getStale<T>(
+    key: Uint8Array,
+    options: ReadOptions,
+    consistency: ConsistencyFields,
+    decode: (response: ResponseFields) => T,
+  ): Promise<T> {
     let sent = consistency;
     return this.#calls.unary(options, this.#calls.pool, {
       isRead: true,
       check: (channel) => void (sent = understoodBy(channel, consistency)),
       encode: (id) => encodeRequestFrame({ id, get: { key, at: options.at ?? 0, ...sent } }),
-      decode: entryOf,
+      decode,
     });
   }
 
@@ -222,8 +227,8 @@ export class BinaryClient {
     options = this.#calls.tolerated(options, TOLERANCES.put);
     const bytes = binaryOf(value);
     return bytes === null
-      ? this.#put(keyBytes, jsonBytes(value, 'value', this.#calls.isStrict), '', options)
-      : this.#put(keyBytes, bytes, BYTES_TYPE, options);
+      ? await this.#put(keyBytes, jsonBytes(value, 'value', this.#calls.isStrict), '', options)
+      : await this.#put(keyBytes, bytes, BYTES_TYPE, options);
   }
 
   /** Stores bytes with a content type. */
@@ -383,7 +388,11 @@ export class BinaryClient {
   /** Works like `range`, but yields no values. */
   async *rangeKeys(
     options: RangeOptions = NO_OPTIONS,
-  ): AsyncGenerator<{ readonly key: string; readonly keyBytes: Uint8Array; readonly revision: number }, void, undefined> {
+  ): AsyncGenerator<
+    { readonly key: string; readonly keyBytes: Uint8Array; readonly revision: number },
+    void,
+    undefined
+  > {
     for await (const { keyBytes, revision } of rangeItems(this.#calls, options, true)) {
       yield keyedResult({ key: Buffer.from(keyBytes).toString(), keyBytes, revision });
     }
@@ -837,6 +846,10 @@ function writtenKey(write: TransactionChanges['writes'][number]): Key {
   if ('delete' in write) return write.delete;
   if ('patch' in write) return write.patch;
   return 'put' in write ? write.put : write.increment;
+}
+
+function parsedEntryOf<T>(response: ResponseFields): Entry<T> | null {
+  return parsedEntry<T>(wanted(response.get, response));
 }
 
 function entryOf(response: ResponseFields): RawEntry | null {

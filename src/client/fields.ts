@@ -179,16 +179,38 @@ export function rawEntry(fields: NonNullable<ResponseFields['get']>): RawEntry |
   };
 }
 
+/** Like `parsed(rawEntry(fields))`. It parses JSON within the received chunk, because a copy needs an ArrayBuffer. */
+export function parsedEntry<T>(fields: NonNullable<ResponseFields['get']>): Entry<T> | null {
+  const { value, revision, contentType, expiresAtMs, stalenessMs } = fields;
+  if (!revision) return null;
+  const isJson = !contentType || contentType === JSON_TYPE;
+  const entry = { value: (isJson ? parseJson(value ?? NO_BYTES) : copied(value)) as T, revision };
+  if (expiresAtMs) Object.assign(entry, { expiresAt: new Date(expiresAtMs) });
+  if (stalenessMs) Object.assign(entry, { stalenessMs });
+  return entry;
+}
+
 export function rangeItem(item: WireItem): RawRangeItem {
   return { keyBytes: copied(item.key), ...rawEntry({ ...item, revision: item.revision ?? 0 })! };
 }
 
-export function namedItem<T>({ keyBytes, ...raw }: RawRangeItem): RangeItem<T> {
+export function namedItem<T>(raw: RawRangeItem): RangeItem<T> {
+  const { keyBytes, revision } = raw;
   const key = Buffer.from(keyBytes.buffer, keyBytes.byteOffset, keyBytes.length).toString('utf8');
-  return keyedResult({ key, keyBytes, ...parsed<T>(raw) });
+  return keyedResult(withTimesOf(raw, { key, keyBytes, value: valueOf(raw) as T, revision }));
 }
 
 export function parsed<T>(raw: RawEntry): Entry<T> {
-  const { bytes, contentType, ...rest } = raw;
-  return { value: (contentType === JSON_TYPE ? parseJson(bytes) : bytes) as T, ...rest };
+  return withTimesOf(raw, { value: valueOf(raw) as T, revision: raw.revision });
+}
+
+function valueOf({ bytes, contentType }: RawEntry): unknown {
+  return contentType === JSON_TYPE ? parseJson(bytes) : bytes;
+}
+
+/** Adds the optional members one by one, which is much cheaper than a rest pattern and a spread. */
+function withTimesOf<T extends object>({ expiresAt, stalenessMs }: RawEntry, entry: T): T {
+  if (expiresAt !== undefined) Object.assign(entry, { expiresAt });
+  if (stalenessMs !== undefined) Object.assign(entry, { stalenessMs });
+  return entry;
 }

@@ -1,8 +1,13 @@
 import { isDate } from 'node:util/types';
+import { TextDecoder } from 'node:util';
 import { MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
 import { ClientError } from './errors.js';
 import { found, kindOf } from './found.js';
 import { warnOnce } from './warnings.js';
+
+/** What JSON.stringify writes for the values that it can't represent. */
+const TRACE_OF_LOSS = /null|\{\}|\{"0":|"Buffer"/;
+const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
  * Encodes a value as JSON.stringify does. Throws a TypeError where that would silently lose data:
@@ -10,8 +15,7 @@ import { warnOnce } from './warnings.js';
  * objects. Members that are undefined are left out. Without `isStrict` a Buffer or typed array
  * inside of the value is only a warning: its numbers are stored, but come back as a plain object.
  *
- * The search for such losses runs only when the text contains a trace of one. A record of 170 bytes
- * takes 0.85 us to encode, the check of its text 0.09 us, and the search 0.3 us.
+ * The search for such losses runs only when the text contains a trace of one.
  */
 export function jsonBytes(value: unknown, where: string, isStrict = true): Uint8Array {
   let text: string | undefined;
@@ -22,15 +26,14 @@ export function jsonBytes(value: unknown, where: string, isStrict = true): Uint8
     throw error;
   }
   if (text === undefined) throw notJson(where, '', found(value));
-  const mayLose = text.includes('null') || text.includes('{}') || text.includes('{"0":') || text.includes('"Buffer"');
-  if (mayLose) refuseLoss(value, where, isStrict);
+  if (TRACE_OF_LOSS.test(text)) refuseLoss(value, where, isStrict);
   return Buffer.from(text, 'utf8');
 }
 
 /** Parses what a node sent. */
 export function parseJson(bytes: Uint8Array): unknown {
   try {
-    return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'));
+    return JSON.parse(UTF8.decode(bytes));
   } catch (cause) {
     const message = `the response of ${bytes.length} bytes is not valid JSON: ${(cause as Error).message}`;
     throw new ClientError('protocol_error', message, 'not_executed', { cause });

@@ -26,7 +26,7 @@ export class NodeRoute implements Channels {
   readonly #ports: ClientPorts;
   readonly #others: EndpointPool;
   readonly #onRefused: () => void;
-  #avoidUntilMs = -Infinity;
+  #avoidUntilMs: number | null = null;
   #isConnecting = false;
 
   constructor(name: NodeName, options: PoolOptions, ports: ClientPorts, others: EndpointPool, onRefused: () => void) {
@@ -45,7 +45,9 @@ export class NodeRoute implements Channels {
 
   /** The channel to this node itself. Without one, this begins to connect, unless the node is being avoided. */
   get own(): Channel | null {
-    if (this.#ports.clock.monotonicMs() < this.#avoidUntilMs) return null;
+    // Every call comes here, so the clock is read only while the node is avoided.
+    if (this.#avoidUntilMs !== null && this.#ports.clock.monotonicMs() < this.#avoidUntilMs) return null;
+    this.#avoidUntilMs = null;
     const own = this.pool.ready;
     // The client may have gone on in another cluster since this connection was made.
     if (own !== null && this.pool.cluster.has(own.server)) return own;

@@ -5,8 +5,9 @@ import {
   encodeRequestFrame,
   errorFromWire,
 } from '../encoding/codec/client-protocol.js';
-import type { Clock, Timer } from '../ports/clock.js';
+import type { Clock } from '../ports/clock.js';
 import type { Call, Channel } from './channel.js';
+import { DeadlineQueue, type Deadline, type Expiring } from './deadline-queue.js';
 import {
   ClientError,
   DeadlineError,
@@ -53,7 +54,7 @@ const MAX_WRITES_FOR_RETRY = 2048;
  * A request with one response, which is retried where that is safe. A read can always be retried. A write is retried if
  * it was certainly not executed, or if it has a session slot by which nodes recognise the retry.
  */
-export class UnaryCall<T> implements Call {
+export class UnaryCall<T> implements Call, Expiring {
   readonly promise: Promise<T>;
   readonly #request: UnaryRequest<T>;
   readonly #limits: CallLimits;
@@ -61,11 +62,12 @@ export class UnaryCall<T> implements Call {
   readonly #clock: Clock;
   readonly #slots: SessionSlots | null;
   readonly #startedMs: number;
-  readonly #deadlineAtMs: number;
   #resolve!: (value: T) => void;
   #reject!: (reason: unknown) => void;
   #settled = false;
-  #timer: Timer | null = null;
+  readonly #deadlines: DeadlineQueue;
+  readonly #deadline: Deadline;
+  readonly #onAbort: (() => void) | null = null;
   #attempts = 0;
   #attemptedMs = 0;
   #channel: Channel | null = null;
@@ -78,12 +80,14 @@ export class UnaryCall<T> implements Call {
   /** An earlier attempt may have been executed, or may still be. */
   #isUncertain = false;
 
+  /** All calls that share `deadlines` must have the same `deadlineMs`. */
   constructor(
     request: UnaryRequest<T>,
     limits: CallLimits,
     pool: Channels,
     ports: ClientPorts,
     slots: SessionSlots | null = null,
+    deadlines = new DeadlineQueue(ports.clock),
   ) {
     this.#request = request;
     this.#slots = slots;
@@ -92,7 +96,8 @@ export class UnaryCall<T> implements Call {
     this.#pool = pool;
     this.#clock = ports.clock;
     this.#startedMs = ports.clock.monotonicMs();
-    this.#deadlineAtMs = this.#startedMs + limits.deadlineMs;
+    this.#deadlines = deadlines;
+    this.#deadline = deadlines.add(this.#startedMs + limits.deadlineMs, this);
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -101,9 +106,11 @@ export class UnaryCall<T> implements Call {
       this.#fail(limits.signal.reason);
       return;
     }
-    limits.signal?.addEventListener('abort', this.#onAbort, { once: true });
-    this.#timer = ports.clock.setTimer(limits.deadlineMs, () => this.#deadlinePassed());
-    this.#attempt();
+    if (limits.signal) {
+      this.#onAbort = () => this.#fail(limits.signal!.reason);
+      limits.signal.addEventListener('abort', this.#onAbort, { once: true });
+    }
+    this.#attempt(this.#startedMs);
   }
 
   encode(id: number): Uint8Array {
@@ -165,9 +172,9 @@ export class UnaryCall<T> implements Call {
     else this.#attemptLater();
   }
 
-  #attempt(): void {
+  #attempt(nowMs = this.#clock.monotonicMs()): void {
     this.#attempts++;
-    this.#attemptedMs = this.#clock.monotonicMs();
+    this.#attemptedMs = nowMs;
     const ready = this.#pool.ready;
     if (ready !== null) {
       this.#send(ready);
@@ -210,7 +217,7 @@ export class UnaryCall<T> implements Call {
     const nowMs = this.#clock.monotonicMs();
     // The next attempt may take as long as this one, and end after the deadline. The outcome of a
     // write would then be unknown, while it is known now.
-    const leftMs = this.#deadlineAtMs - nowMs;
+    const leftMs = this.#deadline.atMs - nowMs;
     // After a full queue, the pause takes up to the expected wait, and the next wait may take twice as long.
     const mayEndLate = Math.max(nowMs - this.#attemptedMs, 3 * expectedWaitMs(error)) > leftMs;
     const waitMs = retryAfterMs(error);
@@ -238,9 +245,7 @@ export class UnaryCall<T> implements Call {
     void this.#pool.pause(this.#attempts, waitMs).then(() => (this.#settled ? undefined : this.#attempt()));
   }
 
-  readonly #onAbort = (): void => this.#fail(this.#limits.signal!.reason);
-
-  #deadlinePassed(): void {
+  deadlinePassed(): void {
     const channel = this.#channel;
     const passed = `the deadline of ${this.#limits.deadlineMs} ms passed`;
     if (channel === null) {
@@ -273,8 +278,8 @@ export class UnaryCall<T> implements Call {
     this.#settled = true;
     if (this.#slot !== null) this.#slots!.giveBack(this.#slot);
     this.#release();
-    this.#timer?.cancel();
-    this.#limits.signal?.removeEventListener('abort', this.#onAbort);
+    this.#deadlines.remove(this.#deadline);
+    if (this.#onAbort !== null) this.#limits.signal?.removeEventListener('abort', this.#onAbort);
   }
 
   #release(): void {
