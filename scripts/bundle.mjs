@@ -12,15 +12,22 @@ const root = path.dirname(import.meta.dirname);
 const dist = path.join(root, 'dist');
 const bundle = path.join(dist, 'bundle');
 
-/** A module keeps its own URL, so it finds the files beside it as without the bundle. */
-const urls = {
-  name: 'urls',
+const PLANTED_BUG = /\bbugPlanted\('[a-z0-9-]+'\)/g;
+const MUTATIONS_IMPORT = /^import \{ bugPlanted \} from .*$/m;
+
+/**
+ * A module keeps its own URL, so it finds the files beside it as without the bundle. The module loses its planted bugs,
+ * which only the simulator needs.
+ */
+const rewrittenModules = {
+  name: 'rewritten modules',
   setup({ onLoad }) {
     onLoad({ filter: /\.js$/ }, async ({ path: file }) => {
       const text = await fs.promises.readFile(file, 'utf8');
       assert.doesNotMatch(text, /^export (let|var) /m, `${file} exports a variable, which the bundle would copy`);
       const own = `new URL(${JSON.stringify(path.relative(dist, file).replaceAll(path.sep, '/'))}, DIST).href`;
-      return { contents: text.replaceAll('import.meta.url', own) };
+      const withoutBugs = text.replace(PLANTED_BUG, 'false').replace(MUTATIONS_IMPORT, '');
+      return { contents: withoutBugs.replaceAll('import.meta.url', own) };
     });
   },
 };
@@ -94,8 +101,12 @@ const workers = fs
   .filter((name) => name.endsWith('.js') && !name.startsWith('plugin-'));
 fs.rmSync(bundle, { recursive: true, force: true });
 const results = await Promise.all([
-  build({ ...options, entryPoints: ['dist/src/cli/program.js'], splitting: true, plugins: [urls] }),
-  build({ ...options, entryPoints: workers.map((name) => `dist/workers/${name}`), plugins: [urls, usedModulesOnly] }),
+  build({ ...options, entryPoints: ['dist/src/cli/program.js'], splitting: true, plugins: [rewrittenModules] }),
+  build({
+    ...options,
+    entryPoints: workers.map((name) => `dist/workers/${name}`),
+    plugins: [rewrittenModules, usedModulesOnly],
+  }),
 ]);
 for (const { outputFiles, metafile } of results) {
   for (const { path: file, text } of outputFiles) {

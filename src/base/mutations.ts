@@ -1,6 +1,6 @@
 /**
  * Bugs that tests plant to prove that a checker finds them. `bugPlanted()` stands beside the line that
- * the bug breaks. In production it costs one comparison with null.
+ * the bug breaks. The bundle that users run has `false` in the place of each call (scripts/bundle.mjs).
  */
 export const MUTATIONS = {
   'raft-ack-before-durable': 'a follower acknowledges entries that its disk does not have yet',
