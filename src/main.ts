@@ -167,54 +167,24 @@ export async function startNode(
     if (audit !== null) open.push(() => audit.close());
     const lock = DataDirectoryLock.acquire(config.dataDir);
     open.push(() => lock.release());
-    const ports = { disk, clock, random: new NodeRandom(), logger };
-    const executor = new PiscinaExecutor<NodeJobs>({
-      workerUrl: LSM_WORKER,
-      backgroundThreads: config.workers,
-      scanThreads: config.scanWorkers,
-      ...(isEdge(config) && { idleMs: EDGE_IDLE_MS }),
-    });
+    const executor = executorOf(config);
     open.push(() => executor.close());
-    let running: ReopeningNode | null = null;
-    const descriptors = new DescriptorReserve(logger, () => running?.current.engine.damage.liveTables().length ?? 0);
-    open.push(() => descriptors.close());
-    const metrics = new Metrics();
-    metrics.counterOf(
-      'cairn_output_lost_lines_total',
-      'Log lines that were dropped, because standard output did not accept them fast enough',
-      () => output.lostLines,
-    );
+    let node: ReopeningNode | null = null;
     let clients: ClientListeners | null = null;
-    let clientPort = 0;
+    const descriptors = new DescriptorReserve(logger, () => node?.current.engine.damage.liveTables().length ?? 0);
+    open.push(() => descriptors.close());
     const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger, clock);
     if (foreignKeys !== null) open.push(() => foreignKeys.close());
-    // The block reader's thread would take as much memory as the whole cache of such an edge.
-    const isSmall = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
     const memory = new MemoryBudget(budgetBytes, clock, queuePool);
     const gate = new RequestGate(clock, queuePool);
-    const nodeOptions: Omit<NodeOptions, 'logWriter' | 'onReopen'> = {
+    const ports = { disk, clock, random: new NodeRandom(), logger, queuePool };
+    const metrics = metricsOf(output);
+    const parts = { config, machine, ports, tls, executor, descriptors, memory, gate, metrics, open };
+    node = await openReopeningNode(parts, onFatal, {
       ...options,
-      ...ports,
-      network: new NodeNetwork({
-        ...tls?.ofPeerPort(new ThrottledWarnings(logger, clock)),
-        descriptors,
-        users: 'peers',
-      }),
-      connectionProblem: () => descriptors.problem,
       isDirectoryInPlace: () => lock.isInPlace,
       stopSignal,
-      executor,
-      workers: config.scanWorkers,
-      // One worker stays free for backups, snapshots and long schema checks.
-      compactionThreads: Math.max(1, config.workers - 1),
-      concurrentReads: concurrentDiskReads(process.env),
-      memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
-      memory,
-      queuePool,
-      tableMetas: new Map(),
-      isHolding: () => gate.isHolding,
-      ...(!isSmall && { pageThreads: { start: startPageReaderThread, maxThreads: config.scanWorkers } }),
-      clientPort: () => clientPort,
+      clientPort: () => clients?.clientPort ?? 0,
       access: {
         isForced: !config.insecure && !isOpen && isReachable(config),
         createsAdministrator: adminPassword !== undefined,
@@ -222,106 +192,198 @@ export async function startNode(
         foreign: foreignKeys === null ? null : foreignIssuer(config, foreignKeys),
       },
       about: () => ({ version: VERSION, startedAtMs: startedAtMs(), httpLibrary: httpServer.description }),
-      // The process can't end while its threads are loading, so the node connects to others only
-      // after that.
-      onOpened: () => executor.loaded,
-      onFatal: (error) => void executor.loaded.then(() => onFatal(error)),
-      onHangingDisk: () => {
-        logger.error({}, 'a write to the write-ahead log has not returned for 30 s: the disk hangs, so the node exits');
-        // The system keeps the sockets open until the thread that hangs has ended, which may be
-        // never.
-        clients?.close();
-        void running?.current.peers.close();
-        // The data directory stays locked: the write may still reach the disk.
-        // Not process.exit, which waits for that thread.
-        clock.setTimer(CLOSING_MS, () => {
-          process.kill(process.pid, 'SIGKILL');
-          // Linux ignores that signal if the node is PID 1 of a container.
-          process.abort();
-        });
-      },
-      onLogWrite: (durationMs, bytes, records) => metrics.logWrite(durationMs, bytes, records),
+      onHangingDisk: () => endHangingProcess(ports, clients, node),
       onRemoved,
-      backups: { openTarget, compressor: new GzipCompressor() },
-      feeds: { sinks: new NodeSinks({ allow: config.feedAllow, dataDir: config.dataDir, clock }) },
-    };
-    const node = await ReopeningNode.open({
-      ...ports,
-      gate,
-      open: (hooks, previous) =>
-        openNode({
-          ...nodeOptions,
-          ...hooks,
-          // The other nodes know the port that was picked for 0.
-          peerPort: previous?.peers.port ?? config.peerPort,
-          isStartStored: previous?.timelines.isStored === true,
-          logWriter: new LogThreadWriter(),
-          ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
-        }),
-      // The next opening needs the metadata files, and only this node can still rewrite them.
-      beforeClose: ({ integrity }) => integrity.metadata.tryRun(),
-      onReopened: collectClosedNode,
-      onFatal(error) {
-        // A node that waits for its cluster gives up when the process stops.
-        if (error !== stopSignal?.reason) onFatal(error);
-      },
     });
-    running = node;
-    open.push(() => node.close());
-    if (tls !== null && node.current.identity.upgradedFrom === 1) forgetFormat1(disk.blocking, config.dataDir);
-    tls?.followMembers(() => (node.current.membership.map?.nodes ?? node.current.identity.members).length > 1);
-    // They start in the same loop turn, so their timers also fire together and wake the process once.
-    const loopDelay = new LoopDelaySummary(clock, () => startLoopDelay(open));
-    const historyLoopDelay = startLoopDelay(open);
-    open.push(() => loopDelay.close());
     const directoryToken = new AdminToken(config.dataDir, keys !== undefined && keys.writingId !== PLAIN);
-    directoryToken.open(node.current.access.known.hasUsers);
-    descriptors.start();
-    if (isEdge(config)) open.push(collectWhenIdle());
-    open.push(collectUnderPressure(machine.memoryBytes, memory));
-    const httpOptions = { certificate: tls?.forClients ?? null, descriptors };
-    const served = await serveClients(node.current, {
-      ...config,
-      ...ports,
-      gate,
-      queuePool,
-      cluster: [...config.cluster, ...config.discover],
-      network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
-      dataHttp: httpServer.make(httpOptions),
-      managementHttp: new NodeHttp(httpOptions),
-      etcd: await etcdPortOf(config, tls, descriptors),
+    clients = await openClientPorts(parts, node, httpServer, {
       audit,
       plugins,
-      passwords: new Argon2Passwords(),
       directoryToken,
       adminPassword,
-      metrics,
-      loopDelay,
-      historyLoopDelay,
       startedAtMs,
-      diskSpace: () => diskSpace(config.dataDir),
-      consoleFiles: readConsole(),
     });
-    clients = served;
-    open.push(() => served.close());
-    clientPort = served.clientPort;
     const { description, reason, caveat } = httpServer;
     const level = isTerminal === true ? 'debug' : 'info';
     logger[level]({ reason, ...(caveat !== '' && { caveat }) }, `the HTTP port uses ${description}`);
-    const expiries = monitorExpiries(config, tls, metrics, clock, logger);
-    open.push(() => expiries.close());
-    if (tls !== null) {
-      tls.watch(() => served.renewCertificate());
-      open.push(() => tls.close());
-    }
-    await node.current.membership.start();
-    plugins?.start(clientPort, () => node.current.service.readiness().ready, jobHoldOf(node));
-    node.serve(served);
-    return runningNode(config, clock, node, served, audit, closeAll);
+    await startServing(parts, node, clients, plugins);
+    return runningNode(config, clock, node, clients, audit, closeAll);
   } catch (error) {
     await closeAll();
     throw error;
   }
+}
+
+/** What the process keeps while its node closes and opens again. */
+interface ProcessParts {
+  readonly config: Config;
+  readonly machine: Machine;
+  readonly ports: { disk: NodeDisk; clock: NodeClock; random: NodeRandom; logger: Logger; queuePool: QueuePool };
+  readonly tls: NodeTls | null;
+  readonly executor: PiscinaExecutor<NodeJobs>;
+  readonly descriptors: DescriptorReserve;
+  readonly memory: MemoryBudget;
+  readonly gate: RequestGate;
+  readonly metrics: Metrics;
+  /** The calls that close what is open. The last one is called first. */
+  readonly open: (() => Promise<void> | void)[];
+}
+
+type PortOptions = keyof ProcessParts['ports'] | 'network' | 'executor' | 'logWriter' | 'onReopen' | 'onFatal';
+
+async function openReopeningNode(
+  { config, machine, ports, tls, executor, descriptors, memory, gate, metrics, open }: ProcessParts,
+  onFatal: (error: Error) => void,
+  options: Omit<NodeOptions, PortOptions>,
+): Promise<ReopeningNode> {
+  const { disk, clock, logger } = ports;
+  // The block reader's thread would take as much memory as the whole cache of such an edge.
+  const isSmall = isEdge(config) && config.blockCacheSizeBytes <= EDGE_SIZES.blockCacheSizeBytes;
+  const nodeOptions: Omit<NodeOptions, 'logWriter' | 'onReopen'> = {
+    ...options,
+    ...ports,
+    network: new NodeNetwork({
+      ...tls?.ofPeerPort(new ThrottledWarnings(logger, clock)),
+      descriptors,
+      users: 'peers',
+    }),
+    connectionProblem: () => descriptors.problem,
+    executor,
+    workers: config.scanWorkers,
+    // One worker stays free for backups, snapshots and long schema checks.
+    compactionThreads: Math.max(1, config.workers - 1),
+    concurrentReads: concurrentDiskReads(process.env),
+    memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
+    memory,
+    tableMetas: new Map(),
+    isHolding: () => gate.isHolding,
+    ...(!isSmall && { pageThreads: { start: startPageReaderThread, maxThreads: config.scanWorkers } }),
+    // The process can't end while its threads are loading, so the node connects to others only
+    // after that.
+    onOpened: () => executor.loaded,
+    onFatal: (error) => void executor.loaded.then(() => onFatal(error)),
+    onLogWrite: (durationMs, bytes, records) => metrics.logWrite(durationMs, bytes, records),
+    backups: { openTarget, compressor: new GzipCompressor() },
+    feeds: { sinks: new NodeSinks({ allow: config.feedAllow, dataDir: config.dataDir, clock }) },
+  };
+  const node = await ReopeningNode.open({
+    ...ports,
+    gate,
+    open: (hooks, previous) =>
+      openNode({
+        ...nodeOptions,
+        ...hooks,
+        // The other nodes know the port that was picked for 0.
+        peerPort: previous?.peers.port ?? config.peerPort,
+        isStartStored: previous?.timelines.isStored === true,
+        logWriter: new LogThreadWriter(),
+        ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
+      }),
+    // The next opening needs the metadata files, and only this node can still rewrite them.
+    beforeClose: ({ integrity }) => integrity.metadata.tryRun(),
+    onReopened: collectClosedNode,
+    onFatal(error) {
+      // A node that waits for its cluster gives up when the process stops.
+      if (error !== options.stopSignal?.reason) onFatal(error);
+    },
+  });
+  open.push(() => node.close());
+  if (tls !== null && node.current.identity.upgradedFrom === 1) forgetFormat1(disk.blocking, config.dataDir);
+  tls?.followMembers(() => (node.current.membership.map?.nodes ?? node.current.identity.members).length > 1);
+  return node;
+}
+
+async function openClientPorts(
+  { config, machine, ports, tls, descriptors, memory, gate, metrics, open }: ProcessParts,
+  node: ReopeningNode,
+  httpServer: ReturnType<typeof chooseServer>,
+  options: Pick<ClientOptions, 'audit' | 'adminPassword' | 'startedAtMs'> & {
+    directoryToken: AdminToken;
+    plugins: Plugins | null;
+  },
+): Promise<ClientListeners> {
+  // They start in the same loop turn, so their timers also fire together and wake the process once.
+  const loopDelay = new LoopDelaySummary(ports.clock, () => startLoopDelay(open));
+  const historyLoopDelay = startLoopDelay(open);
+  open.push(() => loopDelay.close());
+  options.directoryToken.open(node.current.access.known.hasUsers);
+  descriptors.start();
+  if (isEdge(config)) open.push(collectWhenIdle());
+  open.push(collectUnderPressure(machine.memoryBytes, memory));
+  const httpOptions = { certificate: tls?.forClients ?? null, descriptors };
+  const served = await serveClients(node.current, {
+    ...config,
+    ...ports,
+    ...options,
+    gate,
+    cluster: [...config.cluster, ...config.discover],
+    network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
+    dataHttp: httpServer.make(httpOptions),
+    managementHttp: new NodeHttp(httpOptions),
+    etcd: await etcdPortOf(config, tls, descriptors),
+    passwords: new Argon2Passwords(),
+    metrics,
+    loopDelay,
+    historyLoopDelay,
+    diskSpace: () => diskSpace(config.dataDir),
+    consoleFiles: readConsole(),
+  });
+  open.push(() => served.close());
+  return served;
+}
+
+async function startServing(
+  { config, ports: { clock, logger }, tls, metrics, open }: ProcessParts,
+  node: ReopeningNode,
+  served: ClientListeners,
+  plugins: Plugins | null,
+): Promise<void> {
+  const expiries = monitorExpiries(config, tls, metrics, clock, logger);
+  open.push(() => expiries.close());
+  if (tls !== null) {
+    tls.watch(() => served.renewCertificate());
+    open.push(() => tls.close());
+  }
+  await node.current.membership.start();
+  plugins?.start(served.clientPort, () => node.current.service.readiness().ready, jobHoldOf(node));
+  node.serve(served);
+}
+
+function executorOf(config: Config): PiscinaExecutor<NodeJobs> {
+  return new PiscinaExecutor<NodeJobs>({
+    workerUrl: LSM_WORKER,
+    backgroundThreads: config.workers,
+    scanThreads: config.scanWorkers,
+    ...(isEdge(config) && { idleMs: EDGE_IDLE_MS }),
+  });
+}
+
+function metricsOf(output: Surroundings['output']): Metrics {
+  const metrics = new Metrics();
+  metrics.counterOf(
+    'cairn_output_lost_lines_total',
+    'Log lines that were dropped, because standard output did not accept them fast enough',
+    () => output.lostLines,
+  );
+  return metrics;
+}
+
+function endHangingProcess(
+  { clock, logger }: ProcessParts['ports'],
+  clients: ClientListeners | null,
+  node: ReopeningNode | null,
+): void {
+  logger.error({}, 'a write to the write-ahead log has not returned for 30 s: the disk hangs, so the node exits');
+  // The system keeps the sockets open until the thread that hangs has ended, which may be never.
+  clients?.close();
+  void node?.current.peers.close();
+  // The data directory stays locked: the write may still reach the disk.
+  // Not process.exit, which waits for that thread.
+  clock.setTimer(CLOSING_MS, () => {
+    process.kill(process.pid, 'SIGKILL');
+    // Linux ignores that signal if the node is PID 1 of a container.
+    process.abort();
+  });
 }
 
 /** Undefined without --admin-password-file. Throws CairnError 'configuration' if the file has no valid password. */
