@@ -6,7 +6,7 @@ import type { Node } from '../../src/server/node/node.js';
  * checkpoint, and from there it must not rise further.
  */
 export function checkRetention({ engine, host }: Pick<Node, 'engine' | 'host'>, checkpoint: number): string | null {
-  const next = engine.historyFloorAt(host.now());
-  if (next <= Math.max(checkpoint, engine.historyFloor)) return null;
+  const next = engine.history.attainableAt(host.now());
+  if (next <= Math.max(checkpoint, engine.history.floor)) return null;
   return `would drop the history up to @${next}, although a consumer is at @${checkpoint}`;
 }

@@ -162,7 +162,7 @@ export class Store {
     for (const group of this.#groups) {
       for (const key of this.#memory.plan.keys) {
         await this.#verifyRead(group, key, LATEST);
-        const floor = engine.historyFloor;
+        const floor = engine.history.floor;
         const oldest = group.memory.writes.findIndex((write) => write.revision >= floor);
         if (oldest < 0 || oldest >= group.appliedIndex) continue;
         const at = group.memory.writes[prng.between(oldest, group.appliedIndex - 1)]!.revision;

@@ -55,7 +55,7 @@ export class KeyspaceLog {
     const earlier = [...this.#processes.values()];
     for (const { name, running } of this.#cluster.hosts) if (running !== null) this.#processes.set(name, running);
     for (const { node } of [...earlier, ...this.#processes.values()]) {
-      this.#historyFloor = Math.max(this.#historyFloor, node.engine.historyFloor);
+      this.#historyFloor = Math.max(this.#historyFloor, node.engine.history.floor);
     }
     return this.#historyFloor;
   }

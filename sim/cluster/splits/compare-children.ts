@@ -30,7 +30,7 @@ export async function compareChildren(node: Node, split: PreparedSplit): Promise
   const comparisons = split.parents
     .filter(({ memberId }) => memberId !== NO_MEMBER)
     .flatMap((seal) => {
-      const revisions = new Set(AGES.map((age) => Math.max(engine.historyFloor, seal.revision - age)));
+      const revisions = new Set(AGES.map((age) => Math.max(engine.history.floor, seal.revision - age)));
       return [
         checkNoIntent(node, seal),
         compare(node, split, seal.partition, { namespace: RETRIES, at: LATEST, expiryAt: host.now() }),

@@ -7,6 +7,6 @@ export function leftoverOf({ name, running }: Host): string | null {
   const { engine, host } = running.node;
   if (identityOn(running.machine.disk)!.split !== undefined) return `${name} has a split in identity.json`;
   if (host.groups.some(({ keepsLogAbove }) => keepsLogAbove !== Infinity)) return `${name} keeps its log for a copy`;
-  const unused = engine.unusedReplicas();
+  const unused = engine.splits.unusedReplicas();
   return unused.length === 0 ? null : `${name} has the unused replicas ${unused.join(', ')}`;
 }

@@ -134,7 +134,7 @@ export class RangeReads {
   #snapshotOf(request: RangeRequest, position: Position, reader: Reader): Snapshot {
     const revision = revisionOf(request, position);
     const isLocal = request.serializable && revision === this.#keyspace.group.appliedRevision;
-    const scanRevision = isLocal ? Math.max(revision, this.#options.engine.historyFloor) : revision;
+    const scanRevision = isLocal ? Math.max(revision, this.#options.engine.history.floor) : revision;
     return { revision, scanRevision, index: position.index, header: { revision: position.revision }, reader };
   }
 

@@ -127,8 +127,8 @@ export class QueryRun implements RunningQuery {
   async #suggestion(): Promise<IndexDefinitionJson | null> {
     const { engine, planner } = this.#options;
     const planning = this.#planning;
-    if (planning === null || planning.revision < engine.historyFloor) return null;
-    const pin = engine.pinRevision(planning.revision);
+    if (planning === null || planning.revision < engine.history.floor) return null;
+    const pin = engine.history.pin(planning.revision);
     const spaces = planning.groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
     const reservation = engine.seekMemory.reserve({ ...this.#range, spaces, reverse: false }, 'query', SUGGESTION_MS);
     try {

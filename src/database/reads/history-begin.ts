@@ -19,7 +19,7 @@ export interface HistoryBeginOptions {
   readonly map: () => Pick<ClusterMap, 'beganAt'> | null;
   readonly identity: Pick<NodeIdentity, 'createdAt' | 'members'>;
   readonly host: Pick<GroupHost, 'clusterClocks'>;
-  readonly engine: Pick<Engine, 'historyFloor'>;
+  readonly engine: Pick<Engine, 'history'>;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
   /** A current or former mirror uses the revision at which its source began. */
@@ -60,7 +60,7 @@ export class HistoryBegin {
    */
   async check(revision: Revision): Promise<void> {
     const { map, identity, engine } = this.#options;
-    if (revision === EMPTY_STORE && engine.historyFloor <= EMPTY_STORE) return;
+    if (revision === EMPTY_STORE && engine.history.floor <= EMPTY_STORE) return;
     // Partitions start serving shortly before the map exists, just when the clients of a lost store reconnect.
     const isUnknown = map() === null && identity.members.length !== 1;
     if (isUnknown && revision < (identity.createdAt ?? 0) && !bugPlanted('history-begin-not-awaited'))
@@ -72,7 +72,7 @@ export class HistoryBegin {
       `revision ${revision} is from before this store began, at revision ${begin}, ` +
         "so it does not belong to this cluster's history; read the current data again",
       {
-        extra: { minRevision: Math.max(begin, engine.historyFloor), storeBegin: begin },
+        extra: { minRevision: Math.max(begin, engine.history.floor), storeBegin: begin },
       },
     );
   }
@@ -81,7 +81,7 @@ export class HistoryBegin {
   async since(since: Revision): Promise<Revision> {
     if (since === 0) return since;
     // The floor of a young store is below its begin, so nothing is forgotten yet.
-    const { historyFloor } = this.#options.engine;
+    const historyFloor = this.#options.engine.history.floor;
     if (since === EMPTY_STORE && historyFloor > since && historyFloor <= this.revision) return this.revision;
     await this.check(since);
     return since;

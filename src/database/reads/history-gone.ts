@@ -14,15 +14,15 @@ export function historyGone(revision: Revision, floor: Revision): CairnError {
 }
 
 /** Keeps the versions at `revision` from compaction. Throws `history_gone` if it is too late. */
-export function pinHistory(engine: Pick<Engine, 'historyFloor' | 'pinRevision'>, revision: Revision): RevisionPin {
-  if (revision < engine.historyFloor) throw historyGone(revision, engine.historyFloor);
-  return engine.pinRevision(revision);
+export function pinHistory(engine: Pick<Engine, 'history'>, revision: Revision): RevisionPin {
+  if (revision < engine.history.floor) throw historyGone(revision, engine.history.floor);
+  return engine.history.pin(revision);
 }
 
 /**
  * Throws if the history at `revision` is gone. That can happen although it is pinned: a snapshot
  * from another node waits only some seconds for readers.
  */
-export function mustBeKept(engine: Pick<Engine, 'keptFrom'>, revision: Revision): void {
-  if (revision < engine.keptFrom) throw historyGone(revision, engine.keptFrom);
+export function mustBeKept(engine: Pick<Engine, 'history'>, revision: Revision): void {
+  if (revision < engine.history.keptFrom) throw historyGone(revision, engine.history.keptFrom);
 }

@@ -29,13 +29,13 @@ export interface NewestVersion {
  * transactions too (rule decided-above-locks).
  */
 export async function listVersions(
-  engine: Pick<Engine, 'clockSteps' | 'cursor' | 'historyFloor'>,
+  engine: Pick<Engine, 'clockSteps' | 'cursor' | 'history'>,
   space: number,
   key: Uint8Array,
   newest: NewestVersion,
   { before, limit }: Pick<VersionsOptions, 'before' | 'limit'>,
 ): Promise<VersionsPage> {
-  const floor = engine.historyFloor;
+  const floor = engine.history.floor;
   const versions: PastVersion[] = [];
   const page = (done: boolean): VersionsPage => ({ versions, done, minRevision: Math.max(1, floor) });
   // A read at the floor shows the version at `before` or a later one.

@@ -32,7 +32,7 @@ const MIN_ITEMS_PER_CURSOR = 256;
 const MAX_QUERY_WAIT_MS = MAX_TIMEOUT_SECONDS * 1000;
 
 export interface NodeScanOptions extends ReadReplicas {
-  readonly engine: Pick<Engine, 'scan' | 'keptFrom'> & Partial<Pick<Engine, 'clockSteps' | 'seekMemory'>>;
+  readonly engine: Pick<Engine, 'scan' | 'history'> & Partial<Pick<Engine, 'clockSteps' | 'seekMemory'>>;
   readonly clock: Clock;
   readonly scan: PartRange;
   /**

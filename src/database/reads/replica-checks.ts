@@ -11,7 +11,7 @@ import type { Gate } from '../transactions/lock-gate.js';
 import { mustBeKept } from './history-gone.js';
 
 export interface ReadReplicas {
-  readonly engine: Pick<Engine, 'keptFrom'>;
+  readonly engine: Pick<Engine, 'history'>;
   readonly groups: readonly Group[];
   /** The index that each group must have applied. It is checked for each cursor, as a replica may be replaced. */
   readonly indexes: readonly number[];

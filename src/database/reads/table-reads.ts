@@ -12,7 +12,7 @@ const MORSEL_BYTES_PER_LINE_BYTE = 4;
 const NO_WAIT = 0;
 
 export interface MorselReplicas extends ReadReplicas {
-  readonly engine: Pick<Engine, 'shareMorsel' | 'keptFrom'>;
+  readonly engine: Pick<Engine, 'shareMorsel' | 'history'>;
 }
 
 export interface TableReadsOptions extends Pick<MorselReplicas, 'engine' | 'groups' | 'gate'> {

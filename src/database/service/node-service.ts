@@ -194,7 +194,7 @@ export class NodeService implements LocalService {
     const timestamp = await view.latest();
     const index = view.mark.indexes[group.partition]!;
     await this.#host.whenReached(group, index);
-    if (group.appliedIndex < index || timestamp < this.#engine.historyFloor) throw overtaken();
+    if (group.appliedIndex < index || timestamp < this.#engine.history.floor) throw overtaken();
     return timestamp;
   }
 

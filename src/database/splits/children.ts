@@ -31,8 +31,8 @@ export function bytesForCopy(
   let neededBytes = SPARE_MEMTABLES * memtableSizeBytes;
   for (const { replicaId } of host.groups.filter(({ isPresent }) => isPresent)) {
     // Every child gets all idempotency records.
-    const retryBytes = engine.replicaBytes(replicaId, RETRIES) - engine.replicaBytes(replicaId, EXPIRIES);
-    neededBytes += engine.replicaBytes(replicaId) + furtherChildren * retryBytes;
+    const retryBytes = engine.splits.replicaBytes(replicaId, RETRIES) - engine.splits.replicaBytes(replicaId, EXPIRIES);
+    neededBytes += engine.splits.replicaBytes(replicaId) + furtherChildren * retryBytes;
   }
   return neededBytes;
 }
@@ -128,7 +128,7 @@ export class Children {
   }
 
   async #dropUnused(): Promise<void> {
-    await this.#options.engine.dropUnusedReplicas();
+    await this.#options.engine.splits.dropUnusedReplicas();
     this.#mayHaveUnused = false;
   }
 

@@ -41,7 +41,7 @@ export class LocalCopy {
     const parents = host.groups.filter(({ isPresent }) => isPresent);
     this.#options = options;
     this.layout = layout;
-    this.totalBytes = parents.reduce((sum, { replicaId }) => sum + engine.replicaBytes(replicaId), 0);
+    this.totalBytes = parents.reduce((sum, { replicaId }) => sum + engine.splits.replicaBytes(replicaId), 0);
     this.#followers = new Map(parents.map((group) => [group, new LogFollower(group)]));
   }
 
@@ -64,7 +64,7 @@ export class LocalCopy {
     const { partitionCount } = this.layout;
     const childCount = partitionCount / host.groups.length;
     const parents = [...this.#followers.keys()].map((group) => this.#parentOf(group, childCount));
-    const { tables, firstReplicaId } = engine.copyToChildren(parents, partitionCount);
+    const { tables, firstReplicaId } = engine.splits.copyToChildren(parents, partitionCount);
     this.#tables = tables;
     this.firstReplicaId = await firstReplicaId;
     failpoint('split-tables-copied');

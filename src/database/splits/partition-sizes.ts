@@ -36,7 +36,7 @@ export async function findLargePartitions(options: SizeOptions, previous: readon
   const large: number[] = [];
   for (const { partition, replicaId, isPresent } of host.groups) {
     const limit = splitTuning.maxPartitionBytes * (previous.includes(partition) ? HYSTERESIS : 1);
-    const tableBytes = isPresent ? engine.replicaBytes(replicaId) : -Infinity;
+    const tableBytes = isPresent ? engine.splits.replicaBytes(replicaId) : -Infinity;
     if (tableBytes <= limit) continue;
     const strideBytes = Math.max(limit / SAMPLES_PER_LIMIT, tableBytes / MAX_SAMPLES, MIN_STRIDE_BYTES);
     try {
@@ -59,7 +59,7 @@ async function divisibleBytes(
   const router = new ChildRouter({ partitionCount: 2 * host.groups.length });
   const slice = new Slice(clock);
   let [left, right] = [0, 0];
-  await engine.sampleVersions(replicaId, strideBytes, async ({ rowKey, revision }) => {
+  await engine.splits.sampleVersions(replicaId, strideBytes, async ({ rowKey, revision }) => {
     if (slice.isOver) await slice.turn();
     const space = readSpace(rowKey, 0);
     const namespace = namespaceOf(space);

@@ -44,7 +44,7 @@ export interface ChangeFeedOptions extends ResolverOptions {
   readonly onChange: (...change: Parameters<ChangedKey>) => boolean;
   readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'whenReached'>;
   readonly mirrorView?: MirrorView;
-  readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
+  readonly engine: Pick<Engine, 'history'>;
   readonly recent: RecentChanges;
   /** The resolved revision of some partitions may have advanced. */
   readonly onAdvanced: () => void;
@@ -294,8 +294,8 @@ export class ChangeFeed {
     }
     const former = this.#pin;
     // An incoming Raft snapshot raises the history floor, and waits until no pin is below that floor.
-    const wanted = Math.max(lowest, now - PINNED_MS * REVISIONS_PER_MS, engine.historyFloor);
-    this.#pin = lowest < Infinity ? engine.pinRevision(wanted) : null;
+    const wanted = Math.max(lowest, now - PINNED_MS * REVISIONS_PER_MS, engine.history.floor);
+    this.#pin = lowest < Infinity ? engine.history.pin(wanted) : null;
     former?.release();
   }
 

@@ -41,7 +41,7 @@ export const DEFAULT_HOLD_LIMITS: StoredHoldLimits = {
 };
 
 export interface ConsumersOptions extends Pick<ClusterContext, 'clock' | 'logger'> {
-  readonly engine: Pick<Engine, 'keepFrom' | 'space'>;
+  readonly engine: Pick<Engine, 'history' | 'space'>;
   readonly host: Pick<GroupHost, 'now'>;
   readonly watches: Pick<Watches, 'open'>;
 }
@@ -85,10 +85,10 @@ export class Consumers {
    * `alsoFrom` is a hold that belongs to no consumer.
    */
   start(alsoFrom: () => Revision = () => Infinity): void {
-    this.#options.engine.keepFrom(() => {
+    this.#options.engine.history.keepFrom = () => {
       const holds = Array.from(this.#consumers.values(), ({ heldFrom }) => heldFrom);
       return Math.min(alsoFrom(), ...holds);
-    });
+    };
   }
 
   /** Stops polling. The holds stay, because compactions run until the engine is closed. */

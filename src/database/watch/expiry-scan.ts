@@ -16,7 +16,7 @@ import type { StoredChanges } from './stored-changes.js';
 const MAX_EXPIRING = 10_000;
 
 export interface ExpiryScanOptions extends ChangeListener {
-  readonly engine: Pick<Engine, 'historyFloor'>;
+  readonly engine: Pick<Engine, 'history'>;
   readonly stored: StoredChanges;
 }
 
@@ -65,7 +65,7 @@ export function reportExpiries(options: ExpiryScanOptions, advances: readonly Ad
 }
 
 function scanIfDue(options: ExpiryScanOptions, advances: readonly Advance[]): Promise<void> | null {
-  const floor = options.engine.historyFloor;
+  const floor = options.engine.history.floor;
   for (const { followed, to } of advances) {
     if (followed.resolved === 0 || followed.resolved >= floor || followed.expiries.next > floor) continue;
     // A compaction may have dropped the expiries up to the history floor. So each topic reads this period itself, and a

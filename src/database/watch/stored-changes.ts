@@ -416,7 +416,7 @@ export class StoredChanges {
   /** Keeps all changes above `after` from compaction while `read` runs. */
   async #pinning<T>(after: Revision, read: (pin: RevisionPin) => Promise<T>): Promise<T> {
     this.#mustKeep({ revision: after });
-    const pin = this.#engine.pinRevision(Math.max(after, this.#engine.historyFloor));
+    const pin = this.#engine.history.pin(Math.max(after, this.#engine.history.floor));
     this.#readers++;
     try {
       const result = await read(pin);
@@ -445,7 +445,7 @@ export class StoredChanges {
    * Throws `history_gone` if the history floor has passed the pin. A Raft snapshot waits only a few seconds for pins.
    */
   #mustKeep({ revision }: Pick<RevisionPin, 'revision'>): void {
-    const floor = this.#engine.historyFloor;
+    const floor = this.#engine.history.floor;
     if (revision < floor && !bugPlanted('watch-lost-history-ignored')) throw historyGone(revision, floor);
   }
 }

@@ -23,7 +23,7 @@ import { keyName } from '../commands/key.js';
 import type { RangeRow, RangeRows, WantedRange } from '../commands/state.js';
 import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../commands/write-limits.js';
 
-type RangeSource = Pick<Engine, 'scan' | 'historyFloor' | 'keptFrom' | 'pinRevision'>;
+type RangeSource = Pick<Engine, 'scan' | 'history'>;
 
 const FIRST_VALUES_BYTES = 4 << 20;
 const reader = new RowReader();
@@ -158,12 +158,12 @@ export class FetchedRanges {
     const { namespace, startKey, endKey, at = LATEST } = wanted;
     const range = new FetchedRange(wanted, this.#changes);
     this.#byName.set(nameOf(wanted), range);
-    range.isHistoryGone = at < engine.historyFloor;
+    range.isHistoryGone = at < engine.history.floor;
     if (range.isHistoryGone || (endKey !== null && compareBytes(startKey, endKey) >= 0)) return;
     trackedReads.ranges.add(range);
     const spaces = [spaceOf(replicaId, namespace)];
     const cursor = engine.scan({ spaces, startKey, endKey, at, expiryAt: appliedRevision });
-    const pin = at === LATEST ? null : engine.pinRevision(at);
+    const pin = at === LATEST ? null : engine.history.pin(at);
     try {
       await visitRows(cursor, clock, (key, record) => {
         range.scanned.push(this.#scanned.copy(key, record, cursor.revision, wanted));
@@ -172,7 +172,7 @@ export class FetchedRanges {
       });
     } finally {
       // The installation of a snapshot can override the pin.
-      range.isHistoryGone = at < engine.keptFrom;
+      range.isHistoryGone = at < engine.history.keptFrom;
       pin?.release();
     }
   }

@@ -38,7 +38,7 @@ export interface GarbageRoundsOptions {
     Engine,
     | 'unflushedRevisions'
     | 'pressure'
-    | 'historyFloorAt'
+    | 'history'
     | 'hasSpaceToFlush'
     | 'flush'
     | 'settled'
@@ -87,7 +87,7 @@ export class GarbageRounds {
     const unflushed = engine.unflushedRevisions;
     if (unflushed === null || engine.pressure !== 'none') return false;
     const now = host.now();
-    const floor = engine.historyFloorAt(now);
+    const floor = engine.history.attainableAt(now);
     const interval: Revision = intervalMs * REVISIONS_PER_MS;
     const isOld = (revision: Revision): boolean => revision > 0 && revision <= Math.min(floor, now - interval / 2);
     // Some writes never stop. The etcd keyspace and mirrors write internal rows, and triggers renew ordinary keys.

@@ -220,7 +220,7 @@ function sharedOptions(node: Node, { ports, logins, rateLimits, slowRequests }: 
     gate,
     storeBegin: () => node.historyBegin.revision,
     clockSteps: () => node.engine.clockSteps,
-    historyFloor: () => node.engine.historyFloor,
+    historyFloor: () => node.engine.history.floor,
     schemas: node.schemas,
     indexes: node.indexes,
     etcdKeyspace: node.etcd.keyspace,

@@ -24,12 +24,11 @@ import {
   makeRowKey,
   readSpace,
   SPACE_BYTES,
-  spaceOf,
   writeSpace,
 } from '../lsm/row-key.js';
 import { ABSENT, BLOCKED, FOUND, type FindResult } from '../lsm/table/table-reader.js';
 import { emptyGroupState, type GroupState, type VersionEdit } from '../lsm/version/version-edit.js';
-import { unusedReplicas, type Version } from '../lsm/version/version.js';
+import type { Version } from '../lsm/version/version.js';
 import { BlockLoader } from './block-reader/block-loader.js';
 import { BlockReader } from './block-reader/block-reader.js';
 import { BlockCache } from './cache/block-cache.js';
@@ -67,17 +66,15 @@ import { shareTable, type SharedScan } from './shared-scan.js';
 import type { ReplicaImporter } from './snapshot/replica-importer.js';
 import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.js';
 import { ReplicaTransfers, type ReplicaImportOptions } from './snapshot/replica-transfers.js';
-import { ChildTables, type ChildTablesContext, type ParentReplica } from './split/child-tables.js';
-import { replicaBytes } from './split/replica-tables.js';
-import { sampleVersions, type SampledVersion } from './split/sample-versions.js';
+import { ReplicaSplits } from './split/replica-splits.js';
 import { TombstoneRuns } from './tombstone-runs/tombstone-runs.js';
 import { ScanShortcuts } from './tombstone-runs/scan-shortcuts.js';
 import { DEFAULT_TOMBSTONE_RUN_LIMITS, type RunScanContext } from './tombstone-runs/run-scan.js';
-import { Compactor, type CompactionWork } from './tree/compactor.js';
-import { History, type RevisionPin } from './tree/history.js';
+import { Compactor, type CompactionWork, type TreeContext } from './tree/compactor.js';
+import { History } from './tree/history.js';
 import { KeyRewrite } from './tree/key-rewrite.js';
 import { Purge } from './tree/purge.js';
-import { TableStore } from './tree/table-store.js';
+import { TableStore, type OpenTable } from './tree/table-store.js';
 import { VersionSet } from './tree/version-set.js';
 import { DiskSpace } from '../space/disk-space.js';
 
@@ -105,9 +102,9 @@ export interface RecoveredState {
 const PREPARE_SPARE_FILL = 0.5;
 
 /**
- * The storage of one node: memtables over a tree of tables, for all replicas. This class only
- * connects the parts, which have their own files: memtables/ (rotation, flush), tree/ (versions,
- * tables, compaction, history), manifest/, cache/, jobs/, tombstone-runs/.
+ * The storage of one node: memtables over a tree of tables, for all replicas. This class has the writes and
+ * reads, and connects the other parts (README.md). `history`, `space`, `splits`, `damage` and `keyRewrite` are the parts
+ * that other layers use directly.
  *
  * The engine has no log. Entries that are not in tables yet are in the node's log (src/storage/log). After
  * a restart the node applies them again, from `recovered` on.
@@ -121,6 +118,8 @@ export class Engine {
   /** Re-encrypts files with the current key. Does nothing until `run` is called. */
   readonly keyRewrite: KeyRewrite;
   readonly damage: TableDamage;
+  readonly history: History;
+  readonly splits: ReplicaSplits;
   readonly space: DiskSpace;
   readonly seekMemory: SeekMemory;
 
@@ -137,16 +136,11 @@ export class Engine {
   readonly #cache: BlockCache;
   readonly #store: TableStore;
   readonly #versions: VersionSet;
-  readonly #history: History;
   readonly #flushes: FlushPipeline;
   readonly #compactor: Compactor;
   readonly #purge: Purge;
   readonly #transfers: ReplicaTransfers;
   readonly #retry: Retry;
-  readonly #splitting: ChildTablesContext;
-  /** Resolves when the latest copy for a split uses no file any more. */
-  #copying: Promise<unknown> = Promise.resolve();
-  #sampling: Promise<void> | null = null;
   #isClosing = false;
   /** An Int32 each, which workers read. */
   readonly #flushesWaiting = new SharedArrayBuffer(4);
@@ -206,7 +200,7 @@ export class Engine {
     versions: VersionSet,
     retry: Retry,
   ) {
-    const { disk, space, executor, clock, pageThreads } = options;
+    const { space, clock, pageThreads } = options;
     const logger = options.log ?? SILENT_LOGGER;
     this.#options = options;
     this.space = space;
@@ -221,7 +215,7 @@ export class Engine {
     this.#reads = { store, versions, copies: new RecordCopies(options.clock) };
     const { groups, clockBound, nextReplicaId } = versions.current.version;
     this.recovered = { groups, clockBound, nextReplicaId };
-    this.#history = new History(versions, options);
+    this.history = new History(versions, options);
     this.#memtables = new MemtableSet(options.memtableSizeBytes, (buffer, recycled) =>
       this.#prepareArena(buffer, recycled),
     );
@@ -237,29 +231,8 @@ export class Engine {
       versions,
       open: (range, absentRows) => new ScanCursor(this.#scanSources, range, absentRows),
     };
-    const onError = (error: unknown): void => this.#fail(error);
     const flushesWaiting = this.#flushesWaiting;
-    const table = tableOptionsOf(options);
-    const tree = {
-      versions,
-      store,
-      history: this.#history,
-      disk,
-      space,
-      executor,
-      retry,
-      tablesDirectory,
-      limits: {
-        level0Tables: this.#level0.compactionTables,
-        levelBaseBytes: options.levelBaseSizeBytes ?? 4 * options.memtableSizeBytes,
-        levelFactor: LEVEL_FACTOR,
-      },
-      targetTableBytes:
-        options.targetTableSizeBytes ?? Math.min(MAX_TARGET_TABLE_SIZE_BYTES, options.memtableSizeBytes),
-      table,
-      closing: this.#closing,
-      onError,
-    };
+    const tree = this.#treeContext(tablesDirectory);
     this.damage = new TableDamage({ ...tree, logger });
     this.damage.onChange(() => this.#compactor.wake());
     const compacting = {
@@ -282,32 +255,44 @@ export class Engine {
       isMerging: () => this.#compactor.merging !== null,
     };
     this.#purge = new Purge({ ...compacting, compactor: this.#compactor });
-    this.#splitting = { ...compacting, compactor: this.#compactor };
+    this.splits = new ReplicaSplits({ ...compacting, compactor: this.#compactor }, () => this.flush());
     const writingId = options.keys?.writingId ?? PLAIN;
     this.keyRewrite = new KeyRewrite({ ...compacting, writingId, manifest, compactor: this.#compactor });
-    this.#transfers = new ReplicaTransfers({
-      ...tree,
-      compactor: this.#compactor,
-      memtables: this.#memtables,
-      clock: options.clock,
-    });
-    this.#flushes = new FlushPipeline({
-      memtables: this.#memtables,
-      versions,
-      store,
-      executor,
-      retry,
-      flushesWaiting,
-      table,
-      onInstalled: (captured, added) => {
-        this.hit.clear();
-        if (added !== null && added.reader.meta.properties.tombstoneCount > 0) this.#purge.resetBackoff();
-        options.onFlushed?.(captured.groups);
-        space.update();
-        this.#compactor.wake();
+    this.#transfers = new ReplicaTransfers({ ...tree, compactor: this.#compactor, memtables: this.#memtables, clock });
+    const onInstalled = this.#onFlushed.bind(this);
+    this.#flushes = new FlushPipeline({ ...tree, memtables: this.#memtables, flushesWaiting, onInstalled });
+  }
+
+  #treeContext(tablesDirectory: string): TreeContext {
+    const options = this.#options;
+    return {
+      versions: this.#versions,
+      store: this.#store,
+      history: this.history,
+      disk: options.disk,
+      space: this.space,
+      executor: options.executor,
+      retry: this.#retry,
+      tablesDirectory,
+      limits: {
+        level0Tables: this.#level0.compactionTables,
+        levelBaseBytes: options.levelBaseSizeBytes ?? 4 * options.memtableSizeBytes,
+        levelFactor: LEVEL_FACTOR,
       },
-      onError,
-    });
+      targetTableBytes:
+        options.targetTableSizeBytes ?? Math.min(MAX_TARGET_TABLE_SIZE_BYTES, options.memtableSizeBytes),
+      table: tableOptionsOf(options),
+      closing: this.#closing,
+      onError: (error) => this.#fail(error),
+    };
+  }
+
+  #onFlushed(captured: CapturedState, added: OpenTable | null): void {
+    this.hit.clear();
+    if (added !== null && added.reader.meta.properties.tombstoneCount > 0) this.#purge.resetBackoff();
+    this.#options.onFlushed?.(captured.groups);
+    this.space.update();
+    this.#compactor.wake();
   }
 
   // --- Replicas and groups: each change is durable when the promise resolves.
@@ -367,71 +352,6 @@ export class Engine {
       };
     };
     await this.#versions.commit(edit, [], installed);
-    this.#compactor.wake();
-  }
-
-  // --- Splits.
-
-  /** The approximate size of the replica's rows in tables, from this namespace on. */
-  replicaBytes(replicaId: number, namespace = 0): number {
-    return replicaBytes(
-      this.#versions.current,
-      replicaId,
-      makeRowKey(spaceOf(replicaId, namespace), new Uint8Array(0)),
-    );
-  }
-
-  /** Visits one version for each `strideBytes` of the replica's tables. Only one call may run at a time. */
-  async sampleVersions(
-    replicaId: number,
-    strideBytes: number,
-    visit: (version: SampledVersion) => Promise<void>,
-  ): Promise<void> {
-    if (this.#isClosing) return;
-    const view = this.#versions.pin();
-    const visitAll = async (): Promise<void> => {
-      for await (const version of sampleVersions(view, replicaId, strideBytes)) {
-        if (this.#isClosing) return;
-        await visit(version);
-      }
-    };
-    const done = visitAll().finally(() => this.#versions.unpin(view));
-    this.#sampling = done.catch(() => {});
-    await done;
-  }
-
-  /**
-   * Copies all that the replicas have applied into their children. `firstReplicaId` is the result of `ChildTables.run`.
-   * Only one copy may run at a time.
-   */
-  copyToChildren(
-    parents: readonly ParentReplica[],
-    partitionCount: number,
-  ): { readonly tables: Pick<ChildTables, 'progress' | 'steps' | 'stop'>; readonly firstReplicaId: Promise<number> } {
-    const tables = new ChildTables(this.#splitting);
-    const firstReplicaId = this.flush().then(() => tables.run(parents, partitionCount));
-    this.#copying = firstReplicaId.catch(() => {});
-    return { tables, firstReplicaId };
-  }
-
-  /** The replicas that no group uses: the children of a split that has not committed. */
-  unusedReplicas(): number[] {
-    return unusedReplicas(this.#versions.current.version);
-  }
-
-  /** Drops the children of a split that will not commit. */
-  async dropUnusedReplicas(): Promise<void> {
-    if (this.unusedReplicas().length === 0) return;
-    await this.#versions.commit((version) => ({ droppedReplicas: unusedReplicas(version) }));
-    this.#compactor.wake();
-  }
-
-  /** Gives groups other replicas, which exist already, and drops the replicas that these groups had. */
-  async replaceGroups(states: readonly GroupState[]): Promise<void> {
-    await this.#versions.commit(({ groups, liveReplicas }) => {
-      const former = states.flatMap(({ groupId }) => groups.get(groupId)?.replicaId ?? []);
-      return { groups: states, droppedReplicas: former.filter((replicaId) => liveReplicas.has(replicaId)) };
-    });
     this.#compactor.wake();
   }
 
@@ -661,41 +581,6 @@ export class Engine {
     };
   }
 
-  // --- History.
-
-  /** Reads below this revision may miss versions and must be refused. */
-  get historyFloor(): Revision {
-    return this.#history.floor;
-  }
-
-  /** Where a compaction could move the floor to if the revision clock showed `now`. */
-  historyFloorAt(now: Revision): Revision {
-    return this.#history.attainableAt(now);
-  }
-
-  /** Everything that is visible at this revision or above is still there. */
-  get keptFrom(): Revision {
-    return this.#history.keptFrom;
-  }
-
-  /**
-   * Keeps everything that is visible at `revision` until the pin is released. `revision` must not
-   * be below the floor.
-   */
-  pinRevision(revision: Revision): RevisionPin {
-    return this.#history.pin(revision);
-  }
-
-  /** Refuses new reads below `floor`. It is not durable, so the caller repeats it after each start. */
-  raiseHistoryFloor(floor: Revision): void {
-    void this.#history.raise(floor);
-  }
-
-  /** Replaces `EngineOptions.keepFrom` by a function, which each compaction calls. */
-  keepFrom(revision: () => Revision): void {
-    this.#history.keepFrom = revision;
-  }
-
   // --- Maintenance.
 
   /** Resolves when everything applied so far is in tables. Must not be called within an entry. */
@@ -709,7 +594,7 @@ export class Engine {
   async compact(): Promise<void> {
     await this.#retry.unlessFull(async () => {
       await this.flush();
-      if (this.space.isInReserve) await this.#purge.run(this.#history.attainable, () => Promise.resolve());
+      if (this.space.isInReserve) await this.#purge.run(this.history.attainable, () => Promise.resolve());
       await this.#compactor.compactAll();
     });
     const failure = this.#failure ?? this.#compactor.failure;
@@ -721,7 +606,7 @@ export class Engine {
    * durable. Failures go to `onError`. Call it at a fixed interval, because the backoff counts the calls.
    */
   async purge(now: Revision, persistNow: () => Promise<void>): Promise<void> {
-    const floor = this.historyFloorAt(now);
+    const floor = this.history.attainableAt(now);
     const { versionCount, minRevision, usedBytes } = this.#memtables.active.memtable;
     // The purge sees only the tombstones that are in tables.
     if (versionCount > 0 && minRevision <= floor && usedBytes < this.space.roomBytes) {
@@ -750,7 +635,7 @@ export class Engine {
 
   /** Whether `collectGarbage` would have work if the revision clock showed `now`. */
   hasGarbageAt(now: Revision): Promise<boolean> {
-    return this.#compactor.hasGarbage(this.historyFloorAt(now));
+    return this.#compactor.hasGarbage(this.history.attainableAt(now));
   }
 
   /** Runs one compaction only to remove garbage. Resolves with null if none was run. */
@@ -809,8 +694,7 @@ export class Engine {
     this.#isClosing = true;
     Atomics.store(new Int32Array(this.#closing), 0, 1);
     await this.#transfers.close();
-    await this.#copying;
-    if (this.#sampling !== null) await this.#sampling;
+    await this.splits.idle();
     await this.settled();
     await this.#arenaJobs;
     await this.#pages?.close();

@@ -128,7 +128,7 @@ export class FeedRuns implements JobRun {
     const { reports } = this;
     if (feed.halt === null && !checkpointOf(feed, reports)?.error) return false;
     const position = positionOf(feed, checkpoints.current?.feeds, reports);
-    if (position.revision >= engine.historyFloor) return false;
+    if (position.revision >= engine.history.floor) return false;
     return lagMs(position, host.now()) > tuning.historyMs || (feed.halt !== null && others().length === 0);
   }
 

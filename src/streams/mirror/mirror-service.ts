@@ -129,7 +129,7 @@ export class MirrorService implements Service {
     const { engine, staleness } = this.#context;
     const { mark } = this.#role.state;
     if (!this.#role.isKnown || mark === null || mark.revision < minRevision) return null;
-    if (appliedIndex < mark.indexes[partition]! || engine.keptFrom > mark.revision) return null;
+    if (appliedIndex < mark.indexes[partition]! || engine.history.keptFrom > mark.revision) return null;
     this.stalenessMs = nowMs === undefined ? staleness.ms : staleness.msAt(nowMs);
     return this.stalenessMs > this.#maxStalenessMs ? null : mark;
   }

@@ -171,7 +171,7 @@ export class Partitions {
       highest,
       term,
       // A Raft snapshot may raise the history floor above the watermark that this node knows.
-      doneUpTo: () => Math.max(mirrorView.revision, engine.historyFloor),
+      doneUpTo: () => Math.max(mirrorView.revision, engine.history.floor),
       copyRevision: request.whole?.revision ?? 0,
       indexSet,
     };

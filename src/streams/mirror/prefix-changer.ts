@@ -106,7 +106,7 @@ export class PrefixChanger {
     const { mark, historyFrom } = await role.latest();
     const replicas = host.groups.filter(({ isPresent }) => isPresent);
     for (const group of replicas) await host.whenReached(group, mark?.indexes[group.partition] ?? 0);
-    if (engine.historyFloorAt(host.now()) < historyFrom) {
+    if (engine.history.attainableAt(host.now()) < historyFrom) {
       throw new CairnError(
         'not_ready',
         `waiting for a read on node ${nodeId} that still uses keys that were removed from --mirror-prefix`,

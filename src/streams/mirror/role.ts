@@ -183,7 +183,7 @@ export class Role implements MirrorRole {
     const isOn = role === 'mirror';
     this.isSource = !isOn && this.isKnown;
     writer.readOnly = this.isSource ? null : NO_WRITES;
-    if (historyFrom > engine.historyFloor) engine.raiseHistoryFloor(historyFrom);
+    if (historyFrom > engine.history.floor) void engine.history.raise(historyFrom);
     const beganAt = history?.beganAt ?? null;
     mirrorView.move({ isOn, mark: isOn ? mark : null, isCopying: isOn && copy !== null, historyFrom, beganAt });
     this.onChanged();

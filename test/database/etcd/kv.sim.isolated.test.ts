@@ -61,7 +61,7 @@ test('an idle keyspace stays readable after its revision has left the history wi
       const last = await world.set('a', '2');
       await world.cluster.sleep(300);
       await world.node.engine.compact();
-      assert.ok(world.node.engine.historyFloor > last);
+      assert.ok(world.node.engine.history.floor > last);
       assert.equal((await world.one('a')).modRevision, last);
       assert.deepEqual(keysIn(await world.range(EVERYTHING)), ['a']);
       for (const span of [EVERYTHING, { key: bytes('a') }]) {

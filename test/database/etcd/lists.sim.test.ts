@@ -66,7 +66,7 @@ test('a replica without a quorum serves serializable pages after its history win
       await world.cluster.sleep(5000);
       await world.node.engine.compact();
       const { header, count } = await world.range({ ...FIRST_PAGE, serializable: true });
-      assert.ok(header.revision < world.node.engine.historyFloor);
+      assert.ok(header.revision < world.node.engine.history.floor);
       const next = await world.range({ ...FIRST_PAGE, ...header, key: bytes(numbered(1)), serializable: true });
       assert.deepEqual([count, next.count, keysIn(next)], [5, 4, [numbered(1)]]);
     },

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
+import type { History } from '../../../src/storage/engine/tree/history.js';
 import { ScanPool } from '../../../src/database/reads/pool/scan-pool.js';
 import { readMorsel } from '../../../src/database/reads/table-reads.js';
 import type { SharedScan } from '../../../src/storage/engine/shared-scan.js';
@@ -12,7 +13,10 @@ function throwAtOnce(): never {
 }
 
 function engineThatReleasesWith(release: () => void) {
-  return { keptFrom: 0, shareMorsel: () => ({ scan: { range: RANGE } as unknown as SharedScan, release }) };
+  return {
+    history: { keptFrom: 0 } as History,
+    shareMorsel: () => ({ scan: { range: RANGE } as unknown as SharedScan, release }),
+  };
 }
 
 test('a morsel of a backup is released if its job throws instead of rejecting', async () => {

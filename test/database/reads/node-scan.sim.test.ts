@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { History } from '../../../src/storage/engine/tree/history.js';
 import type { Cursor } from '../../../src/storage/lsm/cursor.js';
 import { UserKeyMerge } from '../../../src/storage/lsm/cursors/user-key-merge.js';
 import { VisibleCursor } from '../../../src/storage/lsm/cursors/visible-cursor.js';
@@ -27,7 +28,7 @@ for (const reverse of [false, true]) {
     const tables = (): number => disk.paths().filter((path) => path.endsWith('.sst')).length;
     fill(10);
     await engine.flush();
-    const pin = engine.pinRevision(10);
+    const pin = engine.history.pin(10);
     const groups = replicaIds.map((replicaId, partition) => {
       return leadingGroup(partition, replicaId);
     });
@@ -217,7 +218,7 @@ for (const reverse of [false, true]) {
     const clock = new StepClock();
     const children = Array.from({ length: 64 }, (_, i) => new Graves(i + 1, 1_000_000 / 64, clock));
     const scan = new NodeScan({
-      engine: { keptFrom: 0, scan: () => visible(children) },
+      engine: { history: { keptFrom: 0 } as History, scan: () => visible(children) },
       clock,
       groups: [],
       indexes: [],
@@ -236,7 +237,7 @@ for (const reverse of [false, true]) {
 test('a scan that is closed while it passes tombstones ends at once, without an error', async () => {
   const clock = new StepClock();
   const scan = new NodeScan({
-    engine: { keptFrom: 0, scan: () => visible([new Graves(1, 1_000_000, clock)]) },
+    engine: { history: { keptFrom: 0 } as History, scan: () => visible([new Graves(1, 1_000_000, clock)]) },
     clock,
     groups: [],
     indexes: [],

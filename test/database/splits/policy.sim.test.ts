@@ -70,7 +70,7 @@ async function flush(world: StagedCluster): Promise<void> {
 function assertLargeTables(world: StagedCluster, limitBytes = LIMIT_BYTES): void {
   for (const { host, engine } of nodesOf(world)) {
     for (const { replicaId } of host.groups.filter(({ isServing }) => isServing))
-      assert.ok(engine.replicaBytes(replicaId) > limitBytes);
+      assert.ok(engine.splits.replicaBytes(replicaId) > limitBytes);
   }
 }
 
@@ -228,7 +228,7 @@ for (const isConfirmed of [false, true]) {
     if (isConfirmed) await requestSplit(world, 4);
     await drain(world, 'n4');
     await (isConfirmed ? untilSplit(world, 4) : assertStays(world, 1));
-    for (const { engine } of nodesOf(world)) assert.deepEqual(engine.unusedReplicas(), []);
+    for (const { engine } of nodesOf(world)) assert.deepEqual(engine.splits.unusedReplicas(), []);
     world.cluster.stopAll();
   });
 }

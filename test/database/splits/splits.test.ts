@@ -83,7 +83,7 @@ test('Rules all-prepare-before-commit and one-count-for-a-node: a node that miss
   await world.run(world.cluster.start(host));
   await untilSplit(world, 4);
   const { engine, host: groups } = host.running!.node;
-  assert.ok(groups.groups.every(({ replicaId }) => engine.replicaBytes(replicaId) > 0));
+  assert.ok(groups.groups.every(({ replicaId }) => engine.splits.replicaBytes(replicaId) > 0));
   world.cluster.stopAll();
 });
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { History } from '../../../src/storage/engine/tree/history.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import { SmallMap } from '../../../src/base/small-map.js';
 import { ATTEMPTS } from '../../../src/database/transactions/attempt.js';
@@ -43,7 +44,7 @@ class World {
         leaderOf: () => 'n2',
         whenReached: () => null,
       },
-      engine: { historyFloor: 0, pinRevision: (revision) => ({ revision, release: () => undefined }) },
+      engine: { history: { floor: 0, pin: (revision: number) => ({ revision, release(): void {} }) } as History },
       timestamps: {
         closeTimestamp: () => Promise.resolve({ get: () => 1 }),
         completeUpTo: () => (isHere ? LATEST : 0),

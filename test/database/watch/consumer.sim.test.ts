@@ -83,7 +83,7 @@ class World {
   /** Compacts every node, and returns their history floors. */
   async compact(): Promise<number[]> {
     for (const { engine } of this.nodes) await this.staged.run(engine.compact());
-    return this.nodes.map(({ engine }) => engine.historyFloor);
+    return this.nodes.map(({ engine }) => engine.history.floor);
   }
 
   /** The values from the checkpoint on, up to `last`. */

@@ -37,7 +37,7 @@ test('a watch that began with the state keeps the history only until it has caug
   const watch = await world.run(StagedWatch.open(host, { withState: true }));
   await world.scheduler.runFor(2_000);
   await compact(world, host);
-  const { historyFloor } = host.running!.node.engine;
+  const historyFloor = host.running!.node.engine.history.floor;
   assert.ok(historyFloor > watch.from, `the history begins at ${historyFloor}, the watch at ${watch.from}`);
   world.cluster.stopAll();
 });
@@ -69,7 +69,7 @@ test('keys that expire at the same revision come in several lists, or not at all
   const expired = watch.events.filter(({ kind }) => kind === 'expire');
   assert.equal(expired.length, 20);
   const at = expired[0]!.revision;
-  const pin = engine.pinRevision(at);
+  const pin = engine.history.pin(at);
   const upTo = groups.now();
   // Also when each has a large value before, which the client wants.
   const some = await world.run(read(host, { after: at - 1, upTo, withPrevious: true, maxBytes: 10_000 }));
@@ -79,7 +79,7 @@ test('keys that expire at the same revision come in several lists, or not at all
   watch.close();
   await world.scheduler.runFor(5_000);
   await compact(world, host);
-  assert.equal(engine.historyFloor, at);
+  assert.equal(engine.history.floor, at);
   await assert.rejects(world.run(read(host, rest)), { code: 'history_gone' });
   pin.release();
   world.cluster.stopAll();

@@ -7,7 +7,7 @@ import { Expiries, reportExpiries, type ExpiryScanOptions } from '../../../src/d
 async function scansOfRounds(nextExpiry: number): Promise<number> {
   let scans = 0;
   const stored = { eachExpiring: () => nextTurn(++scans === 1 ? nextExpiry : 100) };
-  const options = { engine: { historyFloor: 0 }, stored } as unknown as ExpiryScanOptions;
+  const options = { engine: { history: { floor: 0 } }, stored } as unknown as ExpiryScanOptions;
   const followed = { group: { partition: 0 }, resolved: 10, topics: 1, expiries: new Expiries() };
   await Promise.all([20, 30].map((to) => reportExpiries(options, [{ followed, to }])!));
   return scans;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { History } from '../../../src/storage/engine/tree/history.js';
 import { Prng } from '../../../sim/prng.js';
 import { GarbageRounds } from '../../../src/server/node/garbage-rounds.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
@@ -103,7 +104,7 @@ test('a key that is renewed all the time, as the lock of a trigger is, does not 
 test('a reader keeps what it sees, and the node writes nothing while it waits', async () => {
   const world = await World.start();
   const { engine, host } = world.node.node;
-  const pin = engine.pinRevision(host.now());
+  const pin = engine.history.pin(host.now());
   await world.deleteKeys();
   await world.machine.scheduler.runFor(2 * WINDOW_MS);
   await world.assertAtRest();
@@ -138,7 +139,7 @@ async function workOf(
   const engine = {
     unflushedRevisions: endless === 'flushes' ? { oldest: 1, newest: 1, newestData: 1, newestDeletion: 0 } : null,
     pressure: 'none' as const,
-    historyFloorAt: (now: number) => now,
+    history: { attainableAt: (now: number) => now } as History,
     hasSpaceToFlush: () => Promise.resolve(true),
     flush: () => Promise.resolve(void work.flushes++),
     settled: () => Promise.resolve(),

@@ -149,11 +149,11 @@ async function watchCompactedDelete(before: number): Promise<readonly string[]> 
   await world.run(world.put(host, 'key', 'value'));
   await world.run(engine.flush());
   const { revision } = await world.run(remove(service, 'key'));
-  const pin = engine.pinRevision(revision - before);
+  const pin = engine.history.pin(revision - before);
   await world.run(world.put(host, 'other', 'value'));
   await world.run(engine.flush());
   await world.run(engine.compact());
-  assert.equal(engine.historyFloor, revision - before);
+  assert.equal(engine.history.floor, revision - before);
   const watch = await world.run(StagedWatch.open(host, { since: revision - 1 }));
   await world.scheduler.runFor(2_000);
   pin.release();

@@ -43,13 +43,13 @@ test('the checker of Raft ignores a snapshot that a killed process installs when
   const leader = cluster.leaderOf(0)!;
   const follower = cluster.hosts.find((host) => host !== leader)!;
   const { engine, host } = follower.running!.node;
-  const pin = engine.pinRevision(host.now());
+  const pin = engine.history.pin(host.now());
   world.cutOff(follower);
   await scheduler.runFor(6000);
   for (let i = 0; i < 200; i++) assert.equal(await world.run(world.put(leader, 'key', 'x'.repeat(2800))), 'ok');
   await world.run(leader.running!.node.engine.compact());
   cluster.healAll();
-  await world.until('the snapshot waits for the reader', () => engine.historyFloor > pin.revision);
+  await world.until('the snapshot waits for the reader', () => engine.history.floor > pin.revision);
   cluster.kill(follower, 'exit');
   await world.run(cluster.start(follower));
   await scheduler.runFor(3000);

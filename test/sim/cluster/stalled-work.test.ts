@@ -73,11 +73,11 @@ test('Rule stalled-work-yields: replicas move while their node cannot delete an 
 test('Rule stalled-work-yields: a split whose copy hangs lets replicas move, and begins again afterwards', async () => {
   const world = await started({ ...SINGLE_NODE, groups: 4 });
   const { engine, splits } = nodesOf(world)[0]!;
-  const copy = engine.copyToChildren.bind(engine);
+  const copy = engine.splits.copyToChildren.bind(engine);
   let resume = (): void => undefined;
   const hang = new Promise<void>((resolve) => (resume = resolve));
   let copying = { steps: 0 };
-  engine.copyToChildren = (...parameters) => {
+  engine.splits.copyToChildren = (...parameters) => {
     const { tables, firstReplicaId } = copy(...parameters);
     copying = tables;
     return { tables, firstReplicaId: hang.then(() => firstReplicaId) };

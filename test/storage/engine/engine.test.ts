@@ -63,7 +63,7 @@ test('garbage in a range that nobody writes any more goes, one table at a time, 
   const replicaId = await engine.createReplica(1);
   const keys = Array.from({ length: 200 }, (_, i) => bytesOf(`key:${i + 100}`));
   // Versions that the history window keeps, then it passes.
-  const pin = engine.pinRevision(0);
+  const pin = engine.history.pin(0);
   for (const [i, key] of keys.entries()) write(engine, replicaId, key, 10 + i, putRecord('x'.repeat(300)));
   await engine.flush();
   for (const [i, key] of keys.entries()) write(engine, replicaId, key, 1000 + i, TOMBSTONE_RECORD);

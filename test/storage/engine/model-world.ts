@@ -181,7 +181,7 @@ export class ModelWorld {
 
   /** At or above the floor, as every reader must be. */
   #revision(): Revision {
-    const floor = this.engine.historyFloor;
+    const floor = this.engine.history.floor;
     return this.#prng.chance(0.3) ? this.now : floor + this.#prng.below(Math.max(1, this.now - floor + 1));
   }
 

@@ -64,7 +64,7 @@ test('what a newer table does not have is sought in the older ones, and absence 
 test('Rule versions-move-together: each version of a row that spans blocks is found', async () => {
   const harness = await openTiny();
   const { engine, replicaId } = harness;
-  engine.pinRevision(0);
+  engine.history.pin(0);
   write(engine, replicaId, bytesOf('before'), 3, putRecord('x'));
   for (let revision = 10; revision < 60; revision++) {
     write(engine, replicaId, bytesOf('key'), revision, putRecord(`version ${revision} of this row`));

@@ -51,7 +51,7 @@ async function scan(engine: Engine, replicaId: number): Promise<Rows> {
 }
 
 async function rowsOfSnapshot(engine: Engine, replicaId: number, revision: Revision): Promise<Rows> {
-  const floor = engine.historyFloor;
+  const floor = engine.history.floor;
   const snapshot = engine.openReplicaSnapshot({ replicaId, floor, revision });
   const chunks = await readChunks(snapshot);
   snapshot.close();

@@ -77,7 +77,7 @@ class World {
     const index = prng.below(KEYS);
     const versions = this.#versions[index]!;
     const instants = [...this.#readers].map(({ at }) => at);
-    const least = 1 + Math.max(versions.at(-1)?.revision ?? 0, harness.engine.historyFloor, ...instants);
+    const least = 1 + Math.max(versions.at(-1)?.revision ?? 0, harness.engine.history.floor, ...instants);
     const revision = prng.chance(0.3) ? least : harness.now;
     const value = prng.chance(0.7) ? expiring(revision + prng.below(60)) : putRecord('value');
     const record = prng.chance(0.55) ? TOMBSTONE_RECORD : value;
@@ -99,7 +99,7 @@ class World {
         write(source.engine, replicaId, bytesOf(nameOf(index)), version.revision, version.record);
       }
     }
-    const floor = this.#prng.chance(0.5) ? revision : engine.historyFloor;
+    const floor = this.#prng.chance(0.5) ? revision : engine.history.floor;
     const chunks = await readChunks(source.engine.openReplicaSnapshot({ replicaId, floor, revision }));
     const importer = await engine.beginReplicaImport();
     await addChunks(importer, chunks);
@@ -111,7 +111,7 @@ class World {
   #read(): Reader {
     const prng = this.#prng;
     const { engine, now } = this.#harness;
-    const at = Math.max(engine.historyFloor, now - prng.pick([0, 0, 0, 5, 100]));
+    const at = Math.max(engine.history.floor, now - prng.pick([0, 0, 0, 5, 100]));
     const isForward = prng.chance(0.5);
     const groups = prng.pick([[0, 1, 2], [0, 1, 2], [0, 2], [1]]);
     const [start, end] = prng.chance(0.6) ? [0, KEYS] : [prng.below(KEYS / 2), KEYS - prng.below(KEYS / 2)];
@@ -121,7 +121,7 @@ class World {
       return isWanted && seen !== undefined && !isAbsentAt(seen.record, 0, at) ? [{ index, ...seen }] : [];
     });
     if (!isForward) expected.reverse();
-    const pin = engine.pinRevision(at);
+    const pin = engine.history.pin(at);
     const spaces = groups.map((group) => spaceOf(this.#replicas[group]!, USER_DATA));
     const cursor = engine.scan({ spaces, startKey: bytesOf(nameOf(start)), endKey: bytesOf(nameOf(end)), at });
     let move = (): boolean => (isForward ? cursor.seekToFirst() : cursor.seekToLast());

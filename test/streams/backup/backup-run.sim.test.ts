@@ -429,7 +429,7 @@ test('old versions are kept from the first second of a backup', async () => {
   await node.run(node.put('a', '2'));
   await pass(100);
   await node.run(node.node.engine.compact());
-  assert.ok(node.node.engine.keptFrom <= begun);
+  assert.ok(node.node.engine.history.keptFrom <= begun);
   await pass(8000);
   assert.deepEqual(
     lines('changes/').map(({ value }) => value),

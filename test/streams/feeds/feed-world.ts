@@ -168,7 +168,7 @@ export class FeedWorld {
   async compact(): Promise<number[]> {
     await this.runFor(1500);
     for (const { engine } of this.nodes) await this.run(engine.flush().then(() => engine.compact()));
-    return this.nodes.map(({ engine }) => engine.historyFloor);
+    return this.nodes.map(({ engine }) => engine.history.floor);
   }
 
   #known(name: string): FeedStatus | undefined {

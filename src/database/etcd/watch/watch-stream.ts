@@ -36,7 +36,7 @@ export interface WatchStreamOptions {
   readonly watches: Watches;
   readonly quietPeriods: QuietPeriods;
   readonly keyspace: EtcdKeyspace;
-  readonly engine: Pick<Engine, 'historyFloor'>;
+  readonly engine: Pick<Engine, 'history'>;
   /** Checks the user's rights. */
   readonly service: Pick<Service, 'openWatch'>;
 }
@@ -169,7 +169,7 @@ export class WatchStream implements RequestHandler<WatchRequest> {
     try {
       let position = await this.#position('latest');
       const startsNow = typeof opened !== 'string' && request.startRevision === 0;
-      if (startsNow && position.revision < engine.historyFloor) position = await this.#position('heartbeat');
+      if (startsNow && position.revision < engine.history.floor) position = await this.#position('heartbeat');
       this.#observe(position);
       let { startRevision } = request;
       const wantsAll = typeof opened !== 'string' && startRevision > 0 && startRevision <= FIRST_ETCD_WRITE;

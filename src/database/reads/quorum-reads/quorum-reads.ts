@@ -69,7 +69,7 @@ export class QuorumReads {
   get(group: Group, key: Key, bound: Revision, withRound: ReadWithRound): Promise<StoredVersion | null> {
     const { roundTrips, engine } = this.#context;
     // An absent key would need a ReadIndex round after the confirmation: a second round trip.
-    if (roundTrips.longestMs > 0 && engine.historyFloor > bound) return withRound(key);
+    if (roundTrips.longestMs > 0 && engine.history.floor > bound) return withRound(key);
     return new Promise((resolve, reject) => this.#rounds.add(group, { key, bound, withRound, resolve, reject }));
   }
 
@@ -134,7 +134,7 @@ export class QuorumReads {
   /** A compaction leaves no trace of a value that has expired below the history floor. */
   #mayHaveExpired({ bound }: Read, newest: FoundRecord | null): boolean {
     if (bugPlanted('pair-read-judges-expiry')) return false;
-    return (newest !== null && recordExpiresAt(newest.record, 0) !== 0) || this.#context.engine.historyFloor > bound;
+    return (newest !== null && recordExpiresAt(newest.record, 0) !== 0) || this.#context.engine.history.floor > bound;
   }
 }
 

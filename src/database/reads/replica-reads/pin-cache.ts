@@ -18,11 +18,11 @@ interface CachedPin {
  * which has no history, must not wait for a reader that may be gone.
  */
 export class PinCache {
-  readonly #engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
+  readonly #engine: Pick<Engine, 'history'>;
   readonly #clock: Clock;
   readonly #pins = new Map<Revision, CachedPin>();
 
-  constructor(engine: Pick<Engine, 'historyFloor' | 'pinRevision'>, clock: Clock) {
+  constructor(engine: Pick<Engine, 'history'>, clock: Clock) {
     this.#engine = engine;
     this.#clock = clock;
   }
@@ -32,9 +32,9 @@ export class PinCache {
     const untilMs = this.#clock.monotonicMs() + KEEP_MS;
     const cached = this.#pins.get(revision);
     if (cached !== undefined) cached.untilMs = untilMs;
-    else if (revision >= this.#engine.historyFloor) {
+    else if (revision >= this.#engine.history.floor) {
       if (this.#pins.size === 0) this.#checkLater();
-      this.#pins.set(revision, { pin: this.#engine.pinRevision(revision), untilMs });
+      this.#pins.set(revision, { pin: this.#engine.history.pin(revision), untilMs });
     }
   }
 
@@ -43,7 +43,7 @@ export class PinCache {
     this.#clock.setTimer(CHECK_MS, () => {
       const nowMs = this.#clock.monotonicMs();
       for (const [revision, { pin, untilMs }] of this.#pins) {
-        if (untilMs > nowMs && revision >= this.#engine.historyFloor) continue;
+        if (untilMs > nowMs && revision >= this.#engine.history.floor) continue;
         this.#pins.delete(revision);
         pin.release();
       }

@@ -21,7 +21,7 @@ export const IS_BEHIND = 'not_ready';
 
 export interface ReachingHost extends Pick<ClusterContext, 'roundTrips' | 'clock'> {
   readonly host: Pick<GroupHost, 'whenReached'>;
-  readonly engine: Pick<Engine, 'historyFloor'>;
+  readonly engine: Pick<Engine, 'history'>;
 }
 
 /**
@@ -42,7 +42,7 @@ export function allReached(
     let timer: Timer;
     const untilMs = clock.monotonicMs() + timeoutMs + roundTrips.longestMs;
     const check = (): void => {
-      if (engine.historyFloor > revision) reject(overtaken());
+      if (engine.history.floor > revision) reject(overtaken());
       else if (clock.monotonicMs() >= untilMs)
         reject(new CairnError(IS_BEHIND, "this node's replica has not caught up enough to serve the read; retry"));
       else timer = clock.setTimer(FLOOR_CHECK_MS, check);

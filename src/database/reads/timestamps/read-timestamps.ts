@@ -74,7 +74,7 @@ export interface ReadTimestampsOptions extends Pick<
   readonly host: Pick<GroupHost, 'groups' | 'now' | 'leaderOf' | 'notServing' | 'whenReached' | 'raiseClockDurably'> & {
     readonly proposing: Pick<GroupHost['proposing'], 'isUnable'>;
   };
-  readonly engine: Pick<Engine, 'historyFloor' | 'pinRevision'>;
+  readonly engine: Pick<Engine, 'history'>;
   /** Serves the requests to leaders on this node. */
   readonly fences: Pick<CommitFences, 'handle'>;
   /** Calls another node. */
@@ -148,8 +148,8 @@ export class ReadTimestamps {
       for (const partition of partitions) this.#leaderOf(partition);
       const kind = { isRetry: attempt > 0, isSeparate: partitions.length === 1 };
       const { revision, indexes } = await this.#join(partitions, kind);
-      if (revision < engine.historyFloor) throw overtaken();
-      const pin = engine.pinRevision(revision);
+      if (revision < engine.history.floor) throw overtaken();
+      const pin = engine.history.pin(revision);
       try {
         const complete = await this.#awaitLocalReplicas(partitions, indexes, revision);
         return { revision, release: () => pin.release(), indexes: complete };
@@ -259,10 +259,10 @@ export class ReadTimestamps {
     }
     const restMs = this.#restUntilMs - this.#clock.monotonicMs();
     if (restMs > 0) await sleep(this.#clock, restMs);
-    const from = Math.max(host.now(), engine.historyFloor);
+    const from = Math.max(host.now(), engine.history.floor);
     const fenceMs = this.#fenceMs;
     const holdMs = fenceMs + this.#travelMs;
-    const pin = engine.pinRevision(from);
+    const pin = engine.history.pin(from);
     const startedMs = this.#clock.monotonicMs();
     this.rounds++;
     try {

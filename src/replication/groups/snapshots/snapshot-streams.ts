@@ -122,7 +122,7 @@ export class SnapshotStreams {
   async #transfer(name: string, group: Group, member: MemberId, to: DataDirectory): Promise<void> {
     const { engine, clock, logger, chunkBytes, openBulk } = this.#options;
     const { raft, replicaId, partition } = group;
-    const message = snapshotMessage(group, member, engine.historyFloor);
+    const message = snapshotMessage(group, member, engine.history.floor);
     const { index, floor, revision } = message.snapshot;
     // Opened before the first `await`, so it shows the state at exactly this index.
     const snapshot = engine.openReplicaSnapshot({ replicaId, floor, revision, chunkBytes });

@@ -57,7 +57,7 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
   readonly gate?: RequestGate;
   /** The first revision of this store (`HistoryBegin.revision`). Default: 0. */
   readonly storeBegin?: () => number;
-  /** `Engine.historyFloor`. Default: 0. */
+  /** `Engine.history.floor`. Default: 0. */
   readonly historyFloor?: () => number;
   /** `Engine.clockSteps`. Default: none. */
   readonly clockSteps?: () => ClockSteps;

@@ -46,7 +46,7 @@ export interface VersionPage {
 }
 
 export interface VersionStore {
-  readonly keptFrom: Revision;
+  readonly history: { readonly keptFrom: Revision };
   cursor(bounds: RowBounds): Cursor;
 }
 
@@ -77,7 +77,7 @@ export async function readVersionPage(
   { after, endKey, maxRevision, floor: minFloor }: VersionRange,
   pageBytes: number = PAGE_BYTES,
 ): Promise<VersionPage> {
-  const floor = Math.max(minFloor, store.keptFrom);
+  const floor = Math.max(minFloor, store.history.keptFrom);
   const upper = rowOfReplica(replicaId, endKey);
   const writer = new ChunkWriter(pageBytes);
   const slice = new Slice(clock);

@@ -219,7 +219,7 @@ export class StandbyList {
   #isWithinLimit(revision: Revision): boolean {
     const { clock, engine, settings } = this.#options;
     if (this.#ageMs(revision) <= this.#limits.historyMs) return true;
-    if (engine.historyFloor > revision) return false;
+    if (engine.history.floor > revision) return false;
     return clock.monotonicMs() < this.#limitedFromMs || settings.role.jobHold.reason !== null;
   }
 

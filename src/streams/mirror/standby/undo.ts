@@ -171,10 +171,10 @@ export class Undo {
     await host.whenReached(group, index);
     const { replicaId } = group;
     const space = spaceOf(replicaId, USER_DATA);
-    if (engine.keptFrom > mark && !isInexact) throw historyGone(mark, engine.keptFrom);
+    if (engine.history.keptFrom > mark && !isInexact) throw historyGone(mark, engine.history.keptFrom);
     // The watermark may be below the history floor and still be readable. Only `keptFrom` shows what was dropped.
-    const pin = engine.pinRevision(Math.max(mark, engine.historyFloor));
-    const at = engine.keptFrom > mark ? pin.revision : mark;
+    const pin = engine.history.pin(Math.max(mark, engine.history.floor));
+    const at = engine.history.keptFrom > mark ? pin.revision : mark;
     const rows = new RowList();
     let count = 0;
     let next: Uint8Array | null;

@@ -13,7 +13,7 @@ async function outlastHistory(world: WatchWorld): Promise<void> {
     await world.write(i % 2 === 0 ? remove('other') : put('other'));
   }
   await world.compactTables();
-  assert.ok(nodeOf(world.leader).engine.historyFloor > before);
+  assert.ok(nodeOf(world.leader).engine.history.floor > before);
   // The copies in memory can outlast the history.
   for (const host of world.cluster.hosts) {
     const { recent } = nodeOf(host).watches;

@@ -210,7 +210,7 @@ for (const role of ['leader', 'withoutReplica'] as const) {
       const startRevision = await world.write(put('a'));
       await world.cluster.sleep(1000);
       await world.compactTables();
-      assert.ok(nodeOf(world.leader).engine.historyFloor > world.etcd.keyspace.group.appliedRevision);
+      assert.ok(nodeOf(world.leader).engine.history.floor > world.etcd.keyspace.group.appliedRevision);
       await client.create({ ...ALL, startRevision: startRevision + 1 });
       await client.progress();
       await client.create({ ...ALL, startRevision });

@@ -128,7 +128,7 @@ async function compare(seed: number): Promise<World> {
   void engine.flush();
   world.change(prng, 200);
   const revision = world.revision - prng.pick([0, 100]);
-  const pin = engine.pinRevision(revision);
+  const pin = engine.history.pin(revision);
   const bounds = seed % 2 === 0 ? {} : { startKey: bytesOf(nameOf(17)), endKey: bytesOf(nameOf(KEYS - 30)) };
   const lines = { revision, scan: { ...ALL, ...bounds } };
   const expected = await linesOf(world.scan(undefined, lines));

@@ -110,7 +110,7 @@ test('what is not here is refused, and so are revisions whose history has gone',
   const alone = await World.start({ historyWindowMs: 0 });
   const revision = await alone.put('a');
   await alone.compact();
-  const { historyFloor } = alone.at.node.engine;
+  const historyFloor = alone.at.node.engine.history.floor;
   assert.ok(historyFloor > revision);
   const gone = { code: 'history_gone', extra: { minRevision: historyFloor } };
   await assert.rejects(alone.run(alone.ask(revision, ALL)), gone);

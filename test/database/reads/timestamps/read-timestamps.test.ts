@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { History } from '../../../../src/storage/engine/tree/history.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { FENCE_ENDED } from '../../../../src/database/reads/timestamps/timestamp-round.js';
 import { ReadTimestamps } from '../../../../src/database/reads/timestamps/read-timestamps.js';
@@ -57,10 +58,12 @@ class World {
       fences: { handle: (request) => ask('n1', request) },
       ask,
       engine: {
-        pinRevision: (revision: number) => ({ revision, release: () => undefined }),
-        get historyFloor() {
-          return floor();
-        },
+        history: {
+          pin: (revision: number) => ({ revision, release(): void {} }),
+          get floor() {
+            return floor();
+          },
+        } as History,
       },
       host: {
         groups: this.groups as unknown as Group[],

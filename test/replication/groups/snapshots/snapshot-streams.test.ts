@@ -57,7 +57,7 @@ test('a stream that the receiver has no room for counts as not begun', async () 
     const wasBegun = await new Promise<boolean>((resolve) => {
       const snapshot = { next: () => Promise.resolve(null), close: () => undefined };
       const streams = new SnapshotStreams({
-        engine: { openReplicaSnapshot: () => snapshot, historyFloor: 0 } as unknown as Engine,
+        engine: { openReplicaSnapshot: () => snapshot, history: { floor: 0 } } as unknown as Engine,
         ...UNUSED,
         openBulk: () => Promise.reject(new CairnError(code, 'refused')),
         onReceived: () => Promise.resolve(),
@@ -89,7 +89,7 @@ test('two snapshots are sent at a time, and the others follow without a pause if
   const snapshot = { next: () => Promise.resolve(null), close: () => undefined };
   const end = (): Promise<Uint8Array> => new Promise((resolve) => void ends.push(() => resolve(new Uint8Array(0))));
   const streams = new SnapshotStreams({
-    engine: { openReplicaSnapshot: () => snapshot, historyFloor: 0 } as unknown as Engine,
+    engine: { openReplicaSnapshot: () => snapshot, history: { floor: 0 } } as unknown as Engine,
     ...UNUSED,
     openBulk: () => Promise.resolve({ write: () => Promise.resolve(), end, abort: () => undefined }),
     onReceived: () => Promise.resolve(),
@@ -116,7 +116,7 @@ test('Rule stalled-work-yields: a snapshot that fails passes its slot to the old
   const begun: number[] = [];
   const failures: (() => void)[] = [];
   const streams = new SnapshotStreams({
-    engine: { openReplicaSnapshot: () => ({ close: () => undefined }), historyFloor: 0 } as unknown as Engine,
+    engine: { openReplicaSnapshot: () => ({ close: () => undefined }), history: { floor: 0 } } as unknown as Engine,
     ...UNUSED,
     openBulk: () => new Promise((_, reject) => void failures.push(() => reject(new CairnError('unavailable', 'no')))),
     onReceived: () => Promise.resolve(),
@@ -164,7 +164,7 @@ test('a sender gives up an interrupted transfer when the receiver stays unreacha
   await new Promise<void>((resolve, reject) => {
     const streams = new SnapshotStreams({
       ...UNUSED,
-      engine: { openReplicaSnapshot: () => snapshot, historyFloor: 0 } as unknown as Engine,
+      engine: { openReplicaSnapshot: () => snapshot, history: { floor: 0 } } as unknown as Engine,
       clock: { setTimer, monotonicMs: () => nowMs } as unknown as Clock,
       openBulk: () =>
         nowMs === 0 ? Promise.resolve({ write: broken, end: broken, abort: () => undefined }) : broken(),

@@ -35,16 +35,16 @@ async function storeRows(world: MirrorWorld, revision: number, keys = ['a/change
 
 /** The node compacts as one does that does not know that its cluster is a mirror. */
 async function dropHistory(world: MirrorWorld, { running }: Host, floor: number): Promise<void> {
-  running!.node.engine.keepFrom(() => floor);
-  running!.node.engine.raiseHistoryFloor(floor);
+  running!.node.engine.history.keepFrom = () => floor;
+  void running!.node.engine.history.raise(floor);
   await world.run(running!.node.engine.compact());
-  assert.equal(running!.node.engine.keptFrom, floor);
+  assert.equal(running!.node.engine.history.keptFrom, floor);
 }
 
 /** One leader drops its history. Each other node is behind in turn, and gets a snapshot. */
 async function spreadBySnapshots(world: MirrorWorld, floor: number): Promise<void> {
   const { b } = world;
-  const hasFloor = ({ running }: Host): boolean => running?.node.engine.keptFrom === floor;
+  const hasFloor = ({ running }: Host): boolean => running?.node.engine.history.keptFrom === floor;
   for (const host of b.cluster.hosts) {
     if (hasFloor(host)) continue;
     b.cluster.kill(host, 'exit');
@@ -161,7 +161,7 @@ test("a former source that can't read its role keeps the history at its mark, an
     await world.restart(a);
     await world.pass(5000);
     await world.run(a.compact());
-    assert.ok(a.node.engine.historyFloor <= mark, 'the floor has passed the mark');
+    assert.ok(a.node.engine.history.floor <= mark, 'the floor has passed the mark');
     await assert.rejects(world.put('a/1', 1, { site: a }), { code: 'unavailable' });
     mock.restoreAll();
     await world.until('it knows its role', () => a.status().role === 'standby');

@@ -32,7 +32,7 @@ test('a new source holds it for the old one, which holds nothing any more', () =
     const revision = await world.put('a/1', 3);
     await world.pass(10_000);
     await world.run(world.a.compact());
-    assert.ok(world.a.node.engine.historyFloor > revision);
+    assert.ok(world.a.node.engine.history.floor > revision);
   }));
 
 test('a standby that is forgotten copies, and is listed again', () =>

@@ -154,7 +154,7 @@ test('a source that returns after the limit of its hold keeps its lost writes, a
     assert.ok(a.status().stalenessMs! >= 42_000);
     await world.pass(30_000);
     await world.run(a.compact());
-    assert.ok(a.node.engine.historyFloor <= revision);
+    assert.ok(a.node.engine.history.floor <= revision);
     assert.ok(await world.run(world.clients.get(a, 'a/lost', { ...STALE, at: lost })));
   };
   const shape = { ...PAIR, historyWindowMs: 1000, skewMs: DAY_MS, tuning: { feeds: { historyMs: 20_000 } } };

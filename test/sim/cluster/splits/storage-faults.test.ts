@@ -26,7 +26,7 @@ async function copied(world: DamagedWorld): Promise<() => void> {
 }
 
 function childrenOf({ running }: Host): number[] {
-  return running!.node.engine.unusedReplicas();
+  return running!.node.engine.splits.unusedReplicas();
 }
 
 test('Rule children-equal-their-parent: a node whose copy is damaged copies again', async () => {

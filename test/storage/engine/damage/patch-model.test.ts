@@ -97,7 +97,7 @@ class Replica {
       const versions = this.#log
         .slice(0, this.applied)
         .flatMap((entry, i) => (entry.row === row ? [{ revision: i + 1, record: entry.record }] : []));
-      const floor = engine.historyFloor;
+      const floor = engine.history.floor;
       const past = [floor, ...versions.map(({ revision }) => revision).filter((revision) => revision > floor)];
       for (const at of row.namespace === USER_DATA ? [...past, LATEST] : [LATEST]) {
         const textOf = (found: (typeof versions)[number] | null | undefined): string =>

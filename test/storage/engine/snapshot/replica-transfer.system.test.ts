@@ -79,7 +79,7 @@ test('Rule reads-are-linearizable: a snapshot answers every read at or above its
     const sender = await World.open(prng, [1, GROUP, 9]);
     await sender.work(prng.pick([0, 20, 150]));
     const source = sender.replicas[1]!;
-    const floor = Math.max(sender.engine.historyFloor, prng.between(990, sender.now + 10));
+    const floor = Math.max(sender.engine.history.floor, prng.between(990, sender.now + 10));
     const revision = source.versions.at(-1)?.revision ?? 0;
     const expected = [...source.versions];
     const chunkBytes = prng.pick([64, 300, 2000]);
@@ -99,19 +99,19 @@ test('Rule reads-are-linearizable: a snapshot answers every read at or above its
     await importer.finish(state, { floor });
     const { engine } = receiver;
     assert.deepEqual(engine.groupStates().get(GROUP), state);
-    assert.ok(engine.historyFloor >= floor);
+    assert.ok(engine.history.floor >= floor);
     const copy = new WrittenReplica(engine, importer.replicaId, expected);
     const neighbour = receiver.replicas[0]!;
     receiver.now = Math.max(receiver.now, sender.now, floor) + 50;
-    await copy.check(engine.historyFloor, receiver.now);
-    await neighbour.check(engine.historyFloor, receiver.now);
+    await copy.check(engine.history.floor, receiver.now);
+    await neighbour.check(engine.history.floor, receiver.now);
 
     // The new replica lives on: it is written to, flushed and compacted like any other.
     receiver.replicas = [neighbour, copy];
     await receiver.work(30);
     await engine.compact();
-    await copy.check(engine.historyFloor, receiver.now);
-    await neighbour.check(engine.historyFloor, receiver.now);
+    await copy.check(engine.history.floor, receiver.now);
+    await neighbour.check(engine.history.floor, receiver.now);
     assert.deepEqual([...sender.harness.errors, ...receiver.harness.errors], [], `seed ${seed}`);
     await sender.engine.close();
     await engine.close();
@@ -126,7 +126,7 @@ test('Rule transfers-resume: a snapshot that rewinds gives the same chunks again
     await world.work(150);
     const source = world.replicas[1]!;
     const revision = source.versions.at(-1)?.revision ?? 0;
-    const request = { replicaId: source.replicaId, floor: world.engine.historyFloor, revision, chunkBytes: 200 };
+    const request = { replicaId: source.replicaId, floor: world.engine.history.floor, revision, chunkBytes: 200 };
     const snapshot = world.engine.openReplicaSnapshot(request);
     const expected = await readChunks(world.engine.openReplicaSnapshot(request));
     const positions = [BEFORE_FIRST_CHUNK];
@@ -150,7 +150,7 @@ test('Rule batches-are-atomic: a snapshot gives the same bytes whatever writes, 
     const world = await World.open(prng, [1, GROUP]);
     await world.work(150);
     const source = world.replicas[1]!;
-    const floor = world.engine.historyFloor;
+    const floor = world.engine.history.floor;
     const revision = source.versions.at(-1)?.revision ?? 0;
     const request = { replicaId: source.replicaId, floor, revision, chunkBytes: 200 };
     const slow = world.engine.openReplicaSnapshot(request);
@@ -266,7 +266,7 @@ test('Rule snapshot-before-log: what an install replaces is dropped in the same 
   await engine.close();
   const again = await openHarness(disk);
   assert.deepEqual(again.engine.groupStates().get(GROUP), state);
-  assert.equal(again.engine.historyFloor, 90);
+  assert.equal(again.engine.history.floor, 90);
   assert.ok(again.engine.recovered.clockBound >= 7000);
   assert.equal(again.engine.recovered.nextReplicaId, importer.replicaId + 1);
   assert.equal((await readAt(again.engine, importer.replicaId, bytesOf('key:1'), 1000))?.revision, 111);
@@ -333,7 +333,7 @@ test('Rule versions-move-together: imports that end in another order than they b
     await world.work(40);
     await world.engine.compact();
     assert.deepEqual(world.harness.errors, [], `seed ${seed}`);
-    for (const replica of world.replicas) await replica.check(world.engine.historyFloor, world.now);
+    for (const replica of world.replicas) await replica.check(world.engine.history.floor, world.now);
     await world.engine.close();
   }
 });
@@ -361,18 +361,18 @@ test('an import goes on beside a halted compaction', async () => {
 test('Rule old-versions-stay-covered: an install with a higher floor waits for readers below it and refuses new ones', async () => {
   const { chunks, revision } = await smallSnapshot();
   const { engine } = await openHarness(newDisk(), { clock: new StandingClock() });
-  const pin = engine.pinRevision(50);
+  const pin = engine.history.pin(50);
   const importer = await engine.beginReplicaImport();
   await addChunks(importer, chunks);
   let isDone = false;
   const finished = importer.finish(stateOf(GROUP, importer, revision), { floor: 90 }).then(() => (isDone = true));
   for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
   assert.equal(isDone, false);
-  assert.throws(() => engine.pinRevision(89), AssertionFailure);
+  assert.throws(() => engine.history.pin(89), AssertionFailure);
   await engine.compact();
   pin.release();
   await finished;
-  assert.equal(engine.historyFloor, 90);
+  assert.equal(engine.history.floor, 90);
   await engine.close();
 });
 
@@ -382,7 +382,7 @@ test('an import is ready during a merge, and no compaction commits or begins bef
   const replicaId = await engine.createReplica(1);
   const addTables = async (): Promise<void> => {
     for (let i = 0; i < 2; i++) {
-      write(engine, replicaId, bytesOf('a'), engine.historyFloor + 1000 + i, putRecord('a'));
+      write(engine, replicaId, bytesOf('a'), engine.history.floor + 1000 + i, putRecord('a'));
       await engine.flush();
     }
   };
@@ -393,7 +393,7 @@ test('an import is ready during a merge, and no compaction commits or begins bef
   const importer = await engine.beginReplicaImport();
   await addChunks(importer, chunks);
   // The tables of the import are written while it waits for this reader.
-  const pin = engine.pinRevision(50);
+  const pin = engine.history.pin(50);
   let isReady = false;
   const ready = Promise.all([importer.prepare(90), importer.pauseCompactions()]).then(() => (isReady = true));
   await turns();
@@ -427,7 +427,7 @@ test('an import that waits can be aborted, and an engine closes beside imports a
   const { engine } = await openHarness(disk, { clock: new StandingClock() });
   const replicaId = await engine.createReplica(1);
   for (let i = 0; i < 100; i++) write(engine, replicaId, bytesOf(`${i}`), 100 + i, putRecord('x'));
-  engine.pinRevision(50);
+  engine.history.pin(50);
   const waiting = await engine.beginReplicaImport();
   await addChunks(waiting, chunks);
   const finished = waiting.finish(stateOf(GROUP, waiting, revision), { floor: 90 });

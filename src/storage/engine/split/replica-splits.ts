@@ -1,0 +1,93 @@
+// What a split of partitions needs from the engine: the sizes of replicas, their copy, and the exchange for the children.
+
+import { makeRowKey, spaceOf } from '../../lsm/row-key.js';
+import type { GroupState } from '../../lsm/version/version-edit.js';
+import { unusedReplicas } from '../../lsm/version/version.js';
+import { ChildTables, type ChildTablesContext, type ParentReplica } from './child-tables.js';
+import { replicaBytes } from './replica-tables.js';
+import { sampleVersions, type SampledVersion } from './sample-versions.js';
+import type { VersionSet } from '../tree/version-set.js';
+
+export class ReplicaSplits {
+  readonly #context: ChildTablesContext;
+  readonly #versions: VersionSet;
+  readonly #flush: () => Promise<void>;
+  /** Resolves when the latest copy for a split uses no file any more. */
+  #copying: Promise<unknown> = Promise.resolve();
+  #sampling: Promise<void> | null = null;
+
+  constructor(context: ChildTablesContext, flush: () => Promise<void>) {
+    this.#context = context;
+    this.#versions = context.versions;
+    this.#flush = flush;
+  }
+
+  /** The approximate size of the replica's rows in tables, from this namespace on. */
+  replicaBytes(replicaId: number, namespace = 0): number {
+    return replicaBytes(
+      this.#versions.current,
+      replicaId,
+      makeRowKey(spaceOf(replicaId, namespace), new Uint8Array(0)),
+    );
+  }
+
+  /** Visits one version for each `strideBytes` of the replica's tables. Only one call may run at a time. */
+  async sampleVersions(
+    replicaId: number,
+    strideBytes: number,
+    visit: (version: SampledVersion) => Promise<void>,
+  ): Promise<void> {
+    if (this.#context.retry.closing) return;
+    const view = this.#versions.pin();
+    const visitAll = async (): Promise<void> => {
+      for await (const version of sampleVersions(view, replicaId, strideBytes)) {
+        if (this.#context.retry.closing) return;
+        await visit(version);
+      }
+    };
+    const done = visitAll().finally(() => this.#versions.unpin(view));
+    this.#sampling = done.catch(() => {});
+    await done;
+  }
+
+  /**
+   * Copies all that the replicas have applied into their children. `firstReplicaId` is the result of `ChildTables.run`.
+   * Only one copy may run at a time.
+   */
+  copyToChildren(
+    parents: readonly ParentReplica[],
+    partitionCount: number,
+  ): { readonly tables: Pick<ChildTables, 'progress' | 'steps' | 'stop'>; readonly firstReplicaId: Promise<number> } {
+    const tables = new ChildTables(this.#context);
+    const firstReplicaId = this.#flush().then(() => tables.run(parents, partitionCount));
+    this.#copying = firstReplicaId.catch(() => {});
+    return { tables, firstReplicaId };
+  }
+
+  /** The replicas that no group uses: the children of a split that has not committed. */
+  unusedReplicas(): number[] {
+    return unusedReplicas(this.#versions.current.version);
+  }
+
+  /** Drops the children of a split that will not commit. */
+  async dropUnusedReplicas(): Promise<void> {
+    if (this.unusedReplicas().length === 0) return;
+    await this.#versions.commit((version) => ({ droppedReplicas: unusedReplicas(version) }));
+    this.#context.compactor.wake();
+  }
+
+  /** Gives groups other replicas, which exist already, and drops the replicas that these groups had. */
+  async replaceGroups(states: readonly GroupState[]): Promise<void> {
+    await this.#versions.commit(({ groups, liveReplicas }) => {
+      const former = states.flatMap(({ groupId }) => groups.get(groupId)?.replicaId ?? []);
+      return { groups: states, droppedReplicas: former.filter((replicaId) => liveReplicas.has(replicaId)) };
+    });
+    this.#context.compactor.wake();
+  }
+
+  /** Resolves when neither a copy nor a sample uses a file. */
+  async idle(): Promise<void> {
+    await this.#copying;
+    if (this.#sampling !== null) await this.#sampling;
+  }
+}
