@@ -117,6 +117,7 @@ function send<T>(calls: Calls, request: Pick<RequestFields, 'indexes' | 'schemas
     isRead: action === CATALOG_LIST || action === CATALOG_GET,
     // Setting the same definition again is harmless, but a repeated deletion could remove a newer definition.
     isUnrepeatable: action === CATALOG_DELETE,
+    isOnlyIdempotent: action === CATALOG_SET,
     check: (channel) => requireProtocol(channel, MINOR_WITH_CATALOG, 'indexes and schemas in the client'),
     encode: (id) => encodeRequestFrame({ id, ...request }),
     decode: (response) => parseJson(wanted(response.query, response).json ?? NO_BYTES) as T,

@@ -72,6 +72,7 @@ function sendStep(
     isRead: dryRun === true,
     isStoppable: true,
     isUnrepeatable: !run.isIdempotent,
+    isOnlyIdempotent: run.isIdempotent,
     check: requireFilteredWrites,
     encode: (id) => encodeRequestFrame({ id, [run.message]: { json } }),
     decode(response, isUncertain): FilteredWriteStepJson {

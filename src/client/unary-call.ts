@@ -41,6 +41,8 @@ export interface UnaryRequest<T> {
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
   readonly isUnrepeatable?: boolean;
+  /** Nodes do not deduplicate this write. A retry is harmless, unless the first attempt is only delayed. */
+  readonly isOnlyIdempotent?: boolean;
   /** Throws a ClientError if this node can't take the request. */
   readonly check?: (channel: Channel) => void;
 }
@@ -49,6 +51,8 @@ export interface UnaryRequest<T> {
 const LONGEST_REPEATED_MS = 30 * 60_000;
 /** Retries help a burst through a full queue. With more writes in progress than this, they only add to an overload. */
 const MAX_WRITES_FOR_RETRY = 2048;
+/** On a slow link, a larger request can hold up the ping behind it. */
+const MAX_SMALL_FRAME_BYTES = 64 << 10;
 
 /**
  * A request with one response, which is retried where that is safe. A read can always be retried. A write is retried if
@@ -72,6 +76,7 @@ export class UnaryCall<T> implements Call, Expiring {
   #attemptedMs = 0;
   #channel: Channel | null = null;
   #id = 0;
+  #frameBytes = 0;
   #lastError: ClientError | null = null;
   /** The session slot of a write, by which a node recognises a retry. */
   readonly #slot: NamedWrite | null;
@@ -114,7 +119,9 @@ export class UnaryCall<T> implements Call, Expiring {
   }
 
   encode(id: number): Uint8Array {
-    return this.#request.encode(id, this.#wasSentWithSlot ? this.#slot : null);
+    const frame = this.#request.encode(id, this.#wasSentWithSlot ? this.#slot : null);
+    this.#frameBytes = frame.length;
+    return frame;
   }
 
   answered(response: ResponseFields): void {
@@ -150,8 +157,9 @@ export class UnaryCall<T> implements Call, Expiring {
 
   /** A connection that is newer than the call is unlikely to be dead. A large request may still be on its way. */
   prefersWaiting(channel: Channel): boolean {
-    const isRepeatable = (this.#request.isRead || this.#wasSentWithSlot) && this.#attempts < this.#limits.maxAttempts;
-    return !isRepeatable || channel.openedMs > this.#startedMs;
+    const isDeduplicated = this.#wasSentWithSlot && this.#request.isOnlyIdempotent !== true;
+    const isRepeatable = (this.#request.isRead || isDeduplicated) && this.#attempts < this.#limits.maxAttempts;
+    return !isRepeatable || channel.openedMs > this.#startedMs || this.#frameBytes > MAX_SMALL_FRAME_BYTES;
   }
 
   /** Retries a write whose outcome is unknown. The node knows from the session slot whether it was executed. */

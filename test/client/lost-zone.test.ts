@@ -182,3 +182,18 @@ test('a call that waits on a dropped connection holds up neither later calls nor
   await world.writeEach();
   await world.scheduler.run(Promise.all([world.client.close(), ended]));
 });
+
+test('a large write, and a write that nodes do not deduplicate, are not sent again beside a silent connection', async () => {
+  const writes: ((client: BinaryClient) => Promise<unknown>)[] = [
+    (client) => client.put('a', 'x'.repeat(100_000)),
+    (client) => client.deleteMany({ prefix: 'a', filter: { n: 1 } }),
+    (client) => client.setSchema('a', {}),
+  ];
+  for (const write of writes) {
+    const world = await behindProxy();
+    await world.scheduler.runFor(1000);
+    world.dropConnections();
+    await assert.rejects(world.scheduler.run(write(world.client)), { code: 'deadline_exceeded' });
+    assert.equal(world.greeted.length, 1);
+  }
+});

@@ -7,6 +7,7 @@ import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import { TextValue } from '../../encoding/json/draft.js';
 import { equalValues } from '../../encoding/json/equal.js';
+import { convertDraft07 } from '../../encoding/json/schema/draft-07.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -99,9 +100,10 @@ export class Schemas {
     const set = await this.latest();
     const stored = schemaOf(set, wanted.prefix);
     if (set === null || stored?.mode !== wanted.mode) return null;
-    const { schema, unchecked } = await this.#compile(wanted.schema);
     const valueOf = (json: string): TextValue => new TextValue(new JsonText(Buffer.from(json)), 0);
-    if (!equalValues(valueOf(stored.schema), valueOf(schema))) return null;
+    if (!equalValues(valueOf(stored.schema), valueOf(convertDraft07(wanted.schema)))) return null;
+    // Only an administrator may make the workers compile a new schema.
+    const { unchecked } = await this.#compile(stored.schema);
     const found = { version: stored.version, unchecked, pending: [] };
     if (this.#options.setting.isReadOnly) return { ...found, revision: 0 };
     if (this.#adopted.epoch === set.epoch) return { ...found, revision: this.#adopted.revision };
