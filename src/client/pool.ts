@@ -176,7 +176,7 @@ interface TokenRequest {
 
 /** The token for a new connection; '' for none. */
 function requestToken(given: Token | undefined, clock: Clock, timeoutMs: number): TokenRequest {
-  if (typeof given !== 'function') return { token: Promise.resolve(given ?? ''), cancel: () => undefined };
+  if (typeof given !== 'function') return { token: Promise.resolve(given?.trim() ?? ''), cancel: () => undefined };
   let cancel: TokenRequest['cancel'] = () => undefined;
   const token = new Promise<string>((resolve, reject) => {
     const timer = clock.setTimer(timeoutMs, () => reject(noToken(`a token within ${timeoutMs} ms, found none`)));

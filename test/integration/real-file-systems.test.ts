@@ -100,6 +100,11 @@ describe('Rule full-disks-can-be-emptied on real file systems', { concurrency: t
       const ballast = join(node.dataDir, 'cairn.ballast');
       await until('the ballast is whole', () => fs.statSync(ballast, { throwIfNoEntry: false })?.size === 4 << 20);
       fillAsRoot(volume);
+      const doctor = spawnSync(process.execPath, [CAIRN, 'doctor', '--data-dir', node.dataDir, '--ports', '0'], {
+        uid: NOBODY,
+        gid: NOBODY,
+      });
+      assert.match(doctor.stdout.toString(), /free space\W+(status\W+)?warn/);
       await node.restart();
       await node.restart();
       const count = await node.writeUntilFull();

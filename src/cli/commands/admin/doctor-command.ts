@@ -6,6 +6,7 @@ import { build } from 'hdr-histogram-js';
 import { loadedAllocator } from '../../../platform/process/allocator.js';
 import { readSystemFile } from '../../../platform/process/machine-limits.js';
 import { diskSpaceSync } from '../../../platform/disk/disk-space.js';
+import { isOutOfSpace } from '../../../ports/disk.js';
 import { NodeSyncDisk } from '../../../platform/disk/node-disk.js';
 import { format1State } from '../../../server/config/checks.js';
 import { HTTP_SERVERS, type HttpServerName } from '../../../server/config/options.js';
@@ -199,6 +200,11 @@ function disk(dataDir: string, syncs: number): Finding[] {
     }
     return [syncLatency(system, probe, syncs), space];
   } catch (error) {
+    // A node that has data starts on a full disk.
+    if (isOutOfSpace(error) && system.exists(path.join(dataDir, 'log'))) {
+      const detail = `the disk of ${directory} is full, or its quota is used up; see docs/operate/repair.md`;
+      return [{ check: 'free space', status: 'warn', detail }];
+    }
     return [{ check: 'disk', status: 'fail', detail: (error as Error).message }];
   } finally {
     if (system.exists(probe)) system.remove(probe);
