@@ -84,6 +84,8 @@ const options = {
   outbase: dist,
   bundle: true,
   write: false,
+  // A planted bug leaves `false || …` behind.
+  logOverride: { 'suspicious-logical-operator': 'silent' },
   metafile: true,
   // The code of each file runs in a function.
   supported: { 'top-level-await': false },
