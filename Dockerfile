@@ -21,7 +21,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2
 ENV NODE_ENV=production \
     UV_THREADPOOL_SIZE=16 \
     LD_PRELOAD=libjemalloc.so.2 \
-    MALLOC_CONF=background_thread:true,dirty_decay_ms:1000,oversize_threshold:262144,thp:never \
+    MALLOC_CONF=narenas:1,dirty_decay_ms:250,oversize_threshold:262144,thp:never \
     CAIRN_HOST=0.0.0.0 \
     CAIRN_DATA_DIR=/data
 WORKDIR /app

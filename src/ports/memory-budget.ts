@@ -193,7 +193,8 @@ export class MemoryBudget {
    */
   setHeadroom(bytes: number): void {
     this.#maxLargeRequestBytes = Math.max(MIN_USABLE_SHARE * this.maxBytes, bytes / COPIES_OF_REQUEST);
-    const queueShare = bytes / queuedRequestBytes(this.maxBytes);
+    // A burst fills the queue before its bytes arrive, and the admitted writes need memory too.
+    const queueShare = bytes / COPIES_OF_REQUEST / queuedRequestBytes(this.maxBytes);
     this.queues.request.usableShare = Math.max(MIN_USABLE_SHARE, Math.min(1, queueShare));
   }
 

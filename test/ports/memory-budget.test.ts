@@ -67,13 +67,14 @@ test('a process near its memory limit admits and queues fewer request bodies, un
     for (const share of shares.reverse()) share.release();
     return [shares.length - refused.length, queued];
   }
-  const bursts = [300, 48, 0, 300].map((headroomMb) => {
+  const bursts = [300, 192, 48, 0, 300].map((headroomMb) => {
     budget.setHeadroom(headroomMb * MIB);
     return burst();
   });
   assert.deepEqual(bursts, [
     [29, 55],
-    [13, 41],
+    [29, 41],
+    [13, 13],
     [9, 13],
     [29, 55],
   ]);
