@@ -45,7 +45,7 @@ import {
   WRITE_FIGURES,
 } from './shared-area.js';
 import { endPosition, startLog, type StartedLog } from './start.js';
-import { DiskSpace } from '../space/disk-space.js';
+import { DiskSpace, type LogUsage } from '../space/disk-space.js';
 
 /** A record of this size is closed, so that the writer begins before a large loop turn ends. */
 const RECORD_FULL_BYTES = 1024 * 1024;
@@ -241,10 +241,10 @@ export class Log {
     return this.#segments.sizeBytes;
   }
 
-  /** The size of the spares, and of the segments that a flush can release. */
-  get releasableBytes(): number {
-    const { sizeBytes, current, spares } = this.#segments;
-    return sizeBytes - current.fileBytes + spares.readyBytes;
+  get usage(): LogUsage['usage'] {
+    const { kept, current, spares } = this.#segments;
+    const heldBytes = kept.reduce((sum, { fileBytes }) => sum + fileBytes, spares.readyBytes);
+    return { heldBytes, currentBytes: current.fileBytes, isChanging: spares.isWorking };
   }
 
   /** See `LogOptions.sizeBoundBytes`. The node flushes when the segments are larger. */

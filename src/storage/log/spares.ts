@@ -73,6 +73,10 @@ export class Spares {
     this.#nextNumber = options.nextNumber;
   }
 
+  get isWorking(): boolean {
+    return this.#running !== null;
+  }
+
   get readyCount(): number {
     return this.#ready.length;
   }

@@ -47,7 +47,8 @@ export interface TreeUsage {
 
 /** How the write-ahead log uses the disk. */
 export interface LogUsage {
-  readonly releasableBytes: number;
+  /** `heldBytes` omits the files that are being made or removed. Tables can get all of it but the current segment. */
+  readonly usage: { readonly heldBytes: number; readonly currentBytes: number; readonly isChanging: boolean };
   readonly isDiskFull: boolean;
   readonly isStalled: boolean;
   giveSpaceBack(): Promise<boolean>;
@@ -58,7 +59,7 @@ export class DiskSpace {
   tree: TreeUsage | null = null;
   log: LogUsage | null = null;
   readonly #options: DiskSpaceOptions;
-  /** The size that the tables could reach. Only other programs change it, so a flush needs no new measurement. */
+  /** The space for tables and log. Only other programs change it, so a flush needs no new measurement. */
   #capacityBytes = Infinity;
   #wasExhausted = false;
   #isInReserve = false;
@@ -87,10 +88,11 @@ export class DiskSpace {
     const freeBytes = await this.freeBytes();
     if (this.tree === null) return freeBytes;
     const { versions, frozenBytes, isMerging } = this.tree;
-    const releasableBytes = (this.log?.releasableBytes ?? 0) + (this.#options.ballast?.bytes ?? 0);
-    const leastBytes = freeBytes + versions.heldBytes + releasableBytes;
-    // The files of a running flush or compaction are neither free space nor tables, and must not count as lost.
-    const mostBytes = isMerging() || versions.isRemoving ? Infinity : leastBytes + frozenBytes();
+    const log = this.log?.usage;
+    const leastBytes = freeBytes + versions.heldBytes + (log?.heldBytes ?? 0) + (this.#options.ballast?.bytes ?? 0);
+    // Files that are being written or removed are neither free nor held, and must not count as lost.
+    const mostBytes =
+      isMerging() || versions.isRemoving || log?.isChanging === true ? Infinity : leastBytes + frozenBytes();
     this.#capacityBytes = Math.max(leastBytes, Math.min(this.#capacityBytes, mostBytes));
     this.#wasExhausted = freeBytes === 0;
     this.update();
@@ -112,12 +114,16 @@ export class DiskSpace {
   get roomBytes(): number {
     return this.tree === null
       ? Infinity
-      : this.#capacityBytes - this.tree.versions.tableBytes - this.tree.frozenBytes();
+      : this.#maxTableBytes - this.tree.versions.tableBytes - this.tree.frozenBytes();
   }
 
   /** The room beyond the reserve. */
   get surplusBytes(): number {
-    return this.roomBytes - Math.min(this.#options.reserveBytes ?? -Infinity, MAX_SHARE * this.#capacityBytes);
+    return this.roomBytes - Math.min(this.#options.reserveBytes ?? -Infinity, MAX_SHARE * this.#maxTableBytes);
+  }
+
+  get #maxTableBytes(): number {
+    return this.#capacityBytes - (this.log?.usage.currentBytes ?? 0);
   }
 
   /** True while a write of the tree or of the log is short of space. Nothing may be preallocated then. */

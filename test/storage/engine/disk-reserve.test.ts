@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
-import { DiskSpace, type TreeUsage } from '../../../src/storage/space/disk-space.js';
+import { DiskSpace, type LogUsage, type TreeUsage } from '../../../src/storage/space/disk-space.js';
 import { TOMBSTONE_RECORD } from '../../../src/storage/lsm/record.js';
 import { spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import { bytesOf, newDisk, openHarness, putRecord, StandingClock, write, type Harness } from './engine-harness.js';
@@ -92,4 +92,24 @@ test('a running flush counts once, but does not hide that another program has ta
   frozenBytes = 100;
   assert.equal(await roomWith(920), 900);
   assert.equal(await roomWith(300), 300);
+});
+
+test('a log segment that has grown takes room from the tables, even while compactions never pause', async () => {
+  const disk = newDisk();
+  const space = new DiskSpace({ disk, directory: '/' });
+  const usage = { heldBytes: 100, currentBytes: 100, isChanging: false };
+  let isMerging = false;
+  space.tree = {
+    versions: { tableBytes: 0, heldBytes: 0 },
+    frozenBytes: () => 0,
+    isMerging: () => isMerging,
+  } as TreeUsage;
+  space.log = { usage } as LogUsage;
+  disk.capacityBytes = 1000;
+  await space.measure();
+  isMerging = true;
+  usage.heldBytes = usage.currentBytes = 400;
+  disk.capacityBytes = 700;
+  await space.measure();
+  assert.equal(space.roomBytes, 700);
 });
