@@ -74,6 +74,8 @@ export const MAX_UNCOMMITTED_BYTES: number = 64 << 20;
 const MAX_SENT_BYTES = 32 << 20;
 /** How often the node checks whether damaged groups are whole again. */
 const REPAIR_CHECK_MS = 1000;
+/** The `memoryShare` of a node with about 660 MiB. */
+const LITTLE_MEMORY_SHARE = 1 / 4;
 const START_REVIEW_MS = 1000;
 const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
 /** A batch's part for one partition: an HTTP body of 16 MiB and what the operations add. */
@@ -286,6 +288,7 @@ function openEngine(options: LocalNodeOptions, parts: Parts, space: DiskSpace): 
     pageThreads: options.pageThreads,
     tableMetas: options.tableMetas,
     compactionThreads: options.compactionThreads ?? 1,
+    hasLittleMemory: (options.memoryShare ?? 1) < LITTLE_MEMORY_SHARE,
     concurrentReads: options.concurrentReads,
     historyWindowMs: options.historyWindowMs,
     ...(options.keepFrom === undefined ? {} : { keepFrom: options.keepFrom }),

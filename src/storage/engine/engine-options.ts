@@ -81,6 +81,8 @@ export interface EngineOptions {
    * needed any more.
    */
   readonly onFlushed?: (groups: readonly GroupState[]) => void;
+  /** True: an urgent compaction gets no additional worker. */
+  readonly hasLittleMemory?: boolean;
   /** Default: the engine has the disk to itself, and keeps no reserve. */
   readonly space?: DiskSpace;
   /** Called once, for a failure that must end the node, such as EIO while a table is written. */

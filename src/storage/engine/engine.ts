@@ -246,6 +246,7 @@ export class Engine {
       ...compacting,
       flushesWaiting,
       threads: options.compactionThreads ?? 1,
+      hasLittleMemory: options.hasLittleMemory ?? false,
       automatic: options.automaticCompaction ?? true,
     });
     space.tree = {

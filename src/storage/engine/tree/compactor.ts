@@ -83,6 +83,8 @@ export interface CompactorContext extends TreeContext {
   readonly flushesWaiting: SharedArrayBuffer;
   /** The number of workers that may share one compaction. */
   readonly threads: number;
+  /** Each part of a compaction holds a block of every input, which can take more than a small node has left. */
+  readonly hasLittleMemory: boolean;
   /** False: only `compactAll` compacts. */
   readonly automatic: boolean;
   readonly damage: TableDamage;
@@ -535,7 +537,8 @@ export class Compactor {
       } while (resumeAfter !== null && failures.length === 0);
     };
     // Throttled writes leave the main thread's core idle, so the worker of urgent jobs takes an additional part.
-    const parts = splitCompaction(compaction, this.#context.threads + (this.#isUrgent ? 1 : 0));
+    const { threads, hasLittleMemory } = this.#context;
+    const parts = splitCompaction(compaction, threads + (this.#isUrgent && !hasLittleMemory ? 1 : 0));
     await Promise.all(parts.map((part) => mergePart(part).catch((error: unknown) => void failures.push(error))));
     if (failures.length > 0) throw failures[0];
     written.sort((a, b) => compareBytes(a.smallestRow, b.smallestRow));
