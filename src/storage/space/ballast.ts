@@ -7,7 +7,7 @@
 
 import { Semaphore } from '../../base/semaphore.js';
 import { DiskError, isOutOfSpace, type Disk } from '../../ports/disk.js';
-import { fileSizeSync, writeFully } from '../../ports/file-io.js';
+import { fileSizeSync, readFully, writeFully } from '../../ports/file-io.js';
 import type { Random } from '../../ports/random.js';
 
 /** Operators keep files named `ballast` for the same purpose, and the node must not remove those. */
@@ -117,7 +117,15 @@ export class Ballast {
   async isReusable(): Promise<boolean> {
     const piece = [...this.#held].find(([name, bytes]) => bytes >= this.startBytes && this.#isOwn(this.#path(name)));
     if (piece === undefined) return true;
-    return this.#overwrite(this.#path(piece[0]), this.startBytes, this.#randomSlice());
+    // The same bytes are written back, so that a start that is refused later changes no file.
+    const slice = new Uint8Array(this.startBytes);
+    const file = await this.#options.disk.open(this.#path(piece[0]), 'read');
+    try {
+      await readFully(file, slice, 0);
+    } finally {
+      await file.close();
+    }
+    return this.#overwrite(this.#path(piece[0]), slice.length, slice);
   }
 
   /** Gives up the piece that is being written, and resolves when the earlier calls have ended. */

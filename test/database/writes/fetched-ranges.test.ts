@@ -59,7 +59,7 @@ async function openRanges() {
       next: () => ++key[0]! > 0,
       close() {},
     };
-    return ranges.fetch(WANTED, { scan: () => cursor } as unknown as Engine, new NodeClock());
+    return ranges.fetch(WANTED, { scan: () => cursor, history: {} } as unknown as Engine, new NodeClock());
   };
   const find = () => {
     const found = ranges.find(WANTED, 2);
