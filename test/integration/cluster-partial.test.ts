@@ -60,6 +60,15 @@ test('five processes with three replicas of each partition', async (t) => {
   const cluster = await Cluster.start(temporaryDirectory(t), { members: FIVE });
   afterwards(t, () => cluster.stopAll());
   await cluster.whole();
+  await until('the new cluster has levelled its replicas', async () => {
+    const statuses = await Promise.all(FIVE.map((node) => statusOf(cluster, node)));
+    const partitions = statuses.flatMap((status) => status.partitions);
+    return (
+      statuses.every(({ members }) => members?.waiting === 0 && members.moving === 0) &&
+      partitions.every(({ replicas }) => replicas.length === 3) &&
+      partitions.filter(({ role }) => role !== 'none').length === 3 * cluster.partitions
+    );
+  });
 
   await t.test('each has a part of the partitions, and knows who leads the others', async () => {
     let replicas = 0;
