@@ -125,7 +125,9 @@ test('a second node on the same directory is refused in one line and touches not
   const agent = new Agent();
   await put(agent, server.httpPort, 'key', 'value');
   const logFiles = (): string => readdirSync(join(directory, 'log')).join(' ');
-  await until('the log has its spare and its reserve', () => /reserve/.test(logFiles()) && /spare/.test(logFiles()));
+  const startPiece = join(directory, 'cairn.ballast.start');
+  await until('the log has its spare', () => /spare/.test(logFiles()));
+  await until('the ballast has its start piece', () => existsSync(startPiece) && statSync(startPiece).size > 0);
   // The first node may write to its log at any time.
   const untouched = (): unknown => Object.entries(listing(directory)).filter(([name]) => !name.endsWith('.log'));
   const before = untouched();
