@@ -24,7 +24,7 @@ class Transfer {
 
   private constructor(limits: Partial<SwarmLimits>) {
     const small = { ...ROOMY, snapshotAfterEntries: 20, snapshotChunkBytes: 4096, ...limits };
-    this.world = new StagedCluster(1, { nodes: 3, groups: 1, limits: small });
+    this.world = new StagedCluster(3, { nodes: 3, groups: 1, limits: small });
   }
 
   static async begin(limits: Partial<SwarmLimits> = {}): Promise<Transfer> {
@@ -149,7 +149,10 @@ test('the log that is retained for a transfer grows with the tables', () =>
 
 test('no large log is retained for a transfer if less disk space is free than the log uses', async () => {
   const transfer = await Transfer.begin({ minKeptLogBytes: 128 * 1024 });
-  transfer.leader.running!.node.engine.space.freeBytes = () => Promise.resolve(128 * 1024);
+  const { space } = transfer.leader.running!.node.engine;
+  // The node must not count as full, and its log must get new segments.
+  space.measure = () => Promise.resolve(Infinity);
+  space.freeBytes = (_, logFolder) => Promise.resolve(logFolder === undefined ? 128 * 1024 : Infinity);
   await transfer.write(KEYS);
   await transfer.finish();
   assert.equal(transfer.snapshots.length, 2);
