@@ -30,6 +30,7 @@ class World {
       isOurs: (lease) => isOurs(cluster, lease),
       next: (before) => nextLease(cluster, writer, address, before),
       heard: () => cluster.heard,
+      jobHold: cluster.jobHold,
       clock,
       tuning: DEFAULT_TUNING,
     });
@@ -51,6 +52,11 @@ class World {
 /** What the meta group of a cluster knows. */
 class Cluster {
   heard: string | null = null;
+  readonly jobHold = {
+    isPossible: true,
+    reason: null as string | null,
+    pass: () => (this.jobHold.reason === null ? Promise.resolve() : Promise.reject(new Error(this.jobHold.reason))),
+  };
   #writers: BackupWriters | null = null;
 
   latest(): Promise<BackupWriters | null> {
@@ -181,4 +187,20 @@ test('Rule readers-notice-a-rewind: a snapshot from just before the last file is
   const snapshot = cluster.copy();
   await world.run(original.write(changesName(1, 2), new Uint8Array(1)));
   await assert.rejects(world.run(world.writer('b', snapshot).take(() => false)), { code: 'backup_refused' });
+});
+
+test('Rule former-sources-hold-their-jobs: no file is written if a hold begins at any step of a renewal', async () => {
+  for (const step of ['read of the lease', 'write of the lease']) {
+    const [world, cluster] = [new World(), new Cluster()];
+    const target = world.writer('a', cluster, () => ({ slowMs: 100 }));
+    await world.run(target.take(() => false));
+    const lease = world.files.get('lease.json');
+    const written = target.write(changesName(1, 2), new Uint8Array(1));
+    await world.pass(step === 'read of the lease' ? 10 : 110);
+    cluster.jobHold.reason = 'a standby was promoted';
+    await assert.rejects(world.run(written), /promoted/);
+    await assert.rejects(world.run(target.remove('lease.json')), /promoted/);
+    assert.deepEqual([...world.files.keys()], ['lease.json']);
+    if (step === 'read of the lease') assert.equal(world.files.get('lease.json'), lease);
+  }
 });

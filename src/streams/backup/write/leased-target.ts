@@ -104,7 +104,7 @@ export class LeasedTarget implements BackupTarget {
     this.#hasLeaseFile = this.#before !== null;
     this.#own = await next(this.#before);
     try {
-      await this.#write();
+      await (this.#isOnHold ? this.#sharedRenewal() : this.#write());
     } catch (error) {
       // The run continues without a written lease, so that retention can free space in the full target.
       if (error instanceof CairnError && error.code === 'disk_full') return;
@@ -119,8 +119,8 @@ export class LeasedTarget implements BackupTarget {
   /** Renews the lease if that is due. It must be called often, and rejects if the lease is lost. */
   keep(): Promise<void> {
     const { clock, tuning } = this.#options;
-    if (!this.isLost && clock.monotonicMs() - this.#heldMs < tuning.leaseRenewalMs) return Promise.resolve();
-    return this.#sharedRenewal();
+    const isDue = clock.monotonicMs() - this.#heldMs >= tuning.leaseRenewalMs;
+    return isDue || this.isLost || this.#isOnHold ? this.#sharedRenewal() : Promise.resolve();
   }
 
   /**
@@ -143,9 +143,20 @@ export class LeasedTarget implements BackupTarget {
     throw new CairnError('unavailable', `${this.address}: the backup was stopped before it wrote its next file`);
   }
 
+  /** A hold can begin during a renewal, if the process is paused (rule former-sources-hold-their-jobs). */
   async #renew(): Promise<void> {
     const { jobHold } = this.#options;
-    if (jobHold?.isPossible === true) await jobHold.pass(!this.isHeld);
+    do {
+      if (jobHold?.isPossible === true) await jobHold.pass(!this.isHeld);
+      await this.#renewOnce();
+    } while (this.#isOnHold);
+  }
+
+  get #isOnHold(): boolean {
+    return (this.#options.jobHold?.reason ?? null) !== null;
+  }
+
+  async #renewOnce(): Promise<void> {
     const startedMs = this.#options.clock.monotonicMs();
     await this.#check();
     try {
@@ -156,7 +167,7 @@ export class LeasedTarget implements BackupTarget {
       this.#heldMs = startedMs;
       return;
     }
-    await this.#write();
+    if (!this.#isOnHold) await this.#write();
   }
 
   async #check(): Promise<void> {
