@@ -225,6 +225,10 @@ export class SimDisk implements Disk {
     return this.#core.later(() => this.#core.exists(path));
   }
 
+  hasOtherNames(): Promise<boolean> {
+    return this.#core.later(() => false);
+  }
+
   freeBytes(path: string): Promise<number> {
     return this.#core.later(() => this.#core.freeBytes(path));
   }

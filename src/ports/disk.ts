@@ -69,6 +69,7 @@ export interface Disk {
   makeDirectory(directory: string): Promise<void>;
   syncDirectory(directory: string): Promise<void>;
   exists(path: string): Promise<boolean>;
+  hasOtherNames(path: string): Promise<boolean>;
   freeBytes(path: string): Promise<number>;
 }
 

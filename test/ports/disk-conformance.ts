@@ -35,6 +35,7 @@ export function asAsynchronous(disk: Disk): DiskUnderTest {
     makeDirectory: (directory) => attempt(() => blocking.makeDirectory(directory)),
     syncDirectory: (directory) => attempt(() => blocking.syncDirectory(directory)),
     exists: (path) => attempt(() => blocking.exists(path)),
+    hasOtherNames: (path) => attempt(() => blocking.hasOtherNames(path)),
     freeBytes: (path) => attempt(() => blocking.freeBytes(path)),
   };
 }

@@ -340,6 +340,10 @@ export class NodeDisk implements Disk {
     );
   }
 
+  async hasOtherNames(path: string): Promise<boolean> {
+    return (await completion<fs.Stats>('stat', path, (settle) => fs.stat(path, settle))).nlink > 1;
+  }
+
   async freeBytes(path: string): Promise<number> {
     try {
       return (await diskSpace(path)).freeBytes;

@@ -86,24 +86,52 @@ export class Ballast {
   }
 
   /** Renames the smallest piece with `wantedBytes`, or else the largest piece. Returns its size, or 0 without a piece. */
-  moveTo(path: string, wantedBytes: number): number {
-    const pieces = this.#pieces.filter(([name]) => this.#isOwn(this.#path(name)));
-    const piece = pieces.find(([, bytes]) => bytes >= wantedBytes) ?? pieces.at(-1);
-    return piece === undefined ? 0 : this.#move(piece[0], path);
+  moveTo(path: string, wantedBytes: number): Promise<number> {
+    const { disk, dataDir } = this.#options;
+    return this.#permit.run(async () => {
+      for (const [name, bytes] of this.#piecesFor(wantedBytes)) {
+        // `moveForStart` needs no permit, and may have taken the piece.
+        if (!(await this.#isOwn(this.#path(name))) || !this.#held.delete(name)) continue;
+        try {
+          await disk.rename(this.#path(name), path);
+        } catch (error) {
+          this.#held.set(name, bytes);
+          if (isImmovable(error)) return 0;
+          throw error;
+        }
+        // If a crash brought the old name back, the file could be overwritten while it holds data.
+        await disk.syncDirectory(dataDir);
+        return bytes;
+      }
+      return 0;
+    });
   }
 
-  /** Like `moveTo`, but prefers the start piece. */
+  /** Like `moveTo`, but blocks, and prefers the start piece. */
   moveForStart(path: string): number {
-    const hasStartPiece = this.#held.has(START_PIECE) && this.#isOwn(this.#path(START_PIECE));
-    return hasStartPiece ? this.#move(START_PIECE, path) : this.moveTo(path, this.startBytes);
+    const { disk, dataDir } = this.#options;
+    const names = [START_PIECE, ...this.#piecesFor(this.startBytes).map(([name]) => name)];
+    const name = names.find((each) => this.#held.has(each) && this.#isOwnSync(this.#path(each)));
+    if (name === undefined) return 0;
+    const bytes = this.#held.get(name)!;
+    try {
+      disk.blocking.rename(this.#path(name), path);
+    } catch (error) {
+      if (isImmovable(error)) return 0;
+      throw error;
+    }
+    this.#held.delete(name);
+    disk.blocking.syncDirectory(dataDir);
+    return bytes;
   }
 
   /** Makes an obsolete file a piece. Its data is erased first, because key rotation does not look at the ballast. */
   adopt(path: string): Promise<boolean> {
     const { disk } = this.#options;
     return this.#permit.run(async () => {
-      const bytes = fileSizeSync(disk.blocking, path);
-      if (bytes < this.startBytes / 16 || !this.#isOwn(path)) return false;
+      const file = await disk.open(path, 'read');
+      const bytes = await file.size().finally(() => file.close());
+      if (bytes < this.startBytes / 16 || !(await this.#isOwn(path))) return false;
       if (!(await this.#overwrite(path, bytes, new Uint8Array(this.startBytes)))) return false;
       let number = SEGMENT_DIVISORS.length;
       while (this.#held.has(`${NAME}.${number}`)) number++;
@@ -115,7 +143,9 @@ export class Ballast {
 
   /** False on a full copy-on-write file system, such as btrfs, which needs free space even to overwrite a file. */
   async isReusable(): Promise<boolean> {
-    const piece = [...this.#held].find(([name, bytes]) => bytes >= this.startBytes && this.#isOwn(this.#path(name)));
+    const piece = [...this.#held].find(
+      ([name, bytes]) => bytes >= this.startBytes && this.#isOwnSync(this.#path(name)),
+    );
     if (piece === undefined) return true;
     // The same bytes are written back, so that a start that is refused later changes no file.
     const slice = new Uint8Array(this.startBytes);
@@ -134,25 +164,21 @@ export class Ballast {
   }
 
   /** An operator may have deleted the file, or have linked it into a copy of the data directory. */
-  #isOwn(path: string): boolean {
+  async #isOwn(path: string): Promise<boolean> {
+    const { disk } = this.#options;
+    return (await disk.exists(path)) && !(await disk.hasOtherNames(path));
+  }
+
+  /** Blocks, so it is only for the start. */
+  #isOwnSync(path: string): boolean {
     const { blocking } = this.#options.disk;
     return blocking.exists(path) && !blocking.hasOtherNames(path);
   }
 
-  #move(name: string, path: string): number {
-    const { disk, dataDir } = this.#options;
-    const bytes = this.#held.get(name)!;
-    try {
-      disk.blocking.rename(this.#path(name), path);
-    } catch (error) {
-      // The new name may need space too, or be on another file system.
-      if (error instanceof DiskError && (error.code === 'ENOSPC' || error.code === 'EXDEV')) return 0;
-      throw error;
-    }
-    this.#held.delete(name);
-    // If a crash brought the old name back, the file could be overwritten while it holds data.
-    disk.blocking.syncDirectory(dataDir);
-    return bytes;
+  /** The pieces that are large enough, smallest first, and then the other pieces, largest first. */
+  #piecesFor(wantedBytes: number): [string, number][] {
+    const tooSmall = this.#pieces.filter(([, bytes]) => bytes < wantedBytes);
+    return [...this.#pieces.slice(tooSmall.length), ...tooSmall.reverse()];
   }
 
   async #create(name: string, bytes: number): Promise<void> {
@@ -200,4 +226,9 @@ export class Ballast {
   #path(name: string): string {
     return `${this.#options.dataDir}/${name}`;
   }
+}
+
+/** The new name of a piece may need space too, or be on another file system. */
+function isImmovable(error: unknown): boolean {
+  return error instanceof DiskError && (error.code === 'ENOSPC' || error.code === 'EXDEV');
 }

@@ -25,7 +25,7 @@ test('a start that fails leaves nothing behind that writes to the directory', as
 test('Rule failed-sync-ends-process: a node starts again and again on a disk that stays full: reads work, nothing that was taken is lost', async () => {
   let machine = SimMachine.first(new Prng(1));
   let node = await SimNode.start(machine, { logSegmentSizeBytes: 128 * 1024 });
-  // Time for the log to make its spare segment and its reserve.
+  // Time for the node to make its spare segment and the ballast's start piece.
   await machine.scheduler.runFor(1000);
   fill(machine);
   const keys: string[] = [];

@@ -73,7 +73,7 @@ test('Rule shared-buffers-have-one-owner: a log thread that dies ends the log an
 });
 
 test('Rule failed-sync-ends-process: a full disk refuses entries before they are taken, keeps room for hard states, and recovers by itself', async () => {
-  // The current segment, one spare, the reserve of the same size, and not one more.
+  // The current segment, two further files of its size, and not one more.
   const world = new World(4, { capacityBytes: 4 * 8192 - 1 });
   const life = world.start();
   await world.settle();
@@ -83,7 +83,7 @@ test('Rule failed-sync-ends-process: a full disk refuses entries before they are
   assert.deepEqual(life.failures, []);
   assert.ok(life.log.appendHardState(1, 1, 4, 2, next), 'to step down');
   await world.durably(life);
-  // All that was taken is there after a crash on the full disk, which takes the reserve.
+  // All that was taken is there after a crash on the full disk.
   const probe = new World(5, { capacityBytes: world.disk.capacityBytes });
   probe.disk = world.disk.crashImage(probe.prng);
   const recovered = probe.start();
