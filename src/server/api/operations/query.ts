@@ -30,6 +30,8 @@ import { MAX_PAGE_BYTES } from '../../../database/queries/best-items.js';
 
 /** A full page, with the ranks of its items and the items that it has dropped. */
 const QUERY_BYTES = 1.5 * MAX_PAGE_BYTES;
+/** The longest wait for memory, as a multiple of the query's timeout. */
+const MEMORY_WAIT_TIMEOUTS = 3;
 
 type Parse = (body: Uint8Array) => AnyRequest;
 
@@ -149,7 +151,8 @@ function withQueryMemory<T>(
   { timeoutMs }: AnyRequest,
   attempt: (memory: ResponseMemory) => Promise<T>,
 ): Promise<T> {
-  return withResponseMemory(recipient, QUERY_BYTES, attempt, Math.max(MAX_MEMORY_WAIT_MS, timeoutMs), caller);
+  const maxWaitMs = Math.max(MAX_MEMORY_WAIT_MS, MEMORY_WAIT_TIMEOUTS * timeoutMs);
+  return withResponseMemory(recipient, QUERY_BYTES, attempt, maxWaitMs, caller);
 }
 
 function parseMessage({ kind, json }: FieldsOf<'query'>): AnyRequest {
