@@ -306,7 +306,7 @@ async function openClientPorts(
   const loopDelay = new LoopDelaySummary(ports.clock, () => startLoopDelay(open));
   const historyLoopDelay = startLoopDelay(open);
   open.push(() => loopDelay.close());
-  options.directoryToken.open(node.current.access.known.hasUsers);
+  options.directoryToken.open(node.current.access.known.hasUsers, ports.logger);
   descriptors.start();
   if (isEdge(config)) open.push(collectWhenIdle());
   open.push(collectUnderPressure(machine.memoryBytes, memory));

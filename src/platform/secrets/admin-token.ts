@@ -2,6 +2,7 @@ import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { CairnError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
 import { errorCodeOf } from '../disk/error-code.js';
 import { syncIfPossible } from '../disk/user-files.js';
 
@@ -44,16 +45,20 @@ export class AdminToken {
    * Call it when the node knows whether the cluster has users. Throws `configuration` if the disk
    * fails.
    */
-  open(hasUsers: boolean): void {
+  open(hasUsers: boolean, logger?: Pick<Logger, 'warn'>): void {
     try {
       this.#text = fs.existsSync(this.#file) ? fs.readFileSync(this.#file, 'utf8').trim() : '';
       if (this.#text !== '') this.#writtenAtMs = fs.statSync(this.#file).mtimeMs;
       if (hasUsers && this.#text.startsWith('first-')) this.used();
       if (!hasUsers && this.#text === '') this.#write('first');
     } catch (error) {
-      // A full disk takes no administrator either. The next start writes the token.
-      if (['ENOSPC', 'EDQUOT'].includes(errorCodeOf(error as Error) ?? '')) return;
-      throw new CairnError('configuration', `${this.#file}: ${(error as Error).message}`, { cause: error });
+      if (!['ENOSPC', 'EDQUOT'].includes(errorCodeOf(error as Error) ?? ''))
+        throw new CairnError('configuration', `${this.#file}: ${(error as Error).message}`, { cause: error });
+      // A full disk takes no administrator either, so the node may start without the token.
+      logger?.warn(
+        { file: this.#file },
+        'the disk is too full for the token of `cairn init`; the next start writes it',
+      );
     }
   }
 
