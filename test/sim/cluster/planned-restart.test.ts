@@ -14,6 +14,8 @@ import { Metrics } from '../../../src/server/observability/metrics.js';
 const CLIENT_PORT = 9090;
 /** A tenth of the shortest election timeout. */
 const MAX_WRITE_MS = 100;
+/** A write that a removed node can no longer forward is retried at another node, after the client's backoff. */
+const MAX_RETRIED_WRITE_MS = 250;
 const WRITE_EVERY_MS = 40;
 const HAND_OVER_MS = 3000;
 /** Long enough for the other nodes to balance leadership twice. */
@@ -28,6 +30,8 @@ class World extends StagedCluster {
   readonly #clients: BinaryClient[] = [];
   readonly #writes: Promise<void>[] = [];
   readonly #problems: string[] = [];
+  /** The node at which each client begins. */
+  readonly #firstHosts: Host[] = [];
   #isWriting = true;
 
   constructor(seed: number, nodes: number, groups: number) {
@@ -40,6 +44,7 @@ class World extends StagedCluster {
     const { hosts, names, network } = this.cluster;
     for (const [i, host] of hosts.entries()) {
       await this.#serve(host);
+      this.#firstHosts.push(host);
       const machine = SimMachine.inWorld(this.scheduler, new Prng(i));
       const endpoints = [...names.slice(i), ...names.slice(0, i)].map((name) => `${name}:${CLIENT_PORT}`);
       const ports = { network: network.attach(`client${i}`, machine), clock: machine.clock, random: machine.random };
@@ -101,7 +106,8 @@ class World extends StagedCluster {
         : client.put(keys[0]!, round);
       const onWritten = (): void => {
         const tookMs = this.scheduler.nowMs - startedMs;
-        if (tookMs > MAX_WRITE_MS) this.#problems.push(`${what} took ${Math.round(tookMs)} ms`);
+        const maxMs = this.#firstHosts[i]!.isGone ? MAX_RETRIED_WRITE_MS : MAX_WRITE_MS;
+        if (tookMs > maxMs) this.#problems.push(`${what} took ${Math.round(tookMs)} ms`);
       };
       this.#writes.push(written.then(onWritten, (error) => void this.#problems.push(`${what}: ${String(error)}`)));
     }

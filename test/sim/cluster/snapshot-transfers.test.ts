@@ -24,7 +24,7 @@ class Transfer {
 
   private constructor(limits: Partial<SwarmLimits>) {
     const small = { ...ROOMY, snapshotAfterEntries: 20, snapshotChunkBytes: 4096, ...limits };
-    this.world = new StagedCluster(3, { nodes: 3, groups: 1, limits: small });
+    this.world = new StagedCluster(1, { nodes: 3, groups: 1, limits: small });
   }
 
   static async begin(limits: Partial<SwarmLimits> = {}): Promise<Transfer> {
@@ -37,6 +37,8 @@ class Transfer {
     await transfer.write(KEYS);
     await world.scheduler.runFor(500);
     await world.run(transfer.leader.running!.node.engine.flush());
+    // A connection that survived the cut would retransmit all entries, and the follower would need no snapshot.
+    world.cluster.network.streams.breakConnections(transfer.leader.name, transfer.follower.name);
     transfer.#slowDownSnapshots();
     world.cluster.network.healAll();
     await transfer.untilSent(KEYS / 4);

@@ -73,7 +73,7 @@ test('Rule stalled-work-yields: replicas move while their node cannot delete an 
 test('Rule stalled-work-yields: a split whose copy hangs lets replicas move, and begins again afterwards', async () => {
   const world = await started({ ...SINGLE_NODE, groups: 4 });
   const { engine, splits } = nodesOf(world)[0]!;
-  const copy = engine.splits.copyToChildren.bind(engine);
+  const copy = engine.splits.copyToChildren.bind(engine.splits);
   let resume = (): void => undefined;
   const hang = new Promise<void>((resolve) => (resume = resolve));
   let copying = { steps: 0 };

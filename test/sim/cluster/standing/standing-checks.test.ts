@@ -109,9 +109,10 @@ test('Rule pre-vote-and-check-quorum: a follower that hears only the other follo
     world.cutOff(one, [other]);
   };
   assert.equal(await violationAfter(cutFollower), null);
+  // The same node may lead the meta group, and lose that group first.
   assert.match(
     (await violationAfter(cutFollower, {}, 'raft-lease-ignored')) ?? '',
-    /Rule pre-vote-and-check-quorum: group 1: /,
+    /Rule pre-vote-and-check-quorum: group [01]: /,
   );
 });
 
