@@ -1,7 +1,6 @@
 import { mkdirSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import type { ClusterStatus } from '../../src/base/cluster-json.js';
 import { NodeProcess } from './node-process.js';
 import { sleep } from './system.js';
@@ -37,7 +36,6 @@ const FLAGS = {
 const STATUS_LIMIT_MS = 2000;
 const LEADERS_LIMIT_MS = 60_000;
 const COMPACT_LIMIT_MS = 60_000;
-const PLANT = fileURLToPath(new URL('./plant.js', import.meta.url));
 
 /** What a cluster begins with. */
 export interface Beginning {
@@ -133,7 +131,7 @@ export class Cluster {
       prefix,
       environment: {
         ...this.environments.get(name),
-        ...(this.mutation !== null && { NODE_OPTIONS: `--import=${PLANT}`, CAIRN_CHAOS_MUTATION: this.mutation }),
+        ...(this.mutation !== null && { CAIRN_CHAOS_MUTATION: this.mutation }),
       },
       flags: this.#flags(name),
       logFile: join(this.directory, `${name}.log`),
