@@ -146,6 +146,10 @@ export function checkValues({ input }: { readonly input: SchemaJobs['checkValues
   return answerOf(() => schemaJobs.checkValues(input));
 }
 
+export function convertSchema({ input }: { readonly input: SchemaJobs['convertSchema']['input'] }): JobAnswer {
+  return answerOf(() => schemaJobs.convertSchema(input));
+}
+
 export function compileSchema({ input }: { readonly input: SchemaJobs['compileSchema']['input'] }): JobAnswer {
   return answerOf(() => schemaJobs.compileSchema(input));
 }

@@ -7,7 +7,6 @@ import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import { TextValue } from '../../encoding/json/draft.js';
 import { equalValues } from '../../encoding/json/equal.js';
-import { convertDraft07 } from '../../encoding/json/schema/draft-07.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -100,8 +99,9 @@ export class Schemas {
     const set = await this.latest();
     const stored = schemaOf(set, wanted.prefix);
     if (set === null || stored?.mode !== wanted.mode) return null;
+    const converted = await this.#options.executor.run('convertSchema', { schema: wanted.schema }, 'background');
     const valueOf = (json: string): TextValue => new TextValue(new JsonText(Buffer.from(json)), 0);
-    if (!equalValues(valueOf(stored.schema), valueOf(convertDraft07(wanted.schema)))) return null;
+    if (!equalValues(valueOf(stored.schema), valueOf(converted))) return null;
     // Only an administrator may make the workers compile a new schema.
     const { unchecked } = await this.#compile(stored.schema);
     const found = { version: stored.version, unchecked, pending: [] };

@@ -20,6 +20,8 @@ export type CheckValuesOutput = readonly (readonly Violation[])[];
 /** The jobs that workers do for schemas. */
 export type SchemaJobs = {
   checkValues: { input: CheckValuesInput; output: CheckValuesOutput };
+  /** The text that `compileSchema` would store, without the work of compiling. */
+  convertSchema: { input: { readonly schema: string }; output: string };
   /** Rejects with `invalid_schema`. The output has the text to store, and `unchecked` as in Schema. */
   compileSchema: {
     input: { readonly schema: string };
@@ -31,6 +33,7 @@ export const schemaJobs: {
   readonly [Name in keyof SchemaJobs]: (input: SchemaJobs[Name]['input']) => SchemaJobs[Name]['output'];
 } = {
   checkValues,
+  convertSchema: ({ schema }) => convertDraft07(schema),
   compileSchema(input) {
     const schema = convertDraft07(input.schema);
     return { schema, unchecked: compiledOnce(schema).unchecked };
