@@ -7,6 +7,7 @@ import { keyName, type Key } from '../commands/key.js';
 import type { TrackedRead, TrackedReads } from '../../replication/groups/tracked-reads.js';
 import type { FetchedRanges } from './fetched-ranges.js';
 import type { FetchedRows } from './fetched-rows.js';
+import type { MemoryWait } from '../../ports/memory-budget.js';
 import { ResponseMemory } from '../../ports/response-memory.js';
 import { workSpecOf, type Work } from './step.js';
 
@@ -50,12 +51,12 @@ export class Fetched {
   }
 
   /** Drops the values that were read, and waits until the budget has room for them and for `moreBytes`. */
-  async waitForMemory(moreBytes: number, maxWaitMs: number): Promise<void> {
+  async waitForMemory(moreBytes: number, wait: MemoryWait): Promise<void> {
     const { share, bytes } = this.memory!;
     for (const read of this.#reads.values()) this.versions.delete(read);
     share.release();
     this.memory = new ResponseMemory(share);
-    await share.grow(bytes + moreBytes, { maxWaitMs });
+    await share.grow(bytes + moreBytes, wait);
   }
 
   close(): void {

@@ -58,8 +58,6 @@ export const MAX_RANGE_WRITES = 4;
  * at this multiple of the memory budget, or of the limit of one branch.
  */
 const MAX_FETCHED_MULTIPLE = 3;
-/** How long a transaction waits for the memory of its values. It holds none of the values meanwhile. */
-const MAX_FETCH_WAIT_MS = 15_000;
 
 /** Keeps a partition from changing, as a split needs it. */
 export interface WriteGuard {
@@ -391,7 +389,10 @@ export class Writer {
         fetched.versions.set(read, needed);
       }),
     );
-    if (memory?.isRefused === true) await fetched.waitForMemory(this.#maxFetchedBytes - roomBytes, MAX_FETCH_WAIT_MS);
+    if (memory?.isRefused === true) {
+      const wait = { bytes: workSpecOf(work).bytes(work), maxWaitMs: this.#locks.maxWaitMs };
+      await fetched.waitForMemory(this.#maxFetchedBytes - roomBytes, wait);
+    }
     if (ranges.length > 0 && fetched.ranges === null) {
       fetched.ranges = await FetchedRanges.open(group, this.#rangePermits);
       // Short scans never yield, and a permit passes to the next write within the same loop turn.

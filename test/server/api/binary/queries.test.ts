@@ -49,7 +49,7 @@ test('queries beyond the limit run in their order, unless they were stopped, and
   }
 });
 
-test('Rule busy-nodes-queue: a query waits for memory until its timeout ends or its client stops it', async (t) => {
+test('Rule busy-nodes-queue: a query waits for memory for three timeouts, or until its client stops it', async (t) => {
   const clock = new ManualClock();
   const memory = new MemoryBudget(1 << 20, clock);
   const holders = [memory.share('response'), memory.share('response')];
@@ -60,7 +60,7 @@ test('Rule busy-nodes-queue: a query waits for memory until its timeout ends or 
   const patient = { json: bytes('{"prefix":"a","timeout":60}') };
   client.send({ id: 2, query: { json } }, { id: 3, query: patient }, { id: 4, query: patient });
   await until('all wait', () => memory.queues.response.length === 3);
-  clock.advance(9000);
+  clock.advance(29_000);
   assert.equal(memory.queues.response.length, 3);
   clock.advance(50_000);
   const rejected = (await client.next())!;
