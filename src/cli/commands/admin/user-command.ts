@@ -46,7 +46,7 @@ Examples:
     .action(set.bind(null, terminal));
   add('password [name]', 'change a password, by default your own; its user has to log in again')
     .option('--password-file <file>', 'file with the new password; - is standard input')
-    .option('--current-password-file <file>', 'file with the current password; administrators do not need it')
+    .option('--current-password-file <file>', 'file with the current password; needed only to change your own')
     .action(password.bind(null, terminal));
   add('delete <name>', 'delete a user and its tokens').action((name: string, options: ManagementOptions) =>
     deleteNamed(terminal, 'users', name, options),

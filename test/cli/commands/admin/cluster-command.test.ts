@@ -189,6 +189,12 @@ test('a node of release 0.1.0 is named as the probable cause, with the remedy', 
   );
 });
 
+test('the reason of a node that cannot serve the status is passed on', async (t) => {
+  const { code, err } = await status([await serve(t, { code: 'unavailable', detail: 'the rights are too old' }, 503)]);
+  assert.equal(code, 6);
+  assert.match(err, /the rights are too old/);
+});
+
 test('another port than a management port, another cluster and a wrong address are told', async (t) => {
   const other = await serve(t, { code: 'route_not_found' }, 404);
   const wrong = await status([other]);

@@ -65,7 +65,7 @@ function zonesOf(responses: readonly NodeStatuses[]): ZoneStatus | undefined {
 
 async function fetchStatuses(url: URL, timeoutMs: number, access: AccessOptions): Promise<NodeStatuses> {
   const answer = await fetchNode(url, { signal: AbortSignal.timeout(timeoutMs) }, access);
-  if (answer.status === 401 || answer.status === 403) throw await errorOf(answer);
+  if ([401, 403, 429, 503].includes(answer.status)) throw await errorOf(answer);
   const text = await answer.text();
   // Release 0.1.0 has this route for POST only.
   if (answer.status === 405) {
