@@ -543,10 +543,12 @@ function runningNode(
     reopenAuditLog: () => audit?.reopen(),
     async stop() {
       if (!(await node.settle())) return closeAll();
-      const { localService, host } = node.current;
+      const { localService, host, membership } = node.current;
       localService.drain();
       served.retire();
-      await Promise.all([host.leadership.handOver(HAND_OVER_MS), sleep(clock, config.shutdownNoticeMs)]);
+      // A removed node reaches no peer, so each request that it accepted would only time out.
+      const noticeMs = membership.isRemoved ? 0 : config.shutdownNoticeMs;
+      await Promise.all([host.leadership.handOver(HAND_OVER_MS), sleep(clock, noticeMs)]);
       await served.drain(config.shutdownTimeoutMs);
       await closeAll();
     },

@@ -124,7 +124,9 @@ async function startServices(
   const { version, known, peers, directory } = links;
   const { host } = local;
   if (!host.meta.isPresent && host.meta.lastMemberId !== NO_MEMBER) {
-    const problem = `${dataDir}: node "${nodeId}" was removed from its cluster; with an empty --data-dir it can join again`;
+    const problem =
+      `${dataDir}: node "${nodeId}" was removed from its cluster; ` +
+      'it can join again with an empty --data-dir, and with --join in place of --cluster';
     throw new CairnError('configuration', problem);
   }
   const context = contextOf(options, local, links);

@@ -73,7 +73,8 @@ export class Membership {
   #isChecking = false;
   #isClosed = false;
   /** Set once peers have reported that this node was removed, so that it leaves only once. */
-  #isLeaving = false;
+  /** The peers reject this node, because it was removed. */
+  isRemoved = false;
   #timer: Timer | null = null;
   #controllerTimer: Timer | null = null;
 
@@ -330,8 +331,8 @@ export class Membership {
   /** Called when peers reject this node as removed. The node no longer has any replica. */
   leaveCluster(): void {
     const { host, onRemoved } = this.#options;
-    if (this.#isLeaving || this.#isClosed || !host.changes.leave(host.meta)) return;
-    this.#isLeaving = true;
+    if (this.isRemoved || this.#isClosed || !host.changes.leave(host.meta)) return;
+    this.isRemoved = true;
     // If the removal is not persisted, the peers reject the node again at its next start.
     void this.#attempt(() => host.changes.forget(host.meta)).then(onRemoved);
   }
