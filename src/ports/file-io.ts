@@ -92,6 +92,15 @@ export async function writeFully(file: DiskFile, source: Uint8Array, offset: num
   }
 }
 
+export async function fileSize(disk: Disk, path: string): Promise<number> {
+  const file = await disk.open(path, 'read');
+  try {
+    return await file.size();
+  } finally {
+    await file.close();
+  }
+}
+
 export function fileSizeSync(disk: SyncDisk, path: string): number {
   const file = disk.open(path, 'read');
   try {

@@ -7,7 +7,7 @@
 
 import { Semaphore } from '../../base/semaphore.js';
 import { DiskError, isOutOfSpace, type Disk } from '../../ports/disk.js';
-import { fileSizeSync, readFully, writeFully } from '../../ports/file-io.js';
+import { fileSize, fileSizeSync, readFully, writeFully } from '../../ports/file-io.js';
 import type { Random } from '../../ports/random.js';
 
 /** Operators keep files named `ballast` for the same purpose, and the node must not remove those. */
@@ -129,8 +129,7 @@ export class Ballast {
   adopt(path: string): Promise<boolean> {
     const { disk } = this.#options;
     return this.#permit.run(async () => {
-      const file = await disk.open(path, 'read');
-      const bytes = await file.size().finally(() => file.close());
+      const bytes = await fileSize(disk, path);
       if (bytes < this.startBytes / 16 || !(await this.#isOwn(path))) return false;
       if (!(await this.#overwrite(path, bytes, new Uint8Array(this.startBytes)))) return false;
       let number = SEGMENT_DIVISORS.length;
