@@ -25,21 +25,37 @@ export function whyDiverged(state: MirrorState, found: Lineage, highest: Revisio
   const remedy = 'This mirror keeps its data. To follow that source, start it with an empty data directory';
   const ancestor = found.ancestors.find(({ id }) => id === own.id);
   if (ancestor === undefined) {
-    const cause = `${UNRELATED} ${own.id}, found ${found.id}: it is another cluster, or was built again`;
-    return `${cause}. If --mirror-from is wrong, correct it. ${remedy}`;
+    const mismatch = `${UNRELATED} ${own.id}, found ${found.id}`;
+    const shared = lastSharedRevision(own, found);
+    return shared === null
+      ? `${mismatch}: it is another cluster, or was built again. If --mirror-from is wrong, correct it. ${remedy}`
+      : `${mismatch}: two clusters were promoted after revision ${shared}. ${remedy}. ${rescueAdvice(state, shared)}`;
   }
   if (highest <= ancestor.lastRevision && mark < ancestor.nextRevision) return null;
-  const position = Math.max(highest, mark);
   const { lastRevision } = ancestor;
+  const cause = `the source was promoted at revision ${lastRevision}, and this mirror is at ${Math.max(highest, mark)}`;
+  return `${cause}. ${remedy}. ${rescueAdvice(state, lastRevision)}`;
+}
+
+/** Where two lineages have forked from their newest common ancestor. Null if they have no common ancestor. */
+function lastSharedRevision(own: Lineage, found: Lineage): Revision | null {
+  for (const { id, lastRevision } of own.ancestors.toReversed()) {
+    const same = found.ancestors.find((ancestor) => ancestor.id === id);
+    if (same !== undefined) return Math.min(lastRevision, same.lastRevision);
+  }
+  return null;
+}
+
+/** Tells how to save the writes after `lastRevision`, before the operator empties the data directory. */
+function rescueAdvice(state: MirrorState, lastRevision: Revision): string {
   const prefixes = servedPrefixes(state)
     .filter((prefix) => prefix !== '')
     .map(shellWord);
-  const times = ['--since', lastRevision, '--until', Math.max(mark, lastRevision)];
+  const times = ['--since', lastRevision, '--until', Math.max(state.mark?.revision ?? 0, lastRevision)];
   const end = servedPrefixes(state).some((prefix) => prefix.startsWith('-')) ? ['--'] : [];
   const command = ['cairn watch', ...times, ...end, ...prefixes].join(' ');
   const rescue = `Save the writes that the source lacks first: \`${command}\` lists them here`;
-  const fallback = `If that history is gone, ${exportCommand(state)} saves the values`;
-  return `the source was promoted at revision ${lastRevision}, and this mirror is at ${position}. ${remedy}. ${rescue}. ${fallback}`;
+  return `${rescue}. If that history is gone, ${exportCommand(state)} saves the values`;
 }
 
 /**

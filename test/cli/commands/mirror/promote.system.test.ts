@@ -139,7 +139,9 @@ test('a standby that is set up as standby.md says', async (t) => {
     await reaches(eu, 'the old source has diverged', ({ state }) => state === 'diverged');
     const status = await cairn(eu, admin, 'mirror status -o raw');
     assert.equal(status.code, 1);
-    const [, listing] = new RegExp(`cairn (watch --since ${promotedAt} --until \\d+)`).exec(status.out)!;
+    const [, listing] =
+      new RegExp(`cairn (watch --since ${promotedAt} --until \\d+)`).exec(status.out) ??
+      assert.fail(status.out + status.err);
     assert.match(await done(eu, admin, `${listing} -o json`), /"key":"lost"/);
     assert.equal((await cairn(us, admin, 'get lost')).code, 3);
     await reaches(us, 'the new source knows of the fence', ({ unfencedSource }) => unfencedSource === undefined);

@@ -141,7 +141,7 @@ test('a fenced source whose standby has died is promoted by force, and that stan
     assert.deepEqual(await valuesAt(world, b, 'a/1', 'a/2'), [1, 2]);
   }));
 
-test('a standby that completes its promotion after that way out is fenced', () =>
+test('a standby that completes its promotion after that way out is fenced, and tells how to save its writes', () =>
   staged(
     PAIR,
     async (world) => {
@@ -149,9 +149,11 @@ test('a standby that completes its promotion after that way out is fenced', () =
       void promoting(b);
       await world.until('the standby stops following', () => stateOf(b).promotion?.stage === 'closing');
       b.kill('power-loss');
-      await world.run(promoting(a, true));
+      const promotion = await world.run(promoting(a, true));
+      assert.ok(!(promotion instanceof CairnError));
       await world.run(b.start());
       await world.until('the standby has diverged', () => b.status().state === 'diverged');
+      assert.match(b.status().error!, new RegExp(`two clusters were promoted.*watch --since ${promotion.revision} `));
       assert.equal(a.status().role, 'source');
     },
     DIVERGES,
