@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
-const CAIRN_WITH_BUG = fileURLToPath(new URL('./plant.js', import.meta.url));
+const PLANTING_PROGRAM = fileURLToPath(new URL('./plant.js', import.meta.url));
 const START_LIMIT_MS = 60_000;
 const REMEMBERED_LINES = 20;
 
@@ -31,7 +31,7 @@ export class NodeProcess {
   readonly #lastLines: string[] = [];
 
   constructor({ prefix, flags, environment, logFile }: NodeCommand) {
-    const program = 'CAIRN_CHAOS_MUTATION' in environment ? CAIRN_WITH_BUG : CAIRN;
+    const program = 'CAIRN_CHAOS_MUTATION' in environment ? PLANTING_PROGRAM : CAIRN;
     const [command, ...parameters] = [...prefix, process.execPath, program, 'serve', '--insecure', ...flags] as [
       string,
       ...string[],
