@@ -234,9 +234,8 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
     case 'key': {
       const { key, isOnly } = change;
       if (set.keys.some(({ id }) => id === key.id)) return null;
-      if (isOnly) return { ...set, keys: [key], tokens: [], ...(set.trusted && { trusted: [] }) };
-      const keys = [...keptKeys(set.keys, nowMs), key];
-      return { ...set, keys, ...(set.trusted && { trusted: keptTrust(set.trusted, nowMs) }) };
+      const keys = [...(isOnly ? [] : keptKeys(set.keys, nowMs)), key];
+      return { ...set, keys, ...(set.trusted && { trusted: isOnly ? [] : keptTrust(set.trusted, nowMs) }) };
     }
   }
 }

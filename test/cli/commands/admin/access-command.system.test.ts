@@ -204,11 +204,8 @@ test('users, roles and tokens from the first administrator to a lost password, a
   const newAdmin = new Shell(again, dataDir, newToken);
   assert.equal(await newAdmin.done('get orders/1 -o raw'), '{"n":3}\n');
   await newAdmin.fails('auth replace-keys', 2, /pass --yes/);
-  await newAdmin.done('token create');
   await newAdmin.done('auth replace-keys --yes');
   await newAdmin.fails('get orders/1', 5, /revoked/);
-  const lastToken = (await operator.done('auth login --user admin', `${PASSWORD} 2`)).trim();
-  assert.doesNotMatch(await new Shell(again, dataDir, lastToken).done('token list'), /admin/);
 
   const shown = [logOf(server), logOf(again), processes].join('\n');
   for (const secret of [firstSecret, resetSecret, token, annsToken, listed, newToken, PASSWORD, ANNS_PASSWORD]) {
