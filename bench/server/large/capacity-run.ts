@@ -7,7 +7,6 @@ import { childrenCpuMs, stopAll } from '../../runner/child.js';
 import { diskBytes } from '../../runner/data-files.js';
 import { Unavailable, type Bench, type Figure } from '../../runner/row.js';
 import { plainFigure } from '../../runner/statistics.js';
-import { CACHE_FLAGS } from './stores.js';
 
 export const BYTES_PER_GB = 1e9;
 /** Enough for the node, its backup and the restored node: 49 GB for 30 million keys. */
@@ -46,7 +45,7 @@ export class CapacityRun {
 
   /** Starts the node if it is not running. */
   async node(): Promise<CairnNode> {
-    this.#node ??= await startCairn(this.nodeFolder, CACHE_FLAGS);
+    this.#node ??= await startCairn(this.nodeFolder);
     return this.#node;
   }
 

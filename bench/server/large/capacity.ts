@@ -21,7 +21,7 @@ import { ratioFigure } from '../../runner/statistics.js';
 import { BYTES_PER_GB, CapacityRun, gigabytes, stopwatch } from './capacity-run.js';
 import { compactingShare, provokeCompactions } from './compactions.js';
 import { ITEM_BYTES, shuffledIds, VALUE_BYTES } from './documents.js';
-import { CACHE_FLAGS, cairnStore, LARGE_BATCHES, load } from './stores.js';
+import { cairnStore, LARGE_BATCHES, load } from './stores.js';
 
 const PREFIX = 'key:';
 const BYTES_PER_MB = 1 << 20;
@@ -137,7 +137,7 @@ async function stopBackup(_: CapacityRun, node: CairnNode): Promise<void> {
 }
 
 async function restore(run: CapacityRun): Promise<void> {
-  const restored = await startCairn(path.join(copiesOf(run), 'restored'), CACHE_FLAGS);
+  const restored = await startCairn(path.join(copiesOf(run), 'restored'));
   const elapsed = stopwatch();
   await runCommand(restored, 'restore', path.join(copiesOf(run), 'backup'), '--to=newest');
   const timing = elapsed();
@@ -156,7 +156,7 @@ async function join(run: CapacityRun, first: CairnNode): Promise<void> {
   const before = JSON.parse(await readStatus(first, 'cluster')) as ClusterStatus;
   first.child.resetPeak();
   const elapsed = stopwatch();
-  const flags = [...CACHE_FLAGS, '--node-id=n2', `--join=127.0.0.1:${first.peerPort}`];
+  const flags = ['--node-id=n2', `--join=127.0.0.1:${first.peerPort}`];
   const second = await startCairn(path.join(run.bench.folder, 'second'), flags);
   while (!(await Promise.all([first, second].map((node) => hasApplied(node, before)))).every(Boolean))
     await sleep(POLL_MS);
