@@ -27,6 +27,13 @@ export const STALLED_AFTER_MS = 2000;
 /** After a long pause of the node itself, all clients seem stalled until their sockets are served. */
 const MIN_STALLED_CHECKS = 4;
 const MIN_PROGRESS = 1 / 8;
+/**
+ * A socket may get only 64 KiB in every second loop turn, so a node with long turns slows down its own transfers. A
+ * client that transfers this much per turn keeps up with the node, and is not stalled.
+ */
+const MIN_BYTES_PER_TURN = 16 << 10;
+/** A timer counts the turns, because `defer` would keep an idle node spinning. */
+const MIN_TURN_MS = 2;
 /** Small requests have half of the reserve for themselves, because a crowd of growing lists fills the other half. */
 const RESERVED_SHARE = 1 / 8;
 /** Stalled clients that together hold less of the budget are not the reason why work waits. */
@@ -64,6 +71,7 @@ interface Transfer {
   /** Gives back the part of the share that was only reserved. Returns false if there is no such part. */
   readonly shrink: (() => boolean) | undefined;
   sinceMs: number;
+  sinceTurn: number;
   /** How many checks have found no progress since then. */
   checks: number;
   bytes: number;
@@ -148,6 +156,9 @@ export class MemoryBudget {
   readonly #bytes: Record<Pool, number> = { smallRequests: 0, smallOthers: 0, large: 0 };
   #maxLargeRequestBytes = Infinity;
   #evictionTimer: Timer | null = null;
+  #turnTimer: Timer | null = null;
+  /** Advances only while memory is scarce. */
+  #turn = 0;
 
   constructor(maxBytes: number, clock: BudgetClock, queuePool?: QueuePool) {
     this.maxBytes = maxBytes;
@@ -257,7 +268,8 @@ export class MemoryBudget {
   awaitClient(share: MemoryShare, evict: Transfer['evict'] | null, shrink?: Transfer['shrink']): void {
     if (evict === null) this.#transfers.delete(share);
     else if (!this.#transfers.has(share)) {
-      this.#transfers.set(share, { evict, shrink, sinceMs: this.#clock.monotonicMs(), checks: 0, bytes: 0 });
+      const sinceMs = this.#clock.monotonicMs();
+      this.#transfers.set(share, { evict, shrink, sinceMs, sinceTurn: this.#turn, checks: 0, bytes: 0 });
     }
   }
 
@@ -265,9 +277,11 @@ export class MemoryBudget {
     const transfer = this.#transfers.get(share);
     if (transfer === undefined) return;
     transfer.bytes += bytes;
-    if (transfer.bytes < share.bytes * MIN_PROGRESS) return;
+    const turns = this.#turnTimer === null ? Infinity : this.#turn - transfer.sinceTurn + 1;
+    if (transfer.bytes < Math.min(share.bytes * MIN_PROGRESS, turns * MIN_BYTES_PER_TURN)) return;
     transfer.bytes = 0;
     transfer.checks = 0;
+    transfer.sinceTurn = this.#turn;
     transfer.sinceMs = this.#clock.monotonicMs();
   }
 
@@ -332,6 +346,7 @@ export class MemoryBudget {
   }
 
   #scheduleEviction(): void {
+    if (this.#turnTimer === null) this.#countTurn();
     if (this.#evictionTimer !== null) return;
     this.#evictionTimer = this.#clock.setTimer(EVICTION_INTERVAL_MS, () => {
       this.#evictionTimer = null;
@@ -339,6 +354,12 @@ export class MemoryBudget {
       if (this.isScarce) this.#scheduleEviction();
     });
   }
+
+  readonly #countTurn = (): void => {
+    this.#turn++;
+    const isNeeded = this.isScarce && this.#transfers.size > 0;
+    this.#turnTimer = isNeeded ? this.#clock.setTimer(MIN_TURN_MS, this.#countTurn) : null;
+  };
 
   #evictStalled(): void {
     const stalledSinceMs = this.#clock.monotonicMs() - STALLED_AFTER_MS;

@@ -124,6 +124,23 @@ test('a long pause of the node evicts no client', () => {
   assert.equal(budget.evictions, 1);
 });
 
+test('a client is evicted for its own slowness, but not for the long loop turns of the node', () => {
+  const isEvicted = (turnMs: number, bytesPerSecond: number): boolean => {
+    const { clock, budget, inside } = exhausted();
+    inside.awaitClient(() => undefined);
+    inside.resize(32 * MIB);
+    for (let elapsedMs = 0; elapsedMs < 3 * STALLED_AFTER_MS; elapsedMs += turnMs) {
+      inside.progressed((bytesPerSecond * turnMs) / 1000);
+      clock.advance(turnMs, turnMs);
+    }
+    return budget.evictions > 0;
+  };
+  for (const turnMs of [20, 50, 125, 300, 1000]) assert.equal(isEvicted(turnMs, (32_000 * 1000) / turnMs), false);
+  assert.equal(isEvicted(3, 640 << 10), true);
+  assert.equal(isEvicted(100, 64 << 10), true);
+  assert.equal(isEvicted(1000, 0), true);
+});
+
 test('a paused download stays while stalled clients hold little of the budget', async () => {
   const { clock, budget, inside } = exhausted();
   const download = budget.share('response');

@@ -45,6 +45,8 @@ import {
 import type { Operation } from './operation.js';
 
 const CHUNK_ITEMS = 1000;
+/** A stream does not learn how much a full socket has sent. The built-in server sends this much. */
+const BYTES_PER_DRAIN = 64 << 10;
 
 const RANGE_PATH = '/api/v1/kv/range';
 
@@ -266,8 +268,8 @@ function streamRange(
   };
   const staleness = stalenessHeader(range.isStale, scan.stalenessMs);
   const disposition = range.isDownload ? '\r\nContent-Disposition: attachment' : '';
-  return streamLines(exchange, writer, staleness + disposition, async (flush) => {
-    const { share } = memory;
+  const { share } = memory;
+  const write = async (flush: () => Promise<boolean>): Promise<void> => {
     await scan.read(Math.min(CHUNK_ITEMS, limit), CHUNK_BYTES, takeWithin(memory, take));
     memory.check();
     for (;;) {
@@ -282,5 +284,6 @@ function streamRange(
       await scan.read(Math.min(CHUNK_ITEMS, limit - count), CHUNK_BYTES, take);
     }
     writer.ascii(`{"done":true,"count":${count},"revision":${scan.revision}${range.hintMember}}\n`);
-  });
+  };
+  return streamLines(exchange, writer, staleness + disposition, write, () => share.progressed(BYTES_PER_DRAIN));
 }

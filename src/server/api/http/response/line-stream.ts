@@ -18,11 +18,13 @@ export async function streamLines(
   writer: ByteWriter,
   moreHeaders: string,
   write: (flush: () => Promise<boolean>) => Promise<void>,
+  onProgress: () => void = () => undefined,
 ): Promise<void> {
   const stream = new BodyStream(exchange, {
     begin: () =>
       `application/x-ndjson${exchange.context.dataHeaders(-1)}${commonHeaders(exchange)}` +
       `\r\nX-Content-Type-Options: nosniff${moreHeaders}`,
+    onProgress,
   });
   const flush = async (): Promise<boolean> => {
     if (writer.length >= CHUNK_BYTES / 2) {
