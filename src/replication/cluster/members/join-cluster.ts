@@ -109,13 +109,13 @@ async function askUntilAnswered(
         return (await callSeed(options, address, MEMBERSHIP, request)) as ClusterResponse;
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
-        if (error.code === 'membership_refused') throw new CairnError('configuration', `--join: ${error.message}`);
+        if (error.code === 'membership_refused') throw new CairnError('configuration', `cannot join: ${error.message}`);
         reasons.push(error.message);
       }
     }
     const text = reasons.join('; ');
     if (backoff.areOver) {
-      throw new CairnError('configuration', `--join: no node of the cluster has accepted this node: ${text}`);
+      throw new CairnError('configuration', `cannot join: no node of the cluster has accepted this node: ${text}`);
     }
     logger.info({ reason: text }, "waiting for a node of the cluster to accept this node's request to join");
     await backoff.pause();
