@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readFileSync, utimesSync } from 'node:fs';
+import fs, { readFileSync, utimesSync } from 'node:fs';
 import { test } from 'node:test';
 import { AdminToken } from '../../../src/platform/secrets/admin-token.js';
 import { temporaryDirectory } from '../../integration/data-directory.js';
@@ -19,6 +19,22 @@ test('the token of a reset ends after an hour on a node with encryption, and onl
   assert.equal(kindAtAge(61, false), 'reset');
   assert.throws(() => kindAtAge(61, true), { code: 'unauthenticated', message: /expires after an hour/ });
 });
+
+for (const code of ['ENOSPC', 'EDQUOT']) {
+  test(`${code} does not prevent the start, and the next start writes the token`, (t) => {
+    const dataDir = temporaryDirectory(t);
+    const warn = t.mock.fn();
+    const write = t.mock.method(fs, 'writeFileSync', () => {
+      throw Object.assign(new Error('the disk is full'), { code });
+    });
+    new AdminToken(dataDir).open(false, { warn });
+    write.mock.restore();
+    assert.equal(warn.mock.callCount(), 1);
+    const token = new AdminToken(dataDir);
+    token.open(false);
+    assert.equal(token.kindOf(readFileSync(`${dataDir}/admin-token`, 'utf8').trim()), 'first');
+  });
+}
 
 test('the token of a reset ends although the clock was set back', (t) => {
   const dataDir = temporaryDirectory(t);
