@@ -15,7 +15,8 @@ import { largeCairn, largeEtcd, untilIdle, type LoadedStore } from './loaded-sto
 const REQUESTS_PER_SECOND = 1000;
 const CONNECTIONS = 64;
 const MAX_ROUNDS = 3;
-const ROUND_SECONDS = 3;
+/** In a round of a few seconds, a single slow sync decides the p99. */
+const ROUND_SECONDS = 20;
 /** Long enough for a compaction of level 0 to end, and to remove its inputs. */
 const COMPACTING_SECONDS = 12;
 const BESIDE_COMPACTIONS: Bar = { reach: 5, aim: 2, better: 'lower' };
@@ -85,7 +86,7 @@ export async function latencyBesideCompactions(bench: Bench): Promise<Figure[]> 
   for (let round = 0; round < Math.min(bench.rounds, MAX_ROUNDS); round++) {
     await settle(cairn.node);
     await dropFromPageCache(tables);
-    await quiet.measure(bench, bench.quick ? bench.seconds : ROUND_SECONDS);
+    await quiet.measure(bench, seconds);
     await provokeCompactions(cairn.node, cairn.keys);
     await dropFromPageCache(tables);
     const [share] = await Promise.all([compactingShare(cairn.node, seconds), busy.measure(bench, seconds)]);
