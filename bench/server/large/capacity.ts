@@ -160,7 +160,7 @@ async function join(run: CapacityRun, first: CairnNode): Promise<void> {
   const second = await startCairn(path.join(run.bench.folder, 'second'), flags);
   while (!(await Promise.all([first, second].map((node) => hasApplied(node, before)))).every(Boolean))
     await sleep(POLL_MS);
-  run.reportTime('join', 'a second node joins and copies all partitions', elapsed());
+  run.reportTime('join', 'a second node joins and copies all data', elapsed());
   const sender = `the first node: ${Math.round(first.child.peakMegabytes())} MB`;
   run.report('join-memory', 'peak memory of the joining node', second.child.peakMegabytes(), 'MB', sender);
 }
