@@ -109,7 +109,7 @@ async function measureEngine(directory: string): Promise<Figures> {
       throw error;
     },
   });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   let revision = 1;
   const record = new Uint8Array(VALUE_BYTES + 1);
   const fill = await perSecond(ENTRIES, async () => {

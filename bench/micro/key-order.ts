@@ -101,7 +101,7 @@ async function measure(directory: string, spaceCount: number): Promise<Record<st
     });
   const prng = new Prng(1);
   let engine = await open(KEYS * 1000);
-  const replicaIds = await engine.createReplicas(Array.from({ length: spaceCount }, (_, i) => i + 1));
+  const replicaIds = await engine.replicas.createAll(Array.from({ length: spaceCount }, (_, i) => i + 1));
   const spaces = replicaIds.map((replicaId) => spaceOf(replicaId, USER_DATA));
   const writeUs = (await cpuUs(1, () => fill(engine, spaces))) / KEYS;
   const { flushedBytes, compactionWrittenBytes } = engine.stats();

@@ -131,7 +131,7 @@ class Life {
     const named = engine.stats().levels.reduce((sum, level) => sum + level.files, 0);
     assert.equal(files, named, 'only tables of the tree are left');
     memory.reached.orphans += before - files;
-    for (const { groupId, replicaId, appliedIndex } of engine.groupStates().values()) {
+    for (const { groupId, replicaId, appliedIndex } of engine.replicas.groupStates().values()) {
       applied.set(groupId, { replicaId, index: appliedIndex });
     }
     return new Life(engine, machine, memory, applied);
@@ -144,7 +144,7 @@ class Life {
   async work(entries: number): Promise<void> {
     const { engine, memory, applied } = this;
     if (applied.size === 0) {
-      const replicaIds = await engine.createReplicas([GROUP, OTHER]);
+      const replicaIds = await engine.replicas.createAll([GROUP, OTHER]);
       [GROUP, OTHER].forEach((groupId, i) => applied.set(groupId, { replicaId: replicaIds[i]!, index: 0 }));
     }
     const captured = new Map<number, number>();
@@ -167,7 +167,7 @@ class Life {
   /** The whole import, while the other group is written to. */
   async import(): Promise<void> {
     const { engine, memory, applied, machine } = this;
-    const importer = await engine.beginReplicaImport({ batchBytes: memory.batchBytes });
+    const importer = await engine.replicas.beginImport({ batchBytes: memory.batchBytes });
     const { replicaId } = importer;
     assert.ok(replicaId > memory.lastReplicaId, `replica id ${replicaId} after ${memory.lastReplicaId}`);
     memory.lastReplicaId = replicaId;
@@ -192,7 +192,7 @@ class Life {
   /** The group has its former replica with what was flushed, or the snapshot: never a mix. */
   async verify(): Promise<void> {
     const { engine, memory } = this;
-    const states = engine.groupStates();
+    const states = engine.replicas.groupStates();
     if (states.size === 0) {
       assert.ok(!memory.isInstalled && [...memory.written.values()].every(({ promised }) => promised === 0));
       return;
@@ -221,7 +221,7 @@ class Life {
       }
     }
     // One replica for each group: the edit that installs the new replica ends the former one.
-    assert.equal(engine.flushedIndexes().size, 2);
+    assert.equal(engine.replicas.flushedIndexes().size, 2);
   }
 
   async close(): Promise<void> {

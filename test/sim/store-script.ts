@@ -208,7 +208,7 @@ export class Store {
         found.every((id) => id === undefined),
         `some groups without others: ${found.join(' ')}`,
       );
-      this.#memory.replicaIds = await this.#engine.createReplicas(this.#groups.map(({ memory }) => memory.groupId));
+      this.#memory.replicaIds = await this.#engine.replicas.createAll(this.#groups.map(({ memory }) => memory.groupId));
     } else {
       this.#memory.replicaIds = found as number[];
     }

@@ -74,7 +74,7 @@ export class NodeBounds {
  * log keeps its entries too.
  */
 export function isKeptForReaders({ log, engine, host }: Running['node']): boolean {
-  const flushed = engine.flushedIndexes();
+  const flushed = engine.replicas.flushedIndexes();
   const keepers = log.pinning((_group, replicaId) => flushed.get(replicaId) ?? Infinity);
   return keepers.some(({ group }) => host.allGroups[group]?.isPresent === false);
 }

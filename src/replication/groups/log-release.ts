@@ -84,7 +84,7 @@ export class LogRelease {
   /** Call this periodically until no segment uses an old key, because an idle node would never flush by itself. */
   async retireOldKeys(): Promise<void> {
     if (!this.#log.keepsOldKeys || bugPlanted('log-old-keys-stay')) return;
-    const indexes = this.#engine.flushedIndexes();
+    const indexes = this.#engine.replicas.flushedIndexes();
     const flushedIndexOf: FlushedIndexOf = (_group, replicaId) => indexes.get(replicaId) ?? Infinity;
     const gainsByFlush = ({ group: groupId, replicaId }: ReplicaRange): boolean => {
       const group = this.#groups.find((each) => each.replicaId === replicaId);
@@ -126,7 +126,7 @@ export class LogRelease {
    */
   #flushedIndexes(): FlushedIndexOf {
     // Use the manifest, not the state captured by the flush, which misses replicas that were created since.
-    const indexes = this.#engine.flushedIndexes();
+    const indexes = this.#engine.replicas.flushedIndexes();
     const keepsForOthers = this.#keepsForOthers && !bugPlanted('log-released-under-snapshot');
     for (const { replicaId, raft, isPresent, keepsLogAbove } of this.#groups) {
       // The core of a replica that has left is empty. But until the manifest says that it left, the

@@ -506,9 +506,9 @@ function coreFactory(
 /** The state of each group in the manifest. In a new directory this makes the groups. */
 async function groupStates(engine: Engine, identity: NodeIdentity): Promise<GroupState[]> {
   const ids = groupIds(identity.partitions);
-  const known = engine.groupStates();
+  const known = engine.replicas.groupStates();
   const isNew = identity.logId === '';
-  const replicaIds = isNew ? await engine.createReplicas(ids) : [];
+  const replicaIds = isNew ? await engine.replicas.createAll(ids) : [];
   return ids.map((groupId, i) => {
     const state = isNew ? emptyGroupState(groupId, replicaIds[i]!) : known.get(groupId);
     if (state === undefined) {

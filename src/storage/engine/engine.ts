@@ -5,13 +5,10 @@
 // version at or below it.
 
 import { NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
-import { assert, AssertionFailure } from '../../base/assert.js';
+import { AssertionFailure } from '../../base/assert.js';
 import { equalRanges } from '../../base/bytes.js';
-import { PLAIN } from '../../base/key-id.js';
-import { SILENT_LOGGER } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
-import { NO_DIRECTORY_KEYS } from '../../encoding/codec/keyring.js';
 import type { Cursor } from '../lsm/cursor.js';
 import type { PrefetchList } from '../lsm/memtable/hash-index.js';
 import type { Memtable } from '../lsm/memtable/memtable.js';
@@ -27,56 +24,34 @@ import {
   writeSpace,
 } from '../lsm/row-key.js';
 import { ABSENT, BLOCKED, FOUND, type FindResult } from '../lsm/table/table-reader.js';
-import { emptyGroupState, type GroupState, type VersionEdit } from '../lsm/version/version-edit.js';
-import type { Version } from '../lsm/version/version.js';
-import { BlockLoader } from './block-reader/block-loader.js';
-import { BlockReader } from './block-reader/block-reader.js';
-import { BlockCache } from './cache/block-cache.js';
+import type { GroupState } from '../lsm/version/version-edit.js';
 import { newDamageNote } from './damage/read-errors.js';
-import { TableDamage } from './damage/table-damage.js';
+import type { TableDamage } from './damage/table-damage.js';
 import { patchTable, type RepairSource } from './damage/table-patcher.js';
 import { EngineCursor, PinnedSources, ScanCursor, SkippingScanCursor, type ScanSources } from './engine-cursor.js';
-import {
-  CONCURRENT_BLOCK_READS,
-  DEFAULT_LEVEL0_LIMITS,
-  DEFAULT_MAX_FROZEN_MEMTABLES,
-  LEVEL_FACTOR,
-  MAX_TARGET_TABLE_SIZE_BYTES,
-  tableOptionsOf,
-  type CapturedState,
-  type EngineOptions,
-  type Level0Limits,
-} from './engine-options.js';
+import type { CapturedState, EngineOptions } from './engine-options.js';
+import { EngineParts } from './engine-parts.js';
 import { collectStats, type EngineStats } from './engine-stats.js';
 import { KeyOrders } from './key-order/key-orders.js';
-import type { Manifest } from './manifest/manifest.js';
-import { ManifestKeys } from './manifest/manifest-keys.js';
-import { FlushPipeline } from './memtables/flush-pipeline.js';
-import { MemtableSet } from './memtables/memtable-set.js';
+import type { MemtableSet } from './memtables/memtable-set.js';
 import { ShortLivedRows } from './memtables/short-lived-rows.js';
-import { collectOrphans, openManifest, openTables, TABLES_DIRECTORY } from './open-tree.js';
-import { PagePool } from './pages/page-pool.js';
+import { openTree, type OpenedTree } from './open-tree.js';
 import { Hit, lookupTables, PointRead, TableWalk, type FoundRecord, type PointReads } from './point-read.js';
 import { RecordCopies } from './record-copies.js';
 import { isUserScan, type RowBounds, type ScanRange } from './range-cursors.js';
 import { seekLimits, SeekMemory } from './seek-memory.js';
-import { Retry } from './retry.js';
 import { firstMorsel } from './morsel.js';
 import { shareTable, type SharedScan } from './shared-scan.js';
-import type { ReplicaImporter } from './snapshot/replica-importer.js';
-import type { ReplicaSnapshot, ReplicaSnapshotRequest } from './snapshot/replica-snapshot.js';
-import { ReplicaTransfers, type ReplicaImportOptions } from './snapshot/replica-transfers.js';
-import { ReplicaSplits } from './split/replica-splits.js';
+import type { ReplicaSplits } from './split/replica-splits.js';
+import { StoredReplicas } from './stored-replicas.js';
 import { TombstoneRuns } from './tombstone-runs/tombstone-runs.js';
 import { ScanShortcuts } from './tombstone-runs/scan-shortcuts.js';
 import { DEFAULT_TOMBSTONE_RUN_LIMITS, type RunScanContext } from './tombstone-runs/run-scan.js';
-import { Compactor, type CompactionWork, type TreeContext } from './tree/compactor.js';
-import { History } from './tree/history.js';
-import { KeyRewrite } from './tree/key-rewrite.js';
-import { Purge } from './tree/purge.js';
-import { TableStore, type OpenTable } from './tree/table-store.js';
-import { VersionSet } from './tree/version-set.js';
-import { DiskSpace } from '../space/disk-space.js';
+import type { CompactionWork } from './tree/compactor.js';
+import type { History } from './tree/history.js';
+import type { KeyRewrite } from './tree/key-rewrite.js';
+import type { VersionSet } from './tree/version-set.js';
+import type { DiskSpace } from '../space/disk-space.js';
 
 export { ABSENT, BLOCKED, FOUND } from '../lsm/table/table-reader.js';
 
@@ -103,8 +78,8 @@ const PREPARE_SPARE_FILL = 0.5;
 
 /**
  * The storage of one node: memtables over a tree of tables, for all replicas. This class has the writes and
- * reads, and connects the other parts (README.md). `history`, `space`, `splits`, `damage` and `keyRewrite` are the parts
- * that other layers use directly.
+ * reads. `EngineParts` connects the background work. Other layers use the members `replicas`, `history`, `space`,
+ * `splits`, `damage` and `keyRewrite` directly.
  *
  * The engine has no log. Entries that are not in tables yet are in the node's log (src/storage/log). After
  * a restart the node applies them again, from `recovered` on.
@@ -119,32 +94,19 @@ export class Engine {
   readonly keyRewrite: KeyRewrite;
   readonly damage: TableDamage;
   readonly history: History;
+  readonly replicas: StoredReplicas;
   readonly splits: ReplicaSplits;
   readonly space: DiskSpace;
   readonly seekMemory: SeekMemory;
 
   readonly #options: EngineOptions;
-  readonly #level0: Level0Limits;
-  readonly #maxFrozenMemtables: number;
-  readonly #manifest: Manifest;
+  readonly #parts: EngineParts;
   readonly #memtables: MemtableSet;
+  readonly #versions: VersionSet;
   readonly #shortLived: ShortLivedRows;
   readonly #tombstoneRuns: TombstoneRuns;
   readonly #scanSources: ScanSources;
-  readonly #pages: PagePool | null;
   readonly #runScans: RunScanContext;
-  readonly #cache: BlockCache;
-  readonly #store: TableStore;
-  readonly #versions: VersionSet;
-  readonly #flushes: FlushPipeline;
-  readonly #compactor: Compactor;
-  readonly #purge: Purge;
-  readonly #transfers: ReplicaTransfers;
-  readonly #retry: Retry;
-  #isClosing = false;
-  /** An Int32 each, which workers read. */
-  readonly #flushesWaiting = new SharedArrayBuffer(4);
-  readonly #closing = new SharedArrayBuffer(4);
   /** The row key of the last lookup, and the state needed to continue that lookup. */
   readonly #row = new Uint8Array(MAX_ROW_KEY_BYTES);
   readonly #walk: TableWalk;
@@ -152,233 +114,44 @@ export class Engine {
   /** The revision of the last look-up if it was BLOCKED and nothing was written since; else -1. */
   #blockedAt: Revision = -1;
   #blockedLength = 0;
-  #failure: Error | null = null;
-  #arenaJobs: Promise<void> = Promise.resolve();
 
   static async open(options: EngineOptions): Promise<Engine> {
-    const { disk, directory, space = new DiskSpace({ disk, directory }) } = options;
-    const log = options.log ?? SILENT_LOGGER;
-    const tablesDirectory = `${directory}/${TABLES_DIRECTORY}`;
-    const manifestKeys = new ManifestKeys(options.keys, options.random);
-    const { manifest, version } = await openManifest(disk, directory, tablesDirectory, manifestKeys);
-    await collectOrphans(disk, tablesDirectory, version, log);
-    const cache =
-      options.createBlockCache?.(options.blockCacheSizeBytes) ?? new BlockCache(options.blockCacheSizeBytes);
-    const { blockReaderThread, keys = NO_DIRECTORY_KEYS } = options;
-    const reader =
-      blockReaderThread === undefined
-        ? null
-        : new BlockReader(blockReaderThread, { tablesDirectory, keys, arena: cache.buffers }, (callback) =>
-            options.clock.defer(callback),
-          );
-    const loader = new BlockLoader(cache, reader, options.clock, options.concurrentReads ?? CONCURRENT_BLOCK_READS);
-    const store = new TableStore(disk, space, tablesDirectory, keys, cache, loader, reader);
-    const tables = await openTables(store, version, options.tableMetas).catch(async (error: unknown) => {
-      await store.closeAll();
-      await reader?.close();
-      await manifest.close();
-      throw error;
-    });
-    options.tableMetas?.clear();
-    const retry = new Retry({ ...options, space });
-    let engine: Engine | null = null;
-    const onError = (error: unknown): void => {
-      if (engine !== null) engine.#fail(error);
-    };
-    const versions = new VersionSet(manifest, store, retry, version, tables, onError);
-    engine = new Engine({ ...options, space }, tablesDirectory, manifest, cache, store, versions, retry);
-    engine.#compactor.wake();
+    const engine = new Engine(options, await openTree(options));
+    engine.#parts.compactor.wake();
     return engine;
   }
 
-  private constructor(
-    options: EngineOptions & { readonly space: DiskSpace },
-    tablesDirectory: string,
-    manifest: Manifest,
-    cache: BlockCache,
-    store: TableStore,
-    versions: VersionSet,
-    retry: Retry,
-  ) {
-    const { space, clock, pageThreads } = options;
-    const logger = options.log ?? SILENT_LOGGER;
+  private constructor(options: EngineOptions, tree: OpenedTree) {
+    const { clock } = options;
+    const { cache, store, space } = tree.files;
+    const { groups, clockBound, nextReplicaId } = tree.version;
+    const parts = new EngineParts(options, tree, this);
+    const { memtables, versions } = parts;
     this.#options = options;
-    this.space = space;
-    this.#level0 = { ...DEFAULT_LEVEL0_LIMITS, ...options.level0 };
-    this.#maxFrozenMemtables = options.maxFrozenMemtables ?? DEFAULT_MAX_FROZEN_MEMTABLES;
-    this.#manifest = manifest;
-    this.#cache = cache;
-    this.#store = store;
+    this.#parts = parts;
+    this.#memtables = memtables;
     this.#versions = versions;
-    this.#retry = retry;
-    this.#walk = new TableWalk(versions.current);
-    this.#reads = { store, versions, copies: new RecordCopies(options.clock) };
-    const { groups, clockBound, nextReplicaId } = versions.current.version;
+    this.#shortLived = new ShortLivedRows(memtables, this);
+
     this.recovered = { groups, clockBound, nextReplicaId };
-    this.history = new History(versions, options);
-    this.#memtables = new MemtableSet(options.memtableSizeBytes, (buffer, recycled) =>
-      this.#prepareArena(buffer, recycled),
-    );
-    this.#shortLived = new ShortLivedRows(this.#memtables, this);
-    this.#tombstoneRuns = new TombstoneRuns(options.clock);
-    this.#pages = pageThreads === undefined ? null : new PagePool({ ...pageThreads, store, clock, logger, cache });
-    store.onClose = (fileNumber) => this.#pages?.forget(fileNumber);
-    this.#scanSources = { memtables: this.#memtables, versions, orders: new KeyOrders(cache, this.#pages) };
+    this.replicas = new StoredReplicas(parts, this.#shortLived);
+    this.keyRewrite = parts.keyRewrite;
+    this.damage = parts.damage;
+    this.history = parts.history;
+    this.splits = parts.splits;
+    this.space = space;
     this.seekMemory = new SeekMemory(versions, options.seeks ?? seekLimits(cache.capacityBytes), clock);
+
+    this.#walk = new TableWalk(versions.current);
+    this.#reads = { store, versions, copies: new RecordCopies(clock) };
+    this.#tombstoneRuns = new TombstoneRuns(clock);
+    this.#scanSources = { memtables, versions, orders: new KeyOrders(cache, parts.pages) };
     this.#runScans = {
       runs: this.#tombstoneRuns,
       limits: options.tombstoneRuns ?? DEFAULT_TOMBSTONE_RUN_LIMITS,
       versions,
       open: (range, absentRows) => new ScanCursor(this.#scanSources, range, absentRows),
     };
-    const flushesWaiting = this.#flushesWaiting;
-    const tree = this.#treeContext(tablesDirectory);
-    this.damage = new TableDamage({ ...tree, logger });
-    this.damage.onChange(() => this.#compactor.wake());
-    const compacting = {
-      ...tree,
-      damage: this.damage,
-      logger,
-      urgentLevel0Tables: this.#level0.slowTables,
-      flushSpaceBytes: this.#maxFrozenMemtables * options.memtableSizeBytes,
-    };
-    this.#compactor = new Compactor({
-      ...compacting,
-      flushesWaiting,
-      threads: options.compactionThreads ?? 1,
-      hasLittleMemory: options.hasLittleMemory ?? false,
-      automatic: options.automaticCompaction ?? true,
-    });
-    space.tree = {
-      versions,
-      retry,
-      frozenBytes: () => this.#memtables.frozen.reduce((sum, { memtable }) => sum + memtable.usedBytes, 0),
-      isMerging: () => this.#compactor.merging !== null,
-    };
-    this.#purge = new Purge({ ...compacting, compactor: this.#compactor });
-    this.splits = new ReplicaSplits({ ...compacting, compactor: this.#compactor }, () => this.flush());
-    const writingId = options.keys?.writingId ?? PLAIN;
-    this.keyRewrite = new KeyRewrite({ ...compacting, writingId, manifest, compactor: this.#compactor });
-    this.#transfers = new ReplicaTransfers({ ...tree, compactor: this.#compactor, memtables: this.#memtables, clock });
-    const onInstalled = this.#onFlushed.bind(this);
-    this.#flushes = new FlushPipeline({ ...tree, memtables: this.#memtables, flushesWaiting, onInstalled });
-  }
-
-  #treeContext(tablesDirectory: string): TreeContext {
-    const options = this.#options;
-    return {
-      versions: this.#versions,
-      store: this.#store,
-      history: this.history,
-      disk: options.disk,
-      space: this.space,
-      executor: options.executor,
-      retry: this.#retry,
-      tablesDirectory,
-      limits: {
-        level0Tables: this.#level0.compactionTables,
-        levelBaseBytes: options.levelBaseSizeBytes ?? 4 * options.memtableSizeBytes,
-        levelFactor: LEVEL_FACTOR,
-      },
-      targetTableBytes:
-        options.targetTableSizeBytes ?? Math.min(MAX_TARGET_TABLE_SIZE_BYTES, options.memtableSizeBytes),
-      table: tableOptionsOf(options),
-      closing: this.#closing,
-      onError: (error) => this.#fail(error),
-    };
-  }
-
-  #onFlushed(captured: CapturedState, added: OpenTable | null): void {
-    this.hit.clear();
-    if (added !== null && added.reader.meta.properties.tombstoneCount > 0) this.#purge.resetBackoff();
-    this.#options.onFlushed?.(captured.groups);
-    this.space.update();
-    this.#compactor.wake();
-  }
-
-  // --- Replicas and groups: each change is durable when the promise resolves.
-
-  /** The durable state of each group, by groupId. */
-  groupStates(): ReadonlyMap<number, GroupState> {
-    return this.#versions.current.version.groups;
-  }
-
-  /**
-   * The index up to which each live replica's entries are in tables; 0 when no flush has covered
-   * the replica yet. Dropped replicas are missing.
-   */
-  flushedIndexes(): Map<number, number> {
-    const { groups, liveReplicas } = this.#versions.current.version;
-    const indexes = new Map([...liveReplicas].map((replicaId) => [replicaId, 0]));
-    for (const { replicaId, appliedIndex } of groups.values()) {
-      if (liveReplicas.has(replicaId)) indexes.set(replicaId, appliedIndex);
-    }
-    return indexes;
-  }
-
-  /** Creates a replica for each group, with an id that no replica had before. */
-  async createReplicas(groupIds: readonly number[]): Promise<number[]> {
-    let replicaIds: number[] = [];
-    await this.#versions.commit((version) => {
-      const first = version.nextReplicaId;
-      replicaIds = groupIds.map((_, i) => first + i);
-      const groups = groupIds.flatMap((groupId, i) =>
-        version.groups.has(groupId) ? [] : [emptyGroupState(groupId, first + i)],
-      );
-      return { nextReplicaId: first + groupIds.length, createdReplicas: replicaIds, groups };
-    });
-    return replicaIds;
-  }
-
-  async createReplica(groupId: number): Promise<number> {
-    const [replicaId] = await this.createReplicas([groupId]);
-    assert(replicaId !== undefined, 'a replica was asked for');
-    return replicaId;
-  }
-
-  /**
-   * Gives the group a new, empty replica and drops the one that it had. `installed` is called in
-   * the turn in which readers find the new one.
-   */
-  async replaceReplica(stateOf: (replicaId: number) => GroupState, installed: () => void): Promise<void> {
-    const edit = (version: Version): VersionEdit => {
-      const replicaId = version.nextReplicaId;
-      const state = stateOf(replicaId);
-      const former = version.groups.get(state.groupId)?.replicaId;
-      return {
-        nextReplicaId: replicaId + 1,
-        createdReplicas: [replicaId],
-        droppedReplicas: former !== undefined && version.liveReplicas.has(former) ? [former] : [],
-        groups: [state],
-      };
-    };
-    await this.#versions.commit(edit, [], installed);
-    this.#compactor.wake();
-  }
-
-  // --- Snapshots of replicas, on their way to and from other nodes.
-
-  /**
-   * A snapshot of a replica as of the last applied entry, read in chunks. Call it between two
-   * entries. Must be closed.
-   */
-  openReplicaSnapshot(request: ReplicaSnapshotRequest): ReplicaSnapshot {
-    if (!bugPlanted('engine-snapshot-without-short-lived')) this.#shortLived.moveToMemtable();
-    return this.#transfers.open(request);
-  }
-
-  /** Turns such chunks into a new replica. Must be finished or aborted. */
-  beginReplicaImport(options: ReplicaImportOptions = {}): Promise<ReplicaImporter> {
-    return this.#transfers.begin(options);
-  }
-
-  /** Fills the holes of a table from other replicas. Does nothing unless the table is in `damage.repairable`. */
-  async repairTable(fileNumber: number, source: RepairSource): Promise<void> {
-    const finding = this.damage.findingToRepair(fileNumber);
-    if (finding === undefined) return;
-    const { clock } = this.#options;
-    const context = { versions: this.#versions, transfers: this.#transfers, compactor: this.#compactor, clock };
-    await patchTable(context, finding.table, finding.holes, source);
   }
 
   // --- Writes.
@@ -437,35 +210,36 @@ export class Engine {
 
   /** Flushes and compactions eventually return the pressure to `none` (rule write-stalls-end). */
   get pressure(): Pressure {
-    const { diskFull } = this.#retry;
-    const level0 = this.#versions.current.version.levels[0]!.length;
+    const { retry, failure, level0, maxFrozenMemtables } = this.#parts;
+    const level0Tables = this.#versions.current.version.levels[0]!.length;
     const frozen = this.#memtables.frozen.length;
-    const behind = frozen >= this.#maxFrozenMemtables;
-    if (diskFull || this.#failure !== null || level0 >= this.#level0.stopTables) return 'stop';
-    if (frozen > this.#maxFrozenMemtables || !this.hasRoomBeyond(0)) return 'stop';
-    return behind || level0 >= this.#level0.slowTables ? 'slow' : 'none';
+    if (retry.diskFull || failure !== null || level0Tables >= level0.stopTables) return 'stop';
+    if (frozen > maxFrozenMemtables || !this.hasRoomBeyond(0)) return 'stop';
+    return frozen >= maxFrozenMemtables || level0Tables >= level0.slowTables ? 'slow' : 'none';
   }
 
   /** Whether the memtables have room for more than the writes that were accepted, but are not applied yet. */
   hasRoomBeyond(pendingBytes: number): boolean {
-    return this.#memtables.frozen.length < this.#maxFrozenMemtables || !this.#memtables.isNearlyFull(pendingBytes);
+    return (
+      this.#memtables.frozen.length < this.#parts.maxFrozenMemtables || !this.#memtables.isNearlyFull(pendingBytes)
+    );
   }
 
   /** True while damaged tables block the compaction of level 0, which then grows until writes are rejected. */
   get hasStoppedCompacting(): boolean {
-    return this.#compactor.isBlocked;
+    return this.#parts.compactor.isBlocked;
   }
 
   /** How far the backlog of compactions is beyond the size at which writes slow down, in tables. */
   get backlogExcess(): number {
-    return Math.max(0, this.#compactor.backlogTables - this.#level0.slowTables + 1);
+    return Math.max(0, this.#parts.compactor.backlogTables - this.#parts.level0.slowTables + 1);
   }
 
   /** The cause of `pressure`; null when there is none. */
   get pressureReason(): PressureReason | null {
-    if (this.#retry.diskFull) return 'disk_full';
-    if (this.#versions.current.version.levels[0]!.length >= this.#level0.slowTables) {
-      return this.#compactor.isShortOfSpace ? 'disk_full' : 'level0';
+    if (this.#parts.retry.diskFull) return 'disk_full';
+    if (this.#versions.current.version.levels[0]!.length >= this.#parts.level0.slowTables) {
+      return this.#parts.compactor.isShortOfSpace ? 'disk_full' : 'level0';
     }
     return this.pressure === 'none' ? null : 'flush_behind';
   }
@@ -564,18 +338,19 @@ export class Engine {
    */
   shareMorsel(wanted: ScanRange, maxBytes: number): { readonly scan: SharedScan; release(): void } {
     const pinned = new PinnedSources(this.#memtables, this.#versions);
+    const { store } = this.#parts.files;
     const note = newDamageNote();
     const all = pinned.held.map(({ memtable }) => memtable);
     const listed = bugPlanted('scan-piece-without-frozen') ? all.slice(0, 1) : all;
     const { range, memtables, levels } = firstMorsel(listed, pinned.view.levels, wanted, maxBytes);
     const tables = levels.map((level) =>
-      level.map((table) => shareTable(table, this.#store.path(table.file.fileNumber), note)),
+      level.map((table) => shareTable(table, store.path(table.file.fileNumber), note)),
     );
     return {
-      scan: { range, memtables, tables, keys: this.#store.keys, clockSteps: this.clockSteps },
+      scan: { range, memtables, tables, keys: store.keys, clockSteps: this.clockSteps },
       release: () => {
         // A worker may end after the engine.
-        if (this.#isClosing) return;
+        if (this.#parts.retry.closing) return;
         this.damage.takeNote(note);
         pinned.release();
       },
@@ -588,17 +363,17 @@ export class Engine {
   flush(): Promise<void> {
     if (!bugPlanted('engine-flush-without-short-lived')) this.#shortLived.moveToMemtable();
     if (this.#memtables.active.memtable.versionCount > 0) return this.#rotate(0, 0);
-    return this.#flushes.add(null, this.#options.captureAppliedState());
+    return this.#parts.flushes.add(null, this.#options.captureAppliedState());
   }
 
   /** Flushes, then merges all tables into one level. Rejects with `disk_full` instead of waiting for space. */
   async compact(): Promise<void> {
-    await this.#retry.unlessFull(async () => {
+    await this.#parts.retry.unlessFull(async () => {
       await this.flush();
-      if (this.space.isInReserve) await this.#purge.run(this.history.attainable, () => Promise.resolve());
-      await this.#compactor.compactAll();
+      if (this.space.isInReserve) await this.#parts.purge.run(this.history.attainable, () => Promise.resolve());
+      await this.#parts.compactor.compactAll();
     });
-    const failure = this.#failure ?? this.#compactor.failure;
+    const failure = this.#parts.failure ?? this.#parts.compactor.failure;
     if (failure !== null) throw failure;
   }
 
@@ -611,9 +386,9 @@ export class Engine {
     const { versionCount, minRevision, usedBytes } = this.#memtables.active.memtable;
     // The purge sees only the tombstones that are in tables.
     if (versionCount > 0 && minRevision <= floor && usedBytes < this.space.roomBytes) {
-      await this.#retry.unlessFull(() => this.flush()).catch(() => {});
+      await this.#parts.retry.unlessFull(() => this.flush()).catch(() => {});
     }
-    if (this.#purge.isDue(floor)) await this.#purge.run(floor, persistNow);
+    if (this.#parts.purge.isDue(floor)) await this.#parts.purge.run(floor, persistNow);
   }
 
   /** The revisions in the active memtable, as `Memtable` defines them; null when it is empty. */
@@ -636,12 +411,12 @@ export class Engine {
 
   /** Whether `collectGarbage` would have work if the revision clock showed `now`. */
   hasGarbageAt(now: Revision): Promise<boolean> {
-    return this.#compactor.hasGarbage(this.history.attainableAt(now));
+    return this.#parts.compactor.hasGarbage(this.history.attainableAt(now));
   }
 
   /** Runs one compaction only to remove garbage. Resolves with null if none was run. */
   collectGarbage(): Promise<CompactionWork | null> {
-    return this.#compactor.collectGarbage();
+    return this.#parts.compactor.collectGarbage();
   }
 
   /** Call this periodically: unused tombstone runs slow down writes, and the row cache has rows of removed tables. */
@@ -651,11 +426,17 @@ export class Engine {
   }
 
   /** Resolves when all flushes and compactions that are due have ended. */
-  async settled(): Promise<void> {
-    await this.#flushes.idle();
-    await this.damage.idle();
-    await this.#compactor.idle();
-    await this.#versions.idle();
+  settled(): Promise<void> {
+    return this.#parts.settled();
+  }
+
+  /** Fills the holes of a table from other replicas. Does nothing unless the table is in `damage.repairable`. */
+  async repairTable(fileNumber: number, source: RepairSource): Promise<void> {
+    const finding = this.damage.findingToRepair(fileNumber);
+    if (finding === undefined) return;
+    const { clock } = this.#options;
+    const { versions, transfers, compactor } = this.#parts;
+    await patchTable({ versions, transfers, compactor, clock }, finding.table, finding.holes, source);
   }
 
   findManifestDamage(): Promise<Error | null> {
@@ -664,13 +445,13 @@ export class Engine {
 
   /** The path of a current table whose file is missing, or null. */
   async findMissingTable(): Promise<string | null> {
-    const { disk, directory } = this.#options;
-    const tables = `${directory}/${TABLES_DIRECTORY}`;
+    const { disk } = this.#options;
+    const { tablesDirectory: tables, store } = this.#parts.files;
     // Without the pin, a table that a compaction removes meanwhile would count as missing.
     const view = this.#versions.pin();
     const names = await disk.list(tables).finally(() => this.#versions.unpin(view));
     const present = new Set(names.map((name) => `${tables}/${name}`));
-    const paths = view.version.levels.flat().map(({ fileNumber }) => this.#store.path(fileNumber));
+    const paths = view.version.levels.flat().map(({ fileNumber }) => store.path(fileNumber));
     return paths.find((path) => !present.has(path)) ?? null;
   }
 
@@ -681,28 +462,17 @@ export class Engine {
 
   /** See `TableStore.probe`. */
   probeTables(): Promise<void> {
-    return this.#store.probe();
+    return this.#parts.files.store.probe();
   }
 
   stats(): EngineStats {
-    return collectStats(this.#memtables, this.#versions, this.#cache, this.#flushes, this.#compactor);
+    const { memtables, versions, files, flushes, compactor } = this.#parts;
+    return collectStats(memtables, versions, files.cache, flushes, compactor);
   }
 
   /** Ends background work and closes the files. Entries in memtables are then only in the log. */
-  async close(): Promise<void> {
-    this.#retry.close();
-    // A running compaction slice ends at its next row.
-    this.#isClosing = true;
-    Atomics.store(new Int32Array(this.#closing), 0, 1);
-    await this.#transfers.close();
-    await this.splits.idle();
-    await this.settled();
-    await this.#arenaJobs;
-    await this.#pages?.close();
-    for (const meta of this.#store.metas) this.#options.tableMetas?.set(meta.fileNumber, meta);
-    await this.#store.closeAll();
-    await this.#options.blockReaderThread?.stop();
-    await this.#manifest.close();
+  close(): Promise<void> {
+    return this.#parts.close();
   }
 
   #wasBlockedOn(space: number, key: Uint8Array, at: Revision): boolean {
@@ -744,18 +514,6 @@ export class Engine {
 
   #rotate(bytes: number, count: number): Promise<void> {
     const captured: CapturedState = this.#options.captureAppliedState();
-    return this.#flushes.add(this.#memtables.rotate(bytes, count), captured);
-  }
-
-  #prepareArena(buffer: SharedArrayBuffer, recycled: boolean): Promise<void> {
-    const job = this.#options.executor.run('prepareArena', { buffer, recycled }, 'urgent').then(() => {});
-    this.#arenaJobs = job.catch(() => {});
-    return job;
-  }
-
-  #fail(error: unknown): void {
-    if (this.#failure !== null) return;
-    this.#failure = error instanceof Error ? error : new Error(String(error));
-    this.#options.onError(this.#failure);
+    return this.#parts.flushes.add(this.#memtables.rotate(bytes, count), captured);
   }
 }

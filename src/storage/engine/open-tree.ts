@@ -1,24 +1,72 @@
 import { CorruptionError } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
+import { SILENT_LOGGER, type Logger } from '../../base/logger.js';
+import { NO_DIRECTORY_KEYS } from '../../encoding/codec/keyring.js';
 import type { Version } from '../lsm/version/version.js';
 import type { Disk } from '../../ports/disk.js';
 import { makeDirectoryDurablySync } from '../../ports/file-io.js';
+import { DiskSpace } from '../space/disk-space.js';
+import { BlockLoader } from './block-reader/block-loader.js';
+import { BlockReader } from './block-reader/block-reader.js';
+import { BlockCache } from './cache/block-cache.js';
+import { CONCURRENT_BLOCK_READS, type EngineOptions } from './engine-options.js';
 import { CURRENT_NAME } from './manifest/format.js';
 import { Manifest } from './manifest/manifest.js';
-import type { ManifestKeys } from './manifest/manifest-keys.js';
+import { ManifestKeys } from './manifest/manifest-keys.js';
 import { parseTableName, tableName } from './tree/table-name.js';
 import type { TableMeta } from '../lsm/table/table-meta.js';
-import type { OpenTable, TableStore } from './tree/table-store.js';
+import { TableStore, type OpenTable } from './tree/table-store.js';
 
 const TABLES_OPENED_AT_ONCE = 8;
 
 /** The folder of the tables, within the engine's directory. */
 export const TABLES_DIRECTORY = 'tables';
 
+export interface TreeFiles {
+  readonly tablesDirectory: string;
+  readonly space: DiskSpace;
+  readonly manifest: Manifest;
+  readonly cache: BlockCache;
+  readonly store: TableStore;
+}
+
+/** Keep only `files`: `tables` would hold the indexes and filters of removed tables in memory. */
+export interface OpenedTree {
+  readonly files: TreeFiles;
+  readonly version: Version;
+  readonly tables: ReadonlyMap<number, OpenTable>;
+}
+
+export async function openTree(options: EngineOptions): Promise<OpenedTree> {
+  const { disk, directory, space = new DiskSpace({ disk, directory }) } = options;
+  const log = options.log ?? SILENT_LOGGER;
+  const tablesDirectory = `${directory}/${TABLES_DIRECTORY}`;
+  const manifestKeys = new ManifestKeys(options.keys, options.random);
+  const { manifest, version } = await openManifest(disk, directory, tablesDirectory, manifestKeys);
+  await collectOrphans(disk, tablesDirectory, version, log);
+  const cache = options.createBlockCache?.(options.blockCacheSizeBytes) ?? new BlockCache(options.blockCacheSizeBytes);
+  const { blockReaderThread, keys = NO_DIRECTORY_KEYS } = options;
+  const reader =
+    blockReaderThread === undefined
+      ? null
+      : new BlockReader(blockReaderThread, { tablesDirectory, keys, arena: cache.buffers }, (callback) =>
+          options.clock.defer(callback),
+        );
+  const loader = new BlockLoader(cache, reader, options.clock, options.concurrentReads ?? CONCURRENT_BLOCK_READS);
+  const store = new TableStore(disk, space, tablesDirectory, keys, cache, loader, reader);
+  const tables = await openTables(store, version, options.tableMetas).catch(async (error: unknown) => {
+    await store.closeAll();
+    await reader?.close();
+    await manifest.close();
+    throw error;
+  });
+  options.tableMetas?.clear();
+  return { files: { tablesDirectory, space, manifest, cache, store }, version, tables };
+}
+
 /**
  * Makes missing directories and reads the manifest. CorruptionError for tables without a CURRENT.
  */
-export async function openManifest(
+async function openManifest(
   disk: Disk,
   directory: string,
   tablesDirectory: string,
@@ -74,7 +122,7 @@ export async function collectOrphans(
 }
 
 /** Opens every table of the version; its footer, index and filter are checked. */
-export async function openTables(
+async function openTables(
   store: TableStore,
   version: Version,
   metas?: ReadonlyMap<number, TableMeta>,

@@ -19,7 +19,7 @@ for (const reverse of [false, true]) {
   const order = reverse ? 'backward' : 'forward';
   test(`Rule bad-input-costs-one-connection: a scan whose reader is slow keeps neither memtables nor tables, and goes on as if it had (${order})`, async () => {
     const { engine, disk } = await openHarness(newDisk(), { automaticCompaction: false });
-    const replicaIds = await engine.createReplicas([1, 2]);
+    const replicaIds = await engine.replicas.createAll([1, 2]);
     const fill = (revision: number): void => {
       for (const [i, key] of KEYS.entries()) {
         write(engine, replicaIds[i % 2]!, bytesOf(key), revision, putRecord(`"${revision}"`));
@@ -63,7 +63,7 @@ for (const reverse of [false, true]) {
 for (const reverse of [false, true]) {
   test(`a scan with groups seeks over each of them, also from within one, and shows no value of it (${reverse ? 'backward' : 'forward'})`, async () => {
     const { engine } = await openHarness(newDisk());
-    const replicaIds = await engine.createReplicas([1, 2]);
+    const replicaIds = await engine.replicas.createAll([1, 2]);
     const keys = ['a', ...Array.from({ length: 900 }, (_, i) => `b/${1000 + i}`), 'b0', 'c/1', 'd', 'e/1', 'e/2'];
     for (const [i, key] of keys.entries()) write(engine, replicaIds[i % 2]!, bytesOf(key), 10, putRecord('"v"'));
     const names = (from: string, end: string | null): Promise<string[]> => {
@@ -111,7 +111,7 @@ async function allNames(scan: NodeScan): Promise<string[]> {
 
 test('Rule reads-are-linearizable: a scan whose data have left, or were replaced by a replica that is behind, says so instead of showing less', async () => {
   const { engine } = await openHarness(newDisk());
-  const [replicaId] = await engine.createReplicas([1]);
+  const [replicaId] = await engine.replicas.createAll([1]);
   for (const key of KEYS) write(engine, replicaId!, bytesOf(key), 10, putRecord('1'));
   for (const appliedIndex of [0, 4]) {
     const group = { replicaId: replicaId!, appliedIndex: 5 };
@@ -254,7 +254,7 @@ test('a scan that is closed while it passes tombstones ends at once, without an 
 for (const reverse of [false, true]) {
   test(`a single slow read replaces its cursor, and returns each key once (${reverse ? 'backward' : 'forward'})`, async (t) => {
     const { engine } = await openHarness(newDisk());
-    const replicaIds = await engine.createReplicas([1, 2]);
+    const replicaIds = await engine.replicas.createAll([1, 2]);
     const keys = Array.from({ length: 500 }, (_, i) => `key${1000 + i}`);
     for (const [i, key] of keys.entries()) write(engine, replicaIds[i % 2]!, bytesOf(key), 10, putRecord('"v"'));
     const found: string[] = [];

@@ -32,7 +32,7 @@ async function openHistory(
 ): Promise<{ engine: Engine; stored: StoredChanges }> {
   const { engine, disk } = await openHarness();
   t.after(() => engine.close());
-  assert.deepEqual(await engine.createReplicas([1]), [1]);
+  assert.deepEqual(await engine.replicas.createAll([1]), [1]);
   for (const [i, key] of KEYS.entries()) write(engine, 1, bytesOf(key), i + 1, putRecord('1'));
   const ports = { clock, disk, dataDir: DIRECTORY, random: new SimRandom(1), logger: SILENT_LOGGER };
   return { engine, stored: new StoredChanges({ ...ports, engine, groups: [leadingGroup(0, 1)] }) };

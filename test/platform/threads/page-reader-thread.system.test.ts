@@ -44,7 +44,7 @@ test('a thread reads a page of an encrypted table, and its blocks count as cache
     await engine.close();
     rmSync(directory, { recursive: true });
   });
-  const replicas = await engine.createReplicas([1, 2]);
+  const replicas = await engine.replicas.createAll([1, 2]);
   const names = Array.from({ length: 50 }, (_, i) => `key-${100 + i}`);
   for (const [i, name] of names.entries()) write(engine, replicas[i % 2]!, bytesOf(name), 1, putRecord(name));
   await engine.flush();

@@ -39,7 +39,7 @@ async function openTables(t: TestContext, threads: Partial<EngineOptions>): Prom
     await engine.close();
     rmSync(directory, { recursive: true });
   });
-  const replicas = await engine.createReplicas([1, 2]);
+  const replicas = await engine.replicas.createAll([1, 2]);
   for (let table = 0; table < TABLES; table++) {
     write(engine, replicas[0]!, bytesOf(`${table}`), table + 1, putRecord('x'.repeat(100)));
     await engine.flush();

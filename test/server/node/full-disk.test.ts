@@ -15,7 +15,7 @@ test('tables get the disk space that the log holds ready: a flush, a compaction,
   const works: readonly ((node: SimNode) => Promise<unknown>)[] = [
     ({ node }) => node.engine.flush(),
     ({ node }) => node.engine.compact(),
-    ({ node }) => node.engine.createReplicas(Array.from({ length: 100 }, (_, i) => 100 + i)),
+    ({ node }) => node.engine.replicas.createAll(Array.from({ length: 100 }, (_, i) => 100 + i)),
   ];
   for (const [i, work] of works.entries()) {
     const machine = SimMachine.first(new Prng(1));

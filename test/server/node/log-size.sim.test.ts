@@ -26,19 +26,19 @@ test('Rule shared-log-keeps-tails: a live replica that no flush has covered keep
   };
   // Like a group that joins this node: its replica is durable, its entries are in the log, and no
   // flush knows it.
-  const replicaId = await node.run(engine.createReplica(500));
+  const replicaId = await node.run(engine.replicas.create(500));
   const at = log.reserveEntry(500, replicaId, 1, 1, 1, 1, 10);
   log.bytes.fill(7, at, at + 10);
   await node.run(log.whenDurable(log.seal()));
   await fill();
   assert.deepEqual(
-    log.pinning((_group, id) => engine.flushedIndexes().get(id) ?? Infinity).map((range) => range.replicaId),
+    log.pinning((_group, id) => engine.replicas.flushedIndexes().get(id) ?? Infinity).map((range) => range.replicaId),
     [replicaId],
   );
   const { segmentCount } = log;
   assert.ok(segmentCount >= 3, `${segmentCount} segments`);
   await node.run(
-    engine.replaceReplica(
+    engine.replicas.replace(
       (id) => emptyGroupState(500, id),
       () => {},
     ),

@@ -12,8 +12,8 @@ const INSTALL_MS = 500;
 /** The next snapshots take long to replace the data of the node. */
 function slowDownInstalls({ cluster }: StagedCluster, host: Host): void {
   const { engine } = host.running!.node;
-  const begin = engine.beginReplicaImport.bind(engine);
-  engine.beginReplicaImport = async (options) => {
+  const begin = engine.replicas.beginImport.bind(engine.replicas);
+  engine.replicas.beginImport = async (options) => {
     const importer = await begin(options);
     const finish = importer.finish.bind(importer);
     importer.finish = async (state, install) => {

@@ -47,8 +47,8 @@ class Transfer {
 
   #slowDownSnapshots(): void {
     const { engine } = this.leader.running!.node;
-    const open = engine.openReplicaSnapshot.bind(engine);
-    engine.openReplicaSnapshot = (request) => {
+    const open = engine.replicas.openSnapshot.bind(engine.replicas);
+    engine.replicas.openSnapshot = (request) => {
       const snapshot = open(request);
       const next = snapshot.next.bind(snapshot);
       snapshot.next = () => this.world.cluster.sleep(CHUNK_MS).then(next);

@@ -11,8 +11,8 @@ const LONG = 'x'.repeat(2800);
 /** From now on, snapshots of this node are sent slowly. */
 function slowDownSnapshots({ cluster }: StagedCluster, host: Host): void {
   const { engine } = host.running!.node;
-  const open = engine.openReplicaSnapshot.bind(engine);
-  engine.openReplicaSnapshot = (options) => {
+  const open = engine.replicas.openSnapshot.bind(engine.replicas);
+  engine.replicas.openSnapshot = (options) => {
     const snapshot = open(options);
     const next = snapshot.next.bind(snapshot);
     snapshot.next = async () => {

@@ -16,7 +16,7 @@ async function openWithTable(): Promise<Harness & { reader: InlineBlockReader; r
   const disk = newDisk();
   const reader = new InlineBlockReader(disk.blocking);
   const harness = await openHarness(disk, { blockReaderThread: reader, table: { blockSizeBytes: 32 } });
-  const replicaId = await harness.engine.createReplica(1);
+  const replicaId = await harness.engine.replicas.create(1);
   for (const key of KEYS) write(harness.engine, replicaId, bytesOf(key), 5, putRecord(key.repeat(5)));
   await harness.engine.flush();
   await harness.engine.settled();

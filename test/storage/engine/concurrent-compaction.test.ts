@@ -36,7 +36,7 @@ test('Rule subcompactions-commit-together: three workers keep every version, and
   const harness = await openHarness(newDisk(), options);
   const { engine, disk } = harness;
   const tables = (): string[] => disk.paths().filter((path) => path.endsWith('.sst'));
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   await writeKeys(engine, replicaId, 1);
   await engine.compact();
   await writeKeys(engine, replicaId, 2);
@@ -63,15 +63,18 @@ test('Rule subcompactions-commit-together: three workers keep every version, and
 test('Rule imports-avoid-running-compaction: a replica is installed during a merge that spans its rows', async () => {
   const harness = await openHarness(newDisk(), { automaticCompaction: false, targetTableSizeBytes: 1 << 20 });
   const { engine, errors } = harness;
-  const below = await engine.createReplica(1);
-  const importer = await engine.beginReplicaImport();
-  const above = await engine.createReplica(3);
+  const below = await engine.replicas.create(1);
+  const importer = await engine.replicas.beginImport();
+  const above = await engine.replicas.create(3);
   for (const replicaId of [below, above]) await writeKeys(engine, replicaId, 1);
 
   const holding = holdSlices(harness, 1);
   const compacted = engine.compact();
   const [resume] = await holding;
-  await addChunks(importer, await readChunks(engine.openReplicaSnapshot({ replicaId: below, floor: 0, revision: 1 })));
+  await addChunks(
+    importer,
+    await readChunks(engine.replicas.openSnapshot({ replicaId: below, floor: 0, revision: 1 })),
+  );
   await importer.finish(stateOf(2, importer, 1), { floor: 0 });
   resume!();
   await compacted;

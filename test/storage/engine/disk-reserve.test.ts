@@ -34,7 +34,7 @@ async function purgeRounds({ engine, executor, now }: Harness, count: number): P
 test('the purge backs off among live data, until tombstones are flushed or leave the history window', async () => {
   const harness = await openHarness();
   const { engine } = harness;
-  const [replicaId] = await engine.createReplicas([1]);
+  const [replicaId] = await engine.replicas.createAll([1]);
   await writeKeys(harness, replicaId!, 1);
   harness.now = 2;
   await engine.compact();
@@ -56,7 +56,7 @@ test('obsolete tables that a scan pins do not count as lost capacity', async () 
     space: new DiskSpace({ disk, directory: '/', reserveBytes: 100 * KIB }),
   });
   const { engine } = harness;
-  const [replicaId] = await engine.createReplicas([1]);
+  const [replicaId] = await engine.replicas.createAll([1]);
   await writeKeys(harness, replicaId!, 1);
   await writeKeys(harness, replicaId!, 2);
   const scan = engine.shareMorsel(

@@ -8,7 +8,7 @@ const RECORD_BYTES = 16 * 1024;
 
 /** Two overlapping tables, each of which needs several syncs. */
 async function flushTwoTables({ engine }: Harness): Promise<void> {
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   const prng = new Prng(1);
   const record = new Uint8Array(RECORD_BYTES);
   for (const revision of [1, 2]) {

@@ -63,7 +63,7 @@ async function mixedTables(): Promise<{ disk: SimDisk; replicaId: number }> {
   let replicaId = 0;
   for (const [part, keys] of [directoryKeys('plain'), directoryKeys(OLD), directoryKeys(NEW, OLD)].entries()) {
     const { engine } = await open(disk, keys);
-    if (part === 0) replicaId = await engine.createReplica(1);
+    if (part === 0) replicaId = await engine.replicas.create(1);
     await flushNames(
       engine,
       replicaId,
@@ -134,7 +134,7 @@ test('encrypted tables have larger blocks, and plain ones keep theirs on a node 
     [directoryKeys(OLD), 8],
   ] as const) {
     const { engine } = await open(newDisk(), keys, { table: {}, memtableSizeBytes: 1 << 20 });
-    const replicaId = await engine.createReplica(1);
+    const replicaId = await engine.replicas.create(1);
     for (const name of NAMES.slice(0, 48)) write(engine, replicaId, bytesOf(name), 5, putRecord('x'.repeat(1024)));
     await engine.flush();
     const spaces = [spaceOf(replicaId, USER_DATA)];
@@ -150,8 +150,11 @@ test('the receiver of a snapshot builds tables under its own key', async () => {
   const sender = await open(disk, directoryKeys(NEW, OLD));
   const own = testKey(3);
   const receiver = await open(newDisk(), directoryKeys(own));
-  const importer = await receiver.engine.beginReplicaImport({});
-  await addChunks(importer, await readChunks(sender.engine.openReplicaSnapshot({ replicaId, floor: 0, revision: 5 })));
+  const importer = await receiver.engine.replicas.beginImport({});
+  await addChunks(
+    importer,
+    await readChunks(sender.engine.replicas.openSnapshot({ replicaId, floor: 0, revision: 5 })),
+  );
   await importer.finish(stateOf(1, importer, 5), { floor: 0 });
   await expectNames(receiver.engine, importer.replicaId);
   assert.deepEqual(keysOfTables(receiver.disk), [own.id]);
@@ -170,7 +173,7 @@ test('Rule wrong-key-is-not-damage: an engine that lacks the key of a table does
 test('a full compaction skips the tables that a key rotation replaces meanwhile', async () => {
   const disk = newDisk();
   const before = await open(disk, directoryKeys(OLD), { targetTableSizeBytes: 400 });
-  const replicaId = await before.engine.createReplica(1);
+  const replicaId = await before.engine.replicas.create(1);
   await flushNames(before.engine, replicaId, NAMES);
   await before.engine.compact();
   await before.engine.close();

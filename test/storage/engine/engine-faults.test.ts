@@ -38,7 +38,7 @@ function tables(disk: { paths(): string[] }): string[] {
 
 test('Rule failed-sync-ends-process: a full disk during a flush is reported, waited for and recovered from, and nothing is lost', async () => {
   const { engine, disk, errors } = await openHarness();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   write(engine, replicaId, bytesOf('key'), 10, putRecord('value'));
   disk.inject({ operation: 'write', code: 'ENOSPC', path: /sst$/, times: Infinity });
   const flushed = engine.flush();
@@ -58,8 +58,8 @@ test('Rule failed-sync-ends-process: a full disk during a flush is reported, wai
 test('a full disk while the manifest is appended to is waited for', async () => {
   const { engine, disk, errors } = await openHarness();
   disk.inject({ operation: 'write', code: 'ENOSPC', path: /MANIFEST/, times: 3 });
-  const [replicaId] = await engine.createReplicas([5]);
-  assert.equal(engine.groupStates().get(5)?.replicaId, replicaId);
+  const [replicaId] = await engine.replicas.createAll([5]);
+  assert.equal(engine.replicas.groupStates().get(5)?.replicaId, replicaId);
   assert.deepEqual(errors, []);
   await engine.close();
   assert.equal((await openHarness(disk)).engine.recovered.groups.get(5)?.replicaId, replicaId);
@@ -68,7 +68,7 @@ test('a full disk while the manifest is appended to is waited for', async () => 
 test('a full compaction on a full disk is refused, leaves nothing behind and works when there is space', async () => {
   for (const operation of ['write', 'sync'] as const) {
     const { engine, disk, errors } = await openHarness(newDisk(), { automaticCompaction: false });
-    const replicaId = await engine.createReplica(1);
+    const replicaId = await engine.replicas.create(1);
     await flushKeys(engine, replicaId, ['a', 'b', 'a'], 10 + operation.length);
     const before = tables(disk);
     disk.inject({ operation, code: 'ENOSPC', path: /sst$/, times: Infinity });
@@ -87,7 +87,7 @@ test('a full compaction on a full disk is refused, leaves nothing behind and wor
 
 test('a compaction that finds no space gives back what it wrote, flushes go on, and it is done when there is space', async () => {
   const { engine, disk, errors } = await openHarness(newDisk(), { level0: { compactionTables: 4 } });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   const prng = new Prng(1);
   let revision = 0;
   const flushTable = async (): Promise<void> => {
@@ -124,7 +124,7 @@ test('Rule failed-sync-ends-process: EIO while a table is written or synced, or 
     ['syncDirectory', /tables$/],
   ] as const) {
     const { engine, disk, errors } = await openHarness();
-    const replicaId = await engine.createReplica(1);
+    const replicaId = await engine.replicas.create(1);
     write(engine, replicaId, bytesOf('key'), 10, putRecord('value'));
     disk.inject({ operation, code: 'EIO', path, times: Infinity });
     await assert.rejects(engine.flush());
@@ -136,7 +136,7 @@ test('Rule failed-sync-ends-process: EIO while a table is written or synced, or 
 test('Rule newest-table-first: after a flush has failed no later one is installed, so nothing that is lost counts as flushed', async () => {
   const harness = await openHarness();
   const { engine, disk, errors, flushed } = harness;
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   disk.inject({ operation: 'write', code: 'EIO', path: /sst$/, times: 1 });
   for (let index = 1; index <= 3; index++) {
     write(engine, replicaId, bytesOf(`key${index}`), index, putRecord('value'));
@@ -155,7 +155,7 @@ test('Rule newest-table-first: after a flush has failed no later one is installe
 
 test('Rule shared-buffers-have-one-owner: the job of a worker that died is done again by another', async () => {
   const { engine, executor, errors, disk } = await openHarness();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   let deaths = 2;
   executor.beforeJob = () => {
     if (deaths-- > 0) throw new CairnError('unavailable', 'its worker died');
@@ -175,7 +175,7 @@ test('Rule shared-buffers-have-one-owner: the job of a worker that died is done 
 
 test('Rule checksum-before-decompressing: a read that meets a damaged block is refused, one that comes later too, and other keys are read', async () => {
   const { engine, disk } = await openHarness(newDisk(), { table: { blockSizeBytes: 64 } });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   for (const key of ['a', 'b', 'c', 'd']) write(engine, replicaId, bytesOf(key), 5, putRecord(key.repeat(60)));
   await engine.flush();
   disk.flipBit(tables(disk)[0]!, 20, 3);
@@ -188,7 +188,7 @@ test('Rule checksum-before-decompressing: a read that meets a damaged block is r
 test('Rule corruption-is-detected: a damaged table fails a full compaction and not the node: other keys are read, written and flushed', async () => {
   for (const inWorker of [false, true]) {
     const { engine, disk, executor, errors } = await openHarness(newDisk(), { level0: { compactionTables: 3 } });
-    const replicaId = await engine.createReplica(1);
+    const replicaId = await engine.replicas.create(1);
     await flushKeys(engine, replicaId, ['a', 'b'], 5);
     if (!inWorker) disk.flipBit(tables(disk)[0]!, 2, 3);
     executor.beforeJob = (name) => {
@@ -209,7 +209,7 @@ test('Rule corruption-is-detected: a damaged table fails a full compaction and n
 
 test('Rule corruption-is-detected: a table with a damaged filter is reported at the start, and rewritten', async () => {
   const { engine, disk } = await openHarness();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   await flushKeys(engine, replicaId, ['a', 'b'], 5);
   await engine.close();
   const [path] = tables(disk);
@@ -235,7 +235,7 @@ test('Rule corruption-is-detected: a table with a damaged filter is reported at 
 
 test('Rule install-by-manifest: a table is synced, then its directory, then the manifest names it, and inputs are removed last', async () => {
   const { engine, disk } = await openHarness(newDisk(), { automaticCompaction: false });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   const steps: string[] = [];
   disk.onOperation = (operation, path) => {
     const what = path.endsWith('.sst') ? 'table' : path === TABLES ? 'directory' : 'manifest';
@@ -265,7 +265,7 @@ test('Rule install-by-manifest: a table is synced, then its directory, then the 
 
 test('Rule shared-buffers-have-one-owner: an arena that a cursor still reads is not used again, however many memtables come after it', async () => {
   const { engine } = await openHarness(newDisk(), { memtableSizeBytes: 32 * 1024 });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   const keys = ['a', 'b', 'c', 'd'];
   for (const key of keys) write(engine, replicaId, bytesOf(key), 1, putRecord(`first ${key}`));
   const cursor = engine.cursor();
@@ -287,7 +287,7 @@ test('Rule shared-buffers-have-one-owner: an arena that a cursor still reads is 
 
 test('Rule io-errors-are-errors: EIO on a block read is an error, not an absent key', async () => {
   const { engine, disk } = await openHarness();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   await flushKeys(engine, replicaId, ['a'], 5);
   disk.inject({ operation: 'read', code: 'EIO', path: /sst$/, times: Infinity });
   await assert.rejects(readAt(engine, replicaId, bytesOf('a'), LATEST), { code: 'corruption', message: /I\/O error/ });
@@ -298,7 +298,7 @@ test('Rule io-errors-are-errors: EIO on a block read is an error, not an absent 
 
 test('a block that many reads want at once is read once', async () => {
   const { engine, disk } = await openHarness();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   await flushKeys(engine, replicaId, ['a'], 5);
   const before = disk.operationCount('read');
   await Promise.all(Array.from({ length: 20 }, () => readAt(engine, replicaId, bytesOf('a'), LATEST)));
@@ -308,7 +308,7 @@ test('a block that many reads want at once is read once', async () => {
 
 test('Rule orphans-need-sound-manifest: no file is removed if a table or CURRENT is missing, or if the manifest never reserved a table', async () => {
   const { engine, disk } = await openHarness();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   await flushKeys(engine, replicaId, ['a'], 5);
   await engine.close();
   const name = tables(disk)[0]!;
@@ -325,7 +325,7 @@ test('Rule orphans-need-sound-manifest: no file is removed if a table or CURRENT
 
 test('tables that a crash left behind are removed at the next start', async () => {
   const { engine, disk } = await openHarness();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   await flushKeys(engine, replicaId, ['a'], 5);
   await engine.close();
   const kept = tables(disk);
@@ -345,7 +345,7 @@ test('Rule numbers-never-reused: no file number is given twice, also across rest
       assert.ok(!seen.has(path), `${path} is made again`);
       seen.add(path);
     };
-    const replicaId = engine.recovered.groups.get(1)?.replicaId ?? (await engine.createReplica(1));
+    const replicaId = engine.recovered.groups.get(1)?.replicaId ?? (await engine.replicas.create(1));
     await flushKeys(engine, replicaId, ['a', 'b', 'c'], 10 + life);
     await engine.compact();
     await engine.settled();
@@ -356,7 +356,7 @@ test('Rule numbers-never-reused: no file number is given twice, also across rest
 
 test('Rule readers-pin-files: an open cursor keeps its tables and memtables through flush and compaction', async () => {
   const { engine, disk } = await openHarness(newDisk(), { automaticCompaction: false });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   await flushKeys(engine, replicaId, ['a', 'b'], 5);
   write(engine, replicaId, bytesOf('c'), 5, putRecord('c'));
   const cursor = engine.cursor();
@@ -381,7 +381,7 @@ test('Rule readers-pin-files: an open cursor keeps its tables and memtables thro
 test('Rule old-versions-stay-covered: the history floor is durable before a compaction drops up to it, and stays below the oldest pin', async () => {
   const harness = await openHarness(newDisk(), { automaticCompaction: false });
   const { engine, disk } = harness;
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   await flushKeys(engine, replicaId, ['a'], 10);
   await flushKeys(engine, replicaId, ['a'], 20);
   await flushKeys(engine, replicaId, ['a'], 30);
@@ -406,18 +406,18 @@ test('Rule old-versions-stay-covered: the history floor is durable before a comp
 
 test('a dropped replica is gone from the disk after the next compaction', async () => {
   const { engine, disk } = await openHarness();
-  const [first, second] = await engine.createReplicas([1, 2]);
+  const [first, second] = await engine.replicas.createAll([1, 2]);
   write(engine, first!, bytesOf('a'), 5, putRecord('a'));
   await engine.flush();
   write(engine, second!, bytesOf('b'), 5, putRecord('b'));
   await engine.flush();
-  await engine.replaceReplica(
+  await engine.replicas.replace(
     (id) => emptyGroupState(1, id),
     () => {},
   );
   await engine.settled();
   assert.equal(tables(disk).length, 1, 'a table of the dead alone needs no merge');
-  const third = engine.groupStates().get(1)!.replicaId;
+  const third = engine.replicas.groupStates().get(1)!.replicaId;
   assert.ok(third > second!, 'Rule numbers-never-reused: replica ids are never reused');
   assert.equal(await readAt(engine, third, bytesOf('a'), LATEST), null);
   await engine.close();
@@ -426,7 +426,7 @@ test('a dropped replica is gone from the disk after the next compaction', async 
 test('Rule data-and-index-together: an entry is never split between memtables, and a flush carries the state from before it', async () => {
   const harness = await openHarness(newDisk(), { memtableSizeBytes: 32 * 1024 });
   const { engine, disk } = harness;
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   const state = (appliedIndex: number): void => {
     const group = { ...emptyGroupState(1, replicaId), appliedIndex, appliedTerm: 1, revision: appliedIndex, term: 1 };
     harness.captured = { groups: [group], clockBound: 1000 };
@@ -471,7 +471,7 @@ test('Rule data-and-index-together: an entry is never split between memtables, a
 
 test('Rule write-stalls-end: frozen memtables beyond the limit ask for a stop of writes, and it ends by itself', async () => {
   const { engine, executor } = await openHarness(newDisk(), { maxFrozenMemtables: 1 });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   let release: () => void = () => {};
   const blocked = new Promise<void>((resolve) => (release = resolve));
   executor.hold = blocked;
@@ -491,7 +491,7 @@ test('Rule write-stalls-end: frozen memtables beyond the limit ask for a stop of
 
 test('an entry larger than a memtable is taken', async () => {
   const { engine } = await openHarness();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   const value = putRecord('x'.repeat(300_000));
   write(engine, replicaId, bytesOf('big'), 1, value);
   assert.deepEqual((await readAt(engine, replicaId, bytesOf('big'), 1))?.record, value);

@@ -17,7 +17,7 @@ function lookup(
 
 test('a version is found in the memtable, after a flush, after a compaction and after a restart', async () => {
   const { engine, disk } = await openHarness();
-  const replicaId = await engine.createReplica(7);
+  const replicaId = await engine.replicas.create(7);
   const key = bytesOf('key');
   write(engine, replicaId, key, 10, putRecord('ten'));
   assert.equal(lookup(engine, replicaId, key, LATEST), FOUND);
@@ -39,7 +39,7 @@ test('a version is found in the memtable, after a flush, after a compaction and 
 test('a tombstone hides what is below it and is gone after a full compaction', async () => {
   const harness = await openHarness();
   const { engine } = harness;
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   const key = bytesOf('key');
   write(engine, replicaId, key, 10, putRecord('ten'));
   await engine.flush();
@@ -60,7 +60,7 @@ test('a tombstone hides what is below it and is gone after a full compaction', a
 test('garbage in a range that nobody writes any more goes, one table at a time, and clean tables are not written again', async () => {
   const harness = await openHarness(newDisk());
   const { engine } = harness;
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   const keys = Array.from({ length: 200 }, (_, i) => bytesOf(`key:${i + 100}`));
   // Versions that the history window keeps, then it passes.
   const pin = engine.history.pin(0);

@@ -71,7 +71,7 @@ async function runModel(context: TestContext, seed: number): Promise<void> {
   const prng = new Prng(seed);
   const harness = await openHarness(newDisk(seed), { ...OPTIONS, targetTableSizeBytes: 2048 });
   const { engine } = harness;
-  const replicas = await engine.createReplicas([0, 1, 2, 3]);
+  const replicas = await engine.replicas.createAll([0, 1, 2, 3]);
   const anyKey = (): string => Array.from({ length: prng.between(1, 16) }, () => prng.pick(KEY_PARTS)).join('');
   const keys = [...new Set(Array.from({ length: 200 }, anyKey))];
   const versions: Version[] = [];
@@ -116,7 +116,7 @@ async function runModel(context: TestContext, seed: number): Promise<void> {
 
 /** Each of three tables has one item of 100 orders. The orders are spread over 20 partitions. */
 async function writeOrders(engine: Engine): Promise<number[]> {
-  const replicas = await engine.createReplicas(Array.from({ length: 20 }, (_, i) => i));
+  const replicas = await engine.replicas.createAll(Array.from({ length: 20 }, (_, i) => i));
   for (let order = 0; order < 300; order++) {
     write(engine, replicas[order % replicas.length]!, bytesOf(`order:${order}/item`), 1, putRecord('1'));
     if (order % 100 === 99) await engine.flush();
@@ -163,7 +163,7 @@ for (const [shape, keyOf, depth, maxBytesPerKey] of [
 ] as const) {
   test(`keys with ${shape} take at most ${maxBytesPerKey} bytes of the filter, and every prefix finds its key`, async () => {
     const { engine } = await openHarness(newDisk(), OPTIONS);
-    const replicas = await engine.createReplicas([0]);
+    const replicas = await engine.replicas.createAll([0]);
     const spaces = spacesOf(replicas);
     const keys = Array.from({ length: 1000 }, (_, n) => keyOf(1000 + n));
     for (const key of keys) write(engine, replicas[0]!, bytesOf(key), 1, putRecord('1'));

@@ -9,7 +9,7 @@ const RECORD = putRecord('x'.repeat(2000));
 async function open() {
   const options = { memtableSizeBytes: MEMTABLE_BYTES, automaticCompaction: false, clock: new StandingClock() };
   const { engine, executor } = await openHarness(newDisk(), options);
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   let revision = 0;
   return {
     engine,
@@ -17,7 +17,7 @@ async function open() {
     writeUntil: (holds: () => boolean): void => {
       while (!holds()) write(engine, replicaId, bytesOf(`key${++revision}`), revision, RECORD);
     },
-    openSnapshot: () => engine.openReplicaSnapshot({ replicaId, floor: 0, revision, chunkBytes: 8000 }),
+    openSnapshot: () => engine.replicas.openSnapshot({ replicaId, floor: 0, revision, chunkBytes: 8000 }),
     arenas: (): number => engine.stats().memtableArenaBytes / MEMTABLE_BYTES,
   };
 }
@@ -66,7 +66,7 @@ test('consecutive imports reuse one buffer, also after an abort', async () => {
     return run(name, input, priority);
   };
   for (let groupId = 2; groupId < 7; groupId++) {
-    const importer = await engine.beginReplicaImport();
+    const importer = await engine.replicas.beginImport();
     await addChunks(importer, chunks);
     if (groupId === 4) await importer.abort();
     else await importer.finish(stateOf(groupId, importer, 1000), { floor: 0 });

@@ -80,7 +80,7 @@ export class ModelWorld {
     this.#tick();
     const { groups } = this.engine.recovered;
     const missing = Array.from({ length: groupCount }, (_, i) => i + 1).filter((groupId) => !groups.has(groupId));
-    if (missing.length > 0) await this.engine.createReplicas(missing);
+    if (missing.length > 0) await this.engine.replicas.createAll(missing);
     for (const { groupId, replicaId, appliedIndex } of this.#states(groupCount)) {
       let group = this.groups.find((known) => known.groupId === groupId);
       if (group === undefined) this.groups.push((group = { groupId, replicaId, log: [], released: 0, applied: 0 }));
@@ -99,7 +99,7 @@ export class ModelWorld {
   }
 
   #states(groupCount: number): GroupState[] {
-    const states = [...this.engine.groupStates().values()];
+    const states = [...this.engine.replicas.groupStates().values()];
     assert.equal(states.length, groupCount);
     return states;
   }

@@ -19,7 +19,7 @@ async function openTiny(): Promise<Harness & { reader: InlineBlockReader; replic
   const table = { blockSizeBytes: 64, bloomBitsPerRow: 0 };
   const options = { blockReaderThread: reader, table, blockCacheSizeBytes: 200, automaticCompaction: false };
   const harness = await openHarness(disk, options);
-  return Object.assign(harness, { reader, replicaId: await harness.engine.createReplica(1) });
+  return Object.assign(harness, { reader, replicaId: await harness.engine.replicas.create(1) });
 }
 
 async function flushed(harness: Harness): Promise<void> {

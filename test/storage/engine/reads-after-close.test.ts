@@ -12,7 +12,7 @@ const RANGE = { spaces: [SPACE], startKey: KEY, endKey: null, at: LATEST };
 async function openWithTable() {
   const errors: unknown[] = [];
   const { engine } = await openHarness(newDisk(), { onError: (error) => void errors.push(error) });
-  await engine.createReplicas([1]);
+  await engine.replicas.createAll([1]);
   write(engine, 1, KEY, 1, putRecord('first'));
   await engine.flush();
   return { engine, errors };
@@ -41,7 +41,7 @@ test('a scan that outlasts the engine fails with shutting_down, and can release 
 test('the next engine takes over the indexes of the tables, and reads their rows', async () => {
   const [disk, tableMetas] = [newDisk(), new Map<number, TableMeta>()];
   const { engine: first } = await openHarness(disk, { tableMetas });
-  await first.createReplicas([1]);
+  await first.replicas.createAll([1]);
   write(first, 1, KEY, 1, putRecord('first'));
   await first.flush();
   await first.close();

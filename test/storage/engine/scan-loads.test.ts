@@ -16,7 +16,7 @@ async function openTables(t: TestContext): Promise<Engine> {
   const options = { memtableSizeBytes: 4 << 20, blockCacheSizeBytes: 0, concurrentReads: 1 };
   const { engine } = await openHarness(newDisk(), options);
   t.after(() => engine.close());
-  for (const id of await engine.createReplicas(REPLICAS)) {
+  for (const id of await engine.replicas.createAll(REPLICAS)) {
     for (const letter of 'abcde') write(engine, id, bytesOf(`${letter}/${id}`), 1, putRecord('x'.repeat(5000)));
   }
   await engine.flush();
@@ -71,7 +71,7 @@ test('a scan does not repeat a slow seek for each page', async (t) => {
 
 test('a scan yields within a page of a few large values', async (t) => {
   const engine = await openTables(t);
-  const [id] = await engine.createReplicas([0]);
+  const [id] = await engine.replicas.createAll([0]);
   for (const letter of 'abc') write(engine, id!, bytesOf(letter), 1, putRecord('x'.repeat(100_000)));
   const clock = new StandingClock();
   const turns = t.mock.method(clock, 'defer').mock;

@@ -29,7 +29,7 @@ async function openTables(
   t.after(() => engine.close());
   const prng = new Prng(1);
   const incompressible = Uint8Array.from({ length: LARGE_BYTES }, () => prng.between(32, 126));
-  for (const id of await engine.createReplicas(REPLICAS)) {
+  for (const id of await engine.replicas.createAll(REPLICAS)) {
     for (const [prefix, [valueBytes, count]] of Object.entries(prefixes)) {
       const record = putRecord(Buffer.from(incompressible.subarray(0, valueBytes)).toString());
       for (let i = 0; i < count; i++) write(engine, id, bytesOf(`${prefix}/${i}/${id}`), 1, record);
@@ -147,7 +147,7 @@ test('a scan whose replica is replaced while it waits for memory checks the inte
   const groups = REPLICAS.map((id) => leadingGroup(id - 1, id));
   const scans = [scanOf(engine, 'a'), scanOf(engine, 'b', { groups, gate: { pass } })];
   const reads = scans.map((scan) => read(scan));
-  groups[0] = leadingGroup(0, await engine.createReplica(1));
+  groups[0] = leadingGroup(0, await engine.replicas.create(1));
   await Promise.all(reads);
   assert.equal(pass.mock.callCount(), 2);
   for (const scan of scans) scan.close();

@@ -13,7 +13,7 @@ async function manyTables(): Promise<{ readonly harness: Harness; readonly space
   const harness = await openHarness(undefined, { targetTableSizeBytes: 2 * 1024 });
   const { engine } = harness;
   const replicas: number[] = [];
-  for (let i = 0; i < REPLICAS; i++) replicas.push(await engine.createReplica(i));
+  for (let i = 0; i < REPLICAS; i++) replicas.push(await engine.replicas.create(i));
   for (let i = 0; i < KEYS; i++) {
     write(engine, replicas[i % REPLICAS]!, bytesOf(nameOf(i)), 10, putRecord(`old ${i} ${'x'.repeat(100)}`));
     if (i % 500 === 499) await engine.flush();
@@ -73,7 +73,7 @@ test('a scan of another thread may end after the engine was closed', async () =>
 
 test('a morsel lists a limited number of rows of a memtable, and the next morsel has the rest', async () => {
   const { engine } = await openHarness(undefined, { memtableSizeBytes: 4 << 20 });
-  const replicas = await engine.createReplicas([1, 2]);
+  const replicas = await engine.replicas.createAll([1, 2]);
   const spaces = replicas.map((id) => spaceOf(id, USER_DATA));
   for (let i = 0; i < 20_000; i++) write(engine, replicas[i % 2]!, bytesOf(nameOf(i)), 10, putRecord(''));
   const listed: number[] = [];

@@ -52,12 +52,12 @@ async function scan(engine: Engine, replicaId: number): Promise<Rows> {
 
 async function rowsOfSnapshot(engine: Engine, replicaId: number, revision: Revision): Promise<Rows> {
   const floor = engine.history.floor;
-  const snapshot = engine.openReplicaSnapshot({ replicaId, floor, revision });
+  const snapshot = engine.replicas.openSnapshot({ replicaId, floor, revision });
   const chunks = await readChunks(snapshot);
   snapshot.close();
   const { engine: receiver } = await openHarness();
-  await receiver.createReplica(1);
-  const importer = await receiver.beginReplicaImport();
+  await receiver.replicas.create(1);
+  const importer = await receiver.replicas.beginImport();
   await addChunks(importer, chunks);
   await importer.finish(stateOf(1, importer, revision), { floor });
   const rows = await scan(receiver, importer.replicaId);
@@ -79,7 +79,7 @@ async function compareWithMap(seed: number): Promise<void> {
     return (await openHarness(disk, { captureAppliedState })).engine;
   };
   let engine = await open();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   for (let revision = 1; revision <= STEPS; revision++) {
     const name = `lock/${(revision >> 2) + prng.below(4)}`;
     const record = prng.chance(0.5) ? TOMBSTONE_RECORD : putRecord('x'.repeat(prng.pick([1, 100, 1500, 3000])));
@@ -116,7 +116,7 @@ test('Rule data-and-index-together: reads, scans, snapshots and flushes show row
 
 test('a lock that ends before the next flush leaves nothing in the memtable', async () => {
   const { engine } = await openHarness();
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   for (let i = 1; i <= 10_000; i++) {
     store(engine, replicaId, `lock/${i}`, 2 * i, putRecord('keys'));
     store(engine, replicaId, `lock/${i}`, 2 * i + 1, TOMBSTONE_RECORD);
@@ -128,7 +128,7 @@ test('a lock that ends before the next flush leaves nothing in the memtable', as
 
 test('any number of locks can be open', async () => {
   const { engine } = await openHarness(newDisk(), { memtableSizeBytes: 16 << 20 });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   for (let i = 1; i <= 5000; i++) store(engine, replicaId, `lock/${i}`, i, putRecord('keys'));
   assert.equal((await scan(engine, replicaId)).size, 5000);
   await engine.close();

@@ -29,8 +29,8 @@ export async function receiveSnapshot(
   replicaId: number,
   revision: Revision,
 ): Promise<number> {
-  const chunks = await readChunks(engine.openReplicaSnapshot({ replicaId, floor: 0, revision }));
-  const importer = await engine.beginReplicaImport();
+  const chunks = await readChunks(engine.replicas.openSnapshot({ replicaId, floor: 0, revision }));
+  const importer = await engine.replicas.beginImport();
   await addChunks(importer, chunks);
   await importer.finish(stateOf(group, importer, revision), { floor: 0 });
   return importer.replicaId;

@@ -90,7 +90,7 @@ class World {
     const { engine } = this.#harness;
     const group = this.#prng.below(GROUPS);
     const source = await openHarness();
-    const replicaId = await source.engine.createReplica(1);
+    const replicaId = await source.engine.replicas.create(1);
     const revision = ++this.#harness.now;
     for (let index = group; index < KEYS; index += GROUPS) {
       const versions = this.#versions[index]!;
@@ -100,8 +100,8 @@ class World {
       }
     }
     const floor = this.#prng.chance(0.5) ? revision : engine.history.floor;
-    const chunks = await readChunks(source.engine.openReplicaSnapshot({ replicaId, floor, revision }));
-    const importer = await engine.beginReplicaImport();
+    const chunks = await readChunks(source.engine.replicas.openSnapshot({ replicaId, floor, revision }));
+    const importer = await engine.replicas.beginImport();
     await addChunks(importer, chunks);
     await importer.finish(stateOf(group + 1, importer, revision), { floor });
     this.#replicas[group] = importer.replicaId;
@@ -172,7 +172,7 @@ async function runModel(seed: number): Promise<void> {
     historyWindowMs: prng.pick([0.01, 1000, 1000]),
     tombstoneRuns: { lookRows: prng.pick([1, 2]), runScanRows: prng.pick([1, 2, 6]) },
   });
-  const world = new World(prng, harness, await harness.engine.createReplicas([1, 2, 3]));
+  const world = new World(prng, harness, await harness.engine.replicas.createAll([1, 2, 3]));
   for (let step = 0; step < 2000; step++) await world.step();
   await world.finish();
   assert.deepEqual(harness.errors, []);
@@ -211,7 +211,7 @@ test('the work for the head of a queue does not grow with the keys that were tak
   const count = 6000;
   for (const isForward of [true, false]) {
     const { engine } = await openHarness(newDisk(), { memtableSizeBytes: 4 << 20 });
-    const replicaId = await engine.createReplica(1);
+    const replicaId = await engine.replicas.create(1);
     const space = spaceOf(replicaId, USER_DATA);
     const name = (place: number): string => nameOf(isForward ? place : count - place);
     let now = 1;

@@ -41,7 +41,7 @@ export async function finishSplit(
   dataDir: string,
   split: PreparedSplit,
 ): Promise<NodeIdentity> {
-  if (!engine.groupStates().has(split.to)) await engine.splits.replaceGroups(childStates(split));
+  if (!engine.replicas.groupStates().has(split.to)) await engine.splits.replaceGroups(childStates(split));
   failpoint('split-groups-replaced');
   // The bounds of damaged parents name entries that the children with the same group ids never had.
   keepRepairBoundOf(disk, dataDir, META_GROUP);

@@ -103,7 +103,7 @@ export class ReplicaChanges {
     const nothing = { appliedIndex: 0, appliedTerm: 0, revision: 0, configIndex: 0, hasOpenTransactions: false };
     const state = { ...nothing, ...member, groupId, term, vote, configuration: encodeConfiguration(NO_CONFIGURATION) };
     let newReplicaId = 0;
-    return this.#options.engine.replaceReplica(
+    return this.#options.engine.replicas.replace(
       (replicaId) => ({ ...state, replicaId: (newReplicaId = replicaId) }),
       () => onReplaced(newReplicaId),
     );

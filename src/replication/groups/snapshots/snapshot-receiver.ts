@@ -92,7 +92,7 @@ export class SnapshotReceiver {
     try {
       this.#incoming++;
       try {
-        importer ??= await engine.beginReplicaImport();
+        importer ??= await engine.replicas.beginImport();
         const failure = await takeAll(importer, source);
         if (failure !== null && (failure instanceof BulkAborted || this.#isClosed)) throw failure;
         if (failure !== null) return this.#keep(group, message, importer, failure);

@@ -125,7 +125,7 @@ export class SnapshotStreams {
     const message = snapshotMessage(group, member, engine.history.floor);
     const { index, floor, revision } = message.snapshot;
     // Opened before the first `await`, so it shows the state at exactly this index.
-    const snapshot = engine.openReplicaSnapshot({ replicaId, floor, revision, chunkBytes });
+    const snapshot = engine.replicas.openSnapshot({ replicaId, floor, revision, chunkBytes });
     try {
       // From now on, the log retains the entries that follow the snapshot.
       raft.snapshotBegun(member, index);

@@ -44,7 +44,7 @@ class World {
   static async open(): Promise<World> {
     const options = { automaticCompaction: false, table: { blockSizeBytes: 256 }, targetTableSizeBytes: 8000 };
     const harness = await openHarness(newDisk(), options);
-    return new World(harness, await harness.engine.createReplicas([1, 2, 3]));
+    return new World(harness, await harness.engine.replicas.createAll([1, 2, 3]));
   }
 
   constructor(harness: Harness, replicaIds: readonly number[]) {

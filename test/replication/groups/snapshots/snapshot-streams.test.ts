@@ -25,7 +25,7 @@ function received(error: Error): Promise<string> {
     const done = (): Promise<void> => Promise.resolve();
     const importer = { prepare: done, pauseCompactions: done, abort: done };
     const streams = new SnapshotStreams({
-      engine: { beginReplicaImport: () => Promise.resolve(importer) } as unknown as Engine,
+      engine: { replicas: { beginImport: () => Promise.resolve(importer) } } as unknown as Engine,
       ...UNUSED,
       openBulk: () => Promise.reject(new Error('not asked for')),
       onReceived: () => {
@@ -57,7 +57,7 @@ test('a stream that the receiver has no room for counts as not begun', async () 
     const wasBegun = await new Promise<boolean>((resolve) => {
       const snapshot = { next: () => Promise.resolve(null), close: () => undefined };
       const streams = new SnapshotStreams({
-        engine: { openReplicaSnapshot: () => snapshot, history: { floor: 0 } } as unknown as Engine,
+        engine: { replicas: { openSnapshot: () => snapshot }, history: { floor: 0 } } as unknown as Engine,
         ...UNUSED,
         openBulk: () => Promise.reject(new CairnError(code, 'refused')),
         onReceived: () => Promise.resolve(),
@@ -89,7 +89,7 @@ test('two snapshots are sent at a time, and the others follow without a pause if
   const snapshot = { next: () => Promise.resolve(null), close: () => undefined };
   const end = (): Promise<Uint8Array> => new Promise((resolve) => void ends.push(() => resolve(new Uint8Array(0))));
   const streams = new SnapshotStreams({
-    engine: { openReplicaSnapshot: () => snapshot, history: { floor: 0 } } as unknown as Engine,
+    engine: { replicas: { openSnapshot: () => snapshot }, history: { floor: 0 } } as unknown as Engine,
     ...UNUSED,
     openBulk: () => Promise.resolve({ write: () => Promise.resolve(), end, abort: () => undefined }),
     onReceived: () => Promise.resolve(),
@@ -116,7 +116,10 @@ test('Rule stalled-work-yields: a snapshot that fails passes its slot to the old
   const begun: number[] = [];
   const failures: (() => void)[] = [];
   const streams = new SnapshotStreams({
-    engine: { openReplicaSnapshot: () => ({ close: () => undefined }), history: { floor: 0 } } as unknown as Engine,
+    engine: {
+      replicas: { openSnapshot: () => ({ close: () => undefined }) },
+      history: { floor: 0 },
+    } as unknown as Engine,
     ...UNUSED,
     openBulk: () => new Promise((_, reject) => void failures.push(() => reject(new CairnError('unavailable', 'no')))),
     onReceived: () => Promise.resolve(),
@@ -164,7 +167,7 @@ test('a sender gives up an interrupted transfer when the receiver stays unreacha
   await new Promise<void>((resolve, reject) => {
     const streams = new SnapshotStreams({
       ...UNUSED,
-      engine: { openReplicaSnapshot: () => snapshot, history: { floor: 0 } } as unknown as Engine,
+      engine: { replicas: { openSnapshot: () => snapshot }, history: { floor: 0 } } as unknown as Engine,
       clock: { setTimer, monotonicMs: () => nowMs } as unknown as Clock,
       openBulk: () =>
         nowMs === 0 ? Promise.resolve({ write: broken, end: broken, abort: () => undefined }) : broken(),
@@ -184,7 +187,7 @@ test('a receiver keeps two interrupted imports, each until its timeout', async (
   const aborted: number[] = [];
   const expiries: (() => void)[] = [];
   let imports = 0;
-  const beginReplicaImport = (): Promise<unknown> => {
+  const beginImport = (): Promise<unknown> => {
     const id = ++imports;
     return Promise.resolve({ abort: () => aborted.push(id) });
   };
@@ -194,7 +197,7 @@ test('a receiver keeps two interrupted imports, each until its timeout', async (
   };
   const streams = new SnapshotStreams({
     ...UNUSED,
-    engine: { beginReplicaImport } as unknown as Engine,
+    engine: { replicas: { beginImport } } as unknown as Engine,
     clock: { setTimer } as unknown as Clock,
     openBulk: () => assert.fail('nothing is sent'),
     onReceived: () => assert.fail('no snapshot is complete'),

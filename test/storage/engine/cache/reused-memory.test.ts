@@ -22,7 +22,7 @@ async function readConcurrently(options: Partial<EngineOptions> = {}): Promise<v
     table: { blockSizeBytes: 512 },
     ...options,
   });
-  const replicas = await engine.createReplicas([1, 2, 3]);
+  const replicas = await engine.replicas.createAll([1, 2, 3]);
   const all = Array.from({ length: KEYS }, (_, i) => i);
   for (const i of all) write(engine, replicas[i % 3]!, keyOf(i), 5, recordOf(i));
   await engine.flush();

@@ -57,7 +57,7 @@ export class DamageWorld {
     };
     const harness = await openHarness(newDisk(seed), options);
     const peer = await openHarness(newDisk(), { clock: new StandingClock() });
-    for (const { engine } of [harness, peer]) await engine.createReplicas(GROUPS);
+    for (const { engine } of [harness, peer]) await engine.replicas.createAll(GROUPS);
     return new DamageWorld(new Prng(seed), harness, peer.engine, options);
   }
 
@@ -97,9 +97,9 @@ export class DamageWorld {
   /** Replaces a replica with a snapshot of the peer, or of `source`. */
   async replace(group: number, source: Engine = this.#peer): Promise<void> {
     const revision = this.#revision;
-    const snapshot = source.openReplicaSnapshot({ replicaId: replicaOf(source, group), floor: revision, revision });
+    const snapshot = source.replicas.openSnapshot({ replicaId: replicaOf(source, group), floor: revision, revision });
     const chunks = await readChunks(snapshot).finally(() => snapshot.close());
-    const importer = await this.engine.beginReplicaImport();
+    const importer = await this.engine.replicas.beginImport();
     await addChunks(importer, chunks);
     await importer.finish(stateOf(group, importer, revision), { floor: revision });
   }
@@ -216,5 +216,5 @@ export class DamageWorld {
 }
 
 function replicaOf(engine: Engine, group: number): number {
-  return engine.groupStates().get(group)!.replicaId;
+  return engine.replicas.groupStates().get(group)!.replicaId;
 }

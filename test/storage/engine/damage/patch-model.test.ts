@@ -60,8 +60,8 @@ class Replica {
       }),
     });
     const { engine } = this.harness;
-    if (engine.groupStates().size === 0) await engine.createReplicas(GROUPS);
-    this.applied = engine.groupStates().get(0)!.appliedIndex;
+    if (engine.replicas.groupStates().size === 0) await engine.replicas.createAll(GROUPS);
+    this.applied = engine.replicas.groupStates().get(0)!.appliedIndex;
     return this;
   }
 

@@ -55,7 +55,7 @@ async function runModel(seed: number, replicaSets = SEVERAL_SPACES): Promise<voi
     historyWindowMs: 1000,
   });
   const { engine } = harness;
-  const all = await engine.createReplicas(GROUPS);
+  const all = await engine.replicas.createAll(GROUPS);
   const replicaOf = (index: number): number => all[index % all.length]!;
   const versions: { revision: Revision; value: string | null }[][] = Array.from({ length: KEYS }, () => []);
   for (let step = 0; step < 300; step++) {
@@ -113,7 +113,7 @@ for (const [bug, replicaSets] of [
 
 test('a range within one that was read before looks up no block, also after writes', async () => {
   const { engine } = await openHarness(newDisk(), { blockCacheSizeBytes: 1 << 20 });
-  const replicas = await engine.createReplicas(GROUPS);
+  const replicas = await engine.replicas.createAll(GROUPS);
   const put = (index: number, revision: Revision): void =>
     write(engine, replicas[index % replicas.length]!, bytesOf(nameOf(index)), revision, putRecord(`v${revision}`));
   for (let index = 0; index < KEYS; index++) put(index, 1);
@@ -131,7 +131,7 @@ test('a range within one that was read before looks up no block, also after writ
 
 test('ranges in each of 64 partitions keep their batches, and those of all partitions', async () => {
   const { engine } = await openHarness(newDisk(), { blockCacheSizeBytes: 16 << 20 });
-  const all = await engine.createReplicas(Array.from({ length: 64 }, (_, i) => i + 1));
+  const all = await engine.replicas.createAll(Array.from({ length: 64 }, (_, i) => i + 1));
   for (let index = 0; index < KEYS; index++) write(engine, all[index % 64]!, bytesOf(nameOf(index)), 1, putRecord('v'));
   await engine.flush();
   const readEach = async (): Promise<number> => {
@@ -146,7 +146,7 @@ test('ranges in each of 64 partitions keep their batches, and those of all parti
 
 test('a range of one space in a store that is larger than the batches gets batches only when it is repeated', async () => {
   const { engine } = await openHarness(newDisk(), { blockCacheSizeBytes: 1 << 20, memtableSizeBytes: 4 << 20 });
-  const replicas = await engine.createReplicas([1]);
+  const replicas = await engine.replicas.createAll([1]);
   for (let i = 0; i < 1000; i++) write(engine, replicas[0]!, bytesOf(nameOf(i)), 1, putRecord('x'.repeat(500)));
   await engine.flush();
   const needsBlocks: boolean[] = [];

@@ -61,7 +61,7 @@ async function runModel(context: TestContext, seed: number): Promise<void> {
   const options = { historyWindowMs: 1000, automaticCompaction: false, memtableSizeBytes: 1 << 20 };
   const harness = await openHarness(newDisk(seed), options);
   const { engine } = harness;
-  const replicas = await engine.createReplicas(GROUPS);
+  const replicas = await engine.replicas.createAll(GROUPS);
   /** Each row is visible in [from, until). */
   const written: { key: string; row: Buffer; from: Revision; until: Revision }[] = [];
   const change = (number: number): void => {
@@ -105,7 +105,7 @@ test('Rule prefix-filters-hide-nothing: scans agree with a model, also in the pa
 
 test('a scan reads blocks only in the partitions that have its prefix', async () => {
   const { engine } = await openHarness(newDisk(), { memtableSizeBytes: 1 << 20 });
-  const replicas = await engine.createReplicas(GROUPS);
+  const replicas = await engine.replicas.createAll(GROUPS);
   for (let n = 0; n < 200; n++) {
     const row = rowOf(`k${n}`, { a: n === 7 ? 'rare' : 'common', b: n });
     insert(engine, replicas[n % replicas.length]!, row, 1, recordOf(`k${n}`));

@@ -6,7 +6,7 @@ import { bytesOf, newDisk, openHarness, putRecord, readAt, write } from '../engi
 test('later writes fill the enlarged memtable of a large entry only up to the configured size', async (t) => {
   const { engine } = await openHarness(newDisk(), { memtableSizeBytes: 1 << 20 });
   t.after(() => engine.close());
-  const [id] = await engine.createReplicas([1]);
+  const [id] = await engine.replicas.createAll([1]);
   const put = (revision: number) => write(engine, id!, bytesOf('key'), revision, putRecord('x'.repeat(300_000)));
   put(1);
   engine.prepare(8 << 20, 1);
@@ -20,7 +20,7 @@ test('later writes fill the enlarged memtable of a large entry only up to the co
 test('a node keeps neither spare memtables beside an enlarged one, nor the flushed memtable of its last read', async (t) => {
   const { engine } = await openHarness(newDisk(), { memtableSizeBytes: 1 << 20 });
   t.after(() => engine.close());
-  const id = await engine.createReplica(1);
+  const id = await engine.replicas.create(1);
   write(engine, id, bytesOf('key'), 1, putRecord('1'));
   await readAt(engine, id, bytesOf('key'), 1);
   assert.ok(engine.hit.bytes.length > 0);

@@ -24,7 +24,7 @@ async function open(options: Partial<EngineOptions> = {}, disk = newDisk()) {
   const threads = new InlinePageThreads(disk.blocking);
   const defaults = { blockCacheSizeBytes: 256, table: { blockSizeBytes: 64 }, historyWindowMs: 1e9 };
   const { engine } = await openHarness(disk, { ...defaults, pageThreads: threads, ...options });
-  if (engine.groupStates().size === 0) await engine.createReplicas(GROUPS);
+  if (engine.replicas.groupStates().size === 0) await engine.replicas.createAll(GROUPS);
   return { engine, threads, disk };
 }
 

@@ -48,7 +48,7 @@ class World {
       level0: { compactionTables: 2 },
       historyWindowMs: prng.pick([0, 0.02]),
     });
-    const ids = await world.engine.createReplicas(groups);
+    const ids = await world.engine.replicas.createAll(groups);
     world.replicas = ids.map((replicaId) => new WrittenReplica(world.engine, replicaId));
     return world;
   }
@@ -83,12 +83,12 @@ test('Rule reads-are-linearizable: a snapshot answers every read at or above its
     const revision = source.versions.at(-1)?.revision ?? 0;
     const expected = [...source.versions];
     const chunkBytes = prng.pick([64, 300, 2000]);
-    const snapshot = sender.engine.openReplicaSnapshot({ replicaId: source.replicaId, floor, revision, chunkBytes });
+    const snapshot = sender.engine.replicas.openSnapshot({ replicaId: source.replicaId, floor, revision, chunkBytes });
 
     const receiver = await World.open(prng, [1, GROUP]);
     await receiver.work(prng.pick([0, 100]));
     const batchBytes = prng.pick([64, 1000, 20_000]);
-    const importer = await receiver.engine.beginReplicaImport({ batchBytes });
+    const importer = await receiver.engine.replicas.beginImport({ batchBytes });
     const chunks = await readChunks(snapshot, async () => {
       if (prng.chance(0.3)) await sender.work(prng.below(10));
       if (prng.chance(0.3)) await receiver.work(prng.below(10));
@@ -98,7 +98,7 @@ test('Rule reads-are-linearizable: a snapshot answers every read at or above its
     const state = stateOf(GROUP, importer, revision);
     await importer.finish(state, { floor });
     const { engine } = receiver;
-    assert.deepEqual(engine.groupStates().get(GROUP), state);
+    assert.deepEqual(engine.replicas.groupStates().get(GROUP), state);
     assert.ok(engine.history.floor >= floor);
     const copy = new WrittenReplica(engine, importer.replicaId, expected);
     const neighbour = receiver.replicas[0]!;
@@ -127,8 +127,8 @@ test('Rule transfers-resume: a snapshot that rewinds gives the same chunks again
     const source = world.replicas[1]!;
     const revision = source.versions.at(-1)?.revision ?? 0;
     const request = { replicaId: source.replicaId, floor: world.engine.history.floor, revision, chunkBytes: 200 };
-    const snapshot = world.engine.openReplicaSnapshot(request);
-    const expected = await readChunks(world.engine.openReplicaSnapshot(request));
+    const snapshot = world.engine.replicas.openSnapshot(request);
+    const expected = await readChunks(world.engine.replicas.openSnapshot(request));
     const positions = [BEFORE_FIRST_CHUNK];
     for (const [i, chunk] of expected.entries())
       positions.push({ sequence: i + 1, checksum: readChunkHeader(chunk, i, positions[i]!.checksum).checksum });
@@ -153,8 +153,8 @@ test('Rule batches-are-atomic: a snapshot gives the same bytes whatever writes, 
     const floor = world.engine.history.floor;
     const revision = source.versions.at(-1)?.revision ?? 0;
     const request = { replicaId: source.replicaId, floor, revision, chunkBytes: 200 };
-    const slow = world.engine.openReplicaSnapshot(request);
-    const fast = await readChunks(world.engine.openReplicaSnapshot(request));
+    const slow = world.engine.replicas.openSnapshot(request);
+    const fast = await readChunks(world.engine.replicas.openSnapshot(request));
     assert.ok(fast.length > 1);
     assert.deepEqual(await readChunks(slow, () => world.work(10)), fast, `seed ${seed}`);
     await world.engine.close();
@@ -166,7 +166,7 @@ async function smallSnapshot(
   count = 20,
 ): Promise<{ chunks: Uint8Array[]; revision: Revision; versions: readonly Version[] }> {
   const { engine } = await openHarness();
-  const replicaId = await engine.createReplica(GROUP);
+  const replicaId = await engine.replicas.create(GROUP);
   const versions = Array.from({ length: count }, (_, i): Version => ({
     key: bytesOf(`key:${i % 10}`),
     revision: 100 + i,
@@ -174,7 +174,7 @@ async function smallSnapshot(
   }));
   for (const version of versions) write(engine, replicaId, version.key, version.revision, version.record);
   const revision = 100 + count - 1;
-  const snapshot = engine.openReplicaSnapshot({ replicaId, floor: 0, revision, chunkBytes: 64 });
+  const snapshot = engine.replicas.openSnapshot({ replicaId, floor: 0, revision, chunkBytes: 64 });
   const chunks = await readChunks(snapshot);
   await engine.close();
   return { chunks, revision, versions };
@@ -184,13 +184,13 @@ test('byte sweep: a damaged stream is refused, the former replica stays, and no 
   const { chunks } = await smallSnapshot();
   const harness = await openHarness();
   const { engine, disk } = harness;
-  const former = await engine.createReplica(GROUP);
+  const former = await engine.replicas.create(GROUP);
   write(engine, former, bytesOf('key:1'), 500, putRecord('former'));
   await engine.flush();
   const files = disk.blocking.list(TABLES);
   for (const [i, chunk] of chunks.entries()) {
     for (let at = 0; at < chunk.length; at++) {
-      const importer = await engine.beginReplicaImport({ batchBytes: 100 });
+      const importer = await engine.replicas.beginImport({ batchBytes: 100 });
       await addChunks(importer, chunks.slice(0, i));
       const damaged = chunk.slice();
       damaged[at]! ^= 1 << (at % 8);
@@ -200,7 +200,7 @@ test('byte sweep: a damaged stream is refused, the former replica stays, and no 
     }
   }
   assert.deepEqual(disk.blocking.list(TABLES), files);
-  assert.equal(engine.groupStates().get(GROUP)?.replicaId, former);
+  assert.equal(engine.replicas.groupStates().get(GROUP)?.replicaId, former);
   assert.ok((await readAt(engine, former, bytesOf('key:1'), 1000)) !== null);
   assert.deepEqual(harness.errors, []);
   await engine.close();
@@ -210,7 +210,7 @@ test('a stream without its last chunk, and a chunk behind the last one, are refu
   const { chunks } = await smallSnapshot();
   const { engine } = await openHarness();
   for (let length = 0; length < chunks.length; length++) {
-    const importer = await engine.beginReplicaImport();
+    const importer = await engine.replicas.beginImport();
     await addChunks(importer, chunks.slice(0, length));
     await assert.rejects(
       importer.finish(stateOf(GROUP, importer, 1), { floor: 0 }),
@@ -219,7 +219,7 @@ test('a stream without its last chunk, and a chunk behind the last one, are refu
     );
     await importer.abort();
   }
-  const importer = await engine.beginReplicaImport();
+  const importer = await engine.replicas.beginImport();
   await addChunks(importer, chunks);
   await assert.rejects(importer.add(chunks.at(-1)!), CorruptionError);
   await engine.close();
@@ -229,10 +229,10 @@ test('a snapshot of an empty replica is one chunk and installs a replica without
   const { chunks } = await smallSnapshot(0);
   assert.equal(chunks.length, 1);
   const { engine, disk } = await openHarness();
-  const importer = await engine.beginReplicaImport();
+  const importer = await engine.replicas.beginImport();
   await addChunks(importer, chunks);
   await importer.finish(stateOf(GROUP, importer, 5), { floor: 0 });
-  assert.equal(engine.flushedIndexes().get(importer.replicaId), 100);
+  assert.equal(engine.replicas.flushedIndexes().get(importer.replicaId), 100);
   assert.deepEqual(disk.blocking.list(TABLES), []);
   await engine.close();
 });
@@ -241,22 +241,22 @@ test('Rule snapshot-before-log: what an install replaces is dropped in the same 
   const { chunks, revision } = await smallSnapshot();
   const disk = newDisk();
   const { engine } = await openHarness(disk);
-  const former = await engine.createReplica(GROUP);
-  const other = await engine.createReplica(8);
+  const former = await engine.replicas.create(GROUP);
+  const other = await engine.replicas.create(8);
   write(engine, former, bytesOf('key:1'), 500, putRecord('former'));
   write(engine, other, bytesOf('key:1'), 501, putRecord('other'));
   await engine.flush();
-  const importer = await engine.beginReplicaImport();
+  const importer = await engine.replicas.beginImport();
   await addChunks(importer, chunks);
   const state = { ...stateOf(GROUP, importer, revision), configuration: Uint8Array.of(1, 0, 0) };
   let isInstalled = false;
   const onInstalled = (): void => {
     isInstalled = true;
-    assert.deepEqual(engine.groupStates().get(GROUP), state);
+    assert.deepEqual(engine.replicas.groupStates().get(GROUP), state);
   };
   await importer.finish(state, { floor: 90, clockBound: 7000, onInstalled });
   assert.ok(isInstalled);
-  assert.equal(engine.flushedIndexes().has(former), false);
+  assert.equal(engine.replicas.flushedIndexes().has(former), false);
 
   // Late entries of the former replica harm nobody: a flush leaves them out, and its state does not
   // come back.
@@ -265,7 +265,7 @@ test('Rule snapshot-before-log: what an install replaces is dropped in the same 
   await engine.compact();
   await engine.close();
   const again = await openHarness(disk);
-  assert.deepEqual(again.engine.groupStates().get(GROUP), state);
+  assert.deepEqual(again.engine.replicas.groupStates().get(GROUP), state);
   assert.equal(again.engine.history.floor, 90);
   assert.ok(again.engine.recovered.clockBound >= 7000);
   assert.equal(again.engine.recovered.nextReplicaId, importer.replicaId + 1);
@@ -279,15 +279,15 @@ test('a state that was captured before an install does not come back with a late
   const { chunks, revision } = await smallSnapshot();
   const harness = await openHarness();
   const { engine } = harness;
-  const former = await engine.createReplica(GROUP);
-  const importer = await engine.beginReplicaImport();
+  const former = await engine.replicas.create(GROUP);
+  const importer = await engine.replicas.beginImport();
   await addChunks(importer, chunks);
   write(engine, former, bytesOf('a'), 10, putRecord('a'));
   harness.captured = { groups: [{ ...stateOf(GROUP, importer, 10), replicaId: former }], clockBound: 0 };
   const state = stateOf(GROUP, importer, revision);
   await importer.finish(state, { floor: 0 });
   await engine.flush();
-  assert.deepEqual(engine.groupStates().get(GROUP), state);
+  assert.deepEqual(engine.replicas.groupStates().get(GROUP), state);
   await engine.close();
 });
 
@@ -300,9 +300,9 @@ test('Rule numbers-never-reused: imports get ids that no replica had or gets, al
   };
   for (let life = 0; life < 3; life++) {
     const { engine } = await openHarness(disk);
-    const importers = await Promise.all([engine.beginReplicaImport(), engine.beginReplicaImport()]);
+    const importers = await Promise.all([engine.replicas.beginImport(), engine.replicas.beginImport()]);
     for (const importer of importers) note(importer.replicaId);
-    note(await engine.createReplica(100 + life));
+    note(await engine.replicas.create(100 + life));
     await importers[0].abort();
     await engine.close();
   }
@@ -318,7 +318,7 @@ test('Rule versions-move-together: imports that end in another order than they b
     const waiting = await Promise.all(
       [10, 11, 12, 13].map(async (group) => ({
         group,
-        importer: await world.engine.beginReplicaImport({ batchBytes: 200 }),
+        importer: await world.engine.replicas.beginImport({ batchBytes: 200 }),
       })),
     );
     while (waiting.length > 0) {
@@ -342,7 +342,7 @@ test('an import goes on beside a halted compaction', async () => {
   const { chunks, revision } = await smallSnapshot();
   const harness = await openHarness();
   const { engine, executor } = harness;
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   for (let i = 0; i < 2; i++) {
     write(engine, replicaId, bytesOf('a'), 10 + i, putRecord('a'));
     await engine.flush();
@@ -351,7 +351,7 @@ test('an import goes on beside a halted compaction', async () => {
     if (name === 'compactionSlice') throw new CorruptionError('a table', 'a good block', 'a bad one');
   };
   await assert.rejects(engine.compact(), CorruptionError);
-  const importer = await engine.beginReplicaImport();
+  const importer = await engine.replicas.beginImport();
   await addChunks(importer, chunks);
   await importer.finish(stateOf(GROUP, importer, revision), { floor: 0 });
   assert.ok((await readAt(engine, importer.replicaId, bytesOf('key:1'), revision)) !== null);
@@ -362,7 +362,7 @@ test('Rule old-versions-stay-covered: an install with a higher floor waits for r
   const { chunks, revision } = await smallSnapshot();
   const { engine } = await openHarness(newDisk(), { clock: new StandingClock() });
   const pin = engine.history.pin(50);
-  const importer = await engine.beginReplicaImport();
+  const importer = await engine.replicas.beginImport();
   await addChunks(importer, chunks);
   let isDone = false;
   const finished = importer.finish(stateOf(GROUP, importer, revision), { floor: 90 }).then(() => (isDone = true));
@@ -379,7 +379,7 @@ test('Rule old-versions-stay-covered: an install with a higher floor waits for r
 test('an import is ready during a merge, and no compaction commits or begins before its install', async () => {
   const { chunks, revision } = await smallSnapshot();
   const { engine, executor } = await openHarness(newDisk(), { clock: new StandingClock() });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   const addTables = async (): Promise<void> => {
     for (let i = 0; i < 2; i++) {
       write(engine, replicaId, bytesOf('a'), engine.history.floor + 1000 + i, putRecord('a'));
@@ -390,7 +390,7 @@ test('an import is ready during a merge, and no compaction commits or begins bef
     for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
   };
   await addTables();
-  const importer = await engine.beginReplicaImport();
+  const importer = await engine.replicas.beginImport();
   await addChunks(importer, chunks);
   // The tables of the import are written while it waits for this reader.
   const pin = engine.history.pin(50);
@@ -425,19 +425,19 @@ test('an import that waits can be aborted, and an engine closes beside imports a
   const { chunks, revision } = await smallSnapshot();
   const disk = newDisk();
   const { engine } = await openHarness(disk, { clock: new StandingClock() });
-  const replicaId = await engine.createReplica(1);
+  const replicaId = await engine.replicas.create(1);
   for (let i = 0; i < 100; i++) write(engine, replicaId, bytesOf(`${i}`), 100 + i, putRecord('x'));
   engine.history.pin(50);
-  const waiting = await engine.beginReplicaImport();
+  const waiting = await engine.replicas.beginImport();
   await addChunks(waiting, chunks);
   const finished = waiting.finish(stateOf(GROUP, waiting, revision), { floor: 90 });
   for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
   await Promise.all([waiting.abort(), assert.rejects(finished, CairnError)]);
   assert.deepEqual(disk.blocking.list(TABLES), []);
 
-  const open = await engine.beginReplicaImport({ batchBytes: 100 });
+  const open = await engine.replicas.beginImport({ batchBytes: 100 });
   await addChunks(open, chunks.slice(0, -1));
-  const snapshot = engine.openReplicaSnapshot({ replicaId, floor: 90, revision: 500, chunkBytes: 64 });
+  const snapshot = engine.replicas.openSnapshot({ replicaId, floor: 90, revision: 500, chunkBytes: 64 });
   await snapshot.next();
   await engine.close();
   await assert.rejects(snapshot.next(), CairnError);
@@ -453,14 +453,14 @@ test('a worker that dies is replaced; a full disk ends the import instead of hol
   executor.beforeJob = (name) => {
     if (name === 'buildSnapshotTable' && deaths++ % 2 === 0) throw new CairnError('unavailable', 'its worker died');
   };
-  const importer = await engine.beginReplicaImport({ batchBytes: 300 });
+  const importer = await engine.replicas.beginImport({ batchBytes: 300 });
   await addChunks(importer, chunks);
   await importer.finish(stateOf(GROUP, importer, revision), { floor: 0 });
   assert.ok(deaths > 4);
   executor.beforeJob = () => {};
   const files = disk.blocking.list(TABLES);
 
-  const refused = await engine.beginReplicaImport({ batchBytes: 300 });
+  const refused = await engine.replicas.beginImport({ batchBytes: 300 });
   disk.inject({ operation: 'write', code: 'ENOSPC', path: /tables/, times: Infinity });
   const isFull = (error: unknown): boolean => error instanceof DiskError && error.code === 'ENOSPC';
   await assert.rejects(addChunks(refused, chunks), isFull);
@@ -474,11 +474,11 @@ test('a worker that dies is replaced; a full disk ends the import instead of hol
 
 test('a snapshot of a replica that is dropped while it is read ends with an error, not early', async () => {
   const { engine, disk } = await openHarness();
-  const replicaId = await engine.createReplica(GROUP);
+  const replicaId = await engine.replicas.create(GROUP);
   for (let i = 0; i < 100; i++) write(engine, replicaId, bytesOf(`${i}`), 100 + i, putRecord('x'));
-  const snapshot = engine.openReplicaSnapshot({ replicaId, floor: 0, revision: 199, chunkBytes: 64 });
+  const snapshot = engine.replicas.openSnapshot({ replicaId, floor: 0, revision: 199, chunkBytes: 64 });
   await snapshot.next();
-  await engine.replaceReplica(
+  await engine.replicas.replace(
     (id) => emptyGroupState(GROUP, id),
     () => {},
   );
@@ -493,16 +493,16 @@ test('a snapshot of a replica that is dropped while it is read ends with an erro
 
 test('a row whose versions are larger than a batch lands in one table', async () => {
   const sender = await openHarness();
-  const replicaId = await sender.engine.createReplica(GROUP);
+  const replicaId = await sender.engine.replicas.create(GROUP);
   const big = 'x'.repeat(300);
   for (let i = 0; i < 60; i++) write(sender.engine, replicaId, bytesOf('hot'), 100 + i, putRecord(`${i}${big}`));
   for (const key of ['a', 'z']) write(sender.engine, replicaId, bytesOf(key), 200, putRecord(key));
   const request = { replicaId, floor: 0, revision: 200, chunkBytes: 1000 };
-  const chunks = await readChunks(sender.engine.openReplicaSnapshot(request));
+  const chunks = await readChunks(sender.engine.replicas.openSnapshot(request));
   await sender.engine.close();
 
   const { engine } = await openHarness();
-  const importer = await engine.beginReplicaImport({ batchBytes: 2000 });
+  const importer = await engine.replicas.beginImport({ batchBytes: 2000 });
   await addChunks(importer, chunks);
   await importer.finish(stateOf(GROUP, importer, 200), { floor: 0 });
   for (let i = 0; i < 60; i++) {
