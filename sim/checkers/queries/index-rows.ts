@@ -36,6 +36,8 @@ export class IndexRowChecker {
   readonly #values = new RowHistory();
   readonly #rows = new RowHistory();
   readonly #phases = new Map<number, IndexProgress['phase']>();
+  /** By id: the revision from which queries may use the index. */
+  readonly #readyFrom = new Map<number, number>();
   /** By id: the term of the last step of the build. */
   readonly #buildTerms = new Map<number, number>();
   /** By value and id of the index. */
@@ -68,10 +70,13 @@ export class IndexRowChecker {
     const committed = values.flatMap(
       (row) => (row.revision < revision && this.#values.find(row.key, row.revision)) || [],
     );
+    // A build skips a value that has expired, even if a transaction that has patched the value is not resolved yet.
+    const indexesOf = ({ key, revision: commit }: LiveRow): number[] =>
+      ready.filter((id) => this.#values.find(key, Math.max(commit, this.#readyFrom.get(id)!)) !== null);
     const isUnderWay = (row: string): boolean => this.#phases.has(idOf(row)) && !ready.includes(idOf(row));
     const found = this.#rows.liveUnder('', revision).map(({ key }) => key);
     const problem =
-      committed.map((value) => this.#lacking(ready, [value], value.revision)).find(Boolean) ??
+      committed.map((value) => this.#lacking(indexesOf(value), [value], value.revision)).find(Boolean) ??
       this.#lacking(ready, this.#values.liveUnder('', revision), revision) ??
       this.#difference(
         ready,
@@ -98,12 +103,13 @@ export class IndexRowChecker {
     for (const definition of this.#kept) this.#indexes.set(definition.id, new Index(definition));
   }
 
-  #progress({ key, payload }: Row, term: number): void {
+  #progress({ key, payload, revision }: Row, term: number): void {
     const id = idOfProgress(bytesOf(key), 0);
     if (payload === null) return void this.#phases.delete(id);
     const record = Buffer.from(`\0${payload}`);
     const { phase, last } = readProgress(record, 0, record.length);
     this.#phases.set(id, phase);
+    if (phase === 'ready') this.#readyFrom.set(id, revision);
     if (phase === 'removing') return;
     if ((this.#buildTerms.get(id) ?? term) !== term) this.handedOverBuilds++;
     if (last.length > 0) this.#buildTerms.set(id, term);
