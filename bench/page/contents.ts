@@ -45,12 +45,8 @@ export const HEADLINES: readonly (readonly [label: string, figure: string, peer:
 export const HTTP_SERVERS: readonly (readonly [label: string, figure: string])[] = [
   ['CPU time of a GET', 'node-http-get-uws'],
   ['CPU time of a PUT', 'node-http-put-uws'],
-  ['rate of GETs', 'node-http-get-uws-rate'],
-  ['rate of PUTs', 'node-http-put-uws-rate'],
   ['CPU time of a GET, with TLS', 'node-http-get-tls'],
   ['CPU time of a PUT, with TLS', 'node-http-put-tls'],
-  ['rate of GETs, with TLS', 'node-http-get-tls-rate'],
-  ['rate of PUTs, with TLS', 'node-http-put-tls-rate'],
 ];
 
 export interface PageTable {
