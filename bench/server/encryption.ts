@@ -10,9 +10,8 @@ import type { Bench, Figure, Row } from '../runner/row.js';
 import { interleave, ratioFigure } from '../runner/statistics.js';
 
 const CONNECTIONS = 64;
-/** The differences are small, so the row has more and shorter rounds than others. */
+/** The differences are small, so the row has more rounds than others. */
 const ROUNDS = 9;
-const SECONDS = 2;
 /** GETs ask for the first KEY_COUNT of these, which lie in all blocks. */
 const COLD_KEY_COUNT = 1_000_000;
 const SMALLEST_CACHE = '--block-cache-size-mb=1';
@@ -75,12 +74,13 @@ async function compactedKeysPerSecond(node: CairnNode, keyCount: number): Promis
   return (keyCount * 1000) / (performance.now() - startedMs);
 }
 
-async function compare(pair: Pair, { quick, say }: Bench, { name, title, reach, aim, run }: Measure): Promise<Figure> {
+async function compare(pair: Pair, bench: Bench, { name, title, reach, aim, run }: Measure): Promise<Figure> {
   const contestants = pair.map((node, i) => ({
     name: `${name}, ${i === 0 ? 'encrypted' : 'plain'}`,
     run: (seconds: number) => run(node, seconds),
   }));
-  const [encrypted = [], plain = []] = await interleave(quick ? 1 : ROUNDS, quick ? 1 : SECONDS, contestants, say);
+  const rounds = bench.quick ? 1 : ROUNDS;
+  const [encrypted = [], plain = []] = await interleave(rounds, bench.seconds, contestants, bench.say);
   return ratioFigure(
     `encryption-${name}`,
     `${title}, encrypted`,

@@ -15,8 +15,8 @@ import { largeCairn, largeEtcd, untilIdle, type LoadedStore } from './loaded-sto
 const REQUESTS_PER_SECOND = 1000;
 const CONNECTIONS = 64;
 const MAX_ROUNDS = 3;
-/** In a round of a few seconds, a single slow sync decides the p99. */
-const ROUND_SECONDS = 20;
+/** A round lasts this many times `--seconds`. In a round of a few seconds, a single slow sync decides the p99. */
+const ROUND_FACTOR = 10;
 /** Long enough for a compaction of level 0 to end, and to remove its inputs. */
 const COMPACTING_SECONDS = 12;
 const BESIDE_COMPACTIONS: Bar = { reach: 5, aim: 2, better: 'lower' };
@@ -63,7 +63,7 @@ export async function latencyAgainstEtcd(bench: Bench): Promise<Figure[]> {
     for (let round = 0; round < Math.min(bench.rounds, MAX_ROUNDS); round++) {
       for (const side of [ours, theirs]) {
         await untilIdle([cairn, etcd]);
-        await side.measure(bench, bench.quick ? bench.seconds : ROUND_SECONDS);
+        await side.measure(bench, bench.quick ? bench.seconds : ROUND_FACTOR * bench.seconds);
       }
     }
   });

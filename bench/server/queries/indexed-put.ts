@@ -6,9 +6,8 @@ import { interleave, ratioFigure, type Contestant } from '../../runner/statistic
 import { createIndex, loadOrders, PREFIX } from './orders.js';
 
 const CONNECTIONS = 64;
-/** The differences are small, so the row has more and shorter rounds than others. */
+/** The differences are small, so the row has more rounds than others. */
 const ROUNDS = 9;
-const SECONDS = 2;
 
 const INDEXES = [
   { name: 'put-index-changed', title: 'under an index whose field changes', prefix: PREFIX, field: 'customer' },
@@ -16,7 +15,8 @@ const INDEXES = [
   { name: 'put-outside-index', title: 'outside the prefix of an index', prefix: 'invoice:', field: 'customer' },
 ];
 
-async function run({ folder, quick, say }: Bench): Promise<readonly Figure[]> {
+async function run(bench: Bench): Promise<readonly Figure[]> {
+  const { folder, quick, say } = bench;
   const contestants: Contestant[] = [];
   for (const index of [null, ...INDEXES]) {
     const node = await startCairn(`${folder}/${index?.name ?? 'plain'}`);
@@ -27,7 +27,7 @@ async function run({ folder, quick, say }: Bench): Promise<readonly Figure[]> {
       run: (seconds) => httpLoad('ORDER-PUT', node.httpUrl, CONNECTIONS, seconds),
     });
   }
-  const [plain = [], ...others] = await interleave(quick ? 1 : ROUNDS, quick ? 1 : SECONDS, contestants, say);
+  const [plain = [], ...others] = await interleave(quick ? 1 : ROUNDS, bench.seconds, contestants, say);
   return INDEXES.map(({ name, title, prefix }, i) =>
     ratioFigure(
       name,
