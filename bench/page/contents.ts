@@ -176,7 +176,6 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['CPU time of a find among 200,000 values; a GET', 'query-find-cpu'],
       ['`cairn import` of 200,000 values of 1 KB; only parsing the lines', 'import'],
       ['`cairn export` of these values; only parsing the lines', 'export'],
-      ['`cairn restore` into a new node; `cairn import`', 'restore'],
     ],
   },
 };
