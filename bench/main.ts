@@ -38,7 +38,7 @@ const USAGE = `npm run bench [-- OPTION...]
   --fill-gb N       GB that the row write-amplification writes (5; with --quick 0.05)
   --partition-gb N  GB of the partition in the row join-partition (8; with --quick 0.3)
   --keys N          keys of the rows large-* (3000000), capacity (30000000) and etcd-kubernetes-* (10000)
-  --seconds N       length of a round (3; with --targets 2)
+  --seconds N       length of a round (3; with --targets 2); ten times as long in the row large-latency
   --rounds N        number of rounds (3)
   --json FILE       write every round of every figure as JSON, after each row
   --chart FILE      draw the comparisons with etcd and MongoDB as SVG
