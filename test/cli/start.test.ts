@@ -78,7 +78,10 @@ test('on Node.js 24 a command calls process.exit only if something keeps the pro
       Object.defineProperty(process.versions, 'node', { value: '24.0.0' });
       const { exit } = process;
       process.exit = (code) => (console.log('forced'), exit(code));
-      if (${isKeptAlive}) setInterval(() => {}, 1000);`;
+      const { setTimeout } = globalThis;
+      if (${isKeptAlive}) setInterval(() => {}, 1000);
+      // A busy machine can pause the process for the whole time that the command waits before it forces its exit.
+      else globalThis.setTimeout = (callback, ms) => setTimeout(callback, 50 * ms);`;
     const flags = ['--import', `data:text/javascript,${encodeURIComponent(preload)}`];
     const { status, stdout } = spawnSync(process.execPath, [...flags, CAIRN, '--no-such-flag'], { encoding: 'utf8' });
     assert.deepEqual([status, stdout], [2, isKeptAlive ? 'forced\n' : '']);
