@@ -61,8 +61,8 @@ export class Etcd {
   }
 
   /**
-   * Call this after a bulk load. etcd 3.4 copies a buffer for each read (etcd-io/etcd#12933), and the buffer keeps the
-   * size that the load has given it. Reads are then far slower than after a restart. The leader may change.
+   * Call this after many writes. etcd 3.4 copies a buffer for each read (etcd-io/etcd#12933), and the buffer keeps the
+   * size that the writes have given it. Reads are then far slower than after a restart. The leader may change.
    */
   async restart(): Promise<void> {
     // After SIGKILL, replaying the last writes would enlarge the buffer again.

@@ -4,7 +4,8 @@ import { dropFromPageCache, withFilesCached } from '../../runner/data-files.js';
 import { RequestSequence, type Replayed } from '../../runner/replay.js';
 import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../../runner/row.js';
 import { interleave, plainFigure, ratioFigure } from '../../runner/statistics.js';
-import { largeCairn, largeEtcd, largeMongo, smallCairn, untilIdle, type LoadedStore } from './loaded-stores.js';
+import { largeCairn, largeEtcd, largeMongo, restartedEtcd, smallCairn, untilIdle } from './loaded-stores.js';
+import type { LoadedStore } from './loaded-stores.js';
 import { latencyAgainstEtcd, latencyBesideCompactions } from './response-times.js';
 import { GET, RANGE, YCSB, type Workload } from './workloads.js';
 
@@ -97,7 +98,7 @@ async function rates(
 }
 
 async function uniformReads(bench: Bench): Promise<Figure[]> {
-  const peers = [await largeEtcd(bench)];
+  const peers = [await restartedEtcd(bench)];
   return [
     ...(bench.wants('large-get-etcd') ? await rates(bench, GET, peers, null) : []),
     ...(await rates(bench, RANGE, peers, { reach: 1.5, aim: 3, better: 'higher' })),
@@ -107,7 +108,7 @@ async function uniformReads(bench: Bench): Promise<Figure[]> {
 async function installedPeers(bench: Bench): Promise<LoadedStore[]> {
   const peers: LoadedStore[] = [];
   const missing: string[] = [];
-  for (const start of [largeEtcd, largeMongo]) {
+  for (const start of [restartedEtcd, largeMongo]) {
     try {
       peers.push(await start(bench));
     } catch (error) {

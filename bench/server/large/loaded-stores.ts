@@ -28,17 +28,26 @@ interface LoadedCairn extends LoadedStore {
   readonly folder: string;
 }
 
+interface LoadedEtcd extends LoadedStore {
+  readonly etcd: Etcd;
+}
+
 export const largeCairn = shared((bench) => loadCairn(bench, 'large', largeKeys(bench)));
 
 /** The same kind of data, but little enough to stay in memory. */
 export const smallCairn = shared((bench) => loadCairn(bench, 'small', bench.quick ? 2000 : 100_000));
 
-export const largeEtcd = shared(async (bench): Promise<LoadedStore> => {
+export const largeEtcd = shared(async (bench): Promise<LoadedEtcd> => {
   const etcd = await Etcd.start(bench.folder, 1);
-  const loaded = await fill(bench, etcdStore(etcd), largeKeys(bench), COMPARED_BATCHES);
-  await etcd.restart();
-  return loaded;
+  return { ...(await fill(bench, etcdStore(etcd), largeKeys(bench), COMPARED_BATCHES)), etcd };
 });
+
+/** For a row that reads. The restart frees the read buffer, which the load or an earlier row may have enlarged. */
+export async function restartedEtcd(bench: Bench): Promise<LoadedStore> {
+  const loaded = await largeEtcd(bench);
+  await loaded.etcd.restart();
+  return loaded;
+}
 
 /** To save time, MongoDB is loaded with its default cache. Its rate of loading is therefore not comparable. */
 export const largeMongo = shared(async (bench): Promise<LoadedStore> => {

@@ -9,7 +9,7 @@ import type { Bar, Bench, Figure, Series } from '../../runner/row.js';
 import { ratioFigure } from '../../runner/statistics.js';
 import { compactingShare, provokeCompactions } from './compactions.js';
 import { documentOf } from './documents.js';
-import { largeCairn, largeEtcd, untilIdle, type LoadedStore } from './loaded-stores.js';
+import { largeCairn, restartedEtcd, untilIdle, type LoadedStore } from './loaded-stores.js';
 
 /** Of each operation. The rate must leave the slower store far from its limit. */
 const REQUESTS_PER_SECOND = 1000;
@@ -57,7 +57,7 @@ function titleOf(operation: Operation): string {
 }
 
 export async function latencyAgainstEtcd(bench: Bench): Promise<Figure[]> {
-  const [etcd, cairn] = [await largeEtcd(bench), await largeCairn(bench)];
+  const [etcd, cairn] = [await restartedEtcd(bench), await largeCairn(bench)];
   const [ours, theirs] = [new ResponseTimes(cairn.name, cairn, 1), new ResponseTimes(etcd.name, etcd, 1)];
   await withFilesCached(bench, async () => {
     for (let round = 0; round < Math.min(bench.rounds, MAX_ROUNDS); round++) {
