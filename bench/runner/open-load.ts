@@ -21,8 +21,8 @@ const HTTP_CONNECTIONS_PER_NODE = 2500;
 const OPENED_AT_ONCE = 100;
 const PING = Buffer.from('GET /api/v1/kv/absent HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n');
 
-/** A request that is `refused` was certainly not executed. */
-export type Result = 'succeeded' | 'refused' | 'failed';
+/** A request that is `refused` was certainly not executed. A request that is `unsent` never left the generator. */
+export type Result = 'succeeded' | 'refused' | 'failed' | 'unsent';
 type OnResult = (result: Result) => void;
 
 export interface Sender {
@@ -38,7 +38,7 @@ export interface OpenLoadResult {
 }
 
 export async function openLoad(sender: Sender, rate: number, seconds: number): Promise<OpenLoadResult> {
-  const latenciesMs: Record<Result, number[]> = { succeeded: [], refused: [], failed: [] };
+  const latenciesMs: Record<Result, number[]> = { succeeded: [], refused: [], failed: [], unsent: [] };
   const startMs = performance.now();
   const durationMs = seconds * 1000;
   const total = Math.round(rate * seconds);
@@ -74,7 +74,7 @@ export async function closedLoad(sender: Sender, inFlight: number, seconds: numb
   return successes / seconds;
 }
 
-/** Sends the requests in a cycle to all ports in turn. A request fails if all connections of its port are busy. */
+/** Sends the requests in a cycle to all ports in turn. A request is unsent if all connections of its port are busy. */
 export async function httpSender(ports: readonly number[], requests: readonly Buffer[]): Promise<Sender> {
   const buffer = Buffer.allocUnsafe(64 << 10);
   const idle = ports.map((): Socket[] => []);
@@ -120,7 +120,7 @@ export async function httpSender(ports: readonly number[], requests: readonly Bu
       const index = sent % ports.length;
       const request = requests[sent++ % requests.length]!;
       const socket = idle[index]!.shift();
-      if (socket === undefined) onResult('failed');
+      if (socket === undefined) onResult('unsent');
       else send(socket.writable ? socket : open(index), request, onResult);
     },
     close: () => idle.flat().forEach((socket) => socket.destroy()),
