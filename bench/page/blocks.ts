@@ -1,6 +1,6 @@
 // Fills the generated blocks of docs/benchmarks.md and the README. A block starts with `<!-- figures: NAME -->` and
 // ends with `<!-- end -->`. The text between the blocks is written by hand.
-import { numberText, seriesText, type SavedRun } from '../runner/report.js';
+import { numberText, ratioText, seriesText, type SavedRun } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { median, spread } from '../runner/statistics.js';
 import {
@@ -26,7 +26,7 @@ export function fillBlocks(
 ): string {
   const newLines = (block: string): string[] => {
     if (block === 'machine') return run === null ? [] : machineLines(run);
-    if (block === 'runtime') return run === null ? [] : [`These rates are from ${runtimeText(run)}.`];
+    if (block === 'runtime') return run === null ? [] : [`These comparisons ran on ${runtimeText(run)}.`];
     if (block === 'target-rates') return targetsReadmeLines(targets);
     if (block === 'targets') return targetsPageLines(targets);
     const found: boolean[] = [];
@@ -72,7 +72,7 @@ function machineLines(run: SavedRun): string[] {
   const { cpus, cpu, platform, memoryGigabytes } = run.machine;
   return [
     `The machine has ${cpus} cores (${cpu ?? platform}) and ${memoryGigabytes} GiB of memory.`,
-    `Unless a table says otherwise, Cairn runs on ${runtimeText(run)}. A round lasts ${run.seconds} s.`,
+    `Unless stated otherwise, Cairn runs on ${runtimeText(run)}, and a round lasts ${run.seconds} s.`,
   ];
 }
 
@@ -124,5 +124,5 @@ function comparisonCells(figure: Figure | undefined): string[] {
   const isCost = figure.bar?.better === 'lower' || ['ms', 'µs'].includes(figure.ours.unit);
   const [ratio, worst, best] = isCost ? [1 / figure.value, 1 / highest, 1 / lowest] : [figure.value, lowest, highest];
   const range = figure.ours.rounds.length > 1 ? ` (${numberText(worst)} to ${numberText(best)})` : '';
-  return [seriesText(figure.reference), `${ratio < 1 ? `**${numberText(ratio)}**` : numberText(ratio)}${range}`];
+  return [seriesText(figure.reference), `${ratioText(ratio)}${range}`];
 }

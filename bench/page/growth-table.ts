@@ -1,5 +1,5 @@
 // The block of the section "A growing cluster": its chart, its table, and why some figures do not count.
-import { numberText, seriesText } from '../runner/report.js';
+import { ratioText, seriesText } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { BASELINE, CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.js';
 import { LOADS } from '../server/growing-cluster/loads.js';
@@ -14,7 +14,7 @@ export function growthLines(find: (name: string) => Figure | undefined): string[
     const figures = sides.map((side) => find(figureName(load, side)));
     for (const figure of figures) if (figure?.flaw !== undefined) flaws.add(`- ${load.title}: ${figure.flaw}.`);
     const baseline = figures.find((figure) => figure !== undefined)?.reference ?? null;
-    return [load.title, baseline === null ? NOT_MEASURED : seriesText(baseline), ...figures.map(ratioText)];
+    return [load.title, baseline === null ? NOT_MEASURED : seriesText(baseline), ...figures.map(ratioCell)];
   });
   return [
     '![Throughput of 3, 4, 5, 6 and 9 emulated nodes, with the control and linear scaling](images/growth.svg)',
@@ -24,8 +24,8 @@ export function growthLines(find: (name: string) => Figure | undefined): string[
   ];
 }
 
-function ratioText(figure: Figure | undefined): string {
+function ratioCell(figure: Figure | undefined): string {
   if (figure === undefined) return NOT_MEASURED;
-  const text = figure.value < 1 ? `**${numberText(figure.value)}**` : numberText(figure.value);
+  const text = ratioText(figure.value);
   return figure.flaw === undefined ? text : `${text} †`;
 }

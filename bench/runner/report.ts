@@ -76,6 +76,12 @@ export function numberText(value: number): string {
   return value.toFixed(Math.abs(value) >= 10 ? 1 : 2);
 }
 
+/** Markdown. A ratio that is still below 1 after rounding is bold. */
+export function ratioText(ratio: number): string {
+  const text = numberText(ratio);
+  return Number(text) < 1 ? `**${text}**` : text;
+}
+
 export function json(results: readonly RowResult[], { quick, seconds, keys, partitions }: RunOptions): string {
   const rows = results.map((result) => ({
     ...result,

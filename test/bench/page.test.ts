@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fillBlocks } from '../../bench/page/blocks.js';
-import { json, type SavedRun } from '../../bench/runner/report.js';
+import { json, ratioText, type SavedRun } from '../../bench/runner/report.js';
 import { plainFigure, ratioFigure } from '../../bench/runner/statistics.js';
 
 const run = JSON.parse(json([], { quick: false, seconds: 3, keys: undefined })) as SavedRun;
@@ -13,6 +13,10 @@ test('the page inverts the ratio of a cost and its range, and marks a ratio belo
   const figure = ratioFigure('large-cpu-get', '', { reach: 2, aim: 1, better: 'lower' }, large, small);
   const page = fillBlocks(PAGE, run, (name) => (name === figure.name ? figure : undefined));
   assert.ok(page.includes('| CPU time of a GET | 40.0 µs | 20.0 µs | **0.50** (0.25 to 1.00) |'), page);
+});
+
+test('a ratio that rounds to 1 is not marked', () => {
+  assert.deepEqual([0.994, 0.997, 1200].map(ratioText), ['**0.99**', '1.00', '1,200']);
 });
 
 test('a figure that the run lacks is shown as not measured, and the text around a block stays', () => {

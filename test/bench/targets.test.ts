@@ -66,7 +66,7 @@ test('an interrupted run does not replace the published targets', () => {
 });
 
 test('the headlines name the runtime of their own run', () => {
-  assert.deepEqual(published('runtime', runOn(UWS, 1), runOn(BUILT_IN, 1)), [`These rates are from ${UWS}.`]);
+  assert.deepEqual(published('runtime', runOn(UWS, 1), runOn(BUILT_IN, 1)), [`These comparisons ran on ${UWS}.`]);
 });
 
 test('the runtime is read from the log of the node', () => {
