@@ -60,9 +60,10 @@ async function loadRate(bench: Bench): Promise<Figure[]> {
   });
   const bar: Bar = { reach: 2.8, aim: 5, better: 'higher' };
   const lastTenth = { name: 'last tenth', unit: 'keys/s', rounds: [cairn.lastTenthPerSecond] };
+  const wholeLoad = { ...seriesOf(cairn), name: 'whole load' };
   return [
     ratioFigure('large-load-etcd', `loading ${sizeOf(cairn)}`, bar, seriesOf(cairn), seriesOf(etcd)),
-    ratioFigure('large-load-end', `loading the last tenth of ${sizeOf(cairn)}`, null, lastTenth, seriesOf(cairn)),
+    ratioFigure('large-load-end', `loading the last tenth of ${sizeOf(cairn)}`, null, lastTenth, wholeLoad),
   ];
 }
 
