@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
+import { readlink, realpath } from 'node:fs/promises';
 import { Agent } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -13,6 +14,8 @@ import { startServer, type ServerProcess } from './server-process.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const DESCRIPTORS = 256;
+/** The node holds 32 spare descriptors. In a shortage, the peer port may take 8 of them, and health checks 4. */
+const MIN_FOR_STORE = 20;
 /** A Node.js for which uWebSockets.js has no binary. */
 const STRANGE_NODE = preloading(
   'Object.defineProperty(process, "versions", { value: { ...process.versions, modules: "1" } })',
@@ -94,8 +97,18 @@ async function isShort({ managementPort }: ServerProcess): Promise<boolean> {
   return response?.status === 503 && /"name":"connections".*raise the limit/.test(response.body);
 }
 
+/** Counts the free descriptors, the spare descriptors, and those that the store already uses. */
+async function descriptorsForStore({ child }: ServerProcess, directory: string): Promise<number> {
+  const folder = `/proc/${child.pid}/fd`;
+  // A descriptor may be closed after it has been listed.
+  const targets = await Promise.all(readdirSync(folder).map((name) => readlink(join(folder, name)).catch(() => null)));
+  const others = targets.filter((target) => target !== null && target !== '/dev/null' && !target.startsWith(directory));
+  return DESCRIPTORS - others.length;
+}
+
 test('idle connections to any port leave descriptors for the store and for health checks', { skip }, async (t) => {
-  const server = await startServer(temporaryDirectory(t), SMALL, FEW_DESCRIPTORS);
+  const directory = await realpath(temporaryDirectory(t));
+  const server = await startServer(directory, SMALL, FEW_DESCRIPTORS);
   afterwards(t, () => server.stop('SIGKILL'));
   const client = new CairnClient({ endpoints: [`127.0.0.1:${server.clientPort}`] });
   afterwards(t, () => client.close());
@@ -108,7 +121,8 @@ test('idle connections to any port leave descriptors for the store and for healt
     // More than three memtables take, so tables must be written.
     for (let i = 0; i < 10; i++) await client.put('b', 'x'.repeat(500_000));
     await until(`livez answers beside ${name}`, answers(server.managementPort, '/livez'));
-    assert.ok(readdirSync(`/proc/${server.child.pid}/fd`).length < DESCRIPTORS - 8, name);
+    const left = await descriptorsForStore(server, directory);
+    assert.ok(left >= MIN_FOR_STORE, `${name} leaves ${left} descriptors for the store`);
     flood.end();
     await until(`new clients are served after ${name}`, answers(server.httpPort, '/api/v1/kv/a'));
     await until(`the node is ready after ${name}`, answers(server.managementPort, '/readyz'));
