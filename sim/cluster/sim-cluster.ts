@@ -10,8 +10,6 @@ import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import { initialReplicas } from '../../src/replication/cluster/members/bootstrap.js';
 import type { KeyList } from '../../src/encoding/codec/encryption-keys.js';
 import type { SplitTuning } from '../../src/database/splits/tuning.js';
-import type { GroupHost } from '../../src/replication/groups/group-host.js';
-import type { Log } from '../../src/storage/log/log.js';
 import type { FeedTuning } from '../../src/streams/feeds/tuning.js';
 import type { Sinks } from '../../src/ports/sink.js';
 import type { LocalNode } from '../../src/server/node/local-node.js';
@@ -31,6 +29,7 @@ import { SimLogWriter } from '../ports/sim-log-writer.js';
 import { SimMachine } from '../sim-machine.js';
 import type { ClusterClient } from './cluster-client.js';
 import { ClusterNetwork } from './cluster-network.js';
+import { hideOldEntries } from './faults/hidden-entries.js';
 import type { Promises } from './faults/promises.js';
 import type { ClientCalls } from './front-door.js';
 import { DATA_DIR, DEFAULT_LOG_WRITE_MS, Host, Running } from './host.js';
@@ -201,8 +200,8 @@ export class SimCluster {
   splitTuning: (() => Partial<SplitTuning>) | null = null;
   /** The data justifies a split by size while the cluster has fewer partitions than this. */
   largeBelow = 0;
-  /** If false, leaders read old entries from their logs even with `MIN_KEPT_ENTRIES`. */
-  mayHideOldEntries = true;
+  /** True from the first call of `healAll`. */
+  #isHealed = false;
   /** Restarts pass --partitions too, which prevents automatic splits. */
   fixesPartitions = true;
   #lastReplaced: string | null = null;
@@ -452,7 +451,7 @@ export class SimCluster {
       tuning: {
         onRecovered: (groups, log) => {
           // Otherwise leaders would read old entries from the log's segments, and would not send snapshots.
-          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) readOnlyForSplits(log, groups, this);
+          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) hideOldEntries(log, groups, () => this.#isHealed);
           this.#watch.started(groups, log, !host.hasBegun);
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,
@@ -802,6 +801,7 @@ export class SimCluster {
 
   /** Ends the faults of links, disks, logs, clocks and processes. A node that is out stays out. */
   healAll(): void {
+    this.#isHealed = true;
     this.network.healAll();
     for (const host of this.hosts) {
       host.mayFail = false;
@@ -843,17 +843,6 @@ function logWriterOf(host: Host): SimLogWriter {
 
 function blockReaderOf({ disk, clock }: SimMachine): SimBlockReader {
   return new SimBlockReader(disk.blocking, clock, () => disk.readDelayMs);
-}
-
-/** Makes the log's segments seem to lack old entries, unless the children of a split are catching up from them. */
-function readOnlyForSplits(log: Log, { groups }: GroupHost, cluster: SimCluster): void {
-  const readEntries = log.readEntries.bind(log);
-  log.readEntries = (request) => {
-    const isCopied = groups.some(
-      (group) => group.replicaId === request.replicaId && group.keepsLogAbove < request.from,
-    );
-    return isCopied || !cluster.mayHideOldEntries ? readEntries(request) : Promise.resolve(null);
-  };
 }
 
 /** A ring has room for two entries and what the log itself needs (log/log-options.ts). */

@@ -26,7 +26,6 @@ const DISTURBED_POLICY_MS = 8000;
 const OVERTIME_MS = 3000;
 /** Once all faults have ended, all splits finish within this time. */
 const FINISH_MS = 60_000;
-const SNAPSHOTS_ONLY_MS = 15_000;
 const CLEANUP_MS = 10_000;
 
 export interface SplittingOptions {
@@ -78,10 +77,7 @@ export class Splitting {
   async finish(): Promise<void> {
     const { cluster, scheduler, slowness } = this.#options;
     this.#isFinishing = true;
-    // With snapshots alone, a replica may never catch up with busy clients, and a split waits for every replica.
-    if (!(await scheduler.runUntil(() => this.#isDone, SNAPSHOTS_ONLY_MS * slowness)))
-      cluster.mayHideOldEntries = false;
-    if (!(await scheduler.runUntil(() => this.#isDone, (FINISH_MS - SNAPSHOTS_ONLY_MS) * slowness))) {
+    if (!(await scheduler.runUntil(() => this.#isDone, FINISH_MS * slowness))) {
       const states = cluster.hosts.map(({ name, running }) => `${name} ${JSON.stringify(running?.node.splits.status)}`);
       throw new Error(
         `liveness: a split has not ended ${FINISH_MS * slowness} ms after the faults: ${states.join(', ')}`,

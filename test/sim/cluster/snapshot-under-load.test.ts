@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { holdsUnlike } from '../../base/holds-unlike.js';
 import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { MIN_KEPT_ENTRIES } from '../../../sim/cluster/swarm.js';
 
 /** Of each piece of a snapshot. Meanwhile the leader flushes its memtable several times. */
 const PIECE_MS = 400;
@@ -24,9 +25,9 @@ function slowDownSnapshots({ cluster }: StagedCluster, host: Host): void {
 }
 
 /** A follower was away for so long that it needs a snapshot. The others go on writing all the time. */
-async function catchUpUnderLoad(): Promise<void> {
+async function catchUpUnderLoad(snapshotAfterEntries: number): Promise<void> {
   // Memory keeps few entries, so the log is asked for them.
-  const limits = { ...ROOMY, snapshotAfterEntries: 20 };
+  const limits = { ...ROOMY, snapshotAfterEntries };
   const world = new StagedCluster(1, { nodes: 3, groups: 1, limits });
   await world.start();
   const { cluster, scheduler } = world;
@@ -44,7 +45,7 @@ async function catchUpUnderLoad(): Promise<void> {
   await scheduler.runFor(3000);
   slowDownSnapshots(world, leader);
   const { snapshots } = follower.running!.node.host;
-  cluster.network.healAll();
+  cluster.healAll();
   const [own, theirs] = [world.group(follower, 0), world.group(leader, 0)];
   await world.until('a snapshot has come', () => snapshots.received > 0);
   await world.until(
@@ -59,4 +60,11 @@ async function catchUpUnderLoad(): Promise<void> {
 }
 
 test('a follower that needs a snapshot catches up while clients write more than the log usually keeps', () =>
-  holdsUnlike('log-released-under-snapshot', catchUpUnderLoad, /expected within|strictly equal/));
+  holdsUnlike('log-released-under-snapshot', () => catchUpUnderLoad(20), /expected within|strictly equal/));
+
+test('after the healing, the simulator does not hide the entries that follow a snapshot', () =>
+  holdsUnlike(
+    'log-released-under-snapshot',
+    () => catchUpUnderLoad(MIN_KEPT_ENTRIES),
+    /expected within|strictly equal/,
+  ));
