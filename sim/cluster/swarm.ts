@@ -56,7 +56,7 @@ export const TRANSACTION_CALLS = ['transaction', 'dependent-write', 'read-transa
 
 export type CallKind = (typeof CALLS)[number] | (typeof TRANSACTION_CALLS)[number];
 
-/** With this value followers that are behind get snapshots, whatever the log still holds. */
+/** With this value, lagging followers get snapshots although the log has their entries (faults/hidden-entries.ts). */
 export const MIN_KEPT_ENTRIES = 5;
 
 /** Runs with more partitions get larger limits and fewer calls. */

@@ -5,9 +5,9 @@ import type { GroupHost } from '../../../src/replication/groups/group-host.js';
 import type { Log } from '../../../src/storage/log/log.js';
 
 /**
- * The children of a split can always read the entries that are retained for them. Once `isHealed` returns true, so can
- * a member that has received a snapshot (rule transfers-resume). Without those entries, the member would need one
- * snapshot after the other for as long as clients write, and no check of liveness could wait for it.
+ * The entries that are retained for the children of a split are never hidden. Once `isHealed` returns true, a leader
+ * that copies its replica to a member can also read the entries that it retains (rule transfers-resume). Otherwise the
+ * member would need one snapshot after the other for as long as clients write, and the liveness checks would fail.
  */
 export function hideOldEntries(log: Log, host: GroupHost, isHealed: () => boolean): void {
   const readEntries = log.readEntries.bind(log);
