@@ -471,6 +471,7 @@ export class SimCluster {
           maxBytesInMemory: limits.snapshotAfterEntries * 200,
         },
         peers: this.network.peerLimits,
+        formerPeersMs: 0,
         replicaReads: { pageBytes },
         // Watches that are far behind spill to scratch files.
         watches: { indexBytes: limits.memtableSizeBytes / 2 },

@@ -115,6 +115,7 @@ class NodeWorld {
         levelBaseSizeBytes: 24 * 1024,
         level0: { compactionTables: 2 },
         garbageIntervalMs: 20,
+        formerPeersMs: 0,
         tombstoneRuns: { lookRows: 1, runScanRows: 1 },
       },
       executor: machine.executor<NodeJobs>(createNodeJobs(disk.blocking, gzipSync, machine.nonces), {

@@ -52,12 +52,26 @@ export function probe(
   });
 }
 
+/** The sender of the hello, if it has a cluster map and calls this node as a member. It may belong to any cluster. */
+export function memberCaller(hello: HelloFields, self: PeerSelf, socket: PeerSocket): PeerHello | null {
+  const clusterId = hello.clusterId ?? '';
+  const peer = checkHello(hello, { ...self, clusterId }, socket.certifiedNodes);
+  return 'code' in peer || peer.purpose !== 'raft' || peer.mapEpoch === 0 ? null : { ...peer, clusterId };
+}
+
 /** Responds to `requestHello`, and rejects every other connection. */
-export async function respondWithHello(connection: Connection, clock: Clock, self: PeerSelf): Promise<void> {
+export async function respondWithHello(
+  connection: Connection,
+  clock: Clock,
+  self: PeerSelf,
+  onMemberCall?: (caller: PeerHello) => void,
+): Promise<void> {
   const { socket, received } = awaitHello(connection, clock);
   const hello = await received;
   if (typeof hello === 'string') return;
-  const peer = checkHello(hello, self, socket.certifiedNodes);
+  const caller = memberCaller(hello, self, socket);
+  if (caller !== null) onMemberCall?.(caller);
+  const peer = caller ?? checkHello(hello, self, socket.certifiedNodes);
   if ('code' in peer) socket.refuse(peer);
   else if (peer.purpose === 'join') socket.finish({ hello: helloFields(self, peer.nodeId, 'join') }, 'responded');
   else

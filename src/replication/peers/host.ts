@@ -7,6 +7,7 @@ import type { Network } from '../../ports/network.js';
 import type { Random } from '../../ports/random.js';
 import type { ThrottledWarnings } from './throttled-warnings.js';
 import type { PeerIdentity, PeerSelf, PeerAddress } from './handshake.js';
+import type { PeerHello } from './hello-exchange.js';
 import type { PeerLimits } from './limits.js';
 import type { Lineage } from './lineage.js';
 import type { Refusal } from './refusal.js';
@@ -24,6 +25,8 @@ export interface LinkListeners {
   readonly onRemoved?: () => void;
   /** A node refused this one because the cluster has more partitions by now. */
   readonly onSplit?: () => void;
+  /** A node of any cluster has called this node as a member. The caller is not admitted yet. */
+  readonly onMemberCall?: (caller: PeerHello) => void;
   /**
    * All messages of one received chunk. The data of entries are views of the chunk. Nobody writes
    * to it, so they may be kept.

@@ -9,6 +9,7 @@ import { FrameParts } from './frame-parts.js';
 import { FrameReader, type ReceivedRequest } from './frame-reader.js';
 import { checkHello, helloFields, type PeerIdentity } from './handshake.js';
 import { decodeHealth } from './health-codec.js';
+import { memberCaller, type PeerHello } from './hello-exchange.js';
 import type { Flushable, PeerHost } from './host.js';
 import { writeBytes, writeNumber } from './message-writer.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
@@ -151,16 +152,16 @@ export class IncomingLink implements SocketOwner, Flushable {
   #receiveHello(frames: PeerFrameSplitter): void {
     const { guard, self } = this.#host;
     let checked: PeerIdentity | Refusal;
+    let caller: PeerHello | null = null;
     try {
       if (!frames.next()) return;
-      checked = checkHello(
-        decodePeerFrame(frames.bytes, frames.start, frames.end).hello,
-        self,
-        this.#socket.certifiedNodes,
-      );
+      const { hello } = decodePeerFrame(frames.bytes, frames.start, frames.end);
+      checked = checkHello(hello, self, this.#socket.certifiedNodes);
+      if (hello) caller = memberCaller(hello, self, this.#socket);
     } catch (error) {
       checked = refusalOf(error);
     }
+    if (caller !== null) this.#host.listeners.onMemberCall?.(caller);
     if ('purpose' in checked && checked.purpose === 'join') {
       this.#socket.writeFields({ hello: helloFields(self, checked.nodeId, 'join') });
       this.#host.becameJoin(this, checked, this.#socket);

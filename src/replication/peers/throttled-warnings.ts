@@ -10,12 +10,12 @@ const MAX_KINDS = 256;
  * number of suppressed warnings (`heldBack`).
  */
 export class ThrottledWarnings {
-  readonly #logger: Logger;
+  readonly #logger: Pick<Logger, 'warn'>;
   readonly #clock: Clock;
   readonly #kinds = new Map<string, { loggedMs: number; heldBack: number }>();
   readonly #format1Nodes = new Set<string>();
 
-  constructor(logger: Logger, clock: Clock) {
+  constructor(logger: Pick<Logger, 'warn'>, clock: Clock) {
     this.#logger = logger;
     this.#clock = clock;
   }

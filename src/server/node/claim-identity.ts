@@ -22,6 +22,7 @@ import type { MirrorFrom } from '../../streams/mirror/link.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { withRemedy } from './damage-remedy.js';
 import { refuseMissingKeys } from './keys-in-use.js';
+import { refuseNotedLoss } from './lost-disk.js';
 
 /** The options that say which node this is, and in which cluster. */
 export interface BootstrapOptions {
@@ -68,11 +69,15 @@ export function readCheckedIdentity(disk: SyncDisk, options: BootstrapOptions): 
 
 /**
  * Returns the identity in the data directory. A new directory gets one: that of a new cluster, or
- * of the running one that it joins. Removes what an interrupted first start has left.
+ * of the running one that it joins. Removes what an interrupted first start has left. `beforeFoundingAlone` may reject.
  */
-export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity> {
+export async function claimIdentity(
+  options: ClaimOptions,
+  beforeFoundingAlone: () => Promise<void>,
+): Promise<NodeIdentity> {
   const { dataDir, disk, join } = options;
   let known = readCheckedIdentity(disk, options);
+  refuseNotedLoss(disk, dataDir, known === null && join.length > 0);
   if (join.length > 0 && (known === null || known.clusterId === '')) {
     if (options.own.port === 0) {
       throw new CairnError(
@@ -89,6 +94,7 @@ export async function claimIdentity(options: ClaimOptions): Promise<NodeIdentity
   if (known !== null && known.logId !== '') return known;
   removeLeftovers(disk, dataDir, known);
   const identity = known ?? founderIdentity(options);
+  if (identity.members.length === 1) await beforeFoundingAlone();
   if (known === null) writeIdentity(disk, dataDir, identity);
   return identity;
 }

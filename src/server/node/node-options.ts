@@ -91,6 +91,8 @@ export interface NodeOptions
     readonly feeds?: Partial<FeedTuning>;
     readonly splits?: Partial<SplitTuning>;
     readonly scrubPassMs?: number;
+    /** How long a new single node listens for former peers. */
+    readonly formerPeersMs?: number;
     /** While this returns true, revisions count as times even after a step of the wall clock. */
     readonly ignoresClockSteps?: () => boolean;
     readonly mirror?: { readonly pageBytes: number };

@@ -23,8 +23,9 @@ import { enterFirstKey } from './keys-in-use.js';
 import { openClusterLayer, openServiceLayer, openStreamLayer, openWriteLayer } from './layers.js';
 import type { ClusterLayer, NodeContext, ServiceLayer, StreamLayer, WriteLayer } from './layers.js';
 import { openLocalNode, type LocalNode } from './local-node.js';
+import { listenForFormerPeers, watchForFormerPeers } from './lost-disk.js';
 import type { NodeOptions } from './node-options.js';
-import { listen, openPeerLinks, type PeerLinks } from './peer-links.js';
+import { listen, openPeerLinks, ownAddress, type PeerLinks } from './peer-links.js';
 import { registerRpcs } from './register-rpcs.js';
 import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../ports/memory-budget.js';
 import { QueuePool } from '../../ports/queue-pool.js';
@@ -48,7 +49,12 @@ export async function openNode(given: NodeOptions): Promise<Node> {
   const options = given.discover === undefined ? given : await withDiscovered(given);
   const { host, advertiseHost, peerPort, dataDir, encryptionKeys, tuning } = options;
   const disk = options.disk.blocking;
-  const claimed = await claimIdentity({ ...options, own: { host: advertiseHost || host, port: peerPort }, disk });
+  const own = { host: advertiseHost || host, port: peerPort };
+  let isNewAndAlone = false;
+  const claimed = await claimIdentity({ ...options, own, disk }, () => {
+    isNewAndAlone = true;
+    return listenForFormerPeers(options, ownAddress(options, [], peerPort));
+  });
   const upgraded = isOfFormat1(claimed) ? await upgradeFormat1(options, claimed) : claimed;
   const identity = enterFirstKey(disk, dataDir, upgraded, encryptionKeys);
   let links: PeerLinks;
@@ -73,7 +79,7 @@ export async function openNode(given: NodeOptions): Promise<Node> {
   });
   try {
     await options.onOpened?.(local);
-    return await startServices(options, local, links, committedSplit(identity));
+    return await startServices(options, local, links, committedSplit(identity), isNewAndAlone);
   } catch (error) {
     await closeLinks(links);
     await local.close();
@@ -119,6 +125,7 @@ async function startServices(
   local: LocalNode,
   links: PeerLinks,
   finished: PreparedSplit | null,
+  isNewAndAlone: boolean,
 ): Promise<Node> {
   const { nodeId, dataDir } = options;
   const { version, known, peers, directory } = links;
@@ -147,7 +154,8 @@ async function startServices(
   registerRpcs({ ...context, ...layers, splits });
 
   await startLayers(layers);
-  await listen(options, links, host, cluster.membership);
+  const onMemberCall = watchForFormerPeers(options, local, cluster.membership, isNewAndAlone);
+  await listen(options, links, host, cluster.membership, onMemberCall);
   void services.integrity.scrub.start();
   const campaigns = finished && campaignAfterSplit(host, options.clock, finished.leadsMeta === true);
   onMapChanged = () => splits.participant.reconcile();

@@ -10,9 +10,11 @@ import type { Contact, NodeIdentity } from '../../replication/cluster/members/no
 import { REPORT } from '../../replication/cluster/members/node-report.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
 import type { PeerAddress } from '../../replication/peers/handshake.js';
+import type { PeerHello } from '../../replication/peers/hello-exchange.js';
 import { PeerTransport } from '../../replication/peers/transport.js';
 import { NO_MEMBER } from '../../replication/raft/entry.js';
 import { contactsOf } from './claim-identity.js';
+import { maxBackOffMsAt } from './lost-disk.js';
 import type { NodeOptions } from './node-options.js';
 
 /**
@@ -65,7 +67,7 @@ export function openPeerLinks(options: NodeOptions, identity: NodeIdentity): Pee
     admit: (peer) => known.admit(peer),
     guard: copies,
     logger: peerLogger(options),
-    ...(tuning?.peers === undefined ? {} : { limits: tuning.peers }),
+    limits: { maxBackOffMs: maxBackOffMsAt(ownAddress(options, contacts, peerPort)), ...tuning?.peers },
   });
   const directory = new LeaderCache({
     clock,
@@ -91,6 +93,7 @@ export async function listen(
   { known, copies, peers, directory }: PeerLinks,
   host: GroupHost,
   membership: Membership,
+  onMemberCall: (caller: PeerHello) => void,
 ): Promise<void> {
   known.isEmpty = () => host.allGroups.every(({ raft }) => raft.term === 0);
   await peers.listen({
@@ -120,6 +123,7 @@ export async function listen(
     },
     onRemoved: () => membership.leaveCluster(),
     onSplit: () => known.onSplit(),
+    onMemberCall,
     onFatal,
   });
   directory.start(

@@ -27,8 +27,10 @@ export function whyDiverged(state: MirrorState, found: Lineage, highest: Revisio
   if (ancestor === undefined) {
     const mismatch = `${UNRELATED} ${own.id}, found ${found.id}`;
     const shared = lastSharedRevision(own, found);
+    const rescue = state.isStandby ? 'stop it and run `cairn mirror promote --force`' : `use ${exportCommand(state)}`;
+    const advice = `If --mirror-from is wrong, correct it. If the source has lost its data, ${rescue} here`;
     return shared === null
-      ? `${mismatch}: it is another cluster, or was built again. If --mirror-from is wrong, correct it. ${remedy}`
+      ? `${mismatch}: it is another cluster, or was built again. ${advice}. ${remedy}`
       : `${mismatch}: two clusters were promoted after revision ${shared}. ${remedy}. ${rescueAdvice(state, shared)}`;
   }
   if (highest <= ancestor.lastRevision && mark < ancestor.nextRevision) return null;

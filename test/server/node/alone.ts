@@ -40,6 +40,6 @@ export function aloneOn(machine: SimMachine): NodeOptions {
     onHangingDisk: () => machine.scheduler.fail(new Error('a write to the log does not return')),
     onReopen: () => machine.scheduler.fail(new Error('the only node has split')),
     onRemoved: () => machine.scheduler.fail(new Error('the only node was removed')),
-    tuning: { ringBytes: 64 * 1024 },
+    tuning: { ringBytes: 64 * 1024, formerPeersMs: 0 },
   };
 }

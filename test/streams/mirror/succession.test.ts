@@ -13,3 +13,11 @@ test('a diverged edge names a command that lists the lost writes of its prefixes
   assert.equal(commandFor('a/', "b's $x"), String.raw`cairn watch --since 10 --until 20 a/ 'b'\''s $x'`);
   assert.equal(commandFor('-a'), 'cairn watch --since 10 --until 20 -- -a');
 });
+
+test('a mirror of a source that has lost its data says how to keep its own', () => {
+  const history = { id: 'old', beganAt: 1, ancestors: [] };
+  const advice = (isStandby: boolean): string =>
+    whyDiverged({ ...SOURCE, history, isStandby, prefixes: [''] }, { ...history, id: 'new' }, 15)!;
+  assert.match(advice(true), /has lost its data, stop it and run `cairn mirror promote --force` here/);
+  assert.match(advice(false), /has lost its data, use `cairn export --consistency stale` here/);
+});

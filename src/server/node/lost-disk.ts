@@ -1,0 +1,100 @@
+// A node that was started alone keeps its options when its cluster grows. After the loss of its disk, these options
+// found a second cluster at an address that clients still use. Only the former peers can tell that from a first start,
+// because they keep calling the node as their member (rule lost-disk-founds-no-cluster).
+//
+// So the node listens for such a call before it creates anything. Peers may also be down or slow, so a later call still
+// stops the node, unless its new cluster is in use by then.
+
+import { CairnError } from '../../base/errors.js';
+import { LOWEST_VERSION } from '../../base/versions.js';
+import { sleep } from '../../ports/backoff.js';
+import type { SyncDisk } from '../../ports/disk.js';
+import { readFileSync, replaceFileSync } from '../../ports/file-io.js';
+import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.js';
+import { addressText } from '../../replication/cluster/members/members.js';
+import type { Membership } from '../../replication/cluster/members/membership.js';
+import type { PeerAddress } from '../../replication/peers/handshake.js';
+import { respondWithHello, type PeerHello } from '../../replication/peers/hello-exchange.js';
+import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.js';
+import { ThrottledWarnings } from '../../replication/peers/throttled-warnings.js';
+import type { LocalNode } from './local-node.js';
+import type { NodeOptions } from './node-options.js';
+
+/** Holds the error. The peers stop calling once the member is removed, and its service may restart it after that. */
+const NOTE_FILE = 'lost-disk.txt';
+const LOCAL_BACKOFF_MS = 200;
+/** The node listens for longer than the peers' backoff, because a call to a machine that was off ends by a timeout. */
+const LISTENED_BACKOFFS = 1.5;
+/** Writes do not make a younger cluster one that is in use. A peer may first try other addresses of the node. */
+const MIN_USE_MS = 10_000;
+const GUIDE = 'docs/operate/disasters.md#the-first-node-has-lost-its-disk';
+
+/** Nodes with loopback addresses call each other often, so that a first start on a laptop listens only briefly. */
+export function maxBackOffMsAt({ host }: PeerAddress): number {
+  return isOfThisMachine(host) ? LOCAL_BACKOFF_MS : DEFAULT_PEER_LIMITS.maxBackOffMs;
+}
+
+/** Throws if an earlier start was stopped. `mayJoin`: the directory is empty, and is about to join a cluster. */
+export function refuseNotedLoss(disk: SyncDisk, dataDir: string, mayJoin: boolean): void {
+  const path = `${dataDir}/${NOTE_FILE}`;
+  if (!disk.exists(path)) return;
+  if (!mayJoin) throw new CairnError('configuration', Buffer.from(readFileSync(disk, path)).toString().trim());
+  disk.remove(path);
+  disk.syncDirectory(dataDir);
+}
+
+/** Rejects with `configuration` if a cluster calls this node as its member. */
+export async function listenForFormerPeers(options: NodeOptions, address: PeerAddress): Promise<void> {
+  const { nodeId, network, host, peerPort, clock, tuning } = options;
+  const listenMs = tuning?.formerPeersMs ?? LISTENED_BACKOFFS * maxBackOffMsAt(address);
+  if (peerPort === 0 || listenMs === 0) return;
+  const versions = { highestVersion: LOWEST_VERSION, clusterVersion: LOWEST_VERSION };
+  const self = { nodeId, clusterId: '', incarnation: 'none', mapEpoch: 0, address, wallClock: 0, ...versions };
+  let onCall: (caller: PeerHello) => void;
+  const called = new Promise<PeerHello>((resolve) => (onCall = resolve));
+  const listener = await network.listen(host, peerPort, (stream) => void respondWithHello(stream, clock, self, onCall));
+  const caller = await Promise.race([called, sleep(clock, listenMs)]);
+  await listener.close();
+  if (caller) throw noteLoss(options, caller, '');
+}
+
+/** Returns the handler for later calls. `isNew`: this process has founded the cluster, with this node alone. */
+export function watchForFormerPeers(
+  options: NodeOptions,
+  { identity, host }: LocalNode,
+  membership: Membership,
+  isNew: boolean,
+): (caller: PeerHello) => void {
+  const { clock, logger, peerPort, onFatal } = options;
+  const warnings = new ThrottledWarnings({ warn: (fields, text) => logger.error(fields, text) }, clock);
+  const startedMs = clock.monotonicMs();
+  const firstIndexes = host.groups.map(({ raft }) => raft.lastIndex);
+  return (caller) => {
+    const { map } = membership;
+    const hasGrown = map !== null && map.nodes.length + map.removed.length > 1;
+    const hasWritten = host.groups.some(({ raft }, i) => raft.lastIndex > firstIndexes[i]!);
+    const isInUse = !isNew || hasGrown || (hasWritten && clock.monotonicMs() - startedMs >= MIN_USE_MS);
+    if (!isInUse && peerPort !== 0) {
+      const writes = hasWritten && !identity.mirror ? 'save the writes that only this node has acknowledged, ' : '';
+      onFatal(noteLoss(options, caller, `${writes}empty ${options.dataDir}, `));
+    } else if (caller.clusterId !== identity.clusterId) {
+      const risk = 'If this node has lost its disk, its clients use other data than that cluster';
+      warnings.warn(caller.clusterId, {}, `${callText(options, caller)}. ${risk}: see ${GUIDE}`);
+    }
+  };
+}
+
+function callText({ nodeId }: NodeOptions, caller: PeerHello): string {
+  return `node "${caller.nodeId}" of another cluster calls this node as its member "${nodeId}"`;
+}
+
+function noteLoss(options: NodeOptions, caller: PeerHello, firstSteps: string): CairnError {
+  const path = `${options.dataDir}/${NOTE_FILE}`;
+  const text =
+    `${callText(options, caller)}, so this node has lost its disk and must not start a new cluster. ` +
+    `To join again, ${firstSteps}run \`cairn node remove ${options.nodeId}\` against that cluster, ` +
+    `and start this node with --join ${addressText(caller.address)}, without --cluster or --discover. ` +
+    `To start a new cluster on purpose, stop the nodes of that cluster and delete ${path}. See ${GUIDE}`;
+  replaceFileSync(options.disk.blocking, path, `${path}.tmp`, Buffer.from(`${text}\n`));
+  return new CairnError('configuration', text);
+}
