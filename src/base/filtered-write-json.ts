@@ -25,6 +25,8 @@ export interface FilteredWriteResult {
   readonly mayHaveChangedMore?: true;
   /** Probable mistakes in the filter or the patch, such as the name `tags[]`. Absent if there are none. */
   readonly warnings?: readonly string[];
+  /** Only a dry run of a JSON patch returns it. All real runs that pass this id patch each key at most once together. */
+  readonly runId?: string;
 }
 
 /** The counts cover one step of a run. */

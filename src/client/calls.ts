@@ -42,7 +42,7 @@ export class Calls {
   readonly consistency: ReadConsistency;
   /** A watch holds a permit from its attempt to resume after a revision until its first part. */
   readonly resumingWatches = new Semaphore(MAX_RESUMING_WATCHES);
-  readonly #names: SessionSlots;
+  readonly slots: SessionSlots;
   #callCount = 0;
   /** Set while `close` waits for the calls in flight. */
   #onIdle: (() => void) | null = null;
@@ -63,7 +63,7 @@ export class Calls {
     this.#limits = { deadlineMs, signal: undefined, maxAttempts: options.maxAttempts ?? Number.POSITIVE_INFINITY };
     this.#deadlines = new DeadlineQueue(ports.clock);
     this.ports = ports;
-    this.#names = new SessionSlots(ports.random);
+    this.slots = new SessionSlots(ports.random);
     // A caller in JavaScript may omit the endpoints.
     const endpoints = (options.endpoints ?? []).map(parseEndpoint);
     if (endpoints.length === 0) {
@@ -159,7 +159,7 @@ export class Calls {
       limits,
       route,
       this.ports,
-      this.#names,
+      this.slots,
       limits.deadlineMs === this.#limits.deadlineMs ? this.#deadlines : undefined,
     );
     const isCounted = this.#begin();

@@ -1,19 +1,29 @@
 // Indexes and schemas. A request carries the JSON of the HTTP API, and so does its response.
 
 import type { IndexDefinitionJson, IndexJson } from '../base/query-json.js';
-import { encodeRequestFrame, MINOR_WITH_CATALOG, wire, type RequestFields } from '../encoding/codec/client-protocol.js';
+import {
+  encodeRequestFrame,
+  MINOR_WITH_CATALOG,
+  MINOR_WITH_FENCED_CHANGES,
+  wire,
+  type RequestFields,
+} from '../encoding/codec/client-protocol.js';
 import { sleep } from '../ports/backoff.js';
-import type { Calls } from './calls.js';
+import { closedError, type Calls } from './calls.js';
 import { checkMembers, OPTIONS } from './check-options.js';
-import { DeadlineError } from './errors.js';
+import { ConflictError, DeadlineError } from './errors.js';
 import { binaryOf, bytesOf, NO_BYTES, wanted } from './fields.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import type { CallOptions, SchemaOptions } from './options.js';
-import { requireProtocol } from './require-protocol.js';
+import { isTooOld, requireProtocol } from './require-protocol.js';
 import type { SchemaChange, SchemaEntry } from './results.js';
+import type { UnaryRequest } from './unary-call.js';
 
-const { CATALOG_LIST, CATALOG_GET, CATALOG_SET, CATALOG_DELETE } = wire.CatalogAction;
+const { CATALOG_LIST, CATALOG_GET, CATALOG_SET, CATALOG_DELETE, CATALOG_EPOCH } = wire.CatalogAction;
+
+type CatalogRequest = Pick<RequestFields, 'indexes' | 'schemas'>;
+
 const FIRST_POLL_MS = 10;
 const LONGEST_POLL_MS = 250;
 /** Zod has `parse`, Yup and Joi have `validate`, and Valibot has `~run`. */
@@ -26,7 +36,7 @@ export function createIndex(
   options: CallOptions,
 ): Promise<IndexJson> {
   const json = jsonBytes(definition, 'definition');
-  return send(calls, { indexes: { action: CATALOG_SET, name: checkedText(name, 'name'), json } }, options);
+  return set(calls, 'indexes', { name: checkedText(name, 'name'), json }, options);
 }
 
 /** A build may take hours, so the client's default deadline applies only to each poll. */
@@ -71,7 +81,7 @@ export function setSchema(
   const { mode = 'enforce', ...call } = options;
   calls.hint('CAIRN_NOT_JSON_SCHEMA', () => validatorHint(prefix, schema));
   const json = binaryOf(schema) ?? jsonBytes(schema, 'schema');
-  return send(calls, { schemas: { action: CATALOG_SET, prefix: checkedText(prefix, 'prefix'), json, mode } }, call);
+  return set(calls, 'schemas', { prefix: checkedText(prefix, 'prefix'), json, mode }, call);
 }
 
 /** The JSON of a validator is often a valid JSON Schema, but its rules are under keywords that nodes do not know. */
@@ -110,16 +120,46 @@ function checkedText(text: string, where: string): string {
   return text;
 }
 
-function send<T>(calls: Calls, request: Pick<RequestFields, 'indexes' | 'schemas'>, options: CallOptions): Promise<T> {
+/** Fences the change with the catalog's epoch, so that no attempt of it can undo a later change. */
+function set<T, Kind extends keyof CatalogRequest>(
+  calls: Calls,
+  kind: Kind,
+  fields: CatalogRequest[Kind],
+  options: CallOptions,
+): Promise<T> {
   checkMembers(options, OPTIONS.call, 'options');
-  const { action } = (request.indexes ?? request.schemas)!;
-  return calls.unary(options, calls.pool, {
-    isRead: action === CATALOG_LIST || action === CATALOG_GET,
-    // Setting the same definition again is harmless, but a repeated deletion could remove a newer definition.
-    isUnrepeatable: action === CATALOG_DELETE,
-    isOnlyIdempotent: action === CATALOG_SET,
-    check: (channel) => requireProtocol(channel, MINOR_WITH_CATALOG, 'indexes and schemas in the client'),
-    encode: (id) => encodeRequestFrame({ id, ...request }),
+  if (calls.isClosed) throw closedError();
+  const { clock } = calls.ports;
+  const endMs = clock.monotonicMs() + calls.limitsOf(options).deadlineMs;
+  const ask = <Result>(request: object): Promise<Result> => {
+    const deadlineMs = Math.max(1, Math.ceil(endMs - clock.monotonicMs()));
+    return send(calls, { [kind]: request }, { ...options, deadlineMs }, true);
+  };
+  const attempt = async (): Promise<T> => {
+    try {
+      const { epoch } = await ask<{ epoch: number }>({ action: CATALOG_EPOCH });
+      return await ask({ ...fields, action: CATALOG_SET, epoch });
+    } catch (error) {
+      if (isTooOld(error)) return ask({ ...fields, action: CATALOG_SET });
+      // No attempt with that epoch was executed, and none can be any more.
+      if (error instanceof ConflictError) return attempt();
+      throw error;
+    }
+  };
+  return calls.whileUnderWay(attempt());
+}
+
+function send<T>(calls: Calls, request: CatalogRequest, options: CallOptions, runsWhileClosing = false): Promise<T> {
+  checkMembers(options, OPTIONS.call, 'options');
+  const { action, epoch } = (request.indexes ?? request.schemas)!;
+  const isFenced = typeof epoch === 'number';
+  const minor = isFenced || action === CATALOG_EPOCH ? MINOR_WITH_FENCED_CHANGES : MINOR_WITH_CATALOG;
+  const unary: UnaryRequest<T> = {
+    isRead: action !== CATALOG_SET && action !== CATALOG_DELETE,
+    isUnrepeatable: !isFenced,
+    check: (channel) => requireProtocol(channel, minor, 'indexes and schemas in the client'),
+    encode: (id, session) => encodeRequestFrame({ id, session, ...request }),
     decode: (response) => parseJson(wanted(response.query, response).json ?? NO_BYTES) as T,
-  });
+  };
+  return calls.unary(options, calls.pool, unary, runsWhileClosing);
 }

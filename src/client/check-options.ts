@@ -248,6 +248,7 @@ export const OPTIONS = {
     ...DELETE_MANY,
     patch: { expected: 'an object or an array', isType: (value) => typeof value === 'object', isUsable: any },
     ttlSeconds: PATCH_TTL,
+    runId: TEXT,
   } satisfies Rules<PatchManyOptions>,
   schema: {
     ...CALL,

@@ -1,8 +1,17 @@
-// The node executes each step of a patch or a delete by a filter. The client follows the cursors, and adds the counts.
+// A patch or a delete by a filter runs in steps. The client follows the cursors, and adds the counts.
+//
+// A step must be safe to repeat on another node, even if its first attempt arrives after the call has returned. So the
+// client first has the keys of a step selected, which is a read. It then sends exactly these keys for their writes,
+// under one session slot (see FilteredWrite in proto/client.proto).
 
 import type { FilteredWriteResult, FilteredWriteStepJson } from '../base/filtered-write-json.js';
-import { encodeRequestFrame, MINOR_WITH_FILTERED_WRITES } from '../encoding/codec/client-protocol.js';
-import type { Calls } from './calls.js';
+import {
+  encodeRequestFrame,
+  MINOR_WITH_FENCED_CHANGES,
+  MINOR_WITH_FILTERED_WRITES,
+  type RequestFields,
+} from '../encoding/codec/client-protocol.js';
+import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
 import { OPTIONS } from './check-options.js';
 import { asUncertain, ClientError } from './errors.js';
@@ -12,74 +21,138 @@ import { parseJson } from './json-value.js';
 import { NO_STEPS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
 import type { DeleteManyOptions, PatchManyOptions } from './query-types.js';
 import { callOptionsOf, givenMembers, selectionMembers } from './query.js';
+import { isTooOld, requireProtocol } from './require-protocol.js';
+import { SessionSlots } from './session-slots.js';
+import type { UnaryRequest } from './unary-call.js';
 
-interface FilteredWriteCall {
-  readonly message: 'patchMany' | 'deleteMany';
-  /** The members of the request as JSON text. */
-  readonly members: readonly string[];
-  /** A step whose response is lost may be sent again. */
-  readonly isIdempotent: boolean;
+type Message = 'patchMany' | 'deleteMany';
+type StepFields = Omit<NonNullable<RequestFields[Message]>, 'json'>;
+
+interface Step extends FilteredWriteStepJson {
+  /** The selected keys that still need their write. */
+  readonly keys: NonNullable<StepFields['keys']>;
 }
 
 export function deleteMany(calls: Calls, options: DeleteManyOptions): Promise<FilteredWriteResult> {
-  const members = selectionMembers(options, OPTIONS.deleteMany);
-  return runSteps(calls, { message: 'deleteMany', members, isIdempotent: true }, options);
+  return new FilteredWriteRun(calls, 'deleteMany', selectionMembers(options, OPTIONS.deleteMany), options).run();
 }
 
 export function patchMany(calls: Calls, options: PatchManyOptions): Promise<FilteredWriteResult> {
   const selection = selectionMembers(options, OPTIONS.patchMany);
   const patch = filterText(patchFields(options.patch, undefined, 'options.patch').patch, 'options.patch');
-  const members = [...selection, `"patch":${patch}`, ...givenMembers({ ttl: options.ttlSeconds })];
-  // A JSON patch may append to an array. With `ifUnchangedSince`, a repeated step skips the patched keys.
-  const isIdempotent = patch.trimStart().startsWith('{') || options.ifUnchangedSince !== undefined;
-  return runSteps(calls, { message: 'patchMany', members, isIdempotent }, options);
+  const more = givenMembers({ ttl: options.ttlSeconds, runId: options.runId });
+  return new FilteredWriteRun(calls, 'patchMany', [...selection, `"patch":${patch}`, ...more], options).run();
 }
 
-async function runSteps(
-  calls: Calls,
-  run: FilteredWriteCall,
-  options: DeleteManyOptions,
-): Promise<FilteredWriteResult> {
-  if (options.filter === undefined)
-    throw new TypeError('options.filter is required: pass a filter such as { status: "open" }');
-  let total = NO_STEPS;
-  let cursor: string | undefined;
-  do {
-    const step = await sendStep(calls, run, options, cursor).catch((error: unknown) => {
-      if (error instanceof ClientError && error.outcome === 'unknown') {
-        options.onProgress?.(withInterruptedStep(total, error.extra));
+class FilteredWriteRun {
+  readonly #calls: Calls;
+  readonly #message: Message;
+  /** The members of each request as JSON text. */
+  readonly #members: readonly string[];
+  readonly #options: DeleteManyOptions & Pick<PatchManyOptions, 'runId'>;
+  #total = NO_STEPS;
+  /** Keys that are not counted yet may have been written. */
+  #hasLostWrites = false;
+
+  constructor(calls: Calls, message: Message, members: readonly string[], options: DeleteManyOptions) {
+    const { dryRun, ifUnchangedSince } = options;
+    this.#calls = calls;
+    this.#message = message;
+    this.#members = [...members, ...givenMembers({ dryRun, ifUnchangedSince })];
+    this.#options = options;
+  }
+
+  async run(): Promise<FilteredWriteResult> {
+    const { filter, dryRun, onProgress } = this.#options;
+    if (filter === undefined)
+      throw new TypeError('options.filter is required: pass a filter such as { status: "open" }');
+    try {
+      let cursor: string | undefined;
+      do {
+        // `close` waits for the current step, but not for the whole run.
+        if (this.#calls.isClosed) throw closedError();
+        cursor = await this.#calls.whileUnderWay(dryRun === true ? this.#wholeStep(cursor) : this.#step(cursor));
+      } while (cursor !== undefined);
+      return this.#total;
+    } catch (error) {
+      const isUnknown = error instanceof ClientError && error.outcome === 'unknown';
+      if (isUnknown || this.#hasLostWrites) {
+        this.#total = withInterruptedStep(this.#total, isUnknown ? error.extra : {});
+        onProgress?.(this.#total);
       }
-      throw total.changed > 0 || total.mayHaveChangedMore ? asUncertain(error) : error;
-    });
-    if (calls.consistency.isStale) calls.consistency.demand(step.lastRevision);
-    total = withStep(total, step);
-    options.onProgress?.(total);
-    cursor = step.cursor;
-  } while (cursor !== undefined);
-  return total;
+      throw this.#total.changed > 0 || this.#total.mayHaveChangedMore ? asUncertain(error) : error;
+    }
+  }
+
+  /** Returns the cursor of the next step. */
+  async #step(cursor: string | undefined): Promise<string | undefined> {
+    let selection: Step;
+    try {
+      selection = await this.#send(cursor, { onlySelects: true });
+    } catch (error) {
+      if (isTooOld(error) && this.#options.runId === undefined) return this.#wholeStep(cursor);
+      throw error;
+    }
+    this.#add(selection, selection.keys.length === 0);
+    if (selection.keys.length > 0) await this.#write(selection);
+    return selection.cursor;
+  }
+
+  async #write({ keys: selected, revision }: Step): Promise<void> {
+    // If all of the client's slots are in use, a session of its own serves as well.
+    const shared = this.#calls.slots.take();
+    const session = shared ?? new SessionSlots(this.#calls.ports.random).take()!;
+    try {
+      for (let keys = selected; keys.length > 0;) {
+        // The next request finds out what has become of a lost write, so the counts stay exact.
+        const { mayHaveChangedMore, ...step } = await this.#send(undefined, { keys }, session);
+        keys = step.keys;
+        this.#hasLostWrites = keys.length > 0 && (this.#hasLostWrites || mayHaveChangedMore === true);
+        this.#add({ ...step, revision });
+      }
+    } finally {
+      if (shared !== null) this.#calls.slots.giveBack(shared);
+    }
+  }
+
+  /** One request selects and writes. That suffices for a dry run, and is all that a node of release 0.6.0 offers. */
+  async #wholeStep(cursor: string | undefined): Promise<string | undefined> {
+    const step = await this.#send(cursor, {});
+    this.#add(step);
+    return step.cursor;
+  }
+
+  #add(step: Step, isReported = true): void {
+    const { consistency } = this.#calls;
+    if (consistency.isStale) consistency.demand(step.lastRevision);
+    this.#total = withStep(this.#total, step);
+    if (isReported) this.#options.onProgress?.(this.#total);
+  }
+
+  #send(cursor: string | undefined, fields: StepFields, session: RequestFields['session'] = null): Promise<Step> {
+    const { dryRun, runId } = this.#options;
+    const json = Buffer.from(`{${[...this.#members, ...givenMembers({ cursor })].join()}}`, 'utf8');
+    const isDivided = fields.onlySelects === true || session !== null;
+    const request: UnaryRequest<Step> = {
+      isRead: dryRun === true || fields.onlySelects === true,
+      isStoppable: true,
+      isUnrepeatable: !isDivided,
+      check: isDivided || runId !== undefined ? requireFencedChanges : requireFilteredWrites,
+      encode: (id) => encodeRequestFrame({ id, session, [this.#message]: { json, ...fields } }),
+      decode(response, isUncertain): Step {
+        const answer = wanted(response.query, response);
+        const step = parseJson(answer.json ?? NO_BYTES) as FilteredWriteStepJson;
+        // The keys are views of the connection's memory.
+        const keys = (answer.keys ?? []).map((each) => ({ ...each, key: Buffer.from(each.key ?? NO_BYTES) }));
+        return { ...step, keys, ...(isUncertain && { mayHaveChangedMore: true }) };
+      },
+    };
+    return this.#calls.unary(callOptionsOf(this.#calls, this.#options), this.#calls.pool, request, true);
+  }
 }
 
-function sendStep(
-  calls: Calls,
-  run: FilteredWriteCall,
-  options: DeleteManyOptions,
-  cursor?: string,
-): Promise<FilteredWriteStepJson> {
-  const { dryRun, ifUnchangedSince } = options;
-  const members = [...run.members, ...givenMembers({ dryRun, ifUnchangedSince, cursor })];
-  const json = Buffer.from(`{${members.join()}}`, 'utf8');
-  return calls.unary(callOptionsOf(calls, options), calls.pool, {
-    isRead: dryRun === true,
-    isStoppable: true,
-    isUnrepeatable: !run.isIdempotent,
-    isOnlyIdempotent: run.isIdempotent,
-    check: requireFilteredWrites,
-    encode: (id) => encodeRequestFrame({ id, [run.message]: { json } }),
-    decode(response, isUncertain): FilteredWriteStepJson {
-      const step = parseJson(wanted(response.query, response).json ?? NO_BYTES) as FilteredWriteStepJson;
-      return isUncertain ? { ...step, mayHaveChangedMore: true } : step;
-    },
-  });
+function requireFencedChanges(channel: Channel): void {
+  requireProtocol(channel, MINOR_WITH_FENCED_CHANGES, 'repeating a patch or a delete by a filter');
 }
 
 function requireFilteredWrites({ endpoint, server }: Channel): void {

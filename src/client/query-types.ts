@@ -87,6 +87,11 @@ export interface PatchManyOptions extends DeleteManyOptions {
   readonly patch: object;
   /** 0 removes the expiry. Default: each key keeps its expiry. */
   readonly ttlSeconds?: number;
+  /**
+   * The `runId` from a dry run of this JSON patch. If the call fails, repeat it with the same id within 24 hours, and
+   * no key is patched twice.
+   */
+  readonly runId?: string | undefined;
 }
 
 export interface FilteredWatchOptions extends WatchOptions {

@@ -12,3 +12,8 @@ export function requireProtocol({ endpoint, server }: Channel, minor: number, wh
     'refused',
   );
 }
+
+/** Whether a request was not executed because its node is too old, so that the caller may send an older form. */
+export function isTooOld(error: unknown): boolean {
+  return error instanceof ClientError && error.code === 'not_implemented' && error.outcome === 'refused';
+}

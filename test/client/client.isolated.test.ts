@@ -734,6 +734,7 @@ test('a node that shuts down and comes back loses no call: what it did not execu
     service,
     network: new NodeNetwork(),
     clock: new NodeClock(),
+    random: new NodeRandom(),
     host: '127.0.0.1',
     port: 0,
     checkJson: () => null,

@@ -247,6 +247,7 @@ export class Site {
       access: node.access.known,
       network: this.cluster.network.streams.host(name),
       clock: machine.clock,
+      random: machine.random,
       host: name,
       port: CLIENT_PORT,
       checkJson: jsonProblem,

@@ -35,6 +35,7 @@ export async function writeByAnyFilter(
     filterText: JSON.stringify(selection.filter),
     change,
     unchangedSince: null,
+    runId: null,
     isDry: false,
   };
   const run: FilteredRun = { ...selection, patch, attempted: new Set(), written: [], span: null };

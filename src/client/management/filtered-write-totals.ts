@@ -15,6 +15,7 @@ export const NO_STEPS: FilteredWriteResult = {
 
 export function withStep(total: FilteredWriteResult, step: FilteredWriteResult): FilteredWriteResult {
   const warnings = total.warnings ?? step.warnings;
+  const runId = total.runId ?? step.runId;
   return {
     matched: total.matched + step.matched,
     changed: total.changed + step.changed,
@@ -24,6 +25,7 @@ export function withStep(total: FilteredWriteResult, step: FilteredWriteResult):
     revision: step.revision,
     ...((total.mayHaveChangedMore ?? step.mayHaveChangedMore) && { mayHaveChangedMore: true }),
     ...(warnings && { warnings }),
+    ...(runId && { runId }),
   };
 }
 

@@ -9,6 +9,7 @@ import type { Index, IndexDefinition } from '../commands/index-rows.js';
 import { unlessDamaged } from '../../replication/groups/damage-refusal.js';
 import type { Group } from '../../replication/groups/group.js';
 import { indexNotFound, meaningOf, parseIndexDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
+import { withCatalogFence, type CatalogFence } from '../schemas/catalog-fence.js';
 import { indexNamed, withIndex, withoutIndex, type SchemaSet } from '../schemas/schema-set.js';
 import type { Writer } from '../writes/writer.js';
 import { IndexBuilder, type BuilderStats, type IndexBuilderOptions } from './index-builder.js';
@@ -85,9 +86,9 @@ export class Indexes {
 
   /**
    * Stores a definition, and leaves the build to the background. `definition` is what the user has
-   * sent. It is safe to repeat. Rejects with `invalid_query`, `index_refused` and `too_large`.
+   * sent. Rejects with `invalid_query`, `index_refused` and `too_large`.
    */
-  async create(name: string, definition: unknown): Promise<IndexJson> {
+  async create(name: string, definition: unknown, fence: CatalogFence | null = null): Promise<IndexJson> {
     const { features, setting } = this.#options;
     setting.refuseOnMirror();
     const wanted = parseIndexDefinition(name, definition);
@@ -97,11 +98,14 @@ export class Indexes {
     if (!features.has(feature)) await setting.read();
     requireFeature(features, feature, hasPositions ? 'an index of array positions' : 'an index');
     let stored: IndexDefinition | undefined;
-    await setting.update((current) => {
-      const next = withIndex(current, wanted);
-      stored = indexNamed(next ?? current, name);
-      return next;
-    });
+    await withCatalogFence(fence, null, (check) =>
+      setting.update((current, lostEpoch) => {
+        const next = withIndex(current, wanted);
+        if (next !== null) check(current, lostEpoch);
+        stored = indexNamed(next ?? current, name);
+        return next;
+      }),
+    );
     const [index] = await this.#withProgress([stored!]);
     return index!;
   }

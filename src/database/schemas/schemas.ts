@@ -15,6 +15,7 @@ import type { Setting, Settings } from '../../replication/cluster/settings.js';
 import type { Executor } from '../../ports/executor.js';
 import type { Writer } from '../writes/writer.js';
 import { AdoptStep } from './adopt-step.js';
+import { withCatalogFence, type CatalogFence } from './catalog-fence.js';
 import type { SchemaJobs } from '../../encoding/json/schema/jobs.js';
 import { LongChecks } from './long-checks.js';
 import { SchemaCache } from './schema-cache.js';
@@ -84,13 +85,21 @@ export class Schemas {
 
   /**
    * Sets the schema of a prefix. `schema` is JSON text. Resolves when all partitions enforce it, or
-   * some can't be reached. It is safe to repeat. Rejects with `invalid_schema`.
+   * some can't be reached. Rejects with `invalid_schema`.
    */
-  async set(wanted: Omit<PrefixSchema, 'version'>): Promise<SchemaChange & { readonly unchecked: readonly string[] }> {
+  async set(
+    wanted: Omit<PrefixSchema, 'version'>,
+    fence: CatalogFence | null = null,
+  ): Promise<SchemaChange & { readonly unchecked: readonly string[] }> {
     this.#options.setting.refuseOnMirror();
     const { schema, unchecked } = await this.#compile(wanted.schema);
-    const request = (epoch: number): SchemaRequest => ({ kind: 'set', ...wanted, schema, epoch });
-    const { epoch = 0, version = 0 } = await this.#options.setting.submit(this.#endpoint, request);
+    const stored = { ...wanted, schema };
+    const { epoch = 0, version = 0 } = await withCatalogFence(fence, wanted.prefix, (check) =>
+      this.#options.setting.submit(this.#endpoint, (expected, current, lostEpoch): SchemaRequest => {
+        if (withSchema(current, stored) !== null) check(current, lostEpoch);
+        return { kind: 'set', ...stored, epoch: expected };
+      }),
+    );
     return { ...(await this.#adoptAll(epoch)), version, unchecked };
   }
 
@@ -113,8 +122,12 @@ export class Schemas {
   /** Resolves as `set` does. `removed`: there was a schema. */
   async remove(prefix: string): Promise<SchemaChange & { readonly removed: boolean }> {
     this.#options.setting.refuseOnMirror();
-    const request = (epoch: number): SchemaRequest => ({ kind: 'remove', prefix, epoch });
-    const { epoch = 0, removed = false } = await this.#options.setting.submit(this.#endpoint, request);
+    const { epoch = 0, removed = false } = await withCatalogFence(null, prefix, (check) =>
+      this.#options.setting.submit(this.#endpoint, (expected, current, lostEpoch): SchemaRequest => {
+        if (schemaOf(current, prefix) !== undefined) check(current, lostEpoch);
+        return { kind: 'remove', prefix, epoch: expected };
+      }),
+    );
     // This also waits if there was no schema: a request whose response was lost may have removed
     // it.
     return { ...(await this.#adoptAll(epoch)), version: epoch, removed };

@@ -9,8 +9,10 @@ import { JsonText } from '../../encoding/json/json-text.js';
 export interface Match {
   readonly key: Buffer;
   readonly revision: Revision;
+  /** The key's position in its page, from 0. */
+  readonly number: number;
   /** Why the patch cannot be applied to this version. */
-  readonly patchFailure: string | undefined;
+  readonly patchFailure?: string | undefined;
 }
 
 export interface MatchPage {
@@ -28,7 +30,7 @@ export function parseMatchPage(json: Uint8Array, check: PatchCheck, isOverBudget
   const items = text.children(memberOf(text, 0, 'items')!);
   const matches: Match[] = [];
   for (const item of items) {
-    matches.push(matchOf(text, item, check));
+    matches.push(matchOf(text, item, matches.length, check));
     if (isOverBudget()) break;
   }
   return {
@@ -38,11 +40,11 @@ export function parseMatchPage(json: Uint8Array, check: PatchCheck, isOverBudget
   };
 }
 
-function matchOf(text: JsonText, item: number, check: PatchCheck): Match {
+function matchOf(text: JsonText, item: number, number: number, check: PatchCheck): Match {
   const base64 = memberOf(text, item, 'keyBase64');
   const key = Buffer.from(text.string(base64 ?? memberOf(text, item, 'key')!), base64 === null ? 'utf8' : 'base64');
   const revision = Number(text.source(memberOf(text, item, 'revision')!));
-  return { key, revision, patchFailure: check(text, memberOf(text, item, 'value')!) };
+  return { key, revision, number, patchFailure: check(text, memberOf(text, item, 'value')!) };
 }
 
 function memberOf(text: JsonText, object: number, wanted: string): number | null {

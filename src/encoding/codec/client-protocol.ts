@@ -6,7 +6,7 @@ import { cairn } from './generated/client.js';
 /** Names and limits of the client protocol (proto/README.md). */
 export const PROTOCOL_MAGIC = 0x4e52_4943;
 export const PROTOCOL_MAJOR = 1;
-export const PROTOCOL_MINOR = 13;
+export const PROTOCOL_MINOR = 14;
 /** The last minor version whose nodes ignore sessions, and therefore do not deduplicate retried writes. */
 export const MINOR_WITHOUT_SESSIONS = 4;
 /** The first minor version that supports queries and filtered watches. */
@@ -21,6 +21,8 @@ export const MINOR_WITH_AFTER = 12;
 export const MINOR_WITH_EXPIRING_INCREMENTS = 12;
 /** The first minor version with requests about indexes and schemas. */
 export const MINOR_WITH_CATALOG = 12;
+/** The first minor version in which changes by a filter and changes of the catalog are safe to repeat. */
+export const MINOR_WITH_FENCED_CHANGES = 14;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
 const MAX_COPIED_MESSAGE_BYTES = 2 << 20;

@@ -165,8 +165,7 @@ export class LeaderCalls {
     };
     const again = async (error: unknown): Promise<Response> => {
       if (!(error instanceof CairnError)) throw error;
-      const isLost = error.extra?.['outcome'] === 'unknown';
-      if (isLost || !REFUSALS.has(error.code)) throw error;
+      if (!isRefusal(error)) throw error;
       backoff ??= new Backoff(clock, deadlineMs - clock.monotonicMs(), ...PARTITION_PAUSES_MS);
       if (backoff.areOver) {
         throw new CairnError('unavailable', `no leader of partition ${partition} answered: ${error.message}`);
@@ -176,6 +175,11 @@ export class LeaderCalls {
     };
     return once();
   }
+}
+
+/** Whether the request was certainly not executed. */
+export function isRefusal({ code, extra }: CairnError): boolean {
+  return REFUSALS.has(code) && extra?.['outcome'] !== 'unknown';
 }
 
 /** The leader that a refusal names, or null. */

@@ -23,7 +23,7 @@ import { CLUSTER_DATA, LATEST, spaceOf } from '../../storage/lsm/row-key.js';
 import type { Entry } from '../raft/entry.js';
 import type { Raft } from '../raft/raft.js';
 import type { ClusterContext } from './context.js';
-import { jsonRpc, RpcEndpoint, withLeader } from './leader-rpc.js';
+import { isRefusal, jsonRpc, RpcEndpoint, withLeader } from './leader-rpc.js';
 import { NO_MIRROR, type MirrorRole } from './mirror-role.js';
 
 export interface Versioned {
@@ -259,31 +259,37 @@ export class Setting<T extends Versioned> {
   /**
    * Changes the setting from any node. After a conflict or a lost response `next` runs again on
    * the newer version, so it must be idempotent. This node has the change when it resolves.
+   * `lostEpoch` is the first epoch that an attempt with an unknown outcome may have replaced, or null.
    */
-  update(next: SettingChange<T>): Promise<void> {
+  update(next: (current: T | null, lostEpoch: number | null) => Omit<T, 'epoch'> | null): Promise<void> {
+    const attempts = new Attempts();
     return withLeader(this.#context, this.#context.host.meta, async (leader) => {
       const current = await this.latest();
       this.refuseOnMirror();
-      const document = next(current);
+      const document = next(current, attempts.lostEpoch);
       if (document === null) return;
       this.#requireFeature();
       const { name } = this.definition;
-      await this.#endpoint.call(leader, { kind: 'swap', name, epoch: current?.epoch ?? 0, document });
+      const epoch = current?.epoch ?? 0;
+      await attempts.track(epoch, this.#endpoint.call(leader, { kind: 'swap', name, epoch, document }));
       await this.latest();
     });
   }
 
   /**
    * Changes a setting whose changes the leader must validate. Sends the leader a request of the setting's own RPC, with
-   * the latest epoch. The handler passes that epoch to `compareAndSwap`.
+   * the latest epoch. The handler passes that epoch to `compareAndSwap`. `lostEpoch` is as in `update`.
    */
   submit<Request, Response>(
     endpoint: RpcEndpoint<Request, Response>,
-    request: (epoch: number) => NoInfer<Request>,
+    request: (epoch: number, current: T | null, lostEpoch: number | null) => NoInfer<Request>,
   ): Promise<Response> {
-    return withLeader(this.#context, this.#context.host.meta, async (leader) =>
-      endpoint.call(leader, request((await this.latest())?.epoch ?? 0)),
-    );
+    const attempts = new Attempts();
+    return withLeader(this.#context, this.#context.host.meta, async (leader) => {
+      const current = await this.latest();
+      const epoch = current?.epoch ?? 0;
+      return attempts.track(epoch, endpoint.call(leader, request(epoch, current, attempts.lostEpoch)));
+    });
   }
 
   /** A `change` that rejects with `not_ready` unless the setting has this epoch. */
@@ -435,6 +441,22 @@ export class Setting<T extends Versioned> {
     this.#current = document;
     failpoint('meta-document-changed');
     this.#onChanged?.(document);
+  }
+}
+
+/** The attempts of one change. */
+class Attempts {
+  lostEpoch: number | null = null;
+
+  async track<Response>(epoch: number, attempt: Promise<Response>): Promise<Response> {
+    const before = this.lostEpoch;
+    this.lostEpoch ??= epoch;
+    try {
+      return await attempt;
+    } catch (error) {
+      if (error instanceof CairnError && isRefusal(error)) this.lostEpoch = before;
+      throw error;
+    }
   }
 }
 

@@ -90,7 +90,13 @@ class World extends StagedCluster {
   async #serve({ name, running }: Host): Promise<void> {
     const { node, machine } = running!;
     const address = { network: this.cluster.network.streams.host(name), host: name, port: CLIENT_PORT };
-    const parts = { service: node.service, clock: machine.clock, checkJson: jsonProblem, metrics: new Metrics() };
+    const parts = {
+      service: node.service,
+      clock: machine.clock,
+      random: machine.random,
+      checkJson: jsonProblem,
+      metrics: new Metrics(),
+    };
     this.#servers.set(this.host(name), await this.run(TcpServer.listen({ ...address, ...parts })));
   }
 

@@ -1,7 +1,7 @@
 // `cairn patch --filter` and `cairn del --filter`: count the matching keys, ask for confirmation, and change them.
 
 import { ClientError } from '../../../client/errors.js';
-import type { CairnClient, DeleteManyOptions, FilteredWriteResult } from '../../../client/index.js';
+import type { CairnClient, DeleteManyOptions, FilteredWriteResult, PatchManyOptions } from '../../../client/index.js';
 import { changedText, NO_STEPS } from '../../../client/management/filtered-write-totals.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { printable, say, warn, writeRecord, type Terminal } from '../../terminal/output.js';
@@ -13,12 +13,13 @@ export interface FilterFlags {
   readonly filter?: string;
   readonly dryRun?: true;
   readonly ifUnchangedSince?: number;
+  readonly runId?: string;
   readonly timeout?: number;
   readonly yes?: true;
 }
 
 type Flags = SelectionFlags & FilterFlags & { readonly ttl?: number; readonly keyBase64?: true };
-type Send = (options: Partial<DeleteManyOptions>) => Promise<FilteredWriteResult>;
+type Send = (options: Partial<PatchManyOptions>) => Promise<FilteredWriteResult>;
 
 /** Deletes the matching keys if `patch` is null. */
 export async function writeByFilter(
@@ -31,9 +32,9 @@ export async function writeByFilter(
   if (!flags.dryRun) requireYesOrTerminal(terminal, flags);
   await withSelection(terminal, prefix, flags.filter, flags, async (client, { filter }) => {
     const send = senderOf(client, { prefix, filter: filter! }, patch, flags);
-    const counted = await send({ dryRun: true });
+    const counted = await countMatches(send, flags);
     for (const warning of counted.warnings ?? []) warn(terminal, printable(warning));
-    const { matched, skipped, failed, revision } = counted;
+    const { matched, skipped, failed, revision, runId } = counted;
     if (flags.dryRun) {
       await writeRecord(terminal, flags.output, { matched, skipped, revision, ...(failed > 0 && { failed }) });
       return listFailures(terminal, counted);
@@ -51,30 +52,41 @@ export async function writeByFilter(
         `${patch === null ? 'Delete' : 'Patch'} ${matched - skipped - failed} of the ${count} ${keys}?`,
       );
     }
-    if (patch?.toString('utf8').trimStart().startsWith('[') && flags.ifUnchangedSince === undefined) {
-      // This is printed first, because a killed command could not print it.
-      say(
-        terminal,
-        `If this run is interrupted, repeat it with --if-unchanged-since ${revision} so that no key is patched twice.`,
-      );
-    }
+    const advice = adviceFor(patch, counted, flags);
+    // This is printed first, because a killed command could not print it.
+    if (advice !== null) say(terminal, `If this run is interrupted, repeat it ${advice}.`);
     const progress = startProgress(terminal, patch === null ? 'deleting' : 'patching', matched);
     let reached = NO_STEPS;
     const onProgress = (total: FilteredWriteResult): void => {
       reached = total;
       progress.update(total.matched);
     };
-    const result = await send({ onProgress })
+    const result = await send({ onProgress, ...(runId && { runId }) })
       .finally(() => progress.stop())
       .catch((error: unknown) => {
         listFailures(terminal, reached);
         // A cancelled step reports no counts.
         if (!(error instanceof ClientError)) reached = { ...reached, mayHaveChangedMore: true };
         say(terminal, `The command stopped after ${changedText(reached)} of ${matched} keys.`);
+        if (advice !== null) say(terminal, `To continue, repeat it ${advice}.`);
         throw error;
       });
     return report(terminal, result, flags);
   });
+}
+
+async function countMatches(send: Send, { runId }: Flags): Promise<FilteredWriteResult> {
+  const counted = await send({ dryRun: true, ...(runId !== undefined && { runId }) });
+  // A dry run applies the patch to values that the interrupted run has patched already, and may fail for those.
+  return runId === undefined ? counted : { ...counted, failed: 0, failures: [] };
+}
+
+/** Says how to repeat a JSON patch without patching a key twice. Other changes are idempotent, and get null. */
+function adviceFor(patch: Buffer | null, { runId, revision }: FilteredWriteResult, flags: Flags): string | null {
+  if (runId !== undefined) return `with --run-id ${runId} within 24 hours, so that each key is patched exactly once`;
+  if (!patch?.toString('utf8').trimStart().startsWith('[') || flags.ifUnchangedSince !== undefined) return null;
+  // A node of release 0.6.0 has no run ids.
+  return `with --if-unchanged-since ${revision}, which skips the patched keys, and also the keys that others write meanwhile`;
 }
 
 function senderOf(client: CairnClient, selection: DeleteManyOptions, patch: Buffer | null, flags: Flags): Send {
@@ -84,10 +96,20 @@ function senderOf(client: CairnClient, selection: DeleteManyOptions, patch: Buff
   return (options) => client.patchMany({ ...given, ...options, patch, ...(ttl !== undefined && { ttlSeconds: ttl }) });
 }
 
-async function report(terminal: Terminal, result: FilteredWriteResult, { output }: Flags): Promise<void> {
+async function report(
+  terminal: Terminal,
+  result: FilteredWriteResult,
+  { output, ifUnchangedSince }: Flags,
+): Promise<void> {
   const { changed, matched, skipped, failed, revision } = result;
   await writeRecord(terminal, output, { changed, matched, skipped, failed, revision });
   if (result.mayHaveChangedMore) say(terminal, 'A response was lost, so the counts may omit some changed keys.');
+  if (ifUnchangedSince !== undefined && skipped > 0) {
+    warn(
+      terminal,
+      `${skipped} matching keys were skipped, because they were written after revision ${ifUnchangedSince}`,
+    );
+  }
   listFailures(terminal, result);
   if (failed > 0) throw new ReportedError(EXIT_CODES.error);
 }

@@ -99,7 +99,8 @@ export function definePatch(patch: Command, terminal: Terminal): void {
   patch.option('--file <path>', 'read the patch from a file; - is standard input').addOption(ttlOption());
   patch
     .option('--prefix <prefix>', 'patch the keys with this prefix that match --filter; asks for confirmation')
-    .option('--all', 'patch all keys that match --filter; asks for confirmation');
+    .option('--all', 'patch all keys that match --filter; asks for confirmation')
+    .option('--run-id <id>', 'with --filter: continue the interrupted JSON patch that has printed this id');
   addConditions(addFilterOptions(patch))
     .addHelpText(
       'after',
@@ -365,6 +366,7 @@ function checkSelection(command: 'patch' | 'del', key: string | undefined, optio
   if (filter === undefined && (ifUnchangedSince ?? timeout) !== undefined) {
     throw new UsageError('--if-unchanged-since and --timeout require --filter');
   }
+  if (filter === undefined && options.runId !== undefined) throw new UsageError('--run-id requires --filter');
   // An empty variable in a script must not select everything.
   if (prefix === '') {
     const verb = command === 'del' ? 'delete' : 'patch';

@@ -114,7 +114,12 @@ export function idempotent(
   return idempotencyKey ? withRetry(command, idempotencyKey, fingerprint ?? '', user) : command;
 }
 
-function sessionCallOf({ client, slot, sequence, repeated }: NonNullable<CommandFields['session']>): SessionCall {
+export function sessionCallOf({
+  client,
+  slot,
+  sequence,
+  repeated,
+}: NonNullable<CommandFields['session']>): SessionCall {
   const length = client?.length ?? 0;
   if (length !== SESSION_CLIENT_BYTES) {
     throw invalidRequest(`session.client: expected ${SESSION_CLIENT_BYTES} bytes, found ${length}`);

@@ -5,6 +5,7 @@ import type { Metrics } from '../../observability/metrics.js';
 import { UNKNOWN_KIND, type RequestSeries, type RequestMetrics } from '../../observability/request-metrics.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Listener, Network } from '../../../ports/network.js';
+import type { Random } from '../../../ports/random.js';
 import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../ports/memory-budget.js';
 import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Source } from '../../../streams/mirror/source.js';
@@ -30,6 +31,7 @@ export interface TcpServerOptions extends AdmissionOptions {
   readonly gate?: RequestGate;
   readonly network: Network;
   readonly clock: Clock;
+  readonly random: Pick<Random, 'uint32'>;
   readonly host: string;
   /** 0 picks a free port. */
   readonly port: number;
@@ -64,6 +66,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
   readonly getSeries: RequestSeries;
   readonly putSeries: RequestSeries;
   readonly clock: Clock;
+  readonly random: Pick<Random, 'uint32'>;
   clusterMap!: () => ClusterMapFields;
   readonly writer = new AnswerWriter();
   readonly sparePageBuffers: Uint8Array[] = [];
@@ -86,6 +89,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
     this.logger = options.logger ?? SILENT_LOGGER;
     this.#checkJson = options.checkJson;
     this.clock = options.clock;
+    this.random = options.random;
     this.#metrics = options.metrics.addProtocol('tcp', statusOfOutcome);
     this.getSeries = this.seriesOf('get');
     this.putSeries = this.seriesOf('put');

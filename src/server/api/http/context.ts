@@ -86,6 +86,7 @@ export class HttpContext implements GatedPort {
   readonly admission: Admission;
   readonly metrics: Metrics;
   readonly clock: Clock;
+  readonly random: Pick<Random, 'uint32'>;
   readonly logger: Logger;
   readonly mistakes: Mistakes;
   readonly pipelining: PipeliningDetector;
@@ -117,6 +118,7 @@ export class HttpContext implements GatedPort {
     this.admission = new Admission(options);
     this.metrics = options.metrics;
     this.clock = options.clock;
+    this.random = options.random;
     this.logger = options.logger;
     this.mistakes = new Mistakes(options.logger);
     this.pipelining = new PipeliningDetector(options.http, options.clock, this.mistakes);

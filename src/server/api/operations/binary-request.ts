@@ -8,6 +8,7 @@ import type { Command } from '../../../database/commands/command.js';
 import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
 import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Clock } from '../../../ports/clock.js';
+import type { Random } from '../../../ports/random.js';
 import type { Source } from '../../../streams/mirror/source.js';
 import type { Service } from '../../../database/service/service.js';
 import type { Admission, AuditedCall } from '../admission.js';
@@ -43,6 +44,7 @@ export type BinaryRequest<B extends Body> = Handler<B, AnswerSink, true> | Handl
 /** The server, as a handler sees it. */
 export interface SessionHost {
   readonly clock: Clock;
+  readonly random: Pick<Random, 'uint32'>;
   readonly limits: TcpLimits;
   readonly admission: Admission;
   /** Serves the mirrors of this cluster. */

@@ -1,6 +1,7 @@
 // The binary half of the operations on indexes and schemas. Their responses carry the JSON of the HTTP API.
 
 import { CairnError, invalidRequest } from '../../../base/errors.js';
+import type { CatalogFence } from '../../../database/schemas/catalog-fence.js';
 import { wire } from '../../../encoding/codec/client-protocol.js';
 import type { FieldsOf } from '../binary/requests.js';
 import { throwIf } from '../problem.js';
@@ -9,11 +10,12 @@ import type { CatalogCalls } from './data-calls.js';
 
 export type CatalogAction = 'list' | 'get' | 'set' | 'delete';
 
-const ACTIONS: Readonly<Record<number, CatalogAction>> = {
+const ACTIONS: Readonly<Record<number, CatalogAction | 'epoch'>> = {
   [wire.CatalogAction.CATALOG_LIST]: 'list',
   [wire.CatalogAction.CATALOG_GET]: 'get',
   [wire.CatalogAction.CATALOG_SET]: 'set',
   [wire.CatalogAction.CATALOG_DELETE]: 'delete',
+  [wire.CatalogAction.CATALOG_EPOCH]: 'epoch',
 };
 /** No valid name or prefix is longer. */
 const MAX_AUDITED_LENGTH = 1024;
@@ -22,7 +24,13 @@ interface CatalogSpec<B extends 'indexes' | 'schemas'> {
   /** The index or the prefix, for the audit log. */
   nameOf(fields: FieldsOf<B>): string;
   /** Resolves with JSON text. The bytes in `fields` are valid only until its first `await`. */
-  run(action: CatalogAction, fields: FieldsOf<B>, calls: CatalogCalls, identity: Session['identity']): Promise<string>;
+  run(
+    action: CatalogAction,
+    fields: FieldsOf<B>,
+    calls: CatalogCalls,
+    identity: Session['identity'],
+    fence: CatalogFence | null,
+  ): Promise<string>;
 }
 
 export function catalogRequest<B extends 'indexes' | 'schemas'>(spec: CatalogSpec<B>): BinaryRequest<B> {
@@ -33,7 +41,7 @@ export function catalogRequest<B extends 'indexes' | 'schemas'>(spec: CatalogSpe
       name: spec.nameOf(fields).slice(0, MAX_AUDITED_LENGTH),
     }),
     isForwarded: false,
-    handle(session: Session, { id, idempotencyKey }, fields) {
+    handle(session: Session, { id, idempotencyKey, session: slot }, fields) {
       const { identity, host } = session;
       const action = ACTIONS[fields.action ?? 0];
       if (action === undefined || host.catalog === null) {
@@ -45,8 +53,10 @@ export function catalogRequest<B extends 'indexes' | 'schemas'>(spec: CatalogSpe
       throwIf(host.admission.refusal(identity, { right: action === 'delete' ? 'admin' : 'user' }));
       // It counts as a read, because a connection may have far fewer reads in flight, and a list can be large.
       session.began('read', -1);
-      void spec
-        .run(action, fields, host.catalog, identity)
+      const { epoch } = fields;
+      const fence = typeof epoch === 'number' ? { epoch, isRepeated: slot?.repeated === true } : null;
+      const { catalog } = host;
+      void (action === 'epoch' ? epochText(catalog) : spec.run(action, fields, catalog, identity, fence))
         .then(
           (json) => session.answer({ id, query: { json: Buffer.from(json) } }),
           (error: unknown) => answerFailure(session, id, error),
@@ -54,4 +64,8 @@ export function catalogRequest<B extends 'indexes' | 'schemas'>(spec: CatalogSpe
         .finally(() => session.ended('read'));
     },
   };
+}
+
+async function epochText({ schemas }: CatalogCalls): Promise<string> {
+  return JSON.stringify({ epoch: (await schemas.latest())?.epoch ?? 0 });
 }

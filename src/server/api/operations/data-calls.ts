@@ -42,7 +42,7 @@ export interface PluginCalls extends Pick<PluginStatus, 'status'> {
   named(name: string): ServedPlugin | undefined;
 }
 
-export type SchemaCalls = Pick<Schemas, 'list' | 'set' | 'findIdentical' | 'remove' | 'trial'>;
+export type SchemaCalls = Pick<Schemas, 'latest' | 'list' | 'set' | 'findIdentical' | 'remove' | 'trial'>;
 
 export interface CatalogCalls {
   readonly schemas: SchemaCalls;

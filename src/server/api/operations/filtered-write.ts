@@ -3,16 +3,22 @@
 
 import { invalidRequest } from '../../../base/errors.js';
 import type { FilteredWriteStepJson } from '../../../base/filtered-write-json.js';
-import { prefixRange } from '../../../base/key-ranges.js';
+import { covers, prefixRange } from '../../../base/key-ranges.js';
 import type { Identity } from '../../../database/access/identity.js';
-import { FilteredWriteStep, type StepContext } from '../../../database/service/filtered-write.js';
+import { FilteredWriteStep, type StepResult } from '../../../database/service/filtered-write.js';
+import type { Match } from '../../../database/service/match-page.js';
+import { newRunId } from '../../../database/service/run-slots.js';
 import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
+import type { Random } from '../../../ports/random.js';
+import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
+import { sessionCallOf, type FieldsOf } from '../binary/requests.js';
 import { SinglePageStream } from '../binary/single-page-stream.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import {
   encodePosition,
   parseFilteredWrite,
+  STEP_KEYS,
   type ChangeKind,
   type FilteredWriteRequest,
 } from '../http/request/filtered-write-body.js';
@@ -55,6 +61,12 @@ const PATCH_MEMBERS = {
     ...duration,
     description: 'seconds until the keys expire, or 0 for never; by default each key keeps its expiry',
   },
+  runId: {
+    ...string,
+    description:
+      'the `runId` from a dry run of the same JSON patch; for 24 hours, a run that is repeated with this id ' +
+      'patches only the keys that it has not patched yet',
+  },
 };
 const EXAMPLE = { prefix: 'order:', filter: { status: 'open' }, dryRun: true };
 const STEP = object(
@@ -92,6 +104,7 @@ const STEP = object(
       ...array(string),
       description: 'warnings about probable mistakes in the request; only in the first response',
     },
+    runId: { ...string, description: 'only in the first response to a dry run of a JSON patch' },
     cursor: string,
   },
   ['matched', 'changed', 'skipped', 'failed', 'failures', 'revision', 'lastRevision'],
@@ -141,17 +154,19 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
       cost: () => 1,
       audited: auditedPrefix,
       isForwarded: false,
-      handle(session, { id, idempotencyKey }, { json }) {
+      handle(session, { id, idempotencyKey, session: slot }, { json, onlySelects, keys }) {
         if (idempotencyKey) throw invalidRequest(`a ${kind} by a filter does not support an idempotency key`);
         const request = parseFilteredWrite(kind, json ?? new Uint8Array(0));
+        const selected = selectedKeysOf(keys ?? [], request);
+        const call = selected.length > 0 ? sessionCallOf(slot ?? {}) : null;
         const stream = new SinglePageStream(id, session, async (caller) => {
           const { service, host, identity, allowance } = session;
-          const step = await runStep(
-            { service, clock: host.clock, limits: host.limits, caller, allowance },
-            identity,
-            request,
-          );
-          return { id, query: { json: Buffer.from(step, 'utf8') } };
+          checkRights(identity, request);
+          const context = { service, clock: host.clock, limits: host.limits, caller, allowance };
+          const step = new FilteredWriteStep(context, request, call);
+          const result = await (onlySelects ? step.select() : call === null ? step.run() : step.write(selected));
+          const text = responseText(request, result, host.random);
+          return { id, query: { json: Buffer.from(text, 'utf8'), keys: [...result.unwritten] } };
         });
         if (session.addStream(stream)) stream.start();
       },
@@ -159,30 +174,42 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
   };
 }
 
+/** Copies the keys. They must lie under the prefix, because the audit log names only the prefix. */
+function selectedKeysOf(keys: NonNullable<FieldsOf<'patchMany'>['keys']>, request: FilteredWriteRequest): Match[] {
+  if (keys.length > (request.isDry ? 0 : STEP_KEYS)) {
+    throw invalidRequest(`keys: expected at most ${STEP_KEYS}, and none in a dry run; found ${keys.length}`);
+  }
+  const ranges = [prefixRange(request.query.prefix)];
+  return keys.map(({ key, revision, number }) => {
+    const isKey = key && key.length > 0 && key.length <= MAX_USER_KEY_BYTES && covers(ranges, key);
+    if (isKey && revision && (number ?? 0) < STEP_KEYS) return { key: Buffer.from(key), revision, number: number ?? 0 };
+    throw invalidRequest('keys: send the keys unchanged, as the response to the same request has returned them');
+  });
+}
+
 async function answer(exchange: Exchange, kind: ChangeKind, json: Uint8Array): Promise<void> {
   const { context, service, identity, allowance, audited } = exchange;
   if (audited !== null) Object.assign(audited.names, auditedPrefix({ json }));
-  const step = await runStep(
-    { service, clock: context.clock, limits: context.limits, caller: exchange, allowance },
-    identity,
-    parseFilteredWrite(kind, json),
-  );
-  exchange.answer(200, `application/json${context.dataHeaders(-1)}`, step);
+  const request = parseFilteredWrite(kind, json);
+  checkRights(identity, request);
+  const { clock, limits, random } = context;
+  const result = await new FilteredWriteStep({ service, clock, limits, caller: exchange, allowance }, request).run();
+  exchange.answer(200, `application/json${context.dataHeaders(-1)}`, responseText(request, result, random));
 }
 
-/** Returns the JSON of the response. */
-async function runStep(
-  context: StepContext,
-  identity: Identity | null,
-  request: FilteredWriteRequest,
-): Promise<string> {
-  // The service checks each key too, but a missing right would then stop the run halfway.
-  throwIf(identity?.rangeRefusal('write', prefixRange(request.query.prefix)) ?? null);
-  const { next, ...result } = await new FilteredWriteStep(context, request).run();
-  const { warnings, parameters } = request;
+/** The service checks each key too, but a missing right would then stop the run halfway. */
+function checkRights(identity: Identity | null, { query }: FilteredWriteRequest): void {
+  throwIf(identity?.rangeRefusal('write', prefixRange(query.prefix)) ?? null);
+}
+
+function responseText(request: FilteredWriteRequest, result: StepResult, random: Pick<Random, 'uint32'>): string {
+  const { warnings, parameters, change, isDry, position } = request;
+  const { next, unwritten: _unwritten, ...counts } = result;
+  const offersRunId = isDry && position === null && change.kind === 'patch' && change.format === 'json';
   const step: FilteredWriteStepJson = {
-    ...result,
+    ...counts,
     ...(warnings.length > 0 && { warnings }),
+    ...(offersRunId && { runId: request.runId ?? newRunId(result.revision, change, random) }),
     ...(next && { cursor: encodePosition(next, parameters) }),
   };
   return JSON.stringify(step);

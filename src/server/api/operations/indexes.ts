@@ -4,6 +4,7 @@ import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
 import { readRequest } from '../../../encoding/json/query/request-object.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { indexNotFound, parseIndexDefinition } from '../../../database/index-catalog/index-definitions.js';
+import type { CatalogFence } from '../../../database/schemas/catalog-fence.js';
 import { NO_BYTES } from '../binary/requests.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
@@ -103,7 +104,7 @@ export const INDEXES: Operation<'indexes'> = {
   ],
   request: catalogRequest({
     nameOf: ({ name }) => name ?? '',
-    async run(action, fields, { indexes }, identity) {
+    async run(action, fields, { indexes }, identity, fence) {
       const name = fields.name ?? '';
       switch (action) {
         case 'list':
@@ -111,7 +112,9 @@ export const INDEXES: Operation<'indexes'> = {
         case 'get':
           return JSON.stringify(await getIndex(indexes, identity, name));
         case 'set':
-          return JSON.stringify(await createIndex(indexes, identity, name, definitionOf(fields.json ?? NO_BYTES)));
+          return JSON.stringify(
+            await createIndex(indexes, identity, name, definitionOf(fields.json ?? NO_BYTES), fence),
+          );
         case 'delete':
           return JSON.stringify(await indexes.remove(name));
       }
@@ -130,12 +133,18 @@ async function getIndex(indexes: IndexCalls, identity: Identity | null, name: st
   return index;
 }
 
-function createIndex(indexes: IndexCalls, identity: Identity | null, name: string, body: unknown): Promise<IndexJson> {
+function createIndex(
+  indexes: IndexCalls,
+  identity: Identity | null,
+  name: string,
+  body: unknown,
+  fence: CatalogFence | null = null,
+): Promise<IndexJson> {
   const findIdentical = async (): Promise<IndexJson | null> => {
     const wanted = parseIndexDefinition(name, body);
     return maySee(identity, wanted) ? indexes.findIdentical(wanted) : null;
   };
-  return changeOrConfirm(identity, () => indexes.create(name, body), findIdentical);
+  return changeOrConfirm(identity, () => indexes.create(name, body, fence), findIdentical);
 }
 
 /** A definition reveals a prefix and the members of its values, so only users with a right there may see it. */

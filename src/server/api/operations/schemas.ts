@@ -12,6 +12,7 @@ import {
 } from '../../../database/schemas/schema-set.js';
 import type { SchemaChange } from '../../../database/schemas/schemas.js';
 import type { Misfit } from '../../../database/schemas/trial.js';
+import type { CatalogFence } from '../../../database/schemas/catalog-fence.js';
 import { NO_BYTES } from '../binary/requests.js';
 import { answerLater, Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
@@ -171,13 +172,13 @@ export const SCHEMAS: Operation<'schemas'> = {
   ],
   request: catalogRequest({
     nameOf: ({ prefix }) => prefix ?? '',
-    async run(action, fields, { schemas }, identity) {
+    async run(action, fields, { schemas }, identity, fence) {
       if (action === 'list') return listText(schemas, identity);
       const prefix = checkedPrefix(fields.prefix ?? '');
       if (action === 'get') return getText(schemas, identity, prefix);
       if (action === 'delete') return JSON.stringify(await remove(schemas, prefix));
       const wanted = { prefix, mode: modeOf(fields.mode || undefined), schema: schemaOf(fields.json ?? NO_BYTES) };
-      return JSON.stringify(await set(schemas, identity, wanted));
+      return JSON.stringify(await set(schemas, identity, wanted, fence));
     },
   }),
 };
@@ -238,10 +239,11 @@ async function set(
   schemas: SchemaCalls,
   identity: Identity | null,
   wanted: Omit<PrefixSchema, 'version'>,
+  fence: CatalogFence | null = null,
 ): Promise<object> {
   const change = await changeOrConfirm(
     identity,
-    () => schemas.set(wanted),
+    () => schemas.set(wanted, fence),
     async () => (maySee(identity, wanted.prefix) ? schemas.findIdentical(wanted) : null),
   );
   const { prefix, mode } = wanted;

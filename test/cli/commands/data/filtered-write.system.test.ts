@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
-import { test } from 'node:test';
-import { CairnClient } from '../../../../src/client/index.js';
+import { test, type TestContext } from 'node:test';
+import { CairnClient, type FilteredWriteResult } from '../../../../src/client/index.js';
 import {
   decodeRequest,
   encodeResponseFrame,
   PROTOCOL_MAGIC,
   PROTOCOL_MINOR,
+  type Request,
   type ResponseFields,
 } from '../../../../src/encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../../src/encoding/codec/frame.js';
@@ -110,11 +111,30 @@ test('a patch is applied once, although it moves keys ahead in the index, or its
 
   const relay = await proxy(t, () => node.running.clientPort);
   const relayed = node.client(t, { endpoints: [`127.0.0.1:${relay.port}`], routing: false });
-  const rejected = assert.rejects(relayed.patchMany(options), { outcome: 'unknown' });
+  const patching = relayed.patchMany(options);
   while ((await cairn.get<{ log: number[] }>('c:0'))!.value.log.length === 1);
   relay.cut();
-  await rejected;
-  assert.equal(await countWith(3), 0);
+  const { changed, mayHaveChangedMore } = await patching;
+  assert.deepEqual([changed, mayHaveChangedMore, await countWith(2)], [keys, undefined, keys]);
+});
+
+test('a JSON patch that is repeated with its run id patches each key once, also keys that others have written', async (t) => {
+  const cairn = node.client(t);
+  await cairn.batch([0, 1, 2, 3].map((n) => ({ put: `run:${n}`, value: { n, log: [] } })));
+  const line = `patch --prefix run: ${JSON.stringify([APPEND])} --yes --filter`;
+  // This run ends after two keys, as an interrupted run does.
+  const runId = /--run-id (\S+)/.exec((await cli(`${line} {"n":{"$lt":2}}`)).err)![1]!;
+  for (const key of ['run:1', 'run:2']) await cairn.patch(key, { seen: true });
+  const repeated = await cli(`${line} {} --run-id ${runId}`);
+  assert.match(repeated.out, /^\{"changed":4,"matched":4,"skipped":0,"failed":0,/);
+  assert.match(await send('POST', 'query/patch', { prefix: 'run:', filter: {}, patch: [APPEND], runId }), /^200/);
+  assert.equal((await cairn.count({ prefix: 'run:', filter: { log: { $size: 1 } } })).count, 4);
+
+  const other = await cli(`patch --prefix run: --filter {} [{"op":"remove","path":"/n"}] --yes --run-id ${runId}`);
+  assert.deepEqual([other.code, /same JSON patch/.test(other.err)], [2, true]);
+  const expired = await cli(`${line} {} --run-id ${runId.replace(/^\d+/, '1')}`);
+  assert.deepEqual([expired.code, /more than 24 hours ago/.test(expired.err)], [2, true]);
+  assert.match((await cli(`${line} {} --if-unchanged-since 1`)).err, /4 matching keys were skipped/);
 });
 
 test('a write by a filter needs the rights to read and write the whole prefix', async (t) => {
@@ -186,39 +206,63 @@ test('a step covers at most 4 MiB of values, and 4 MiB of copies of its patch', 
   assert.deepEqual(totals, [69, 80, 69, 80]);
 });
 
-test('the totals include the counts of a failed step, and say when they may be too low', async (t) => {
-  const counts = { matched: 5, changed: 5, skipped: 0, failed: 0, failures: [], revision: 1, lastRevision: 2 };
-  const stepWith = (cursor?: string): ResponseFields => ({
-    query: { json: Buffer.from(JSON.stringify({ ...counts, cursor })) },
-  });
-  const responses: ResponseFields[] = [
-    { hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: PROTOCOL_MINOR, maxFrameBytes: 1 << 20 } },
-    { error: { code: 'deadline_exceeded' } },
-    stepWith(),
-    stepWith('next'),
-    { error: { code: 'deadline_exceeded', extra: [{ name: 'changed', number: 2 }] } },
+/** A node that gives these responses in order. Returns its endpoints, and the requests after the hello. */
+async function scriptedNode(t: TestContext, versionMinor: number, script: ResponseFields[]) {
+  const responses = [
+    { hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor, maxFrameBytes: 1 << 20 } },
+    ...script,
   ];
+  const requests: Request[] = [];
   const server = net.createServer((socket) => {
     socket.on('error', () => socket.destroy());
     socket.on('data', (frame: Buffer) => {
-      const { id } = decodeRequest(frame, FRAME_HEADER_BYTES, frame.length);
-      socket.write(encodeResponseFrame({ id, ...responses.shift() }));
+      const request = decodeRequest(frame, FRAME_HEADER_BYTES, frame.length);
+      if (request.rangeStop) return;
+      if (!request.hello) requests.push(request);
+      socket.write(encodeResponseFrame({ id: request.id, ...responses.shift() }));
     });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   afterwards(t, () => void server.close());
   const endpoints = [`127.0.0.1:${(server.address() as net.AddressInfo).port}`];
-  const cairn = node.client(t, { endpoints, routing: false });
-  const selection = { prefix: '', filter: { n: 1 } };
-  assert.equal((await cairn.deleteMany(selection)).mayHaveChangedMore, true);
+  return { cairn: node.client(t, { endpoints, routing: false }), requests };
+}
+
+function stepOf(changed: number, more: object = {}, keys: string[] = []): ResponseFields {
+  const counts = { matched: changed, changed, skipped: 0, failed: 0, failures: [], revision: 1, lastRevision: 2 };
+  const selected = keys.map((key, number) => ({ key: Buffer.from(key), revision: 1, number }));
+  return { query: { json: Buffer.from(JSON.stringify({ ...counts, ...more })), keys: selected } };
+}
+
+test('a step on a node of release 0.6.0 is not repeated, and the totals say that they may be too low', async (t) => {
+  const lost = { error: { code: 'deadline_exceeded', extra: [{ name: 'changed', number: 2 }] } };
+  const { cairn, requests } = await scriptedNode(t, 13, [stepOf(5, { cursor: 'next' }), lost]);
   const totals: unknown[] = [];
-  const patching = cairn.patchMany({
-    ...selection,
-    patch: [APPEND],
+  const deleting = cairn.deleteMany({
+    prefix: '',
+    filter: { n: 1 },
     onProgress: (total) => totals.push(total.changed, total.mayHaveChangedMore),
   });
-  await assert.rejects(patching, { outcome: 'unknown' });
+  await assert.rejects(deleting, { outcome: 'unknown' });
   assert.deepEqual(totals, [5, undefined, 7, true]);
+  assert.deepEqual(
+    requests.map(({ deleteMany }) => deleteMany!.onlySelects),
+    [false, false],
+  );
+});
+
+test('unfinished keys are sent again under the same session, and only a failed call has inexact totals', async (t) => {
+  const partly = [stepOf(0, {}, ['a', 'b']), stepOf(1, { mayHaveChangedMore: true }, ['b'])];
+  const script = [...partly, stepOf(1), ...partly, { error: { code: 'disk_full' } }];
+  const { cairn, requests } = await scriptedNode(t, PROTOCOL_MINOR, script);
+  let last: FilteredWriteResult | undefined;
+  const options = { prefix: '', filter: { n: 1 }, onProgress: (total: FilteredWriteResult) => (last = total) };
+  await cairn.deleteMany(options);
+  assert.deepEqual([last!.changed, last!.mayHaveChangedMore], [2, undefined]);
+  assert.deepEqual(requests[1]!.session, requests[2]!.session);
+  await assert.rejects(cairn.deleteMany(options), { code: 'disk_full', outcome: 'unknown' });
+  assert.deepEqual([last!.changed, last!.mayHaveChangedMore], [1, true]);
+  assert.notDeepEqual(requests[4]!.session, requests[1]!.session);
 });
 
 test('a name that looks like array elements is accepted with a warning', async (t) => {

@@ -16,6 +16,7 @@ import { NodeNetwork } from '../../../../src/platform/network/node-network.js';
 import type { Clock, Timer } from '../../../../src/ports/clock.js';
 import type { TcpLimits } from '../../../../src/server/api/binary/limits.js';
 import { Metrics } from '../../../../src/server/observability/metrics.js';
+import { NodeRandom } from '../../../../src/platform/node-random.js';
 import { TcpServer, type TcpServerOptions } from '../../../../src/server/api/binary/tcp-server.js';
 import { MemoryService } from '../../../database/service/memory-service.js';
 
@@ -68,6 +69,7 @@ export async function startServer(
     service,
     network: new NodeNetwork(),
     clock,
+    random: new NodeRandom(),
     host: '127.0.0.1',
     port: 0,
     checkJson: jsonProblem,

@@ -10,6 +10,7 @@ export function memorySchemas(): SchemaCalls {
   let set: SchemaSet = { epoch: 0, schemas: [] };
   const done = { revision: 1, pending: [] };
   return {
+    latest: async () => set,
     list: async () => set.schemas,
     findIdentical: async () => null,
     async set(wanted) {

@@ -173,6 +173,7 @@ export class TriggerWorld extends StagedCluster {
       source: running.node.mirror.source,
       network: this.cluster.network.streams.host(host.name),
       clock: running.machine.clock,
+      random: running.machine.random,
       host: host.name,
       port: CLIENT_PORT,
       checkJson: jsonProblem,

@@ -1,6 +1,7 @@
 // The bodies of POST /query/patch and POST /query/delete. The binary protocol carries the same JSON.
 
 import type { FilteredWrite, RunPosition } from '../../../../database/service/filtered-write.js';
+import { isRunIdOf } from '../../../../database/service/run-slots.js';
 import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter/filter.js';
 import type { Path } from '../../../../encoding/json/filter/path.js';
 import { positionWarnings, wildcardWarning } from '../../../../encoding/json/filter/position-warnings.js';
@@ -23,9 +24,9 @@ export interface FilteredWriteRequest extends FilteredWrite {
   readonly warnings: readonly string[];
 }
 
-const STEP_KEYS = 5000;
+export const STEP_KEYS = 5000;
 const DELETE_MEMBERS = ['prefix', 'filter', 'dryRun', 'ifUnchangedSince', 'index', 'timeout', 'cursor'];
-const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'ttl'];
+const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'ttl', 'runId'];
 const DELETE_ALL = 'To delete all keys with a prefix, use a range delete. With `cairn del`, omit --filter';
 
 export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): FilteredWriteRequest {
@@ -46,11 +47,19 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): Filtered
     filterText: sourceOf(filter),
     change,
     unchangedSince,
+    runId: parseRunId(members.get('runId'), change),
     isDry,
     position: query.cursor === null ? null : decodePosition(query.cursor, parameters),
     parameters,
     warnings: query.cursor === null ? warningsOf(query.filter, members.get('patch')) : [],
   };
+}
+
+/** An id that was used with another patch would make the run report keys as patched that it has not patched. */
+function parseRunId(member: Member | undefined, change: FilteredWrite['change']): string | null {
+  if (member === undefined) return null;
+  if (isRunIdOf(member.string(), change)) return member.string();
+  throw member.wrong('the "runId" that a dry run of the same JSON patch and ttl has returned');
 }
 
 function warningsOf(filter: FilterNode, patch: Member | undefined): string[] {

@@ -1,0 +1,56 @@
+// The session slots under which the leaders record the writes of a patch or a delete by a filter.
+//
+// Usually the slots derive from the client's own slot, so each step overwrites the records of the step before it. A
+// JSON patch may also have to continue in another process, which knows neither that session nor its keys. With a *run
+// id*, each key therefore has its own slots, which cost one small row for each key until the records expire.
+//
+// A run id has the form REVISION-RANDOM-CHECKSUM: the revision of its dry run, and a checksum of its patch.
+
+import { createHash } from 'node:crypto';
+import { invalidRequest } from '../../base/errors.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
+import { SESSION_CLIENT_BYTES } from '../../encoding/codec/client-hot-codec.js';
+import type { Random } from '../../ports/random.js';
+import type { SessionCall } from '../commands/command.js';
+import type { MatchChange, SlotOf } from './match-writes.js';
+
+/** The records of sessions are kept an hour longer, which allows a repeated run to be slower than the first run. */
+const MAX_RUN_AGE = 24 * 3_600_000 * REVISIONS_PER_MS;
+const RUN_ID = /^\d{1,16}-[0-9a-f]{16}-([0-9a-f]{8})$/;
+
+export function slotsOfRequest(session: SessionCall): SlotOf {
+  const client = clientOf(`slot ${session.slot}`, Buffer.from(session.client, 'latin1'));
+  return ({ number }) => ({ client, slot: 2 * number, sequence: session.sequence });
+}
+
+export function slotsOfRun(runId: string): SlotOf {
+  return ({ key }) => ({ client: clientOf(`run ${runId}`, key), slot: 0, sequence: 1 });
+}
+
+export function newRunId(revision: Revision, change: MatchChange['change'], random: Pick<Random, 'uint32'>): string {
+  const digits = [random.uint32(), random.uint32()].map((number) => number.toString(16).padStart(8, '0'));
+  return `${revision}-${digits.join('')}-${checksumOf(change)}`;
+}
+
+export function isRunIdOf(text: string, change: MatchChange['change']): boolean {
+  return RUN_ID.exec(text)?.[1] === checksumOf(change);
+}
+
+/** Throws if the records of the run's first writes may have expired. */
+export function checkRunAge(runId: string, now: Revision): void {
+  const revision = Number.parseInt(runId, 10);
+  if (now - revision <= MAX_RUN_AGE) return;
+  throw invalidRequest(
+    'runId: the run began more than 24 hours ago, so the nodes no longer know which keys it has patched. ' +
+      `Exclude the patched keys with the filter, or skip all keys that were written after revision ${revision} ` +
+      'with ifUnchangedSince',
+  );
+}
+
+function checksumOf(change: MatchChange['change']): string {
+  return createHash('sha256').update(JSON.stringify(change)).digest('hex').slice(0, 8);
+}
+
+function clientOf(label: string, bytes: Uint8Array): string {
+  return createHash('sha256').update(`${label}:`).update(bytes).digest().toString('latin1', 0, SESSION_CLIENT_BYTES);
+}
