@@ -51,7 +51,7 @@ describe('releases', { concurrency: 4 }, () => {
     test(`one node of ${old.name} that has split`, (t) => upgradeOne(t, old, { splits: true }));
   }
   for (const old of built) test(`one node of ${old.name}`, (t) => upgradeOne(t, old));
-  for (const old of built.filter((build) => build.version !== null && !hasFeature(build, 'levelling'))) {
+  for (const old of built.filter((build) => build.version !== null)) {
     const title = `rule founders-agree-on-the-count: ${old.name} and today's build found a cluster`;
     test(title, slowTestOptions(old), (t) => foundWithMixedReleases(t, old));
   }

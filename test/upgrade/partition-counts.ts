@@ -48,7 +48,7 @@ export async function withoutAutomaticSplits(nodes: Nodes, build: Build, work: (
 export async function foundWithMixedReleases(t: TestContext, old: Build): Promise<void> {
   // Six is the lowest number of founders for which release 0.5.0 computes another count.
   const { founders, own, adopted } = hasFeature(old, 'splits')
-    ? { founders: ['n1', 'n2', 'n4', 'n5', 'n6'], own: 16, adopted: 8 }
+    ? { founders: ['n1', 'n2', 'n4', 'n5', 'n6'], own: 16, adopted: hasFeature(old, 'levelling') ? 16 : 8 }
     : { founders: ['n1', 'n2'], own: 1, adopted: EARLIER_DEFAULT };
   const nodes = await nodesOf(t, [...founders, 'n3'].sort());
   nodes.partitions = null;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnClient, ConflictError, QueryError, SchemaError } from '../../../src/client/index.js';
+import * as seventh from './program-of-0-6-0.js';
 import * as sixth from './program-of-0-5-0.js';
 import * as fifth from './program-of-0-4-0.js';
 import * as third from './program-of-0-2-0.js';
@@ -39,6 +40,10 @@ test('a program of release 0.4.0 creates a client with `sameCluster`', async () 
 
 test('a program of release 0.5.0 makes a page of its own', () => {
   assert.equal(sixth.nextLink(sixth.resultsForTests('abc').page), '/players?after=abc');
+});
+
+test('a program of release 0.6.0 serializes its errors in its own way', () => {
+  assert.equal(JSON.stringify(new seventh.PublicError('overloaded', 'message', 'not_executed')), '"overloaded"');
 });
 
 test('`getMany` of the Keyv adapter uses the `get` of a subclass', async (t) => {
