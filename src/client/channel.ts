@@ -18,9 +18,8 @@ import type { Connection, Network } from '../ports/network.js';
 import { AuthError, invalid } from './errors.js';
 import { SilenceWatch, type SilenceOptions } from './silence-watch.js';
 
-/** One request under way on a channel. */
-export interface Call {
-  encode(id: number): Uint8Array;
+/** Gets the responses to one request. */
+export interface Receiver {
   /**
    * Called several times for a streamed answer, until `forget`. Byte fields are views that stay
    * valid.
@@ -33,6 +32,13 @@ export interface Call {
   lost(executed: 'no' | 'unknown', cause: Error): void;
   /** True if the call should keep waiting on a silent connection, instead of going to the same node again. */
   prefersWaiting?(channel: Channel): boolean;
+  /** Replaces `lost` for a silent connection, which stays open until the call has called `forget`. */
+  move?(cause: Error): void;
+}
+
+/** One request under way on a channel. */
+export interface Call extends Receiver {
+  encode(id: number): Uint8Array;
 }
 
 export interface ChannelOptions extends SilenceOptions {
@@ -42,8 +48,8 @@ export interface ChannelOptions extends SilenceOptions {
   readonly token: string;
   readonly clientName: string;
   readonly connectTimeoutMs: number;
-  /** Whether the client knows no other node. */
-  readonly isOnly: () => boolean;
+  /** Called when the node has not answered a ping. The channel stays usable until its owner retires it. */
+  readonly onUnresponsive: (channel: Channel) => void;
 }
 
 /** A connection that is being made. */
@@ -73,10 +79,14 @@ export class Channel {
   receivedBytes = 0;
   /** When the last part of any watch arrived, by the monotonic clock. */
   lastWatchPartMs = -Infinity;
+  /** Called when bytes arrive, before their responses are passed on. */
+  onHeard: (() => void) | null = null;
+  readonly #silenceMs: number;
   readonly #clock: ChannelOptions['clock'];
   readonly #stream: Connection;
   readonly #splitter: FrameSplitter;
-  #calls = new Map<number, Call>();
+  #calls = new Map<number, Receiver>();
+  #pingCount = 0;
   #sendsSinceRenewal = 0;
   readonly #maxFrameBytes: number;
   #nextId = HELLO_ID + 1;
@@ -96,12 +106,9 @@ export class Channel {
     this.#silence = new SilenceWatch(options, {
       hasCalls: () => this.hasCalls,
       ping: () => this.#ping(),
-      giveUp: () => {
-        const cause = new Error(`${endpoint} has not answered a ping for ${options.silenceMs} ms`);
-        if (options.isOnly()) this.#retire(cause);
-        else this.destroy(cause);
-      },
+      giveUp: () => options.onUnresponsive(this),
     });
+    this.#silenceMs = options.silenceMs;
     this.#clock = options.clock;
     this.#stream = stream;
     this.#splitter = splitter;
@@ -119,6 +126,16 @@ export class Channel {
 
   get callCount(): number {
     return this.#calls.size;
+  }
+
+  /** Whether a call other than a ping waits for a response. */
+  get isAwaited(): boolean {
+    return this.#calls.size > this.#pingCount;
+  }
+
+  /** Whether a new connection to the same node would get one of the calls. */
+  get hasMovableCall(): boolean {
+    return [...this.#calls.values()].filter((call) => call.prefersWaiting?.(this) !== true).length > this.#pingCount;
   }
 
   /** Connects and says hello. */
@@ -228,11 +245,16 @@ export class Channel {
   }
 
   #ping(): void {
+    const end = (): void => {
+      this.#pingCount--;
+      this.forget(id);
+    };
     const id = this.send({
       encode: (pingId) => encodeRequestFrame({ id: pingId, ping: {} }),
-      answered: () => this.forget(id),
-      lost: () => undefined,
+      answered: end,
+      lost: end,
     });
+    this.#pingCount++;
   }
 
   /**
@@ -241,6 +263,11 @@ export class Channel {
    */
   tell(frame: Uint8Array): void {
     this.#stream.write(frame);
+  }
+
+  /** Passes the responses to a call to another receiver. */
+  redirect(id: number, receiver: Receiver): void {
+    this.#calls.set(id, receiver);
   }
 
   /** Ends a call on this channel: ignores an answer that is still to come. */
@@ -270,20 +297,25 @@ export class Channel {
   }
 
   /**
-   * Gives up a silent connection to the only node, because a proxy or NAT may have dropped it. The node or the link may
-   * also just be slow, so the connection stays open for the calls that a new connection would not help.
+   * Takes the calls off a silent connection. If they would go to the same node, those calls stay that a new connection
+   * would not help, because the node or the link may just be slow.
    */
-  #retire(cause: Error): void {
+  retire(isOnlyNode = false): void {
+    const cause = new Error(`${this.endpoint} has not answered a ping for ${this.#silenceMs} ms`);
     this.end();
     for (const [id, call] of this.#calls) {
-      if (call.prefersWaiting?.(this) === true) continue;
-      this.forget(id);
-      call.lost('unknown', cause);
+      if (isOnlyNode && call.prefersWaiting?.(this) === true) continue;
+      if (call.move !== undefined) call.move(cause);
+      else {
+        this.forget(id);
+        call.lost('unknown', cause);
+      }
     }
   }
 
   #receive(chunk: Uint8Array): void {
     this.#silence.heard();
+    this.onHeard?.();
     this.receivedBytes += chunk.length;
     const splitter = this.#splitter;
     try {

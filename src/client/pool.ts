@@ -3,7 +3,7 @@ import { backOffMs, sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Channel, ChannelOptions, Connecting } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
-import { unavailable, AuthError } from './errors.js';
+import { unavailable, AuthError, type ClientError } from './errors.js';
 import { FirstChannel, type Endpoint } from './first-channel.js';
 import { found } from './found.js';
 import { KnownAddresses } from './known-addresses.js';
@@ -19,7 +19,10 @@ const HEAD_START_MS = { first: 1000, later: 250 };
 /** The time limit for connecting to a member. If a firewall hides the members, it delays the retry of the endpoints. */
 const MEMBER_CONNECT_MS = { firstRound: 500, later: 2000 };
 
-export interface PoolOptions extends Omit<ChannelOptions, keyof ClientPorts | 'host' | 'port' | 'token' | 'isOnly'> {
+export interface PoolOptions extends Omit<
+  ChannelOptions,
+  keyof ClientPorts | 'host' | 'port' | 'token' | 'onUnresponsive'
+> {
   readonly token: Token | undefined;
   readonly endpoints: readonly Endpoint[];
   /** Set if the user has not given the endpoints: the id of the cluster that has named them. */
@@ -48,6 +51,9 @@ export interface Channels {
 /**
  * Keeps one channel open, to the first endpoint or member that answers, and goes to another when it breaks or
  * its node can't serve.
+ *
+ * If the only node is silent, either the node is paused, or a proxy or NAT has dropped the connection. The pool then
+ * opens a second connection, and uses the connection that responds first. Until then no call moves or uses an attempt.
  */
 export class EndpointPool implements Channels {
   readonly cluster: KnownCluster;
@@ -55,6 +61,8 @@ export class EndpointPool implements Channels {
   readonly #ports: ClientPorts;
   readonly #options: PoolOptions;
   #channel: Channel | null = null;
+  /** True while that channel leads to the only node, and has not answered its ping. */
+  #isSilent = false;
   /** Channels that the pool has left. Their watches go on until the client closes. */
   #left: Channel[] = [];
   #connecting: Promise<Channel> | null = null;
@@ -71,7 +79,7 @@ export class EndpointPool implements Channels {
   }
 
   get ready(): Channel | null {
-    return this.#channel !== null && this.#channel.usable ? this.#channel : null;
+    return this.#channel !== null && this.#channel.usable && !this.#isSilent ? this.#channel : null;
   }
 
   /**
@@ -80,7 +88,7 @@ export class EndpointPool implements Channels {
    * Callers share one round.
    */
   connect(): Promise<Channel> {
-    this.#connecting ??= this.#round().finally(() => {
+    this.#connecting ??= this.#reconnect().finally(() => {
       this.#connecting = null;
     });
     return this.#connecting;
@@ -91,7 +99,7 @@ export class EndpointPool implements Channels {
    * channel are still answered.
    */
   leave(channel: Channel): void {
-    if (this.#channel !== channel || this.addresses.isOnly) return;
+    if (this.#channel !== channel || this.addresses.isOnly || this.#isSilent) return;
     // After a lost connection, the endpoints remain the first choice.
     if (channel.usable) this.addresses.refused();
     this.#channel = null;
@@ -108,7 +116,17 @@ export class EndpointPool implements Channels {
     this.ready?.suspect();
   }
 
-  readonly #isOnly = (): boolean => this.addresses.isOnly && !this.#options.isOptional;
+  readonly #onUnresponsive = (channel: Channel): void => {
+    const isOnlyNode = this.addresses.isOnly && !this.#options.isOptional;
+    if (!isOnlyNode || channel !== this.#channel) return channel.retire(isOnlyNode);
+    this.#isSilent = true;
+    channel.onHeard = () => {
+      channel.onHeard = null;
+      this.#isSilent = false;
+      if (channel.usable) this.#attempt?.cancel(new Error('the first connection has responded'));
+    };
+    if (channel.hasMovableCall) this.connect().catch(() => undefined);
+  };
 
   /** Disconnects. Calls under way are lost. */
   close(): void {
@@ -119,8 +137,23 @@ export class EndpointPool implements Channels {
     for (const channel of this.#left) channel.destroy(cause);
   }
 
+  /** A paused node answers no hello either, so a failed round does not count while calls wait on a silent channel. */
+  async #reconnect(): Promise<Channel> {
+    for (;;) {
+      if (this.#failedRounds > 0) await this.pause(this.#failedRounds);
+      try {
+        const channel = this.ready ?? (await this.#round());
+        this.#failedRounds = 0;
+        return channel;
+      } catch (error) {
+        const mayBePaused = this.#isSilent && this.#channel?.isAwaited === true;
+        if (this.ready !== null) this.#failedRounds = 0;
+        else if (!mayBePaused || (error as ClientError).outcome !== 'not_executed') throw error;
+      }
+    }
+  }
+
   async #round(): Promise<Channel> {
-    if (this.#failedRounds > 0) await this.pause(this.#failedRounds);
     // The round is considered failed until it has succeeded.
     this.#failedRounds++;
     const token = await this.#token();
@@ -135,19 +168,29 @@ export class EndpointPool implements Channels {
     });
     this.#attempt = attempt;
     const { channel, index } = await attempt.opened;
+    this.#attempt = null;
     this.addresses.connected(endpoints[index]!, channel.server.nodeId ?? '');
-    this.#failedRounds = 0;
     this.#headStartMs = HEAD_START_MS.later;
-    if (this.#channel !== null) this.#keepUntilClose(this.#channel);
+    const replaced = this.#channel;
     this.#channel = channel;
     this.cluster.take(channel);
+    if (replaced !== null) this.#giveUp(replaced);
     return channel;
+  }
+
+  #giveUp(replaced: Channel): void {
+    const wasSilent = this.#isSilent;
+    this.#isSilent = false;
+    replaced.onHeard = null;
+    if (wasSilent) replaced.retire(true);
+    else replaced.end();
+    this.#keepUntilClose(replaced);
   }
 
   #open({ host, port, learnedIn }: Endpoint, token: string): Connecting {
     const memberMs = this.#failedRounds === 1 ? MEMBER_CONNECT_MS.firstRound : MEMBER_CONNECT_MS.later;
     const connectTimeoutMs = Math.min(this.#options.connectTimeoutMs, learnedIn === undefined ? Infinity : memberMs);
-    const own = { host, port, token, connectTimeoutMs, isOnly: this.#isOnly };
+    const own = { host, port, token, connectTimeoutMs, onUnresponsive: this.#onUnresponsive };
     return connectWithin(learnedIn ?? this.#options.learnedIn, { ...this.#options, ...this.#ports, ...own });
   }
 

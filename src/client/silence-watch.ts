@@ -1,6 +1,6 @@
 // A node that hangs, or whose zone is cut off, does not close its connections. Only a ping distinguishes such a node
 // from a slow node. So a node that has calls in flight and sends nothing for `silenceMs` gets a ping. If the node stays
-// silent for that time again, the client gives up the connection.
+// silent for that time again, the client gives up the connection, or tests it if it knows no other node (pool.ts).
 
 import type { Clock, Timer } from '../ports/clock.js';
 

@@ -47,6 +47,12 @@ export interface UnaryRequest<T> {
   readonly check?: (channel: Channel) => void;
 }
 
+/** An attempt that a call has left on a silent connection. */
+interface SilentAttempt {
+  readonly channel: Channel;
+  readonly id: number;
+}
+
 /** A write is retried for at most this long. Nodes remember its session slot for an hour. */
 const LONGEST_REPEATED_MS = 30 * 60_000;
 /** Retries help a burst through a full queue. With more writes in progress than this, they only add to an overload. */
@@ -84,6 +90,10 @@ export class UnaryCall<T> implements Call, Expiring {
   #wasSentWithSlot = false;
   /** An earlier attempt may have been executed, or may still be. */
   #isUncertain = false;
+  /** Their responses still count, because a node keeps no large result for a retry. */
+  #silentAttempts: Set<SilentAttempt> | null = null;
+  /** The response to a retry if the write was executed, and only a silent attempt can still bring the result. */
+  #resultNotKept: ClientError | null = null;
 
   /** All calls that share `deadlines` must have the same `deadlineMs`. */
   constructor(
@@ -126,15 +136,19 @@ export class UnaryCall<T> implements Call, Expiring {
 
   answered(response: ResponseFields): void {
     const channel = this.#channel;
-    this.#release();
+    channel?.forget(this.#id);
+    this.#channel = null;
     if (response.error) {
       const error = clientError(errorFromWire(response.error));
       if (channel?.isOutdated(error, this.#startedMs) === true) this.#resend(error);
       else if (error.outcome === 'not_executed') this.#refused(error, channel);
       else if (this.#wasSentWithSlot && mayHelpToRepeat(error)) this.#repeat(error);
+      else if (error.extra['wasAnswered'] === true && this.#silentAttempts?.size) this.#resultNotKept = error;
       else this.#fail(error);
-      return;
-    }
+    } else this.#succeed(response);
+  }
+
+  #succeed(response: ResponseFields): void {
     let value: T;
     try {
       value = this.#request.decode(response, this.#isUncertain);
@@ -160,6 +174,20 @@ export class UnaryCall<T> implements Call, Expiring {
     const isDeduplicated = this.#wasSentWithSlot && this.#request.isOnlyIdempotent !== true;
     const isRepeatable = (this.#request.isRead || isDeduplicated) && this.#attempts < this.#limits.maxAttempts;
     return !isRepeatable || channel.openedMs > this.#startedMs || this.#frameBytes > MAX_SMALL_FRAME_BYTES;
+  }
+
+  move(cause: Error): void {
+    const attempt = { channel: this.#channel!, id: this.#id };
+    const attempts = (this.#silentAttempts ??= new Set()).add(attempt);
+    const end = (response?: ResponseFields): void => {
+      attempts.delete(attempt);
+      attempt.channel.forget(attempt.id);
+      // An error says nothing about the retry, which may still be executed.
+      if (response !== undefined && !response.error) this.#succeed(response);
+      else if (this.#resultNotKept !== null && attempts.size === 0) this.#fail(this.#resultNotKept);
+    };
+    attempt.channel.redirect(attempt.id, { answered: end, lost: () => end(), move: () => undefined });
+    this.lost('unknown', cause);
   }
 
   /** Retries a write whose outcome is unknown. The node knows from the session slot whether it was executed. */
@@ -254,6 +282,7 @@ export class UnaryCall<T> implements Call, Expiring {
   }
 
   deadlinePassed(): void {
+    if (this.#resultNotKept !== null) return this.#fail(this.#resultNotKept);
     const channel = this.#channel;
     const passed = `the deadline of ${this.#limits.deadlineMs} ms passed`;
     if (channel === null) {
@@ -275,9 +304,6 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #fail(reason: unknown): void {
     if (this.#settled) return;
-    if (this.#request.isStoppable) {
-      this.#channel?.tell(encodeRequestFrame({ id: this.#id, rangeStop: { rangeId: this.#id } }));
-    }
     this.#settle();
     this.#reject(this.#isUncertain ? asUncertain(reason) : reason);
   }
@@ -285,14 +311,16 @@ export class UnaryCall<T> implements Call, Expiring {
   #settle(): void {
     this.#settled = true;
     if (this.#slot !== null) this.#slots!.giveBack(this.#slot);
-    this.#release();
+    if (this.#channel !== null) this.#abandon(this.#channel, this.#id);
+    this.#channel = null;
+    if (this.#silentAttempts !== null) for (const { channel, id } of this.#silentAttempts) this.#abandon(channel, id);
     this.#deadlines.remove(this.#deadline);
     if (this.#onAbort !== null) this.#limits.signal?.removeEventListener('abort', this.#onAbort);
   }
 
-  #release(): void {
-    this.#channel?.forget(this.#id);
-    this.#channel = null;
+  #abandon(channel: Channel, id: number): void {
+    if (this.#request.isStoppable) channel.tell(encodeRequestFrame({ id, rangeStop: { rangeId: id } }));
+    channel.forget(id);
   }
 }
 

@@ -3,10 +3,12 @@ import { test } from 'node:test';
 import { Prng } from '../../sim/prng.js';
 import { BinaryClient } from '../../src/client/client.js';
 import type { ClientOptions } from '../../src/client/options.js';
+import { answerNotKept } from '../../src/database/writes/idempotency/recorded-answer.js';
 import {
   decodeRequest,
   DEFAULT_MAX_FRAME_BYTES,
   encodeResponseFrame,
+  errorToWire,
   PROTOCOL_MAGIC,
   PROTOCOL_MAJOR,
   PROTOCOL_MINOR,
@@ -27,6 +29,7 @@ const ZONE_A = ['a1', 'a2', 'a3'];
 const NODES = [...ZONE_A, 'b1'];
 /** One for each node of zone a, which leads them. */
 const KEYS = keyOfEachPartition('key:', ZONE_A.length);
+const NOT_KEPT = errorToWire(answerNotKept('its result is too large'));
 
 /** A client with default options, 150 ms away from nodes that acknowledge every put. Time is simulated. */
 class World {
@@ -47,6 +50,12 @@ class World {
   readonly connections = new Set<Connection>();
   /** The time that a node takes for each response after the hello. */
   delayMs = 0;
+  /** While the nodes are paused, this has the chunks that they have not read. */
+  #unread: (() => void)[] | null = null;
+  /** The nodes execute the requests of these connections, but their responses are held up. */
+  readonly #heldUp = new Map<Connection, Uint8Array[]>();
+  /** How often a transaction has arrived. Only the first response has the result, as for a large result. */
+  txnCount = 0;
 
   constructor(options: Partial<ClientOptions> = {}) {
     for (const node of NODES) void this.network.host(node).listen(node, PORT, (each) => this.#serve(node, each));
@@ -72,23 +81,46 @@ class World {
     for (const connection of this.connections) connection.onData = () => undefined;
   }
 
+  pause(): void {
+    this.#unread = [];
+  }
+
+  resume(): void {
+    const unread = this.#unread!;
+    this.#unread = null;
+    for (const read of unread) read();
+  }
+
+  /** Returns a function that delivers the responses. */
+  holdUpResponses(): () => void {
+    for (const connection of this.connections) this.#heldUp.set(connection, []);
+    return () => {
+      for (const [connection, frames] of this.#heldUp) for (const frame of frames) connection.write(frame);
+      this.#heldUp.clear();
+    };
+  }
+
   #serve(node: string, connection: Connection): void {
     this.connections.add(connection);
     connection.onEnd = connection.onClose = () => void this.connections.delete(connection);
     const frames = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
-    connection.onData = (chunk) => {
+    const respond = (request: Request): void => {
+      const frame = encodeResponseFrame({ id: request.id, ...this.#answer(node, request) });
+      if (this.#heldUp.has(connection)) this.#heldUp.get(connection)!.push(frame.slice());
+      else connection.write(frame);
+    };
+    const read = (chunk: Uint8Array): void => {
       frames.push(chunk);
       while (frames.next()) {
         const request = decodeRequest(frames.bytes, frames.start, frames.end);
-        const respond = (): void =>
-          connection.write(encodeResponseFrame({ id: request.id, ...this.#answer(node, request) }));
-        if (request.hello || this.delayMs === 0) respond();
-        else new SimClock(this.scheduler).setTimer(this.delayMs, respond);
+        if (request.hello || this.delayMs === 0) respond(request);
+        else new SimClock(this.scheduler).setTimer(this.delayMs, () => respond(request));
       }
     };
+    connection.onData = (chunk) => (this.#unread === null ? read(chunk) : void this.#unread.push(() => read(chunk)));
   }
 
-  #answer(nodeId: string, { hello, clusterMap, put, range }: Request): ResponseFields {
+  #answer(nodeId: string, { hello, clusterMap, put, range, txn }: Request): ResponseFields {
     if (hello) {
       this.greeted.push(nodeId);
       return { hello: { magic: PROTOCOL_MAGIC, versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR, nodeId } };
@@ -97,6 +129,8 @@ class World {
       return { clusterMap: { nodes: ZONE_A.map((host) => ({ nodeId: host, host, port: PORT })), leaders: [1, 2, 3] } };
     }
     if (range) return { rangePage: { revision: 1, done: true } };
+    if (txn)
+      return ++this.txnCount === 1 ? { txn: { succeeded: true, revision: 7, results: [{}] } } : { error: NOT_KEPT };
     if (!put) return { ping: {} };
     return { put: { revision: this.writers.push(nodeId) } };
   }
@@ -161,6 +195,7 @@ test('a client with one endpoint replaces a dropped connection as quickly as a c
     await scheduler.runFor(60_000);
     world.dropConnections();
     await scheduler.run(Promise.all([client.put('a', 1), client.ping(), client.count()]));
+    await scheduler.runFor(1000);
     assert.deepEqual([world.greeted.length, world.connections.size], [2, 1]);
   }
 });
@@ -173,6 +208,74 @@ test('calls outlast a slow only node, with at most one new connection', async ()
     assert.equal(world.greeted.length, maxAttempts === 1 ? 1 : 2);
   }
 });
+
+const take = (client: BinaryClient) => client.txn({ success: [{ delete: 'job' }] });
+
+test('a pause of the only node costs no attempt, also of calls that begin during the pause', async () => {
+  for (const maxAttempts of [1, 2, 100]) {
+    const world = await behindProxy({ maxAttempts });
+    const { client, scheduler } = world;
+    world.pause();
+    const early = Promise.all([take(client), client.count()]);
+    await scheduler.runFor(4000);
+    const late = client.put('a', 1);
+    // Two handshakes time out.
+    await scheduler.runFor(10_000);
+    world.resume();
+    const [[{ revision }]] = await scheduler.run(Promise.all([early, late]));
+    await scheduler.runFor(10_000);
+    assert.deepEqual([revision, world.txnCount, world.connections.size], [7, 1, 1]);
+  }
+});
+
+test('a call that begins while the only node is silent is not sent, so its outcome is known', async () => {
+  const world = await behindProxy();
+  const { client, scheduler } = world;
+  world.network.partition('client', 'a1');
+  const early = assert.rejects(client.put('a', 1), { outcome: 'unknown' });
+  await scheduler.runFor(4000);
+  await scheduler.run(Promise.all([early, assert.rejects(client.put('b', 1), { outcome: 'not_executed' })]));
+  await assert.rejects(scheduler.run(client.connect()), { code: 'unavailable' });
+  world.network.heal();
+  await world.writeEach();
+});
+
+test('a client that closes while it tests a silent connection keeps no connection', async () => {
+  const world = await behindProxy();
+  world.pause();
+  const ended = assert.rejects(world.client.count(), /the client was closed/);
+  await world.scheduler.runFor(4000);
+  await world.scheduler.run(Promise.all([world.client.close(), ended]));
+  await world.scheduler.runFor(10_000);
+  assert.equal(world.connections.size, 0);
+});
+
+for (const nodes of [['a1'], ['a1', 'a2']]) {
+  const endpoints = nodes.map((node) => `${node}:${PORT}`);
+
+  test(`a result that only the silent connection has reaches the caller, with the endpoints ${nodes.join()}`, async () => {
+    const world = await behindProxy({ endpoints });
+    const deliver = world.holdUpResponses();
+    const taken = take(world.client);
+    await world.scheduler.runFor(8000);
+    deliver();
+    const { revision } = await world.scheduler.run(taken);
+    await world.scheduler.runFor(1000);
+    assert.deepEqual([revision, world.txnCount, world.connections.size], [7, 2, 1]);
+  });
+
+  test(`a result that never arrives is reported as executed, with the endpoints ${nodes.join()}`, async () => {
+    for (const isReset of [false, true]) {
+      const world = await behindProxy({ endpoints, deadlineMs: isReset ? Infinity : 15_000 });
+      const [silent] = world.connections;
+      world.holdUpResponses();
+      const ended = assert.rejects(take(world.client), { outcome: 'unknown', message: /already executed/ });
+      await world.scheduler.runFor(8000);
+      if (isReset) silent!.destroy();
+      await world.scheduler.run(ended);
+    }
+  });
+}
 
 test('a call that waits on a dropped connection holds up neither later calls nor close', async () => {
   const world = await behindProxy({ maxAttempts: 1 });

@@ -221,7 +221,7 @@ export class SourceLink {
     try {
       token = await this.#from.token();
       if (this.#isClosed) throw new Error('the node is shutting down');
-      const silence = { silenceMs: SILENCE_MS, isOnly: () => false, onSilence: () => {} };
+      const silence = { silenceMs: SILENCE_MS, onSilence: () => {}, onUnresponsive: (each: Channel) => each.retire() };
       const names = { host, port, token, clientName: this.#clientName };
       const options = { network, clock, connectTimeoutMs: CONNECT_MS, ...names, ...silence };
       const connecting = connectWithin(learnedIn, options);
