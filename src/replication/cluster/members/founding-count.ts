@@ -6,9 +6,8 @@
 
 import { isOutOfSpace, type SyncDisk } from '../../../ports/disk.js';
 import type { PeerIdentity } from '../../peers/handshake.js';
-import { firstMap } from './cluster-map.js';
 import { changeIdentity, EARLIER_DEFAULT_PARTITIONS, type NodeIdentity } from './node-identity.js';
-import { balancedPartitionCount, UNLEVELLED_VERSION } from './partition-count.js';
+import { countOfFounders, UNLEVELLED_VERSION } from './partition-count.js';
 
 /** The identity of a founder without `--partitions`, whose release has this highest cluster version. */
 export function withAutomaticCount(identity: NodeIdentity, version: number): NodeIdentity {
@@ -20,8 +19,7 @@ export function withAutomaticCount(identity: NodeIdentity, version: number): Nod
  * release 0.5.0 adopt no other count.
  */
 function automaticCount({ members, replicationFactor, mirror }: NodeIdentity, version: number): number {
-  const nodes = members.map((nodeId) => ({ nodeId, incarnation: '', host: '', port: 0, clientPort: 0 }));
-  const balanced = balancedPartitionCount(firstMap(nodes, undefined, version), { partitions: 1, replicationFactor });
+  const balanced = countOfFounders(members, replicationFactor, version);
   return mirror?.isStandby === true ? Math.max(balanced, EARLIER_DEFAULT_PARTITIONS) : balanced;
 }
 

@@ -6,6 +6,7 @@ import type { Clock } from '../../../ports/clock.js';
 import { randomHex, type Random } from '../../../ports/random.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Member } from './members.js';
+import { countOfFounders, UNLEVELLED_VERSION } from './partition-count.js';
 import type { PreparedSplit } from './split-state.js';
 
 /**
@@ -139,15 +140,30 @@ export function foundingPartitionsOf(counts: PartitionCounts): number {
   return counts.foundingPartitions ?? counts.partitions;
 }
 
+type Founding = PartitionCounts &
+  Pick<NodeIdentity, 'replicationFactor' | 'members' | 'contacts' | 'hasAutomaticCount'>;
+
 /**
- * A split does not change the options of its nodes, so `--partitions` may be any count that the cluster has passed. It
- * may also be 64 in a smaller cluster: releases without splits accept that count in a cluster founded without the option.
- * And it may be 8 in a cluster that began with 16, because release 0.5.0 founds some of these clusters with 8.
+ * A split does not change the options of its nodes, so `--partitions` may be any count that the cluster has passed. A
+ * script for a cluster founded without the option may also name the count that an earlier release would have chosen:
+ * 64 before there were splits, or the count of release 0.5.0. Release 0.6.0 accepts 8 for every cluster that began
+ * with 16.
  */
-export function acceptsPartitionsOption(counts: PartitionCounts, configured: number): boolean {
-  if (configured > counts.partitions) return configured === EARLIER_DEFAULT_PARTITIONS;
-  const founding = foundingPartitionsOf(counts);
-  return configured === 0 || configured >= founding || (configured === 8 && founding === 16);
+export function acceptsPartitionsOption(cluster: Founding, configured: number): boolean {
+  const hasPassed = (first: number): boolean =>
+    configured === first || (configured > first && configured <= cluster.partitions);
+  const founding = foundingPartitionsOf(cluster);
+  if (configured === 0 || hasPassed(founding) || (configured === 8 && founding === 16)) return true;
+  if (configured > cluster.partitions && configured === EARLIER_DEFAULT_PARTITIONS) return true;
+  const { members, contacts = [], replicationFactor } = cluster;
+  const wasFormerCount = (founders: readonly string[]): boolean =>
+    hasPassed(countOfFounders(founders, replicationFactor, UNLEVELLED_VERSION));
+  if (members.length > 0) return cluster.hasAutomaticCount === true && wasFormerCount(members);
+  // A node that has joined does not know the founders, so it tries each number of the nodes that it has found.
+  return contacts.some((_, last) => {
+    const founders = contacts.slice(0, last + 1).map(({ nodeId }) => nodeId);
+    return countOfFounders(founders, replicationFactor, HIGHEST_VERSION) === founding && wasFormerCount(founders);
+  });
 }
 
 function refuseChange(flag: string, stored: number, configured: number, directory: string): void {

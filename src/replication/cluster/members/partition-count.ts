@@ -1,6 +1,6 @@
 import { MAX_PARTITIONS } from '../../../base/split-json.js';
 import { FEATURE_VERSIONS } from '../../../base/versions.js';
-import type { ClusterMap, MapNode } from './cluster-map.js';
+import { firstMap, type ClusterMap, type MapNode } from './cluster-map.js';
 import { desiredPlacementsOf, hasLevelling } from './desired-placement.js';
 import { REPLICA_TOLERANCE } from './levelling.js';
 import { byZone, zonesApply } from './zones.js';
@@ -37,6 +37,12 @@ export function balancedPartitionCount(map: ClusterMap, layout: CurrentLayout): 
   let count = layout.partitions;
   while (count < MAX_PARTITIONS && (count < activeCount || !isEven(imbalanceOf(map, count, layout)))) count *= 2;
   return count;
+}
+
+/** The count that these founders compute if their release has this highest cluster version. */
+export function countOfFounders(nodeIds: readonly string[], replicationFactor: number, version: number): number {
+  const nodes = nodeIds.map((nodeId) => ({ nodeId, incarnation: '', host: '', port: 0, clientPort: 0 }));
+  return balancedPartitionCount(firstMap(nodes, undefined, version), { partitions: 1, replicationFactor });
 }
 
 function limitOf(map: ClusterMap, best: Imbalance): Imbalance {
