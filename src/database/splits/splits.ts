@@ -3,7 +3,7 @@ import type { CopyProgress, PlannedSplitJson, SplitProgress, SplitSpace, SplitSt
 import { requireFeature } from '../../base/versions.js';
 import type { Timer } from '../../ports/clock.js';
 import { every, everyOnMetaLeader, everyWhenIdle } from '../../replication/cluster/jobs.js';
-import { RpcEndpoint } from '../../replication/cluster/leader-rpc.js';
+import { checkFence, RpcEndpoint, type Fenced } from '../../replication/cluster/leader-rpc.js';
 import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
 import {
   checkSplitTarget,
@@ -184,12 +184,14 @@ export class Splits {
   }
 
   /** Runs on the leader of the meta group. */
-  async #handle(request: SplitRequest): Promise<SplitProgress> {
+  async #handle(request: SplitRequest & Fenced): Promise<SplitProgress> {
     const { clusterMap, host } = this.#options;
     if (!host.meta.isServing) throw host.notServing(host.meta);
     const map = await clusterMap.change((current) => {
       if (current === null) throw new CairnError('unavailable', 'the cluster is still forming; retry');
-      return this.#changeOf(request, current);
+      const next = this.#changeOf(request, current);
+      if (next !== null) checkFence(request, current.epoch, 'the cluster map');
+      return next;
     });
     const { status } = this;
     const reports = await this.coordinator.reports(map!, status.split?.partitions ?? 0);

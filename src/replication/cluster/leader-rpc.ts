@@ -3,7 +3,11 @@
 // here differ in what they do when a response is lost: `RpcEndpoint` sends the request again, so its requests must be
 // idempotent. `LeaderCalls` sends a request at most once, as two-phase commit needs. Client requests use a separate,
 // faster path in database/service/routing/.
-import { CairnError } from '../../base/errors.js';
+//
+// Idempotence does not suffice for a change: the attempt that seemed lost may arrive after the call has returned, and
+// undo a later change. So each attempt names the state that it may change, by a setting's epoch or by a `fence`.
+import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { bugPlanted } from '../../base/mutations.js';
 import type { Group } from '../groups/group.js';
 import { jsonCodec, type Rpc } from '../peers/rpc.js';
 import { Backoff } from '../../ports/backoff.js';
@@ -84,6 +88,22 @@ export function jsonRpc<Request extends { readonly kind: string }, Response exte
   };
 }
 
+/** A request that is sent with `RpcEndpoint.callLeader`. */
+export interface Fenced {
+  /** Absent from releases up to 0.6.0, and if a node calls itself, because such an attempt is never abandoned. */
+  readonly fence?: number | undefined;
+}
+
+/**
+ * The leader calls this right before it makes a change. `current` is a number above 0 that rises with each such change.
+ * The rejection tells that number to the caller, which sends it with its next attempt. An abandoned attempt has no
+ * next attempt, so it cannot take effect after a later change (rule settings-compare-and-swap).
+ */
+export function checkFence({ fence }: Fenced, current: number, subject: string): void {
+  if (fence === undefined || fence === current || bugPlanted('setting-epoch-unchecked')) return;
+  throw new CairnError('not_ready', `${subject} was changed at the same time; retry`, { extra: { fence: current } });
+}
+
 /** `from` is the id of the calling node, or null if this node calls itself. */
 type EndpointHandler<Request, Response> = (request: Request, from: string | null) => Promise<Response>;
 
@@ -113,9 +133,18 @@ export class RpcEndpoint<Request, Response> {
     return nodeId === self ? this.#handle(request, null) : ask(this.#rpc, nodeId, request, timeoutMs);
   }
 
-  /** Calls the leader of a group by the rules of `withLeader`. */
+  /** Calls the leader of a group by the rules of `withLeader`, with the fence that `checkFence` asks for. */
   callLeader(request: Request, group: Group = this.#context.host.meta, first?: string | null): Promise<Response> {
-    return withLeader(this.#context, group, (leader) => this.call(leader, request), first);
+    const { nodeId: self, clock, requestTimeoutMs } = this.#context;
+    const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
+    // A rejected fence needs no pause. Of several concurrent changes, one succeeds in each round.
+    const attempt = (leader: string, fence: number | undefined): Promise<Response> =>
+      this.call(leader, { ...request, fence }).catch((error: unknown) => {
+        const current = errorOrThrow(error).extra?.['fence'];
+        if (typeof current !== 'number' || clock.monotonicMs() >= deadlineMs) throw error;
+        return attempt(leader, current);
+      });
+    return withLeader(this.#context, group, (leader) => attempt(leader, leader === self ? undefined : 0), first);
   }
 }
 

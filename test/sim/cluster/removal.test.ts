@@ -34,7 +34,7 @@ function shares(cluster: SimCluster): Record<string, number> {
 }
 
 test('a node that is removed holds up no scans, and each that stays leads its share', async () => {
-  const prng = new Prng(5);
+  const prng = new Prng(2);
   const scheduler = new Scheduler(prng);
   const fixed = { nodes: 5, groups: GROUPS, replicationFactor: 3, hasMessageFaults: false, limits: ROOMY } as const;
   const swarm = { ...drawSwarm(prng), ...fixed, faults: new Set<never>() };

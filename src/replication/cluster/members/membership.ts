@@ -11,7 +11,7 @@ import { MEMBERS_PER_TERM, NO_MEMBER, type MemberId } from '../../raft/entry.js'
 import type { Group } from '../../groups/group.js';
 import type { ClusterContext } from '../context.js';
 import { everyOnMetaLeader } from '../jobs.js';
-import { RpcEndpoint } from '../leader-rpc.js';
+import { checkFence, RpcEndpoint, type Fenced } from '../leader-rpc.js';
 import { nodeZones, type NodeZonesOptions } from '../zones/node-zones.js';
 import { placementOf } from './node-report.js';
 import { MembershipController, type MembershipControllerOptions } from './membership-controller.js';
@@ -162,18 +162,21 @@ export class Membership {
   }
 
   /** Handles a request of another node, or with `from` null of this one. */
-  async handle(request: MembershipRequest, from: string | null): Promise<MembershipResponse> {
+  async handle(request: MembershipRequest & Fenced, from: string | null): Promise<MembershipResponse> {
     // Only a node's announcement about itself is forwarded to the leader. See `#announce`.
     if (request.kind === 'join' && request.nodeId === from) return this.request(request);
     if (request.kind === 'gone') return this.#gone(request.members);
-    if (request.kind === 'lead') return this.#lead(request.partition, request.nodeId);
+    if (request.kind === 'lead') return this.#lead(request);
     const map = await this.#options.map.change((current) => {
       if (request.kind === 'join') {
         this.#refuseTooEarly(request.nodeId, current);
         this.#refuseTakenName(request, current);
         this.#refuseOldRelease(request, current);
       }
-      return changeOf(request, current);
+      const next = changeOf(request, current);
+      // A new node undoes nothing, because a removed data directory cannot join again. So many can join at once.
+      if (next?.nodes.length === current!.nodes.length) checkFence(request, current!.epoch, 'the cluster map');
+      return next;
     });
     if (map === null) throw noMapYet();
     const { clusterId, foundingPartitions, replicationFactor } = this.#options;
@@ -182,7 +185,8 @@ export class Membership {
     return { clusterId, partitions, ...(hasSplit && { foundingPartitions }), replicationFactor, map };
   }
 
-  #lead(partition: number, nodeId: string): LeadResponse {
+  #lead(request: MembershipRequest & Fenced & { kind: 'lead' }): LeadResponse {
+    const { partition, nodeId } = request;
     const { host, nodeId: self } = this.#options;
     const group = host.groups[partition];
     if (group === undefined) throw new CairnError('protocol_error', `partition ${partition} does not exist`);
@@ -190,6 +194,7 @@ export class Membership {
     if (!group.isServing) throw host.notServing(group);
     if (nodeId === self) return { leader: nodeId };
     if (this.map !== null) mustKnow(this.map, nodeId);
+    checkFence(request, group.raft.term, `the leader of partition ${partition}`);
     host.leadership.give(group, nodeId);
     throw new CairnError(
       'not_ready',
