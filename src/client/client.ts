@@ -81,7 +81,7 @@ import type {
 import type { Projected } from './typed-query.js';
 import { filterText } from './filter-text.js';
 import { queryPage, rangePage } from './pages.js';
-import { aggregateAnswer, countMatches, explanationOf, parsedMatch, queryItems } from './query.js';
+import { aggregateAnswer, countMatches, explanationOf, hintOfTimes, parsedMatch, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
 import { listEntries, pagesOf, rangeItems } from './range.js';
 import type {
@@ -521,7 +521,7 @@ export class BinaryClient {
   /**
    * Patches the JSON values under a prefix that match a filter. Each key changes atomically, and only if it still
    * matches. The call is not a transaction. A rejected key, such as one that would violate a schema, causes no error:
-   * check `failed` in the result.
+   * check `failed` in the result. No key is patched twice, even if a node fails during the call.
    *
    * @example
    * await cairn.patchMany({ prefix: 'order:', filter: { status: 'open' }, patch: { status: 'late' } });
@@ -684,6 +684,7 @@ export class BinaryClient {
     if (previous && keysOnly)
       throw new TypeError('options: previous and keysOnly cannot be combined, because keysOnly omits all values');
     const filter = options.filter === undefined ? null : filterText(options.filter);
+    if (filter !== null) hintOfTimes(this.#calls, filter);
     const request = {
       ranges: watchedRanges(options),
       since,

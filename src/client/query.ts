@@ -6,6 +6,7 @@ import { prefixRange } from '../base/key-ranges.js';
 import type { ExplanationJson, GroupsJson } from '../base/query-json.js';
 import { encodeRequestFrame, MINOR_WITH_QUERIES, wire } from '../encoding/codec/client-protocol.js';
 import { JsonScanner } from '../encoding/codec/json-scan.js';
+import { timeWarningOfText } from '../encoding/json/filter/time-warnings.js';
 import type { Calls } from './calls.js';
 import type { Channel } from './channel.js';
 import { checkMembers, MAX_DELAY_MS, OPTIONS, type RuleSet } from './check-options.js';
@@ -122,7 +123,9 @@ export async function ask(
   options: SelectionOptions,
   check = requireQueries,
 ): Promise<QueryAnswer> {
-  const json = Buffer.from(`{${members.join()}}`, 'utf8');
+  const text = `{${members.join()}}`;
+  if (options.onWarning === undefined) hintOfTimes(calls, text);
+  const json = Buffer.from(text, 'utf8');
   const query = { kind: wire.QueryKind[kind], json, ...calls.consistency.fieldsOf(options) };
   const scan = calls.routeOfScan(prefixRange(options.prefix), query);
   const answered: Promise<QueryAnswer> = calls.unary(callOptionsOf(calls, options), scan.route, {
@@ -140,6 +143,11 @@ export async function ask(
   const { onWarning } = options;
   if (onWarning !== undefined) for (const warning of warningsOf(result.json)) onWarning(warning);
   return result;
+}
+
+/** `json` is a filter, or a request that has a filter. */
+export function hintOfTimes(calls: Calls, json: string): void {
+  calls.hint('CAIRN_TIME_OFFSET', () => timeWarningOfText(json));
 }
 
 function warningsOf(json: Uint8Array): readonly string[] {

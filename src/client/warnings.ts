@@ -12,7 +12,7 @@ export type WarningCode =
   | 'CAIRN_ILL_FORMED_KEY';
 
 /** Valid arguments that probably do not do what was meant. Even a `strict` client accepts them. */
-export type HintCode = 'CAIRN_UPDATE_SYNTAX' | 'CAIRN_SWAPPED_BOUNDS' | 'CAIRN_NOT_JSON_SCHEMA';
+export type HintCode = 'CAIRN_UPDATE_SYNTAX' | 'CAIRN_SWAPPED_BOUNDS' | 'CAIRN_NOT_JSON_SCHEMA' | 'CAIRN_TIME_OFFSET';
 
 const ONLY_ONCE = 'Further cases of this kind are not reported.';
 const emitted = new Set<WarningCode | HintCode>();

@@ -1,6 +1,7 @@
 import { errorOrThrow } from '../../base/errors.js';
 import { parsePath, type Path } from '../../encoding/json/filter/path.js';
 import { positionWarnings, wildcardWarning } from '../../encoding/json/filter/position-warnings.js';
+import { timeWarningOfText } from '../../encoding/json/filter/time-warnings.js';
 import { mergePatchHint } from '../../encoding/json/update-syntax.js';
 import { printable, warn, type Terminal } from '../terminal/output.js';
 
@@ -49,11 +50,12 @@ function validPaths(texts: readonly string[]): Path[] {
 }
 
 /** `filter` must be valid JSON. */
-export function warnOfFilterPositions(terminal: Terminal, filter: string): void {
+export function warnOfFilter(terminal: Terminal, filter: string): void {
   const names = memberNames(JSON.parse(filter));
   warnOfPositions(terminal, names);
-  const wildcard = wildcardWarning(validPaths(names));
-  if (wildcard !== null) warn(terminal, printable(wildcard));
+  for (const warning of [wildcardWarning(validPaths(names)), timeWarningOfText(filter)]) {
+    if (warning !== null) warn(terminal, printable(warning));
+  }
 }
 
 export function warnOfUpdateSyntax(terminal: Terminal, patch: Uint8Array): void {

@@ -7,6 +7,7 @@ import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
 import { pathsOfFilter } from '../../encoding/json/filter/filter.js';
 import { positionWarnings, wildcardWarning } from '../../encoding/json/filter/position-warnings.js';
+import { timeWarning } from '../../encoding/json/filter/time-warnings.js';
 import { pathsOfRequest } from '../../encoding/json/query/request-paths.js';
 import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
 import { DiskError } from '../../ports/disk.js';
@@ -251,6 +252,8 @@ export class QueryRun implements RunningQuery {
     const warnings = positionWarnings(pathsOfRequest(request), request.kind === 'aggregate' ? [] : request.fields);
     const wildcard = wildcardWarning(pathsOfFilter(request.filter));
     if (wildcard !== null) warnings.push(wildcard);
+    const time = timeWarning(request.filter);
+    if (time !== null) warnings.push(time);
     return warnings.length === 0 ? undefined : warnings;
   }
 

@@ -9,7 +9,7 @@ import {
 } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { filterArgument } from '../../input/filter-argument.js';
-import { warnOfFilterPositions } from '../../input/path-warnings.js';
+import { warnOfFilter } from '../../input/path-warnings.js';
 import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
@@ -122,7 +122,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
   );
   const stall = new StallNotice(terminal);
   const filter = options.filter === undefined ? undefined : filterArgument(options.filter);
-  if (filter !== undefined) warnOfFilterPositions(terminal, filter.toString());
+  if (filter !== undefined) warnOfFilter(terminal, filter.toString());
   const request: FilteredWatchOptions = {
     ...(key === undefined ? { prefix } : { key: keyOf(key, options) }),
     filter,

@@ -16,7 +16,7 @@ import {
 } from '../../connect/call-management.js';
 import { EXIT_CODES, NotFoundError, ReportedError, UsageError } from '../../exit-code.js';
 import { filterArgument } from '../../input/filter-argument.js';
-import { warnOfFilterPositions } from '../../input/path-warnings.js';
+import { warnOfFilter } from '../../input/path-warnings.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { printable, timeOf, warn, write, writeOutcome, type Terminal } from '../../terminal/output.js';
@@ -166,7 +166,7 @@ function maxBytesOption(): Option {
 async function create(terminal: Terminal, name: string, options: CreateOptions): Promise<void> {
   const { prefix, prev, keysOnly, maxBytes } = options;
   const filter = options.filter === undefined ? undefined : filterArgument(options.filter).toString();
-  if (filter !== undefined) warnOfFilterPositions(terminal, filter);
+  if (filter !== undefined) warnOfFilter(terminal, filter);
   const sink = sinkOf(terminal, options);
   // A second PUT would move the feed to this sink, and a script would get no secret.
   if ((await fetchFeeds(options)).json.items.some((feed) => feed.name === name)) {

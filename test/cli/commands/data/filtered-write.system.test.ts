@@ -288,3 +288,16 @@ test('a name that looks like array elements is accepted with a warning', async (
     assert.equal((await cairn.patchMany({ prefix, filter: {}, patch, dryRun: true })).warnings, undefined);
   }
 });
+
+test('a time with an offset in a range condition gets a warning, which the command prints before it deletes', async (t) => {
+  const cairn = node.client(t);
+  await cairn.put('event:1', { at: '2027-01-01T05:00:00.000Z' });
+  const selection = { prefix: 'event:', filter: { at: { $lt: '2027-01-01T09:00:00+09:00' } } };
+  const utc = /write \\?"2027-01-01T00:00:00\.000Z/;
+  for (const path of ['query', 'aggregate']) assert.match(await send('POST', path, selection), utc);
+  assert.match(await send('POST', 'query/delete', { ...selection, dryRun: true }), utc);
+  const { mock } = t.mock.method(process, 'emitWarning', () => undefined);
+  assert.match((await cairn.deleteMany({ ...selection, dryRun: true })).warnings!.join(), utc);
+  assert.match(String(mock.calls[0]!.arguments[0]), utc);
+  assert.match((await cli(`del --prefix event: --filter ${JSON.stringify(selection.filter)} --dry-run`)).err, utc);
+});

@@ -6,6 +6,7 @@ import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter
 import type { Path } from '../../../../encoding/json/filter/path.js';
 import { positionWarnings, wildcardWarning } from '../../../../encoding/json/filter/position-warnings.js';
 import { invalidQuery } from '../../../../encoding/json/filter/refusal.js';
+import { timeWarning } from '../../../../encoding/json/filter/time-warnings.js';
 import { JsonPatch } from '../../../../encoding/json/json-patch.js';
 import { MergePatch } from '../../../../encoding/json/merge-patch.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
@@ -64,7 +65,9 @@ function parseRunId(member: Member | undefined, change: FilteredWrite['change'])
 
 function warningsOf(filter: FilterNode, patch: Member | undefined): string[] {
   const patchWarning = patch === undefined ? null : elementNameWarning(patch.text, patch.value);
-  return [wildcardWarning(pathsOfFilter(filter)), patchWarning].filter((warning) => warning !== null);
+  return [wildcardWarning(pathsOfFilter(filter)), timeWarning(filter), patchWarning].filter(
+    (warning) => warning !== null,
+  );
 }
 
 /**
