@@ -1,6 +1,8 @@
 import { CairnError } from '../../src/base/errors.js';
 import type { Prng } from '../prng.js';
+import type { CatalogFence } from '../../src/database/schemas/catalog-fence.js';
 import type { Node } from '../../src/server/node/node.js';
+import { InvariantViolation } from '../checkers/invariant-violation.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import { arriving } from './sim-client.js';
 import type { SimCluster } from './sim-cluster.js';
@@ -46,6 +48,29 @@ export class OperatorCalls {
       return null;
     });
     return Promise.race([answer, timeout]);
+  }
+
+  /** Asks until a node has responded. */
+  async insist<T>(call: (node: Node) => Promise<T>): Promise<T> {
+    for (;;) {
+      const answer = await this.ask(call);
+      if (answer !== null) return answer;
+      await this.#options.scheduler.sleep(RETRY_MS);
+    }
+  }
+
+  /** Reads the epoch of the schemas and indexes, as the TypeScript client does before it changes them. */
+  async catalogFence(): Promise<CatalogFence> {
+    return { epoch: await this.insist(async ({ schemas }) => (await schemas.latest())?.epoch ?? 0), isRepeated: false };
+  }
+
+  /** Delivers an attempt of a change that was since replaced or deleted. No node may execute it. */
+  async deliverLate(what: string, attempt: (node: Node) => Promise<object>): Promise<void> {
+    if ((await this.ask(attempt)) !== null) {
+      throw new InvariantViolation('returned-call-changes-nothing', `a late attempt has brought back ${what}`);
+    }
+    await this.settled();
+    this.#options.cluster.reached.count('late attempts of changes of the catalog');
   }
 
   /** Resolves when no node executes an earlier call any more. */

@@ -1,5 +1,7 @@
 import type { Prng } from '../prng.js';
+import type { PrefixSchema } from '../../src/database/schemas/schema-set.js';
 import type { SchemaChange as StoredChange } from '../../src/database/schemas/schemas.js';
+import type { Node } from '../../src/server/node/node.js';
 import { SCHEMA_PREFIX, type SchemaChange, type SchemaRule } from '../checkers/schemas.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { ClientHistory } from './client-history.js';
@@ -30,6 +32,8 @@ export class SchemaChanges {
   readonly #options: SchemaChangesOptions;
   readonly #calls: OperatorCalls;
   #rule: SchemaRule = 'any';
+  /** An attempt that sets the current schema, and arrives after the next change. */
+  #delayed: ((node: Node) => Promise<StoredChange>) | null = null;
   #isStopped = false;
   #running: Promise<void> = Promise.resolve();
 
@@ -39,7 +43,7 @@ export class SchemaChanges {
   }
 
   start(): void {
-    this.#running = this.#run();
+    this.#running = this.#run().catch((error: unknown) => this.#options.scheduler.fail(error));
   }
 
   /** Lets all values pass again. */
@@ -61,6 +65,7 @@ export class SchemaChanges {
   /** Retries until all partitions have the change. */
   async #change(rule: SchemaRule): Promise<void> {
     const { history, scheduler, reached } = this.#options;
+    const fence = await this.#calls.catalogFence();
     const change: { -readonly [Name in keyof SchemaChange]: SchemaChange[Name] } = {
       rule,
       invoked: history.point(),
@@ -76,6 +81,8 @@ export class SchemaChanges {
         this.#rule = rule;
         reached.count(`schemas changed to ${rule}`);
         await this.#calls.settled();
+        if (this.#delayed !== null) await this.#calls.deliverLate('a replaced schema', this.#delayed);
+        this.#delayed = rule === 'any' ? null : ({ schemas }) => schemas.set(schemaFor(rule), fence);
         return;
       }
       await scheduler.sleep(RETRY_MS);
@@ -84,9 +91,11 @@ export class SchemaChanges {
 
   #ask(rule: SchemaRule): Promise<StoredChange | null> {
     return this.#calls.ask<StoredChange>(({ schemas }) =>
-      rule === 'any'
-        ? schemas.remove(SCHEMA_PREFIX)
-        : schemas.set({ prefix: SCHEMA_PREFIX, mode: 'enforce', schema: SCHEMAS[rule] }),
+      rule === 'any' ? schemas.remove(SCHEMA_PREFIX) : schemas.set(schemaFor(rule)),
     );
   }
+}
+
+function schemaFor(rule: keyof typeof SCHEMAS): Omit<PrefixSchema, 'version'> {
+  return { prefix: SCHEMA_PREFIX, mode: 'enforce', schema: SCHEMAS[rule] };
 }

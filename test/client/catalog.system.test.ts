@@ -45,6 +45,24 @@ test('a program sets, lists and deletes a schema', async (t) => {
   for (const deleted of [true, false]) assert.equal((await cairn.deleteSchema('user:')).deleted, deleted);
 });
 
+test('concurrent changes of the catalog all succeed, and `close` waits for them', async (t) => {
+  const cairn = node.client(t);
+  const prefixes = ['c1:', 'c2:', 'c3:', 'c4:'];
+  await Promise.all(prefixes.map((prefix) => cairn.setSchema(`old-${prefix}`, true)));
+  const changes = Promise.all(
+    prefixes.flatMap((prefix, i) => [
+      cairn.deleteSchema(`old-${prefix}`),
+      cairn.setSchema(prefix, true),
+      cairn.setSchema('same:', { minProperties: i }),
+    ]),
+  );
+  await Promise.all([changes, cairn.close()]);
+  const other = node.client(t);
+  const listed = (await other.listSchemas()).map(({ prefix }) => prefix);
+  assert.deepEqual(listed, [...prefixes, 'same:']);
+  for (const prefix of listed) await other.deleteSchema(prefix);
+});
+
 test('a validator in a schema causes a warning, and its conversion to draft-07 is enforced', async (t) => {
   const cairn = node.client(t, { strict: true });
   const { mock } = t.mock.method(process, 'emitWarning', () => undefined);

@@ -6,21 +6,24 @@ import { asBytes, type LiveRow, type RowHistory } from './row-history.js';
 export interface FilteredRun {
   readonly prefix: string;
   readonly filter: object;
-  /** The text of the merge patch, or null for a delete. */
+  /** The text of the patch, or null for a delete. */
   readonly patch: string | null;
   readonly attempted: Set<string>;
   readonly written: { readonly key: string; readonly revision: number }[];
-  /** All queries of the run lie between these revisions. Null if the run was cut off. */
-  span: { readonly from: number; readonly to: number } | null;
+  /**
+   * All queries of the run lie between these revisions. Null if the run was cut off. With `isFinal`, no attempt of the
+   * run may write above `to`.
+   */
+  span: { readonly from: number; readonly to: number; readonly isFinal: boolean } | null;
 }
 
-/** Checks the rule filtered-writes-match against the committed versions of all keys. */
+/** Checks the rules filtered-writes-match and returned-call-changes-nothing against the committed versions of all keys. */
 export function checkFilteredRun(
   { prefix, filter, patch, attempted, written, span }: FilteredRun,
   values: RowHistory,
 ): void {
-  const violation = (problem: string): InvariantViolation =>
-    new InvariantViolation('filtered-writes-match', `the run ${JSON.stringify({ prefix, filter })} ${problem}`);
+  const violation = (problem: string, rule = 'filtered-writes-match'): InvariantViolation =>
+    new InvariantViolation(rule, `the run ${JSON.stringify({ prefix, filter })} ${problem}`);
   const matches = (row: LiveRow | null): boolean =>
     row !== null &&
     row.isJson &&
@@ -29,6 +32,9 @@ export function checkFilteredRun(
     (patch === null || patch === '{}' || !discards(JSON.parse(patch), JSON.parse(row.payload)));
   const seen = new Set<string>();
   for (const { key, revision } of written) {
+    if (span?.isFinal === true && revision > span.to) {
+      throw violation(`wrote ${key} @${revision}, after it had returned @${span.to}`, 'returned-call-changes-nothing');
+    }
     if (seen.has(key)) throw violation(`wrote ${key} twice`);
     seen.add(key);
     const before = values.find(key, revision - 1);

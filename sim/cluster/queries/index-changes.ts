@@ -7,7 +7,6 @@ import { anyDefinition } from './documents.js';
 import type { QueryWorld } from './query-world.js';
 
 const TIMEOUT_MS = 3_000;
-const RETRY_MS = 50;
 /** A build takes some milliseconds, so other faults seldom change its leader. */
 const HANDOVER_SHARE = 0.5;
 /** Names are reused with other fields, while rows and cursors of the previous index still exist. */
@@ -20,6 +19,8 @@ export class IndexChanges {
   readonly #world: QueryWorld;
   readonly #prng: Prng;
   readonly #calls: OperatorCalls;
+  /** For each index, an attempt of its creation that arrives after its removal. */
+  readonly #delayed = new Map<string, (node: Node) => Promise<IndexJson>>();
 
   constructor(world: QueryWorld, prng: Prng) {
     this.#world = world;
@@ -45,7 +46,12 @@ export class IndexChanges {
 
   async create(name: string, definition: IndexDefinitionJson): Promise<void> {
     this.wanted.set(name, definition);
-    await this.#insist(({ indexes }) => indexes.create(name, definition));
+    const fence = await this.#calls.catalogFence();
+    this.#delayed.set(name, ({ indexes }) => indexes.create(name, definition, fence));
+    // Another operator's change of a schema may reject an attempt, so each retry gets a new fence.
+    await this.#insist(async ({ indexes, schemas }) =>
+      indexes.create(name, definition, { ...fence, epoch: (await schemas.latest())?.epoch ?? 0 }),
+    );
     this.#world.reached.count('indexes created');
   }
 
@@ -53,6 +59,8 @@ export class IndexChanges {
     this.wanted.delete(name);
     await this.#insist(({ indexes }) => indexes.remove(name));
     this.#world.reached.count('indexes removed');
+    const delayed = this.#delayed.get(name);
+    if (delayed !== undefined) await this.#calls.deliverLate(`the index ${name}`, delayed);
   }
 
   /** Resolves with the indexes that are being built. Throws unless the cluster lists those that are wanted. */
@@ -77,13 +85,8 @@ export class IndexChanges {
 
   /** Asks until a node has answered, and no other one still executes the call. */
   async #insist<T>(call: (node: Node) => Promise<T>): Promise<T> {
-    for (;;) {
-      const answer = await this.#calls.ask(call);
-      if (answer !== null) {
-        await this.#calls.settled();
-        return answer;
-      }
-      await this.#world.scheduler.sleep(RETRY_MS);
-    }
+    const answer = await this.#calls.insist(call);
+    await this.#calls.settled();
+    return answer;
   }
 }

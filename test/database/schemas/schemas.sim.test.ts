@@ -233,6 +233,26 @@ test('Rule settings-compare-and-swap: a change that comes late does not undo a l
   world.cluster.stopAll();
 });
 
+test('Rule returned-call-changes-nothing: a fence rejects a schema only if that schema may have changed since', async () => {
+  const { world, node } = await started(11);
+  const { schemas, indexes } = node.running!.node;
+  const set = (prefix: string, schema: string, epoch: number, isRepeated = false): Promise<SchemaChange> =>
+    world.run(schemas.set({ prefix, mode: 'enforce', schema }, { epoch, isRepeated }));
+  // All of these began at epoch 0.
+  await world.run(indexes.create('i', { prefix: 'k', fields: ['n'] }, { epoch: 0, isRepeated: false }));
+  for (const prefix of ['a', 'b', 'b']) await set(prefix, 'true', 0);
+  await set('b', 'false', 3);
+  await assert.rejects(set('b', 'true', 0), { code: 'precondition_failed' });
+  await assert.rejects(set('b', 'true', 0, true), { code: 'deadline_exceeded', extra: { wasAnswered: true } });
+  await world.run(schemas.remove('a'));
+  await assert.rejects(set('a', 'true', 0), { code: 'precondition_failed' });
+  assert.deepEqual(
+    (await world.run(schemas.list())).map(({ prefix, schema }) => prefix + schema),
+    ['bfalse'],
+  );
+  world.cluster.stopAll();
+});
+
 test('an idempotency key gets the same refusal again, with every path', async () => {
   const { world, node } = await started(8);
   await world.set(node, NUMBERS);

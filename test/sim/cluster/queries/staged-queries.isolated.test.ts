@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { watchFailpoints } from '../../../../src/base/failpoints.js';
+import { plantMutations, type Mutation } from '../../../../src/base/mutations.js';
 import { BuildStep, RemovalStep } from '../../../../src/database/indexes/index-steps.js';
 import { AdoptStep } from '../../../../src/database/schemas/adopt-step.js';
 import { ResolveStep } from '../../../../src/database/transactions/resolve-step.js';
 import { hold, reset } from '../../../database/indexes/index-world.js';
+import { FilteredWriter } from '../../../../sim/cluster/queries/filtered-writing.js';
+import { Prng } from '../../../../sim/prng.js';
 import { Reached } from '../../../../sim/cluster/reached.js';
 import { StagedQueries } from './staged-queries.js';
 
@@ -206,3 +209,39 @@ test('Rule only-whole-indexes: a node that has not heard of a removal plans agai
     },
     ['queries planned again'],
   ));
+
+const LATE_ATTEMPTS: readonly (readonly [Mutation, string, Scene])[] = [
+  ...[null, '{"seen":true}', '[{"op":"add","path":"/seen","value":true}]'].map(
+    (patch) =>
+      [
+        'filtered-write-unrecorded',
+        patch === null ? 'a delete by a filter' : `the patch ${patch} by a filter`,
+        async (staged: StagedQueries) => {
+          await staged.store({ k1: OPEN, k2: OPEN });
+          const writer = new FilteredWriter(staged.world, new Prng(1), { prefix: 'k', filter: OPEN }, patch);
+          writer.delayedShare = 1;
+          staged.checks.filteredRuns.push(writer.record);
+          await writer.run(true);
+          await staged.store({ k1: OPEN, k3: OPEN });
+          await writer.deliverDelayed();
+        },
+      ] as const,
+  ),
+  [
+    'catalog-fence-ignored',
+    'the creation of an index',
+    async (staged) => {
+      await staged.build('status');
+      await staged.indexes.remove('i');
+    },
+  ],
+];
+
+for (const [mutation, what, scene] of LATE_ATTEMPTS) {
+  test(`Rule returned-call-changes-nothing: a late attempt of ${what} undoes no later change`, async (t) => {
+    await check(3, scene);
+    t.after(() => plantMutations([]));
+    plantMutations([mutation]);
+    await assert.rejects(play(3, scene), /returned-call-changes-nothing/);
+  });
+}
