@@ -149,7 +149,7 @@ export class MatchWrites {
     }
   }
 
-  /** A leader of release 0.4.0 ignores the filter. A key that it has rejected although the key matches has failed. */
+  /** A leader of release 0.3.0 ignores the filter. A key that it has rejected although the key matches has failed. */
   async #requireMismatch(key: Key, { extra }: CairnError): Promise<void> {
     const rejectedRevision = Number(extra?.['currentRevision'] ?? 0);
     if (rejectedRevision === 0 || !(await this.#matchesAt(key, 0))) return;
