@@ -41,8 +41,6 @@ export interface UnaryRequest<T> {
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
   readonly isUnrepeatable?: boolean;
-  /** Nodes do not deduplicate this write. A retry is harmless, unless the first attempt is only delayed. */
-  readonly isOnlyIdempotent?: boolean;
   /** Throws a ClientError if this node can't take the request. */
   readonly check?: (channel: Channel) => void;
 }
@@ -171,8 +169,7 @@ export class UnaryCall<T> implements Call, Expiring {
 
   /** A connection that is newer than the call is unlikely to be dead. A large request may still be on its way. */
   prefersWaiting(channel: Channel): boolean {
-    const isDeduplicated = this.#wasSentWithSlot && this.#request.isOnlyIdempotent !== true;
-    const isRepeatable = (this.#request.isRead || isDeduplicated) && this.#attempts < this.#limits.maxAttempts;
+    const isRepeatable = (this.#request.isRead || this.#wasSentWithSlot) && this.#attempts < this.#limits.maxAttempts;
     return !isRepeatable || channel.openedMs > this.#startedMs || this.#frameBytes > MAX_SMALL_FRAME_BYTES;
   }
 
