@@ -20,10 +20,18 @@ export class KnownCluster {
     return this.#left.signal;
   }
 
-  /** Whether the node serves the data that the client knows. A source and its mirrors serve the same data. */
+  /** False until the first connection. */
+  get isKnown(): boolean {
+    return this.#server !== null;
+  }
+
+  /** Whether the node serves the data that the client knows. */
   has(server: ServerHello): boolean {
-    const known = this.#server;
-    if (known === null) return true;
+    return this.#server === null || this.isSame(this.#server, server);
+  }
+
+  /** Whether two nodes serve the same data, as a source and its mirrors do. */
+  isSame(known: ServerHello, server: ServerHello): boolean {
     const hasSameId = known.clusterId === server.clusterId;
     // A node of an earlier release does not say whether it is a promoted standby.
     if (!known.store || !server.store) return hasSameId || !this.isRequired;

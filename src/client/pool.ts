@@ -3,6 +3,7 @@ import { backOffMs, sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Channel, ChannelOptions, Connecting } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
+import { compareEndpoints } from './compare-endpoints.js';
 import { unavailable, AuthError, type ClientError } from './errors.js';
 import { FirstChannel, type Endpoint } from './first-channel.js';
 import { found } from './found.js';
@@ -66,7 +67,7 @@ export class EndpointPool implements Channels {
   /** Channels that the pool has left. Their watches go on until the client closes. */
   #left: Channel[] = [];
   #connecting: Promise<Channel> | null = null;
-  #attempt: FirstChannel | TokenRequest | null = null;
+  #attempt: FirstChannel | Connecting | TokenRequest | null = null;
   #failedRounds = 0;
   #headStartMs = HEAD_START_MS.first;
   isClosed = false;
@@ -159,6 +160,7 @@ export class EndpointPool implements Channels {
     const token = await this.#token();
     if (this.isClosed) throw unavailable('the client was closed');
     const endpoints = this.addresses.nextRound(this.#ports.random);
+    const startedMs = this.#ports.clock.monotonicMs();
     const attempt = new FirstChannel({
       ...this.#options,
       endpoints,
@@ -168,6 +170,11 @@ export class EndpointPool implements Channels {
     });
     this.#attempt = attempt;
     const { channel, index } = await attempt.opened;
+    if (!this.cluster.isKnown && index + 1 < endpoints.length) {
+      const others = endpoints.slice(index + 1).map((endpoint) => this.#open(endpoint, token));
+      this.#attempt = compareEndpoints(channel, others, this.cluster, this.#ports.clock, startedMs);
+      await this.#attempt.channel;
+    }
     this.#attempt = null;
     this.addresses.connected(endpoints[index]!, channel.server.nodeId ?? '');
     this.#headStartMs = HEAD_START_MS.later;

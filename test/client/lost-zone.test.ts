@@ -154,11 +154,13 @@ test('a new client does not wait for the time-out of each endpoint that drops pa
   assert.ok(world.scheduler.nowMs < 4000, `${world.scheduler.nowMs} ms`);
 });
 
-test('a new client connects only to its first endpoint, also when that is far away', async () => {
+test('a new client greets each endpoint once, and stays only at the first, also when that is far away', async () => {
   const world = new World();
   await world.scheduler.run(world.client.connect());
   await world.scheduler.runFor(10_000);
-  assert.deepEqual(world.greeted, ['a1']);
+  assert.deepEqual([world.greeted.toSorted(), world.connections.size], [NODES, 1]);
+  await world.scheduler.run(world.client.put('a', 1));
+  assert.deepEqual(world.writers, ['a1']);
 });
 
 test('one silent leader costs no connection to the nodes that answer their pings', async () => {
@@ -196,7 +198,7 @@ test('a client with one endpoint replaces a dropped connection as quickly as a c
     world.dropConnections();
     await scheduler.run(Promise.all([client.put('a', 1), client.ping(), client.count()]));
     await scheduler.runFor(1000);
-    assert.deepEqual([world.greeted.length, world.connections.size], [2, 1]);
+    assert.deepEqual([world.greeted.length, world.connections.size], [endpoints.length + 1, 1]);
   }
 });
 

@@ -269,6 +269,36 @@ test('an endpoint that is pointed at another cluster moves the client there, unl
   assert.deepEqual(codes(), ['CAIRN_OTHER_CLUSTER']);
 });
 
+const endpointsOf = (...hosts: string[]): string[] => hosts.map((host) => `${host}:${PORT}`);
+
+test('a client whose endpoints belong to different clusters says so, and calls neither until they agree', async () => {
+  for (const stranger of ['n1', 'n3']) {
+    const world = new World({ endpoints: endpointsOf('n1', 'n2', 'n3') });
+    world.strangers.add(stranger);
+    world.network.setLink('client', stranger, { latency: uniform(50, 50) });
+    await assert.rejects(world.call(), /the endpoints n1:9090 and n[23]:9090 belong to different clusters/);
+    assert.equal(world.servedBy, '');
+    world.network.crashHost(stranger);
+    assert.equal(await world.call(), stranger === 'n1' ? 'n2' : 'n1');
+  }
+});
+
+test('endpoints that are silent or reject the token do not keep a client from its first endpoint', async () => {
+  const world = new World({ endpoints: endpointsOf('n1', 'n2', 'n3'), deadlineMs: 1000 });
+  world.network.crashHost('n2', 'hang');
+  world.locked.add('n3');
+  assert.equal(await world.call(), 'n1');
+});
+
+test('a client that is closed while it compares its endpoints ends its call', async () => {
+  const world = new World({ endpoints: endpointsOf('n1', 'n2') });
+  world.network.crashHost('n2', 'hang');
+  const failed = assert.rejects(world.client.connect(), /closed/);
+  await world.scheduler.runUntil(() => world.tokens.get('n1')!.size > 0, 1000);
+  await world.scheduler.runFor(10);
+  await world.scheduler.run(Promise.all([world.client.close(), failed]));
+});
+
 test('the watches of a client that reaches nobody warn once for each outage, and continue afterwards', async (t) => {
   const codes = warningCodes(t);
   const world = new World();

@@ -6,6 +6,7 @@ import { Loopback } from '../../bench/runner/loopback.js';
 import { runCli } from '../cli/run-cli.js';
 import { CertificateFolder } from './certificate-folder.js';
 import { afterwards, temporaryDirectory, until } from './data-directory.js';
+import { startInProcess } from './node-in-process.js';
 import { startServer, type FailedStartError, type ServerProcess } from './server-process.js';
 
 test('with TLS and users, the first node stops after the loss of its disk, and its steps let it join again', async (t) => {
@@ -53,4 +54,15 @@ test('with TLS and users, the first node stops after the loss of its disk, and i
   if (refusal.includes('empty')) rmSync(join(folder, 'n1'), { recursive: true });
   const joined = await start(1, '--join', /--join ([\d.:]+\d)/.exec(refusal)![1]!);
   await until('n1 has the key', async () => (await cairn(joined, 'get', 'old', '-o', 'raw')).out === '1\n');
+});
+
+test('the command refuses endpoints of different clusters', async (t) => {
+  const nodes = await Promise.all([1, 2].map(() => startInProcess(temporaryDirectory(t), [])));
+  afterwards(t, () => Promise.all(nodes.map((node) => node.stop())));
+  const endpoints = nodes.map(({ clientPort }) => `127.0.0.1:${clientPort}`).join();
+  // On a busy machine, the second endpoint may respond too late to be compared.
+  await until('the command refuses', async () => {
+    const { code, err } = await runCli(['get', 'a', '--endpoints', endpoints]);
+    return code === 2 && err.includes('belong to different clusters') && !err.includes('Is a node running');
+  });
 });

@@ -69,6 +69,7 @@ async function connect(client: CairnClient, endpoints: readonly string[], option
       : ', and --tls-ca the authority that has signed its certificate';
   await connecting.catch((error: unknown) => {
     if (!(error instanceof UnavailableError)) throw error;
+    if (error.extra['otherCluster'] === true) throw new UsageError(error.message, { cause: error });
     const message = messageOf(error);
     const hint = message.includes(OTHER_NAME)
       ? 'The certificate does not match the name in --endpoints. --tls-server-name says which name to expect.'

@@ -202,10 +202,12 @@ test('a client prefers a promoted standby to another cluster, and its watch goes
   staged({ kind: 'standby' }, async (world) => {
     const other = await otherCluster(world);
     const sites = [world.a, other, world.b];
+    other.kill('exit');
     const watches = [
       await watchWith(world, clientOf(world, sites)),
       await watchWith(world, clientOf(world, sites, { sameCluster: true })),
     ];
+    await world.run(other.start());
     await world.promote();
     world.a.kill('exit');
     await world.put('a/new', 1);
@@ -214,15 +216,30 @@ test('a client prefers a promoted standby to another cluster, and its watch goes
     other.cluster.stopAll();
   }));
 
+test('a new client accepts the endpoints of a source and its mirror, but not those of another cluster', () =>
+  staged({ kind: 'standby' }, async (world) => {
+    const other = await otherCluster(world);
+    await world.run(clientOf(world, [world.b, world.a]).connect());
+    for (const sites of [
+      [world.a, other],
+      [other, world.b],
+    ]) {
+      await assert.rejects(world.run(clientOf(world, sites).connect()), /belong to different clusters/);
+    }
+    other.cluster.stopAll();
+  }));
+
 test('in another cluster a client warns and ends its watches and locks, or refuses with sameCluster', (t) =>
   staged({}, async (world) => {
     const warned = t.mock.method(process, 'emitWarning', () => {});
     const other = await otherCluster(world);
+    other.kill('exit');
     const usual = clientOf(world, [world.a, other]);
     const bound = clientOf(world, [world.a, other], { sameCluster: true, deadlineMs: 2000 });
     const watch = await watchWith(world, usual);
     const { value: lock } = await world.run(usual.elect('chief', 1, { ttlSeconds: 600 }).next());
     await world.run(bound.connect());
+    await world.run(other.start());
     world.a.kill('exit');
 
     await assert.rejects(world.run(bound.put('a/order', 1)), /belongs to another cluster/);
