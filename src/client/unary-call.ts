@@ -53,8 +53,6 @@ interface SilentAttempt {
 
 /** A write is retried for at most this long. Nodes remember its session slot for an hour. */
 const LONGEST_REPEATED_MS = 30 * 60_000;
-/** Retries help a burst through a full queue. With more writes in progress than this, they only add to an overload. */
-const MAX_WRITES_FOR_RETRY = 2048;
 /** On a slow link, a larger request can hold up the ping behind it. */
 const MAX_SMALL_FRAME_BYTES = 64 << 10;
 
@@ -251,11 +249,12 @@ export class UnaryCall<T> implements Call, Expiring {
     // The next attempt may take as long as this one, and end after the deadline. The outcome of a
     // write would then be unknown, while it is known now.
     const leftMs = this.#deadline.atMs - nowMs;
-    // After a full queue, the pause takes up to the expected wait, and the next wait may take twice as long.
-    const mayEndLate = Math.max(nowMs - this.#attemptedMs, 3 * expectedWaitMs(error)) > leftMs;
+    // After a full queue, the pause takes up to the expected wait, and the next wait may take twice as long. It takes
+    // longer still if the client has more writes in progress, because a node reads only `maxInFlight` of them at a time.
+    const rounds = Math.max(2, (this.#slots?.usedCount ?? 0) / (channel?.server.maxInFlight || Infinity));
+    const mayEndLate = Math.max(nowMs - this.#attemptedMs, (1 + rounds) * expectedWaitMs(error)) > leftMs;
     const waitMs = retryAfterMs(error);
-    const isFutile = expectedWaitMs(error) > 0 && (this.#slots?.usedCount ?? 0) > MAX_WRITES_FOR_RETRY;
-    if (((mayEndLate || isFutile) && !this.#isUncertain) || waitMs >= leftMs) this.#fail(error);
+    if ((mayEndLate && !this.#isUncertain) || waitMs >= leftMs) this.#fail(error);
     else if (this.#attempts === 1 && this.#pool.ready === null) this.#retry(error);
     else if (this.#mayRetry(error)) this.#attemptLater(waitMs);
   }

@@ -117,16 +117,28 @@ test('a port that is no client port of a node is asked about', async (t) => {
   }
 });
 
-test('a client with thousands of writes in progress does not retry after a full queue', async (t) => {
-  const error = { code: 'overloaded', message: 'busy', extra: [{ name: 'expectedWaitMs', number: 100 }] };
-  let reads = 0;
-  const endpoint = await scriptedNode(t, HELLO, (socket) => {
-    if (reads++ === 0) socket.write(encodeResponseFrame({ id: 2, error }));
-  });
-  const ports = { network: new NodeNetwork(), clock: new ManualClock(), random: new NodeRandom() };
-  const client = new BinaryClient({ endpoints: [endpoint] }, ports);
-  const writes = Array.from({ length: 2100 }, () => client.put('a', 1));
-  await assert.rejects(Promise.race(writes), { code: 'overloaded', outcome: 'not_executed' });
+test('after a full queue, a client with thousands of writes retries only if its deadline leaves time for them all', async (t) => {
+  const error = { code: 'overloaded', message: 'busy', extra: [{ name: 'expectedWaitMs', number: 4000 }] };
+  for (const [deadlineMs, expected] of [
+    [15_000, 'overloaded'],
+    [60_000, 'retried'],
+  ] as const) {
+    let reads = 0;
+    const endpoint = await scriptedNode(t, { hello: { ...HELLO.hello, maxInFlight: 1024 } }, (socket) => {
+      if (reads++ > 0) return;
+      socket.write(
+        Buffer.concat([encodeResponseFrame({ id: 2, error }), encodeResponseFrame({ id: 3, put: { revision: 1 } })]),
+      );
+    });
+    const ports = { network: new NodeNetwork(), clock: new ManualClock(), random: new NodeRandom() };
+    const client = new BinaryClient({ endpoints: [endpoint], deadlineMs }, ports);
+    const writes = Array.from({ length: 3500 }, () => client.put('a', 1));
+    const first = await Promise.race(writes).then(
+      () => 'retried',
+      ({ code }: UnavailableError) => code,
+    );
+    assert.equal(first, expected);
+  }
 });
 
 test('after a full queue, the client retries only while the next attempt can end before the deadline', async (t) => {

@@ -21,6 +21,7 @@ import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
 import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
+import { REQUEST_OVERHEAD_BYTES } from '../../ports/admission-queue.js';
 import { Backoff, sleep } from '../../ports/backoff.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 import { NO_ROOM, ResponseMemory } from '../../ports/response-memory.js';
@@ -54,6 +55,8 @@ const PREPARE_TIMEOUT_MS = 2_000;
 const PREPARE_BYTES_PER_MS = 64;
 /** Attempts get only this share of the request timeout, so that an error still reaches the client. */
 const TIME_SHARE = 0.9;
+/** Estimates the objects that a waiting transaction has for each key, so that many small keys are bounded too. */
+const KEY_OVERHEAD_BYTES = 256;
 
 export interface CoordinatorOptions extends ParticipantsOptions {
   readonly participants: Participants;
@@ -99,8 +102,8 @@ export class Coordinator {
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
-    this.queue = new TxnQueue(options.clock);
     this.#quota = options.queuePool.quota('transactions across partitions');
+    this.queue = new TxnQueue(options.clock, this.#quota);
   }
 
   /**
@@ -108,7 +111,7 @@ export class Coordinator {
    * be called, otherwise why nothing was executed.
    */
   begin(group: Group, txn: Txn, done: Done): CairnError | null {
-    const bytes = commandBytes(txn);
+    const bytes = heldBytes(txn);
     const refusal = this.#admit(bytes);
     if (refusal !== null) return refusal;
     const { clock, features, requestTimeoutMs } = this.#options;
@@ -144,7 +147,7 @@ export class Coordinator {
         `it must have keys in partition ${partition} and in another partition`;
       throw new CairnError('protocol_error', `${problem} (it covers ${partitions.size} partitions)`);
     }
-    const bytes = commandBytes(txn);
+    const bytes = heldBytes(txn);
     const refusal = TXN.validate(txn, writer.limits) ?? this.#admit(bytes);
     if (refusal !== null) throw refusal;
     try {
@@ -253,7 +256,8 @@ export class Coordinator {
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
     const early = this.#leaderlessKey(keys) && (await this.#awaitLeaders(group, txn, keys, deadlineMs));
     if (early) return early;
-    const release = await this.queue.enter({ keys, timeoutMs: deadlineMs - clock.monotonicMs() });
+    const isPipelined = txn.retry?.by === 'session';
+    const release = await this.queue.enter({ keys, timeoutMs: deadlineMs - clock.monotonicMs(), isPipelined });
     if (release instanceof CairnError) return (await this.#earlierAnswer(group, txn)) ?? release;
     const [primary, ...others] = partsOf(txn, group.partition);
     const memory = new ResponseMemory(this.#options.memory.share('response'));
@@ -427,6 +431,11 @@ export class Coordinator {
     const options = { txn, live, primary, others, maxWaitMs, host, features, cleanupQueue, idempotency };
     return writer.execute(group.partition, new CommitStep(options));
   }
+}
+
+function heldBytes(txn: Txn): number {
+  const keyCount = txn.compares.length + txn.success.length + txn.failure.length;
+  return commandBytes(txn) + REQUEST_OVERHEAD_BYTES + keyCount * KEY_OVERHEAD_BYTES;
 }
 
 function resultOf(outcome: Outcome): keyof Coordinator['results'] {

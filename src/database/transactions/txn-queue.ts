@@ -4,21 +4,27 @@
 // All transactions with the same hot keys reach the same coordinator (busy-keys.ts). There they wait in order of arrival
 // until no earlier transaction needs a key that they would lock, and then for one of a limited number of permits. A
 // transaction that would wait too long is rejected at once, so an overloaded node spends its time on transactions that
-// commit (rule transactions-wait-in-order). Only speed depends on this queue: intents still isolate the transactions.
+// commit (rule transactions-wait-in-order). The coordinator's quota bounds the memory of the waiting transactions. Only
+// speed depends on this queue: intents still isolate the transactions.
 
 import { CairnError } from '../../base/errors.js';
 import { KeyLatches, type LatchRequest, type WantedKeys } from '../../base/key-latches.js';
 import { Semaphore } from '../../base/semaphore.js';
 import { WAIT_SHARE, type QueueStats } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
+import type { QueueQuota } from '../../ports/queue-pool.js';
 import { keyName, type Key } from '../commands/key.js';
 
 /** More running transactions would only take longer, until participants begin to ask for their outcomes. */
 export const MAX_RUNNING_TXNS = 256;
-/** The limit for the transactions that wait only for a permit. */
-export const MAX_WAITING_TXNS = 2048;
-/** Fewer than the requests in flight on a connection, beyond which a node reads no request, and so can reject none. */
-export const MAX_TXNS_PER_KEY = 1000;
+/**
+ * A node reads no further request from a connection with 1,024 requests in flight. So a lane of this depth may have a
+ * backlog in its clients' connections, which the queue can neither count nor reject. A lane without a busy key moves so
+ * fast that it takes the requests of several connections.
+ */
+export const BACKLOG_DEPTH = { busyKey: 1000, freeKeys: 2048 } as const;
+/** A lane may fill this share of the quota. The rest is for transactions with other keys. */
+const LANE_SHARE = 7 / 8;
 /** The expected wait is only an estimate, so a transaction may wait for this larger share of its time. */
 const TIMEOUT_SHARE = 0.8;
 /** A transaction that runs for longer may need an unavailable partition, so others no longer wait for it. */
@@ -38,6 +44,8 @@ export interface QueuedTxn {
   /** The keys that its intents will lock. */
   readonly keys: readonly Key[];
   readonly timeoutMs: number;
+  /** Its client sends many requests on one connection, so it may have waited there before a node read it. */
+  readonly isPipelined: boolean;
 }
 
 /** The transactions that wait for the same key, or only for a permit. A lane exists only while transactions wait. */
@@ -48,6 +56,7 @@ class Lane {
   /** The sum of the gaps between the admissions, without the longest gap. So a single election causes no refusal. */
   #gapsMs = 0;
   #longestGapMs = 0;
+  #backlogSinceMs: number | null = null;
 
   constructor(nowMs: number) {
     this.#lastAdmittedMs = nowMs;
@@ -55,6 +64,15 @@ class Lane {
 
   get expectedWaitMs(): number {
     return this.#admissions < MIN_ADMISSIONS ? 0 : (this.length * this.#gapsMs) / this.#admissions;
+  }
+
+  /**
+   * The longest time that an arriving transaction can have waited unread in its connection. `fill` is the depth of the
+   * lane as a share of `BACKLOG_DEPTH`. Rejections keep that share just below 1, which does not end the backlog.
+   */
+  backlogMs(fill: number, nowMs: number): number {
+    if (fill < 1 / 2) this.#backlogSinceMs = null;
+    return fill < 1 ? 0 : nowMs - (this.#backlogSinceMs ??= nowMs);
   }
 
   admitted(nowMs: number): void {
@@ -72,6 +90,7 @@ class Lane {
 export class TxnQueue implements QueueStats {
   readonly outcomes = { admitted: 0, full: 0, timeout: 0, cancelled: 0 };
   readonly #clock: Clock;
+  readonly #quota: Pick<QueueQuota, 'refusal'>;
   readonly #latches = new KeyLatches();
   readonly #permits = new Semaphore(MAX_RUNNING_TXNS);
   /** By the name of the busy key, or null. */
@@ -79,8 +98,10 @@ export class TxnQueue implements QueueStats {
   /** Each function rejects one waiting transaction. */
   readonly #waiters = new Set<Leave>();
 
-  constructor(clock: Clock) {
+  /** `quota` counts each transaction before it enters. */
+  constructor(clock: Clock, quota: Pick<QueueQuota, 'refusal'>) {
     this.#clock = clock;
+    this.#quota = quota;
   }
 
   get length(): number {
@@ -107,8 +128,10 @@ export class TxnQueue implements QueueStats {
     if (lane === undefined) return this.#wait(txn, names, busyKey);
     const waitMs = lane.expectedWaitMs;
     const maxWaitMs = txn.timeoutMs * WAIT_SHARE;
-    const hasRoom = ahead < MAX_TXNS_PER_KEY && lane.length < MAX_WAITING_TXNS;
-    if (hasRoom && waitMs <= maxWaitMs) return this.#wait(txn, names, busyKey);
+    const fill = busyKey === null ? lane.length / BACKLOG_DEPTH.freeKeys : ahead / BACKLOG_DEPTH.busyKey;
+    const backlogMs = lane.backlogMs(fill, this.#clock.monotonicMs());
+    const isInTime = waitMs <= maxWaitMs && (!txn.isPipelined || backlogMs + waitMs <= txn.timeoutMs);
+    if (isInTime && this.#quota.refusal(0, LANE_SHARE) === null) return this.#wait(txn, names, busyKey);
     this.outcomes.full++;
     return Promise.resolve(tooManyTxns(busyKey, Math.min(Math.max(waitMs, MIN_REPORTED_WAIT_MS), maxWaitMs)));
   }

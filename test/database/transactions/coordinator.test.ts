@@ -62,6 +62,20 @@ test('transactions that wait for a partition take a bounded amount of memory', (
   assert.equal(taken, 6);
 });
 
+test('small transactions and their keys count with the memory that they hold, not only with their size', () => {
+  for (const [keyCount, least, most] of [
+    [5, 3000, 4500],
+    [1000, 50, 200],
+  ] as const) {
+    const waiting = coordinator(() => new Promise(() => undefined), { revision: 1 });
+    const txn = txnOf({ delete: Array.from({ length: keyCount }, (_, i) => String(i)) });
+    let taken = 0;
+    while (taken <= most && waiting.begin(GROUP, txn, () => undefined) === null) taken++;
+    assert.ok(taken >= least && taken <= most, `${taken} transactions of ${keyCount} keys`);
+    waiting.queue.rejectWaiting();
+  }
+});
+
 const SPREAD = txnOf({ put: { a: 1, b: 2, c: 3, d: 4, e: 5 } });
 
 /** Returns the time at which a transaction fails whose prepares each take 10 ms and end with `refusal`. */

@@ -5,20 +5,21 @@ import { CairnError } from '../../../src/base/errors.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { RecentRefusals } from '../../../src/database/service/routing/recent-refusals.js';
 import {
+  BACKLOG_DEPTH,
   MAX_BLOCKING_MS,
   MAX_RUNNING_TXNS,
-  MAX_TXNS_PER_KEY,
-  MAX_WAITING_TXNS,
   TxnQueue,
   type Release,
 } from '../../../src/database/transactions/txn-queue.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
+import { MAX_QUEUED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
 import { ManualClock } from '../../server/api/binary/harness.js';
 import { PARTITIONS, txnOf } from './txn-world.js';
 
-function setUp(timeoutMs = 10_000) {
+function setUp(timeoutMs = 10_000, isPipelined = false) {
   const clock = new ManualClock();
-  const queue = new TxnQueue(clock);
+  const quota = new QueuePool().quota('transactions');
+  const queue = new TxnQueue(clock, quota);
   const running = new Map<string, Release>();
   const refusals: CairnError[] = [];
   /** The name of a transaction lists its keys. */
@@ -26,7 +27,7 @@ function setUp(timeoutMs = 10_000) {
     for (const name of names) {
       const keys = name.split(' ').map((key) => hashKey(Buffer.from(key), PARTITIONS));
       void queue
-        .enter({ keys, timeoutMs })
+        .enter({ keys, timeoutMs, isPipelined })
         .then((result) => (result instanceof CairnError ? refusals.push(result) : running.set(name, result)));
     }
     await setImmediate();
@@ -37,7 +38,7 @@ function setUp(timeoutMs = 10_000) {
     await setImmediate();
     return [...running.keys()];
   }
-  return { clock, queue, running, refusals, enter, release };
+  return { clock, queue, quota, running, refusals, enter, release };
 }
 
 const numbered = (count: number, prefix = ''): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
@@ -52,18 +53,61 @@ test('Rule transactions-wait-in-order: a transaction waits only for earlier tran
   assert.ok(queue.isIdle);
 });
 
-test('only a limited number of transactions run and wait, and a second release frees no second permit', async () => {
-  const { running, refusals, enter, release } = setUp();
-  await enter(...numbered(MAX_RUNNING_TXNS + MAX_WAITING_TXNS + 1));
-  assert.deepEqual([running.size, refusals.length], [MAX_RUNNING_TXNS, 1]);
-  assert.equal(refusals[0]!.extra!['busyKey'], undefined);
+test('only a limited number of transactions run, and a second release frees no second permit', async () => {
+  const { running, enter, release } = setUp();
+  await enter(...numbered(2 * MAX_RUNNING_TXNS));
+  assert.equal(running.size, MAX_RUNNING_TXNS);
   running.get('0')!();
   assert.deepEqual(await release('0'), numbered(MAX_RUNNING_TXNS + 1).slice(1));
 });
 
-test('the full queue of a key rejects with that key and a hint, and does not affect other keys', async () => {
-  const { running, refusals, enter } = setUp();
-  await enter(...numbered(MAX_TXNS_PER_KEY + 1, 'hot '), 'cold');
+/** Lets 500 transactions a second through a lane, while new arrivals keep it above its backlog depth. */
+async function keepDeep(busyKey: string, isPipelined: boolean) {
+  const { clock, queue, running, refusals, enter } = setUp(10_000, isPipelined);
+  await enter(
+    ...numbered(MAX_RUNNING_TXNS + (busyKey === '' ? BACKLOG_DEPTH.freeKeys : BACKLOG_DEPTH.busyKey) + 20, busyKey),
+  );
+  let serial = 0;
+  async function runFor(ms: number): Promise<void> {
+    for (let passedMs = 0; passedMs < ms; passedMs += 2) {
+      clock.advance(2);
+      const [name, release] = running.entries().next().value!;
+      running.delete(name);
+      release();
+      await enter(`${busyKey}later${serial++}`);
+    }
+  }
+  return { queue, refusals, runFor };
+}
+
+for (const [lane, busyKey] of [
+  ['a hot key', 'hot '],
+  ['free keys', ''],
+] as const) {
+  test(`a burst for ${lane} is not limited by its number of transactions`, async () => {
+    const { refusals, enter } = setUp(10_000, true);
+    await enter(...numbered(5000, busyKey));
+    assert.deepEqual(refusals, []);
+  });
+
+  test(`a lane for ${lane} that stays deep rejects only transactions that may have waited in their connection`, async () => {
+    const pipelined = await keepDeep(busyKey, true);
+    await pipelined.runFor(4000);
+    assert.deepEqual(pipelined.refusals, []);
+    await pipelined.runFor(6000);
+    assert.ok(pipelined.queue.length <= (busyKey === '' ? BACKLOG_DEPTH.freeKeys : BACKLOG_DEPTH.busyKey));
+
+    const separate = await keepDeep(busyKey, false);
+    await separate.runFor(10_000);
+    assert.deepEqual(separate.refusals, []);
+  });
+}
+
+test('a queue that is full of bytes rejects with the hot key and a hint, and leaves room for other keys', async () => {
+  const { quota, running, refusals, enter } = setUp();
+  await enter('hot 0', 'hot 1');
+  quota.add(0.9 * MAX_QUEUED_BYTES);
+  await enter('hot 2', 'cold', 'cold next');
   assert.deepEqual([[...running.keys()], refusals.length], [['hot 0', 'cold'], 1]);
   assert.deepEqual([refusals[0]!.code, refusals[0]!.extra!['busyKey']], ['overloaded', 'hot']);
   assert.match(refusals[0]!.message, /"hot".*not executed.*hash tag/);
