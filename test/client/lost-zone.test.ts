@@ -291,8 +291,7 @@ test('a call that waits on a dropped connection holds up neither later calls nor
 test('a large write, and a write that nodes do not deduplicate, are not sent again beside a silent connection', async () => {
   const writes: ((client: BinaryClient) => Promise<unknown>)[] = [
     (client) => client.put('a', 'x'.repeat(100_000)),
-    (client) => client.deleteMany({ prefix: 'a', filter: { n: 1 } }),
-    (client) => client.setSchema('a', {}),
+    (client) => client.deleteSchema('a'),
   ];
   for (const write of writes) {
     const world = await behindProxy();
