@@ -22,7 +22,6 @@ import type { MirrorFrom } from '../../streams/mirror/link.js';
 import type { SyncDisk } from '../../ports/disk.js';
 import { withRemedy } from './damage-remedy.js';
 import { refuseMissingKeys } from './keys-in-use.js';
-import { refuseNotedLoss } from './lost-disk.js';
 
 /** The options that say which node this is, and in which cluster. */
 export interface BootstrapOptions {
@@ -77,7 +76,6 @@ export async function claimIdentity(
 ): Promise<NodeIdentity> {
   const { dataDir, disk, join } = options;
   let known = readCheckedIdentity(disk, options);
-  refuseNotedLoss(disk, dataDir, known === null && join.length > 0);
   if (join.length > 0 && (known === null || known.clusterId === '')) {
     if (options.own.port === 0) {
       throw new CairnError(

@@ -8,11 +8,11 @@
 import { CairnError } from '../../base/errors.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
 import { sleep } from '../../ports/backoff.js';
-import type { SyncDisk } from '../../ports/disk.js';
 import { readFileSync, replaceFileSync } from '../../ports/file-io.js';
 import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.js';
 import { addressText } from '../../replication/cluster/members/members.js';
 import type { Membership } from '../../replication/cluster/members/membership.js';
+import { IDENTITY_FILE } from '../../replication/cluster/members/node-identity.js';
 import type { PeerAddress } from '../../replication/peers/handshake.js';
 import { respondWithHello, type PeerHello } from '../../replication/peers/hello-exchange.js';
 import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.js';
@@ -34,10 +34,11 @@ export function maxBackOffMsAt({ host }: PeerAddress): number {
   return isOfThisMachine(host) ? LOCAL_BACKOFF_MS : DEFAULT_PEER_LIMITS.maxBackOffMs;
 }
 
-/** Throws if an earlier start was stopped. `mayJoin`: the directory is empty, and is about to join a cluster. */
-export function refuseNotedLoss(disk: SyncDisk, dataDir: string, mayJoin: boolean): void {
+/** Throws if an earlier start was stopped, unless the directory is still empty and is about to join a cluster. */
+export function refuseNotedLoss({ disk: { blocking: disk }, dataDir, join }: NodeOptions): void {
   const path = `${dataDir}/${NOTE_FILE}`;
   if (!disk.exists(path)) return;
+  const mayJoin = join.length > 0 && !disk.exists(`${dataDir}/${IDENTITY_FILE}`);
   if (!mayJoin) throw new CairnError('configuration', Buffer.from(readFileSync(disk, path)).toString().trim());
   disk.remove(path);
   disk.syncDirectory(dataDir);

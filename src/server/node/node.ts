@@ -23,7 +23,7 @@ import { enterFirstKey } from './keys-in-use.js';
 import { openClusterLayer, openServiceLayer, openStreamLayer, openWriteLayer } from './layers.js';
 import type { ClusterLayer, NodeContext, ServiceLayer, StreamLayer, WriteLayer } from './layers.js';
 import { openLocalNode, type LocalNode } from './local-node.js';
-import { listenForFormerPeers, watchForFormerPeers } from './lost-disk.js';
+import { listenForFormerPeers, refuseNotedLoss, watchForFormerPeers } from './lost-disk.js';
 import type { NodeOptions } from './node-options.js';
 import { listen, openPeerLinks, ownAddress, type PeerLinks } from './peer-links.js';
 import { registerRpcs } from './register-rpcs.js';
@@ -49,6 +49,7 @@ export async function openNode(given: NodeOptions): Promise<Node> {
   const options = given.discover === undefined ? given : await withDiscovered(given);
   const { host, advertiseHost, peerPort, dataDir, encryptionKeys, tuning } = options;
   const disk = options.disk.blocking;
+  refuseNotedLoss(options);
   const own = { host: advertiseHost || host, port: peerPort };
   let isNewAndAlone = false;
   const claimed = await claimIdentity({ ...options, own, disk }, () => {
