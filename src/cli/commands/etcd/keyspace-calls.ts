@@ -8,23 +8,28 @@ import { NO_BYTES, wanted } from '../../../client/fields.js';
 import type { CairnClient } from '../../../client/index.js';
 import type { EtcdReason } from '../../../database/commands/etcd/errors.js';
 import { encodeRequestFrame, type RequestFields } from '../../../encoding/codec/client-protocol.js';
-import type { EtcdResult, EtcdWrite } from '../../../encoding/codec/etcd-messages.js';
+import type { EtcdResult, EtcdWrite, TxnRequest } from '../../../encoding/codec/etcd-messages.js';
 import { decodeEtcd, encodeEtcd, type Fields } from '../../../encoding/codec/etcd-protocol.js';
 
-/** The write must be safe to repeat, because the client retries it like a read. */
+/** The write has a session slot, so a first attempt that arrives after its retry changes nothing. */
 export function writeEtcd(client: CairnClient, write: Fields<EtcdWrite>): Promise<EtcdResult> {
-  return send(client, { etcd: { message: encodeEtcd('EtcdWrite', write) } });
+  return send(client, { etcd: { message: encodeEtcd('EtcdWrite', write) } }, { isRead: false });
 }
 
-/** Needs the right `admin`. */
+/** The Txn must not write. */
+export function readEtcd(client: CairnClient, txn: Fields<TxnRequest>): Promise<EtcdResult> {
+  return send(client, { etcd: { message: encodeEtcd('EtcdWrite', { txn }) } }, { isRead: true });
+}
+
+/** Needs the right `admin`. Nothing disables a keyspace, so the client may retry this request like a read. */
 export async function enableKeyspace(client: CairnClient): Promise<void> {
-  await send(client, { enableEtcd: {} });
+  await send(client, { enableEtcd: {} }, { isRead: true });
 }
 
 /** Resolves with null if the keyspace is not enabled. Needs no right. */
 export async function keyspaceRevision(client: CairnClient): Promise<number | null> {
   try {
-    return (await writeEtcd(client, { txn: {} })).revision;
+    return (await readEtcd(client, {})).revision;
   } catch (error) {
     if (!(error instanceof ClientError && error.code === 'not_implemented')) throwUnless('not_enabled', error);
     return null;
@@ -46,11 +51,11 @@ export function throwUnless(reason: EtcdReason, error: unknown): void {
   if (!(error instanceof ClientError) || error.extra['etcd'] !== reason) throw error;
 }
 
-function send(client: CairnClient, request: RequestFields): Promise<EtcdResult> {
+function send(client: CairnClient, request: RequestFields, { isRead }: { isRead: boolean }): Promise<EtcdResult> {
   const calls = CALLS_OF.get(client)!;
   return calls.unary(NO_OPTIONS, calls.routeTo(ETCD_STATE), {
-    isRead: true,
-    encode: (id) => encodeRequestFrame({ id, ...request }),
+    isRead,
+    encode: (id, session) => encodeRequestFrame({ id, session, ...request }),
     decode: (response) => decodeEtcd('EtcdResult', Buffer.from(wanted(response.etcd, response).message ?? NO_BYTES)),
   });
 }

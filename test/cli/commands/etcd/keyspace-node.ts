@@ -53,6 +53,8 @@ export async function keyspaceNode(t: TestContext, flags: readonly string[] = []
   const run = (words: readonly string[], input = ''): Promise<Ran> => runCli([...words, ...ports], input);
   return {
     client,
+    url: `http://${http}`,
+    clientPort: node.clientPort,
     api: `http://${management}/api/v1`,
     run,
     cairn: async (...words: string[]): Promise<Ran> => {

@@ -1,4 +1,4 @@
-// The closed keyspace that one run of an import writes. Every write is safe to repeat.
+// The closed keyspace that one run of an import writes.
 
 import { randomBytes } from 'node:crypto';
 import { ETCD_KEYS, ETCD_LEASES } from '../../../../base/etcd-keys.js';
