@@ -65,14 +65,15 @@ export async function restore(nodes: Nodes, address: string): Promise<void> {
 }
 
 /**
- * Asserts that restored keys are the expected ones. They have new revisions. And as a backup has one
- * line for each key, it keeps a line break between the tokens of JSON as a space.
+ * Asserts that restored keys are the expected ones. They have new revisions. A backup of release 0.6.0
+ * or earlier has a space for each line break between the tokens of JSON.
  */
 export function assertRestored(found: State, expected: State): void {
   const restored = Object.entries(expected).map(([key, stored]) => {
     // A restore compacts the etcd keyspace, which changes its state.
     if (key === 'state{etcd}') return [key, found[key]];
-    const line = stored.contentType === 'application/json' ? stored.value.replaceAll('\n', ' ') : stored.value;
+    const isFlattened = stored.contentType === 'application/json' && found[key]?.value.includes('\n') === false;
+    const line = isFlattened ? stored.value.replaceAll('\n', ' ') : stored.value;
     // A restore grants each lease anew. Authentication is off meanwhile, so the lease gets no owner.
     const value = key.startsWith('leases{etcd}') ? line.replace(',"owner":"admin"', '') : line;
     return [key, { ...stored, value, revision: found[key]?.revision }];

@@ -4,6 +4,7 @@
 //   {"a": 1, "b": 2}
 // The first and the last one both begin with an object. Its first members decide.
 
+import { isEscaped, unescapedText } from '../../encoding/import/escaped-json.js';
 import { END, OPEN_BRACE, OPEN_BRACKET } from '../../encoding/import/json-splitter.js';
 import { members } from '../json/text.js';
 import { entryOf, OTHER_FORMATS, remedyFor, type Entry, type Members } from './entry.js';
@@ -125,9 +126,18 @@ async function* elementsOf(reader: JsonReader): AsyncGenerator<Item> {
 async function itemOf(reader: JsonReader): Promise<Item> {
   await reader.expect((byte) => byte === OPEN_BRACE, '{"key": …, "value": …}');
   const { line } = reader;
-  return { line, members: members(await reader.value()) };
+  const text = await reader.value();
+  const found = members(text);
+  const value = found.get('value');
+  if (value !== undefined && isEscaped(text.slice(0, text.lastIndexOf(',"revision":'))))
+    found.set('value', unescapedText(value));
+  return { line, members: found };
 }
 
 async function* membersOf(reader: JsonReader): AsyncGenerator<Member> {
-  for await (const { number, name } of reader.members()) yield { line: number, name, value: await reader.value() };
+  for await (const { number, name } of reader.members()) {
+    const value = await reader.value();
+    const isPlain = !isEscaped(new TextDecoder().decode(await reader.blanks()));
+    yield { line: number, name, value: isPlain ? value : unescapedText(value) };
+  }
 }

@@ -112,6 +112,11 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
     throw this.error(number, `expected a line of at most ${MAX_PIECE_BYTES} bytes, found a longer one`);
   }
 
+  /** Reads the spaces and tabs that come next. */
+  async blanks(): Promise<Bytes> {
+    return (await this.#take(() => this.#passUntil((byte) => byte !== SPACE && byte !== TAB))).text;
+  }
+
   /** Walks through an array. Yields the ordinal of each element, which the caller must read. */
   elements(): AsyncGenerator<number> {
     return this.#children(OPEN_BRACKET, CLOSE_BRACKET, 'an array');

@@ -3,7 +3,10 @@ import type { Command } from 'commander';
 import { groupOf } from '../../../base/key-groups.js';
 import { immediateSuccessor, successorOfPrefix, swappedBoundsHint } from '../../../base/key-ranges.js';
 import { rawRangePage } from '../../../client/bulk.js';
+import { JSON_TYPE } from '../../../client/fields.js';
 import type { CairnClient, CountOptions, ListEntry, Page, RangeOptions, RawRangeItem } from '../../../client/index.js';
+import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
+import { writeItemOnOneLine } from '../../../encoding/codec/items/item-line.js';
 import { withClient } from '../../connect/connection.js';
 import {
   addConnectionOptions,
@@ -53,6 +56,8 @@ type ListCommandOptions = Pick<Options, 'endpoints' | 'token' | 'timeoutMs' | 'o
 
 /** The number of keys that one request reads. The rest of a larger group is not read. */
 const PAGE_KEYS = 256;
+/** Most lines have at most this many bytes besides their key and value. */
+const MEMBERS_BYTES = 128;
 
 export const AFTER_HELP =
   "print one page (100 items, or --limit) after this cursor, or the first page for ''; the next cursor goes to standard error";
@@ -207,13 +212,28 @@ async function* withoutValues(
 
 function line(terminal: Terminal, item: RawRangeItem, output: 'json' | 'raw', keysOnly: boolean): Uint8Array {
   if (output === 'raw') return keysOnly ? rawKey(terminal, item.keyBytes) : rawValue(terminal, item);
-  if (!keysOnly) return itemLine(item);
-  return Buffer.from(jsonObject({ ...keyMembers(item.keyBytes), revision: String(item.revision) }));
+  // On a terminal, spaces are easier to read than the escapes of line breaks.
+  if (!keysOnly && terminal.stdout.isTTY !== true) return itemLine(item);
+  const members = keysOnly ? { revision: String(item.revision) } : entryMembers(item);
+  return Buffer.from(jsonObject({ ...keyMembers(item.keyBytes), ...members }));
 }
 
 /** Formats an item as a line that `cairn batch` and `cairn import` take. */
-export function itemLine(item: RawRangeItem): Uint8Array {
-  return Buffer.from(jsonObject({ ...keyMembers(item.keyBytes), ...entryMembers(item) }));
+export function itemLine({ keyBytes: key, bytes, contentType, revision, expiresAt }: RawRangeItem): Uint8Array {
+  const writer = new ByteWriter(key.length + bytes.length + MEMBERS_BYTES);
+  const item = {
+    key,
+    keyStart: 0,
+    keyLength: key.length,
+    bytes,
+    start: 0,
+    length: bytes.length,
+    revision,
+    expiresAtMs: expiresAt?.getTime() ?? 0,
+    contentType: contentType === JSON_TYPE ? '' : contentType,
+  };
+  writeItemOnOneLine(writer, item, false);
+  return writer.view();
 }
 
 export function printItems(

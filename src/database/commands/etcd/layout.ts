@@ -55,7 +55,7 @@ export function userRangeOf(span: KeySpan): KeyRange {
   return { startKey: bound(span.key), endKey: isOpenEnded(span) ? ETCD_KEYS.endKey : bound(end) };
 }
 
-/** JSON lines and backups do not preserve outer space or line breaks, so only other JSON text is stored as JSON. */
+/** JSON with outer space or line breaks is stored as bytes, because a JSON response does not preserve that space. */
 export function valueToStore(value: Uint8Array): ValueToStore {
   const isJsonLine =
     value.length > 0 &&

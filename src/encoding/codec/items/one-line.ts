@@ -6,7 +6,7 @@ const SPACE = 0x20;
 
 /**
  * Puts the JSON written since `start` on one line. Values are stored verbatim, so they can contain line breaks between
- * tokens, which would end a line of NDJSON or a server-sent event.
+ * tokens, which would end a server-sent event.
  */
 export function makeOneLine(writer: ByteWriter, start: number): void {
   const bytes = writer.view();

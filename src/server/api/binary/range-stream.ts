@@ -28,8 +28,8 @@ const TAG_LINES = 0x2a;
 const TAG_LINE_COUNT = 0x30;
 const TAG_LAST_KEY = 0x3a;
 const HEAD_BYTES = 1 + MAX_VARINT_BYTES;
-/** Base64 makes a raw value longer by a third, so the line of a larger one may not fit a frame. */
-const MAX_RAW_BYTES = 8 << 20;
+/** Escapes can make a value three times as long, so the line of a larger value may not fit a frame. */
+const MAX_LINE_VALUE_BYTES = 5 << 20;
 
 export type RangeFields = NonNullable<Request['range']>;
 
@@ -163,7 +163,7 @@ class PageLines {
 
   readonly take = (item: ItemView): void => {
     const { revision, expiresAtMs, contentType } = item;
-    if (contentType !== '' && item.length > MAX_RAW_BYTES) {
+    if (item.count === undefined && item.length > MAX_LINE_VALUE_BYTES) {
       const key = copyBytes(item.key, item.keyStart, item.keyLength);
       this.large = { key, value: copyBytes(item.bytes, item.start, item.length), revision, expiresAtMs, contentType };
       return;

@@ -3,6 +3,7 @@ import { parseDuration, timeToMs } from '../../../base/times.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../database/commands/command.js';
 import { fromBase64 } from '../../../encoding/codec/base64.js';
+import { isEscaped, unescaped } from '../../../encoding/import/escaped-json.js';
 import type { EtcdFields } from '../../../storage/lsm/record.js';
 import { UsualPutReader } from './usual-put.js';
 
@@ -11,6 +12,7 @@ const ETCD_PUT_MEMBERS = [...PUT_MEMBERS, 'etcd'];
 const DELETE_MEMBERS = ['delete', 'deleteBase64', 'revision'];
 const END_MEMBERS = ['done', 'count', 'revision', 'error'];
 const LEASE_ID = /^[\da-f]{1,16}$/;
+const [TAB, SPACE, COLON] = [0x09, 0x20, 0x3a];
 
 const scanner = new JsonScanner();
 const usual = new UsualPutReader();
@@ -128,6 +130,14 @@ function expiryOf(members: Members): Pick<LinePut, 'ttlSeconds' | 'expiresAt'> {
   throw invalidRequest(`expected "expiresAt" as 2030-01-31T12:00:00.000Z, found ${JSON.stringify(expiresAt)}`);
 }
 
+/** Returns null unless the value is escaped. Such a value includes the white space around it. */
+function unescapedValue(line: Buffer, valueStart: number, valueEnd: number): Buffer | null {
+  let end = valueEnd;
+  while (line[end] === TAB || line[end] === SPACE) end++;
+  if (end === valueEnd || !isEscaped(line.toString('latin1', valueEnd, end))) return null;
+  return Buffer.from(unescaped(line.subarray(line.lastIndexOf(COLON, valueStart) + 1, end)));
+}
+
 /** The members of an object, as JSON text. */
 class Members {
   readonly #json = new Map<string, Buffer>();
@@ -140,7 +150,9 @@ class Members {
         const name = scanner.name();
         if (this.#json.has(name)) throw invalidRequest(`the member ${JSON.stringify(name)} appears twice`);
         scanner.value();
-        this.#json.set(name, line.subarray(scanner.valueStart, scanner.valueEnd));
+        const { valueStart, valueEnd } = scanner;
+        const exact = name === 'value' ? unescapedValue(line, valueStart, valueEnd) : null;
+        this.#json.set(name, exact ?? line.subarray(valueStart, valueEnd));
       }
       scanner.finish();
     } catch (error) {

@@ -1,8 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { ClockSteps } from '../../../base/clock-steps.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
-import { makeOneLine } from '../../../encoding/codec/items/one-line.js';
-import { writeListItem } from '../../../encoding/codec/items/list-item.js';
+import { writeItemOnOneLine } from '../../../encoding/codec/items/item-line.js';
 import { copyBytes } from '../../../base/bytes.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { RecordView } from '../../../database/reads/record-view.js';
@@ -11,7 +10,7 @@ import { hasEtcdFields, recordEtcdFields, type EtcdFields } from '../../../stora
 
 const FIRST_BYTES = 1 << 20;
 
-/** Presents a record as an item, for `writeListItem`. */
+/** Presents a record as an item, for `writeItemOnOneLine`. */
 class RecordItem extends RecordView implements ItemView {
   key: Uint8Array = new Uint8Array(0);
   keyStart = 0;
@@ -28,10 +27,7 @@ const shown = new RecordItem();
 
 /** `recordStart` is the offset of the record in `item.bytes`, or null if the item has only the value. */
 function writeItemLine(writer: ByteWriter, item: ItemView, recordStart: number | null): void {
-  const start = writer.length;
-  writeListItem(writer, item, false);
-  // Text that a user has stored may have line breaks between its tokens.
-  makeOneLine(writer, start);
+  writeItemOnOneLine(writer, item, false);
   if (recordStart !== null && hasEtcdFields(item.bytes, recordStart)) {
     addEtcdMember(writer, recordEtcdFields(item.bytes, recordStart));
   }

@@ -63,6 +63,10 @@ for (const name of new Set(RELEASES.flatMap(fixturesOf))) {
       return assertRestored(await readState(nodes.client(TODAY)), state);
     }
     await checkBackup(nodes, saved, { ...written, features: { ...features, backupRevision: Infinity } });
+    const restored = await readState(nodes.client(TODAY));
+    const indented = Object.keys(state).filter((key) => key.endsWith('pretty'));
+    assert.ok(indented.length > 0);
+    for (const key of indented) assert.equal(restored[key]!.value, state[key]!.value);
   });
 }
 

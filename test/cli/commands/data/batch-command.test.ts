@@ -41,8 +41,9 @@ test('JSON with line breaks is one line of a copy', async (t) => {
   const cairn = await node(t);
   await cairn(['put', 'a'], '{\r\n  "n": 1.10\n}');
   const { out } = await cairn(['range']);
-  assert.match(out, /^\{"key":"a","value":\{ +"n": 1\.10 \},.*\n$/);
+  assert.match(out, /^\{"key":"a","value":\{[\t ]+"n": 1\.10[\t ]+\}[\t ]+,.*\n$/);
   assert.equal((await cairn(['batch'], out)).out, '{"written":1,"failed":0}\n');
+  assert.equal((await cairn(['get', 'a', '-o', 'raw'])).out, '{\r\n  "n": 1.10\n}\n');
 });
 
 test('a line that has expired since it was printed leaves its key absent', async (t) => {

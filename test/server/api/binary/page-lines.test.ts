@@ -22,7 +22,7 @@ test('a range with lines sends the lines of an export, their count and the last 
   assert.deepEqual(pages, [
     [
       0,
-      '{"key":"a","value":{  "n":1},R}\n{"key":"b\\"","valueBase64":"aGk=","contentType":"text/plain",R}\n',
+      '{"key":"a","value":{\t\t\t\t "n":1}\t \t  \t,R}\n{"key":"b\\"","valueBase64":"aGk=","contentType":"text/plain",R}\n',
       2,
       'b"',
       false,
