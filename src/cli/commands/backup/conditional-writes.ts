@@ -126,6 +126,9 @@ export class ConditionalWrites implements Pick<CairnClient, 'batch'> {
 
 /** Compares content type, expiry and bytes. The revisions may differ. */
 export function isSameValue(a: Omit<Put, 'put'> | null, b: Omit<Put, 'put'>): boolean {
-  if (a === null || a.contentType !== b.contentType || a.expiresAt?.getTime() !== b.expiresAt?.getTime()) return false;
-  return compareBytes(a.bytes, b.bytes) === 0;
+  return a !== null && a.expiresAt?.getTime() === b.expiresAt?.getTime() && isSameContent(a, b);
+}
+
+export function isSameContent(a: Omit<Put, 'put'>, b: Omit<Put, 'put'>): boolean {
+  return a.contentType === b.contentType && compareBytes(a.bytes, b.bytes) === 0;
 }

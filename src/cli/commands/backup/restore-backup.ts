@@ -2,9 +2,10 @@
 // clients. It needs nothing but the client protocol: the command reads the files itself, compares
 // them with the keys that are there now, and writes each difference as a compare-and-swap, so that
 // it never overwrites what a client has written meanwhile. Running it again continues it.
+import { wallMsAt } from '../../../base/clock-steps.js';
 import { etcdKindOf } from '../../../base/etcd-keys.js';
 import { prefixRange, without, type KeyRange } from '../../../base/key-ranges.js';
-import { PastState } from '../../../streams/backup/restore/past-state.js';
+import { allPages, PastState } from '../../../streams/backup/restore/past-state.js';
 import { clockStepsIn, settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
 import type { CairnClient } from '../../../client/index.js';
@@ -20,6 +21,7 @@ import { checkKeyspaceRights, KeyspaceRestore } from '../etcd/keyspace-restore.j
 import { openBackup, targetText, type OpenOptions } from './backup-target.js';
 import { mayComeBack, retryingTarget } from './retrying-target.js';
 import { revisionNow } from './present-keys.js';
+import { restoreInto, type IntoOptions } from './restore-into.js';
 import { report, sayIfNoKeys } from './restore-report.js';
 import {
   checkIsSource,
@@ -42,6 +44,7 @@ import { firstToWrite, writePast, type WriteOptions, type Written } from './writ
 import { WriteProbe } from './write-probe.js';
 
 export type RestoreBackupOptions = OpenOptions &
+  IntoOptions &
   SettingsOptions & {
     readonly to: RestoreTarget;
     readonly prefix?: string;
@@ -56,7 +59,7 @@ export type RestoreBackupOptions = OpenOptions &
 
 /** Writes a state of a backup into the cluster of `options.endpoints`. */
 export async function restoreBackup(terminal: Terminal, name: string, options: RestoreBackupOptions): Promise<void> {
-  const { prefix, dryRun: isDry = false, withUsers = false } = options;
+  const { prefix, into, dryRun: isDry = false, withUsers = false } = options;
   if (prefix !== undefined && options.all === true) throw new UsageError('--prefix cannot be used with --all');
   if (prefix === '') throw new UsageError('--prefix must not be empty; --all restores everything');
   if (prefix !== undefined && withUsers) throw new UsageError('--with-users cannot be used with --prefix');
@@ -87,9 +90,14 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
       `restoring ${targetText(source.target)} as it was at ${timeOf(plan.revision, clockSteps)}, revision ${plan.revision}`,
     );
     const span = prefixRange(prefix ?? '');
-    const beganAt = isNew ? null : await revisionNow(client, span.startKey);
     const target = retryingTarget(source.target, new NodeClock({ keepsAlive: true }), tell);
     const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, target }, keys);
+    if (prefix !== undefined && into !== undefined) {
+      const { revision } = plan;
+      const state = { revision, timeMs: wallMsAt(clockSteps, revision), pages: allPages(await open(span)) };
+      return restoreInto(terminal, client, state, { ...options, prefix, into });
+    }
+    const beganAt = isNew ? null : await revisionNow(client, span.startKey);
     const isSameCluster = (await client.connect()).clusterId === source.clusterId;
     const changes = { setsSchemas: hasSchemas, createsIndexes: indexes.length > 0, others };
     let obstacle: Error | null = null;
@@ -134,7 +142,7 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     let result: Written;
     try {
       result = await writePast(client, past, { ...run, isSameCluster, gate, probe, keyspace, progress });
-      await keyspace.finish();
+      await keyspace.finish(result.locks?.pastLeases);
       await gate.close();
       if (hasSchemas && !isDry) await setSchemas(settings, options);
       if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, tell);

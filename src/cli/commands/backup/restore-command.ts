@@ -29,6 +29,10 @@ export function defineRestore(restore: Command, terminal: Terminal): void {
     .addOption(toOption())
     .option('--prefix <prefix>', 'restore the keys with this prefix, from the history (--at) or a backup (--to)')
     .option(
+      '--into <prefix>',
+      'with --prefix: write the keys under this unused prefix, and leave the originals as they are',
+    )
+    .option(
       '--all',
       'restore the whole backup into a cluster that is not empty; keys that the backup lacks are deleted',
     )
@@ -51,13 +55,18 @@ are deleted. The command shows what it will change, and asks for confirmation on
 A backup: s3://bucket/prefix, or a folder. An empty cluster gets all keys. If the cluster has keys,
 pass --prefix or --all: keys that differ are written, and keys that did not exist then are deleted.
 
+With --into, the past keys of a prefix are copied to another prefix, and no value is replaced. Each
+copy keeps its expiry, unless you pass --ttl.
+
 Keys that other clients change during a restore are skipped and listed, and the exit code is 4.
+Locks and elections are left alone and listed, except in a restore into an empty cluster.
 
 Examples:
   cairn log user:123                             look for the version
   cairn restore user:123 --at 96839417856000     write it again
   cairn restore user:123 --at 10m                as it was 10 minutes ago, even if it was deleted since
   cairn restore --prefix user: --at 5m           undo the last 5 minutes for these keys
+  cairn restore --prefix user: --at 5m --into old:user: --ttl 1d
   cairn restore s3://backups/shop --to newest    everything, into a new cluster
   cairn restore s3://backups/shop --to newest --key-file /etc/cairn/keys
   cairn restore /mnt/backup --to 2026-11-22T19:45:17Z --prefix user: --dry-run`,
@@ -65,6 +74,7 @@ Examples:
     .action((name: string | undefined, options: Options, command: Command) => {
       const isNamed = (option: string): boolean => command.getOptionValueSource(option) !== 'default';
       const unnamed = isNamed('endpoints') ? (['http', 'management'] as const).filter((port) => !isNamed(port)) : [];
+      checkInto(options);
       const all = { ...options, unnamed };
       return name === undefined ? runForPrefix(terminal, all) : runRestore(terminal, name, all);
     });
@@ -88,6 +98,20 @@ export function toOption(): Option {
   return new Option('--to <when>', `the point in the backup to restore: ${forms}`).argParser(parse);
 }
 
+function checkInto({ prefix, into }: Options): void {
+  if (into === undefined) return;
+  if (prefix === undefined) throw new UsageError('--into needs --prefix, which selects the keys to copy');
+  if (!into.startsWith(prefix) && !prefix.startsWith(into)) return;
+  throw new UsageError(
+    '--into overlaps --prefix, so the copies would mix with the live keys; neither may begin with the other',
+  );
+}
+
+/** With --into, --ttl applies to the copies. */
+function onlyForKeys({ into }: Pick<Options, 'into'>): readonly (typeof FOR_KEYS)[number][] {
+  return FOR_KEYS.filter((name) => name !== 'ttl' || into === undefined);
+}
+
 async function runForPrefix(terminal: Terminal, { at, to, ...options }: Options): Promise<void> {
   const { prefix, output } = options;
   if (to !== undefined)
@@ -98,7 +122,7 @@ async function runForPrefix(terminal: Terminal, { at, to, ...options }: Options)
   if (prefix === '') throw new UsageError('--prefix must not be empty');
   if (at === undefined) throw new UsageError('--prefix needs the time to restore, such as --at 5m');
   const beside = '--prefix and --at, which restore keys from the history';
-  refuse(options, [...FOR_KEYS, ...FOR_BACKUPS], beside);
+  refuse(options, [...onlyForKeys(options), ...FOR_BACKUPS], beside);
   if (!options.schemas) throw new UsageError(`--no-schemas cannot be used with ${beside}`);
   if (!options.indexes) throw new UsageError(`--no-indexes cannot be used with ${beside}`);
   if (output !== 'json') throw new UsageError(`-o ${output} cannot be used with --prefix; use -o json`);
@@ -125,7 +149,7 @@ async function runRestore(terminal: Terminal, name: string, { at, to, ...options
     const expected = 's3://bucket/prefix, file:///folder, or a folder with a cairn-backup.json';
     throw new UsageError(`${JSON.stringify(name)} is not a backup; --to needs ${expected}`);
   }
-  refuse(options, [...FOR_KEYS, 'yes'], '--to, which restores a backup');
+  refuse(options, [...onlyForKeys(options), 'yes'], '--to, which restores a backup');
   if (options.output !== 'json') throw new UsageError(`-o ${options.output} cannot be used with --to; use -o json`);
   await restoreBackup(terminal, name, { ...options, to });
 }

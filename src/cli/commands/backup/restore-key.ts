@@ -5,6 +5,7 @@ import { NotFoundError, UsageError } from '../../exit-code.js';
 import { keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { say, timeOf, writeRecord, type Terminal } from '../../terminal/output.js';
 import { isSameValue } from './conditional-writes.js';
+import { LockFilter } from './lock-filter.js';
 
 export type RestoreKeyOptions = PrintedKeyOptions & {
   readonly at: Moment;
@@ -17,7 +18,18 @@ export async function restoreKey(terminal: Terminal, text: string, options: Rest
   const key = keyOf(text, options);
   const name = JSON.stringify(text);
   const { revision, message } = await withClient(options, async (client) => {
-    const [old, current] = await Promise.all([client.getRaw(key, { at: revisionOf(options.at) }), client.getRaw(key)]);
+    const at = revisionOf(options.at);
+    const [old, current] = await Promise.all([client.getRaw(key, { at }), client.getRaw(key)]);
+    const difference = {
+      past: { key: Buffer.from(key), revision: old?.revision ?? 0, value: old },
+      nowRevision: current?.revision ?? 0,
+    };
+    if ((old ?? current) !== null && (await new LockFilter(client, at).isLock(difference))) {
+      return {
+        revision: difference.nowRevision,
+        message: 'is left alone, because it belongs to a lock or an election',
+      };
+    }
     return old === null ? remove(client, key, current, options) : putAgain(client, key, old, current, options);
   });
   say(terminal, `${name} ${message}`);

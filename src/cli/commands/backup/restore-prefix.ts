@@ -6,6 +6,7 @@
  * unchanged since the comparison.
  */
 import { revisionOf, type Moment } from '../../input/moment-option.js';
+import { PAGE_ITEMS, type PastItem } from '../../../streams/backup/format/file-reader.js';
 import { differences, type Difference } from '../../../streams/backup/restore/differences.js';
 import { KeyRevisions } from '../../../streams/backup/restore/key-revisions.js';
 import type { PastPages } from '../../../streams/backup/restore/past-state.js';
@@ -15,36 +16,44 @@ import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
 import { KeyCount } from './conditional-writes.js';
 import { presentKeys, revisionNow } from './present-keys.js';
 import { report, sayChanges, sayIfNoKeys, sayKeys } from './restore-report.js';
-import { bytesOf, writeDifferences, type WriteOptions, type Written } from './write-past.js';
+import { bytesOf, type Written } from './write-past.js';
 import { commandName } from '../../command-name.js';
 import { withClient } from '../../connect/connection.js';
 import type { SettingsOptions } from './restore-settings.js';
-import { beforeEndBySignal } from '../../process/end-signals.js';
-import { EXIT_CODES, messageOf, missingRight, NotServingError, ReportedError } from '../../exit-code.js';
+import { EXIT_CODES, messageOf, missingRight, ReportedError } from '../../exit-code.js';
 import { keyCell, say, timeOf, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
 import { agrees } from '../../terminal/questions.js';
 import { keyspaceRevision } from '../etcd/keyspace-calls.js';
 import { checkNoImportAt } from '../etcd/keyspace-history.js';
 import { Spool } from '../transfer/spool.js';
-import { SchemaGate } from './schema-gate.js';
-import { WriteProbe } from './write-probe.js';
+import { LockFilter } from './lock-filter.js';
+import { restoreInto, type IntoOptions } from './restore-into.js';
+import { writeCompared } from './write-compared.js';
 
-export type RestorePrefixOptions = SettingsOptions & {
-  readonly prefix: string;
-  readonly at: number;
-  readonly dryRun?: true;
-  readonly yes?: true;
-};
+const PAGE_BYTES = 1 << 20;
+
+export type RestorePrefixOptions = SettingsOptions &
+  IntoOptions & {
+    readonly prefix: string;
+    readonly at: number;
+    readonly dryRun?: true;
+    readonly yes?: true;
+  };
 
 export async function restorePrefix(
   terminal: Terminal,
   given: Omit<RestorePrefixOptions, 'at'> & { readonly at: Moment },
 ): Promise<void> {
-  const { prefix, dryRun: isDry = false } = given;
+  const { prefix, into, dryRun: isDry = false } = given;
   await withClient({ ...given, isBulk: true }, async (client) => {
     const at = revisionOf(given.at);
     const options = { ...given, at };
+    if (into !== undefined) {
+      sayRestoring(terminal, options);
+      const state = { revision: at, timeMs: 0, pages: pastPages(terminal, client, options) };
+      return restoreInto(terminal, client, state, { ...options, into });
+    }
     const restore = new PrefixRestore(terminal, client, options, await revisionNow(client, Buffer.from(prefix)));
     try {
       await restore.compare();
@@ -75,6 +84,7 @@ class PrefixRestore {
   readonly #options: RestorePrefixOptions;
   /** The keys whose current revision differs from their revision in the past state. */
   readonly #differences = new Spool<Difference>();
+  readonly #locks: LockFilter;
   #differing = 0;
   #untouched = 0;
   #hasEtcdKeyspace: boolean | null = null;
@@ -83,6 +93,7 @@ class PrefixRestore {
     this.#terminal = terminal;
     this.#client = client;
     this.#options = options;
+    this.#locks = new LockFilter(client, options.at);
     this.beganAt = beganAt;
   }
 
@@ -97,9 +108,15 @@ class PrefixRestore {
     const forbidden = without(span, write);
     const nowMs = Date.now();
     const expired = new KeyCount();
+    const pages = pastPages(this.#terminal, this.#client, this.#options);
     const past = {
       changed: new KeyRevisions(),
-      unchanged: () => this.#pastItems(nowMs, expired),
+      async *unchanged() {
+        for await (const page of pages) {
+          for (const { key, value } of page) if ((value!.expiresAt?.getTime() ?? Infinity) <= nowMs) expired.add(key);
+          yield page;
+        }
+      },
       async *lastChanges() {},
     };
     let isImportChecked = false;
@@ -107,7 +124,7 @@ class PrefixRestore {
     try {
       for await (const page of differences(past, presentKeys(this.#client, span), nowMs)) {
         progress.update(this.#differing + this.#untouched);
-        for (const difference of page) {
+        for (const difference of await this.#locks.withoutLocks(page)) {
           const { key, revision } = difference.past;
           if (revision === difference.nowRevision) {
             this.#untouched++;
@@ -128,12 +145,10 @@ class PrefixRestore {
           await this.#differences.add(difference, bytesOf(difference));
         }
       }
-    } catch (error) {
-      throw error instanceof HistoryGoneError ? this.#tooEarly(error) : error;
     } finally {
       progress.stop();
     }
-    say(this.#terminal, `restoring ${JSON.stringify(prefix)} as it was at ${timeOf(at)}, revision ${at}`);
+    sayRestoring(this.#terminal, this.#options);
     sayKeys(this.#terminal, 'treated as absent, because they have since expired:', expired);
     if (this.#hasEtcdKeyspace)
       say(
@@ -143,60 +158,43 @@ class PrefixRestore {
   }
 
   async write(isDry: boolean): Promise<Written> {
-    const tell = (text: string): void => say(this.#terminal, text);
     // The advice has the revision, because a relative time such as 5m means something else in a later run.
     const again = `Run the command again with --at ${this.#options.at} to continue`;
-    const progress = startProgress(this.#terminal, isDry ? 'checking' : 'restore', this.#differing);
-    const forgetSignals = beforeEndBySignal(() => {
-      progress.stop();
-      if (!isDry) tell(`the restore stopped before the end. ${again}`);
-    });
-    try {
-      const options = { beganAt: this.beganAt, isSameCluster: true, isDry, progress, say: tell, ...this.#checks(tell) };
-      const result = await writeDifferences(this.#client, this.#differences.pages(), options);
-      result.same.count += this.#untouched;
-      return result;
-    } catch (error) {
-      if (!(error instanceof NotServingError)) throw error;
-      throw new NotServingError(`${error.message}. ${again}`, { cause: error });
-    } finally {
-      forgetSignals();
-      progress.stop();
-    }
+    const checksWrites = this.#options.dryRun === true && this.obstacle === null;
+    const run = { total: this.#differing, beganAt: this.beganAt, isDry, checksWrites, again };
+    const result = await writeCompared(this.#terminal, this.#client, this.#differences, { ...this.#options, ...run });
+    result.same.count += this.#untouched;
+    return { ...result, locks: this.#locks };
   }
 
   close(): Promise<void> {
     return this.#differences.close();
   }
+}
 
-  /** How --dry-run finds the keys that the nodes would refuse. */
-  #checks(tell: (text: string) => void): Pick<WriteOptions, 'gate' | 'probe'> {
-    if (this.#options.dryRun !== true || this.obstacle !== null) return {};
-    const http = this.#options.unnamed.includes('http') ? null : this.#options;
-    const gate = new SchemaGate({
-      past: [],
-      scope: 'prefix',
-      whyUnchangeable: 'a restore with --at never changes schemas',
-      http,
-      say: tell,
-    });
-    return { gate, probe: new WriteProbe(this.#client) };
-  }
-
-  async *#pastItems(nowMs: number, expired: KeyCount): PastPages {
-    const { prefix, at } = this.#options;
-    for await (const { keyBytes, revision, bytes, contentType, expiresAt } of this.#client.rangeRaw({ prefix, at })) {
-      if (expiresAt !== undefined && expiresAt.getTime() <= nowMs) expired.add(keyBytes);
+/** Reads the keys with the prefix from the history. */
+async function* pastPages(terminal: Terminal, client: CairnClient, { prefix, at }: RestorePrefixOptions): PastPages {
+  const page: PastItem[] = [];
+  let pageBytes = 0;
+  try {
+    for await (const { keyBytes, revision, bytes, contentType, expiresAt } of client.rangeRaw({ prefix, at })) {
       // A view would keep its whole page of the range in memory.
       const value = { bytes: Buffer.from(bytes), contentType, ...(expiresAt !== undefined && { expiresAt }) };
-      yield [{ key: Buffer.from(keyBytes), revision, value }];
+      pageBytes += bytes.length;
+      if (page.push({ key: Buffer.from(keyBytes), revision, value }) < PAGE_ITEMS && pageBytes < PAGE_BYTES) continue;
+      pageBytes = 0;
+      yield page.splice(0);
     }
-  }
-
-  #tooEarly(error: HistoryGoneError): Error {
-    const backup = `\`${commandName(this.#terminal.environment)} restore BACKUP --to WHEN --prefix PREFIX\``;
-    const found = `It does not reach back to ${timeOf(this.#options.at)}, so nothing was changed`;
+    yield page;
+  } catch (error) {
+    if (!(error instanceof HistoryGoneError)) throw error;
+    const backup = `\`${commandName(terminal.environment)} restore BACKUP --to WHEN --prefix PREFIX\``;
+    const found = `It does not reach back to ${timeOf(at)}, so nothing was changed`;
     const remedy = `Choose a later time, such as the revision that \`del --prefix\` printed, or a backup: ${backup}`;
-    return new Error(`${messageOf(error)}. ${found}. ${remedy}`, { cause: error });
+    throw new Error(`${messageOf(error)}. ${found}. ${remedy}`, { cause: error });
   }
+}
+
+function sayRestoring(terminal: Terminal, { prefix, at }: RestorePrefixOptions): void {
+  say(terminal, `restoring ${JSON.stringify(prefix)} as it was at ${timeOf(at)}, revision ${at}`);
 }

@@ -16,10 +16,13 @@ export async function report(
   obstacle: Error | null = null,
 ): Promise<void> {
   const { written, deleted, same, changed, failed } = result;
+  const locks = result.locks?.skipped;
   if (isDry) sayChanges(terminal, 'would', result);
   sayKeys(terminal, 'skipped, because other clients changed them:', changed);
+  if (locks) sayKeys(terminal, 'left alone, because they belong to locks or elections:', locks);
   const counts = { written: written.count, deleted: deleted.count, same: same.count, changed: changed.count, failed };
-  await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, revision })}\n`);
+  const lockCount = locks?.count && { locks: locks.count };
+  await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, ...lockCount, revision })}\n`);
   if (obstacle instanceof AuthError) {
     // A user who may only read can compare the data with its past, and leave the restore to another user.
     warn(
@@ -35,9 +38,9 @@ export async function report(
 export function sayIfNoKeys(
   terminal: Terminal,
   prefix: string,
-  { written, deleted, same, changed, failed }: Written,
+  { written, deleted, same, changed, failed, locks }: Written,
 ): void {
-  if (written.count + deleted.count + same.count + changed.count + failed > 0) return;
+  if (written.count + deleted.count + same.count + changed.count + failed + (locks?.skipped.count ?? 0) > 0) return;
   say(terminal, `no key begins with ${JSON.stringify(prefix)}, at that time or now`);
 }
 

@@ -11,6 +11,7 @@ import { spansOfOperation } from '../transfer/plain-line.js';
 import { keyCell, printable } from '../../terminal/output.js';
 import type { Progress } from '../../terminal/progress.js';
 import { ConditionalWrites, isEtcdPut, type Put } from './conditional-writes.js';
+import { LockFilter } from './lock-filter.js';
 import { presentKeys } from './present-keys.js';
 import type { SchemaGate } from './schema-gate.js';
 import type { WriteProbe } from './write-probe.js';
@@ -42,11 +43,16 @@ export interface Past extends Pick<PastState, 'changed' | 'span' | 'unchanged' |
   readonly rest: () => Promise<Past | null>;
 }
 
-export type Written = Pick<ConditionalWrites, 'written' | 'deleted' | 'same' | 'changed'> & { readonly failed: number };
+export type Written = Pick<ConditionalWrites, 'written' | 'deleted' | 'same' | 'changed'> & {
+  readonly failed: number;
+  readonly locks?: Pick<LockFilter, 'skipped' | 'pastLeases'>;
+};
 
 /** Writes a past state into a cluster. Rejects with a NotServingError when the cluster is unavailable. */
-export function writePast(client: CairnClient, first: Past, options: WriteOptions): Promise<Written> {
-  return writeDifferences(client, allDifferences(client, first, options.beganAt), options);
+export async function writePast(client: CairnClient, first: Past, options: WriteOptions): Promise<Written> {
+  const locks = new LockFilter(client);
+  const result = await writeDifferences(client, allDifferences(client, first, options.beganAt, locks), options);
+  return { ...result, locks };
 }
 
 /** Writes keys that are compared already. Each key must come only once. */
@@ -124,7 +130,7 @@ export async function firstToWrite(
   { beganAt, isSameCluster }: Pick<WriteOptions, 'beganAt' | 'isSameCluster'>,
 ): Promise<Buffer | null> {
   const writes = new ConditionalWrites(client, { beganAt: beganAt ?? Infinity, isDry: true });
-  for await (const page of allDifferences(client, first, beganAt)) {
+  for await (const page of allDifferences(client, first, beganAt, new LockFilter(client))) {
     for (const difference of page) {
       if (isSameCluster && difference.past.revision === difference.nowRevision) continue;
       const operation = operationOf(difference.past);
@@ -138,9 +144,17 @@ export async function firstToWrite(
   return null;
 }
 
-async function* allDifferences(client: CairnClient, first: Past, beganAt: number | null): AsyncGenerator<Difference[]> {
+async function* allDifferences(
+  client: CairnClient,
+  first: Past,
+  beganAt: number | null,
+  locks: LockFilter,
+): AsyncGenerator<readonly Difference[]> {
   for (let past: Past | null = first; past !== null; past = await past.rest()) {
-    yield* differences(past, beganAt === null ? nothing() : presentKeys(client, past.span), Date.now());
+    if (beganAt === null) yield* differences(past, nothing(), Date.now());
+    else
+      for await (const page of differences(past, presentKeys(client, past.span), Date.now()))
+        yield await locks.withoutLocks(page);
   }
 }
 

@@ -18,7 +18,7 @@ import { storedType } from '../../../database/commands/put.js';
 import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
 import type { PastItem, PastValue } from '../../../streams/backup/format/file-reader.js';
 import type { Difference } from '../../../streams/backup/restore/differences.js';
-import type { PastState } from '../../../streams/backup/restore/past-state.js';
+import { allPages, type PastState } from '../../../streams/backup/restore/past-state.js';
 import { missingRight, UsageError } from '../../exit-code.js';
 import { revisionNow } from '../backup/present-keys.js';
 import { Target } from './import/target.js';
@@ -62,7 +62,9 @@ export class KeyspaceRestore {
   /** How far the revisions of the cluster are behind the revision of the backup. */
   #lag = 0;
   readonly #ttlSeconds = new Map<LeaseId, number>();
-  readonly #leasesToGrant = new Set<LeaseId>();
+  /** The leases of the backup that the cluster lacks. */
+  readonly #missingLeases: LeaseId[] = [];
+  readonly #leasesOfKeys = new Set<LeaseId>();
 
   constructor(client: CairnClient, options: KeyspaceRestoreOptions) {
     this.#client = client;
@@ -111,7 +113,7 @@ export class KeyspaceRestore {
       if (!this.hasBegun) await this.#begin(key);
       if (!startsWith(key, ETCD_LEASES.startKey)) continue;
       this.#noteTtl(difference.past);
-      if (difference.nowRevision === 0) this.#leasesToGrant.add(leaseIdOf(key));
+      if (difference.nowRevision === 0) this.#missingLeases.push(leaseIdOf(key));
     }
     return admitted;
   }
@@ -153,17 +155,17 @@ export class KeyspaceRestore {
       isDry,
     };
     const { isSame } = await writeEtcd(this.#client, { restore, importRun: this.#import?.run ?? '' });
-    if (lease !== NO_LEASE) this.#leasesToGrant.add(lease);
+    if (lease !== NO_LEASE) this.#leasesOfKeys.add(lease);
     return isSame === true ? 'same' : 'written';
   }
 
-  /** Call it after the last key. */
-  async finish(): Promise<void> {
+  /** Call it after the last key. The lease of a skipped lock stays ended, so that its holder learns of the loss. */
+  async finish(leasesOfLocks: ReadonlySet<LeaseId> = new Set()): Promise<void> {
     const { isDry, say } = this.#options;
     if (isDry) return;
     if (this.#import !== null) return say(`${UNFINISHED}, so the restored etcd keyspace is closed. ${HOW_TO_OPEN}`);
     if (!this.hasBegun) return;
-    const ids = [...this.#leasesToGrant];
+    const ids = [...new Set([...this.#missingLeases.filter((id) => !leasesOfLocks.has(id)), ...this.#leasesOfKeys])];
     if (ids.some((id) => !this.#ttlSeconds.has(id))) await this.#readTtls();
     for (let i = 0; i < ids.length; i += GRANTS_AT_ONCE) {
       await Promise.all(ids.slice(i, i + GRANTS_AT_ONCE).map((id) => this.#grant(id)));
@@ -219,8 +221,6 @@ async function unfinishedImport(state: PastState): Promise<UnfinishedImport | nu
   return null;
 }
 
-async function* itemsOf(first: PastState): AsyncGenerator<PastItem> {
-  for (let past: PastState | null = first; past !== null; past = await past.rest()) {
-    for (const pages of [past.unchanged(), past.lastChanges()]) for await (const page of pages) yield* page;
-  }
+async function* itemsOf(state: PastState): AsyncGenerator<PastItem> {
+  for await (const page of allPages(state)) yield* page;
 }

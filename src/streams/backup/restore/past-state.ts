@@ -136,6 +136,14 @@ export class PastState {
   }
 }
 
+/** Yields each key of the requested range once, in no particular order. Some items are deletes. */
+export async function* allPages(first: PastState): PastPages {
+  for (let past: PastState | null = first; past !== null; past = await past.rest()) {
+    yield* past.unchanged();
+    yield* past.lastChanges();
+  }
+}
+
 /** `last` is the key before the page. */
 function checkSortedPuts(name: string, page: readonly PastItem[], last: Buffer | null): void {
   for (const { key, value } of page) {

@@ -1,0 +1,112 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { keyspaceRevision, writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
+import type { CairnClient } from '../../../../src/client/index.js';
+import { until } from '../../../integration/data-directory.js';
+import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.js';
+import { changes, keyspaceNode, LEASE } from '../etcd/keyspace-node.js';
+
+const ENDED_LEASE = 0x694d_77aa_9e38_260fn;
+
+async function revisionsOf(client: CairnClient, prefix: string): Promise<Record<string, number>> {
+  const found: Record<string, number> = {};
+  for await (const { key, revision } of client.rangeKeys({ prefix })) found[key] = revision;
+  return found;
+}
+
+/** Resolves with the function that releases the lock. The ttl is so long that no renewal happens. */
+function hold(client: CairnClient, name: string): Promise<() => Promise<void>> {
+  return new Promise((acquired) => {
+    const held: Promise<void> = client.lock(name, { ttlSeconds: 3600 }, () => {
+      return new Promise((release) => acquired(() => (release(), held)));
+    });
+  });
+}
+
+test('Rule restores-leave-locks: no restore removes a held lock or its queue, or brings back a released lock', async (t) => {
+  const { client, cairn } = await keyspaceNode(t);
+  await client.put('lock:{door}', 'open');
+  const releaseOld = await hold(client, 'old');
+  const at = (await client.put('mark', 1)).revision;
+  const backup = folderOf(t, new MemoryBackup().base(at, (await cairn('range')).out.trimEnd().split('\n')));
+  await releaseOld();
+  const release = await hold(client, 'held');
+  const waiting = hold(client, 'held');
+  await until('the contender waits', async () => (await client.count({ prefix: 'lock-queue:' })).count === 1);
+  const locks = async (): Promise<object> => ({ ...(await revisionsOf(client, 'lock')), 'lock:{door}': 0 });
+  const before = await locks();
+
+  for (const words of [
+    [backup, '--to', String(at), '--all'],
+    [backup, '--to', String(at), '--prefix', 'lock'],
+    ['--prefix', 'lock', '--at', String(at)],
+  ]) {
+    await client.put('lock:{door}', 'shut');
+    for (const { out, err } of [await cairn('restore', ...words, '--dry-run'), await cairn('restore', ...words)]) {
+      assert.match(out, /"written":1,"deleted":0,.*"locks":5,/);
+      assert.match(err, /left alone, because they belong to locks or elections: 5 keys: lock-queue:\{held\}:/);
+    }
+    assert.equal((await client.get('lock:{door}'))?.value, 'open');
+    assert.deepEqual(await locks(), before);
+  }
+  const now = String((await client.put('mark', 2)).revision);
+  for (const words of [
+    ['lock:{old}', '--at', String(at)],
+    ['lock:{held}', '--at', String(at), '--delete'],
+    ['lock:{held}', '--at', now, '--ttl', '1h'],
+  ]) {
+    assert.match((await cairn('restore', ...words)).err, /is left alone/);
+    assert.deepEqual(await locks(), before);
+  }
+  await release();
+  await (
+    await waiting
+  )();
+});
+
+function locksOf(lease: bigint): Record<string, string> {
+  const id = BigInt.asIntN(64, lease);
+  const names = [`job/${id.toString(16)}`, `election/e/${id}`, `/locks/${lease % 7n}x`, `/service/${lease}/leader`];
+  return Object.fromEntries(names.map((name) => [name, '1']));
+}
+
+/** The locks of one lease existed at `at`, and those of another lease exist now. */
+async function withEtcdLocks(t: TestContext) {
+  const node = await keyspaceNode(t);
+  const { client, cairn } = node;
+  await cairn('etcd', 'enable');
+  for (const ID of [LEASE, ENDED_LEASE]) await writeEtcd(client, { grant: { ID, TTL: 3600 } });
+  await writeEtcd(client, changes(locksOf(ENDED_LEASE), ENDED_LEASE));
+  const at = (await writeEtcd(client, changes({ 'users/1': '1', 'team/leader': '1' }))).revision;
+  await writeEtcd(client, { revoke: { ID: ENDED_LEASE }, writable: [{ rangeEnd: Uint8Array.of(0) }] });
+  await writeEtcd(client, changes({ 'users/1': null, 'team/leader': '2' }));
+  await writeEtcd(client, changes({ ...locksOf(LEASE), 'events/2': '1' }, LEASE));
+  const assertRestored = async (...words: string[]): Promise<void> => {
+    assert.match((await cairn('restore', ...words)).out, /"written":2,"deleted":1,.*"locks":8,/);
+    const expected = [...Object.keys(locksOf(LEASE)), 'users/1', 'team/leader'];
+    assert.deepEqual(Object.keys(await node.list()), expected.sort());
+    assert.deepEqual(Object.keys(await revisionsOf(client, 'leases')), [`leases{etcd}${LEASE.toString(16)}`]);
+  };
+  return { client, at: String(at), assertRestored };
+}
+
+test('a backup restores etcd keys, but neither the locks of etcd clients nor their ended leases', async (t) => {
+  const { assertRestored } = await withEtcdLocks(t);
+  const line = (key: string, value: string, lease = 0n): string =>
+    `${put(key, value, 5).slice(0, -1)},"etcd":{"createRevision":5,"version":1,"lease":"${lease.toString(16)}"}}`;
+  const lines = [
+    line(`leases{etcd}${ENDED_LEASE.toString(16)}`, '{"ttl":3600}'),
+    line('state{etcd}', '{"compactRevision":1}'),
+    ...Object.keys(locksOf(ENDED_LEASE)).map((name) => line(`{etcd}${name}`, '1', ENDED_LEASE)),
+    ...['users/1', 'team/leader'].map((name) => line(`{etcd}${name}`, '1')),
+  ];
+  await assertRestored(folderOf(t, new MemoryBackup().base(10, lines.sort())), '--to', '10', '--all');
+});
+
+for (const isCompacted of [false, true]) {
+  test(`the history restores etcd keys, but no locks, ${isCompacted ? 'after' : 'without'} a compaction`, async (t) => {
+    const { client, at, assertRestored } = await withEtcdLocks(t);
+    if (isCompacted) await writeEtcd(client, { compact: { revision: (await keyspaceRevision(client))! } });
+    await assertRestored('--prefix', '{etcd}', '--at', at);
+  });
+}
