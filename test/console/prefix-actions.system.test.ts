@@ -93,6 +93,27 @@ test('an import stays within its prefix, and names the line that the node refuse
   await page.getByRole('button', { name: 'Export 1 key', disabled: false }).waitFor();
 });
 
+test('a retry of an import does not undo a write that followed its first attempt', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster, expected } = await openSharedConsole(t, { view: '#/data' });
+  expected.push(/ 504 /);
+  for (const [path, key] of [
+    ['batch', 'a'],
+    ['b', 'b'],
+  ]) {
+    const loseResponse = async (route: Route): Promise<void> => {
+      await route.fetch();
+      await cluster.call('n1', 'PUT', `/api/v1/kv/${key}`, '{"value":"later"}');
+      await route.fulfill({ status: 504, json: { code: 'deadline_exceeded' } });
+    };
+    await page.route(`**/kv/${path}`, loseResponse, { times: 1 });
+  }
+  await page.getByRole('button', { name: 'Import keys' }).click();
+  await choose(page, '{"key":"a","value":1}\n{"key":"b","value":1,"ttl":3600}\n');
+  await page.getByRole('button', { name: 'Import 2 keys' }).click();
+  await page.getByText('Imported 2 keys').waitFor();
+  assert.equal((await contents(cluster)).match(/"later"/g)?.length, 2);
+});
+
 test('the code for a group reads, counts and deletes all of its keys', { skip: NO_BROWSER }, async (t) => {
   // It begins like an option, and has signs of the shell and of curl.
   const prefix = "-it's {a}/";

@@ -50,6 +50,8 @@ export interface PutOptions {
   readonly ttlSeconds?: number | null;
   /** 0: only if there is no such key. */
   readonly ifRevision?: number;
+  /** Makes the write safe to repeat. */
+  readonly idempotencyKey?: string;
 }
 
 export type WatchTarget = { readonly key: string } | { readonly prefix: string };
@@ -109,16 +111,21 @@ export async function readBytes(key: string, at: number): Promise<Blob> {
 }
 
 export async function writeKey(key: string, value: string | Blob, options: PutOptions = {}): Promise<number> {
-  const { contentType = '', ttlSeconds = null, ifRevision } = options;
+  const { contentType = '', ttlSeconds = null, ifRevision, idempotencyKey } = options;
   const isJson = contentType === '';
   const ttl = ttlSeconds === null ? '' : `,"ttl":${ttlSeconds}`;
   const { revision } = await requestJson<{ revision: number }>('PUT', keyPath(key), {
-    headers: { 'Content-Type': isJson ? 'application/json' : contentType, ...condition(ifRevision) },
+    headers: {
+      'Content-Type': isJson ? 'application/json' : contentType,
+      ...condition(ifRevision),
+      ...idempotent(idempotencyKey),
+    },
     body: typeof value === 'string' && isJson ? `{"value":${value}${ttl}}` : value,
   });
   noteClusterTime(revision);
   // A PUT of raw bytes can't carry a ttl.
-  return isJson || ttlSeconds === null ? revision : setExpiry(key, ttlSeconds, revision);
+  if (isJson || ttlSeconds === null) return revision;
+  return setExpiry(key, ttlSeconds, revision, idempotencyKey && `${idempotencyKey}-ttl`);
 }
 
 export async function deleteKey(key: string, ifRevision: number): Promise<number> {
@@ -128,13 +135,22 @@ export async function deleteKey(key: string, ifRevision: number): Promise<number
 }
 
 /** `ttlSeconds` 0: the key never expires. */
-export async function setExpiry(key: string, ttlSeconds: number, ifRevision?: number): Promise<number> {
+export async function setExpiry(
+  key: string,
+  ttlSeconds: number,
+  ifRevision?: number,
+  idempotencyKey?: string,
+): Promise<number> {
   const path = keyPath(key) + query({ ttl: ttlSeconds });
   const { revision } = await requestJson<{ revision: number }>('PATCH', path, {
-    headers: { 'Content-Type': 'application/json-patch+json', ...condition(ifRevision) },
+    headers: { 'Content-Type': 'application/json-patch+json', ...condition(ifRevision), ...idempotent(idempotencyKey) },
     body: '[]',
   });
   return revision;
+}
+
+export function idempotent(idempotencyKey: string | undefined): Record<string, string> {
+  return idempotencyKey === undefined ? {} : { 'Idempotency-Key': idempotencyKey };
 }
 
 function condition(ifRevision: number | undefined): Record<string, string> {

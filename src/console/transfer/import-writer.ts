@@ -1,6 +1,6 @@
 import { reservedKind } from '../../encoding/import/reserved-keys.js';
 import { clusterNow } from '../api/cluster-time.js';
-import { writeKey } from '../api/keys.js';
+import { idempotent, writeKey } from '../api/keys.js';
 import { ApiError, requestJson } from '../api/request.js';
 import type { Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';
@@ -11,7 +11,7 @@ const CHUNK_KEYS = 1_000;
 const CHUNK_LENGTH = 1 << 20;
 /** A browser has six connections to a node, and the view needs some for its watches. */
 const CONCURRENT_PUTS = 3;
-/** The node is busy or has no leader. A second write of the same value does no harm. */
+/** The node is busy or has no leader. A retry has the same idempotency key, so a late attempt changes nothing. */
 const RETRYABLE_STATUSES = new Set([429, 503, 504]);
 const MAX_ATTEMPTS = 20;
 const RETRY_MS = 1_000;
@@ -70,10 +70,12 @@ export class ImportWriter {
   async #writeBatch(entries: readonly (Entry & { readonly value: string })[]): Promise<void> {
     if (entries.length === 0) return;
     let left = entries;
+    // A retry must have the same body. The node then executes only the parts that have failed.
+    const body = `{${entries.map(({ key, value }) => `${JSON.stringify(key)}:${value}`).join()}}`;
     try {
-      await this.#withRetries(async () => {
-        const body = `{${left.map(({ key, value }) => `${JSON.stringify(key)}:${value}`).join()}}`;
-        const { results } = await requestJson<BatchResults>('POST', '/api/v1/kv/batch', { body });
+      await this.#withRetries(async (idempotencyKey) => {
+        const headers = idempotent(idempotencyKey);
+        const { results } = await requestJson<BatchResults>('POST', '/api/v1/kv/batch', { body, headers });
         const failed = left.filter(({ key }) => results[key]!.error !== undefined);
         this.#count(left.length - failed.length);
         left = failed;
@@ -90,12 +92,13 @@ export class ImportWriter {
 
   async #put(entry: Entry): Promise<void> {
     const { key, value, contentType, expiresAtMs } = entry;
+    const nowMs = clusterNow();
+    if (hasExpired(entry, nowMs)) return;
+    const ttlSeconds = expiresAtMs === null ? entry.ttlSeconds : (expiresAtMs - nowMs) / 1000;
+    const body = typeof value === 'string' ? value : new Blob([value]);
     try {
-      await this.#withRetries(async () => {
-        const nowMs = clusterNow();
-        if (hasExpired(entry, nowMs)) return;
-        const ttlSeconds = expiresAtMs === null ? entry.ttlSeconds : (expiresAtMs - nowMs) / 1000;
-        await writeKey(key, typeof value === 'string' ? value : new Blob([value]), { contentType, ttlSeconds });
+      await this.#withRetries(async (idempotencyKey) => {
+        await writeKey(key, body, { contentType, ttlSeconds, idempotencyKey });
         this.#count(1);
       });
     } catch (error) {
@@ -103,11 +106,13 @@ export class ImportWriter {
     }
   }
 
-  async #withRetries(send: () => Promise<void>): Promise<void> {
+  async #withRetries(send: (idempotencyKey: string) => Promise<void>): Promise<void> {
+    // `randomUUID` is missing on pages that are served without TLS.
+    const idempotencyKey = crypto.getRandomValues(new Uint32Array(4)).join('-');
     for (let attempt = 1; ; attempt++) {
       this.#signal.throwIfAborted();
       try {
-        return await send();
+        return await send(idempotencyKey);
       } catch (error) {
         if (!(error instanceof ApiError) || !RETRYABLE_STATUSES.has(error.status) || attempt === MAX_ATTEMPTS)
           throw error;
