@@ -41,7 +41,7 @@ export interface UnaryRequest<T> {
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
   readonly isUnrepeatable?: boolean;
-  /** Throws a ClientError if this node can't take the request. */
+  /** Throws a ClientError if this node can't take the request. After an UnavailableError, the call tries other nodes. */
   readonly check?: (channel: Channel) => void;
 }
 
@@ -90,6 +90,10 @@ export class UnaryCall<T> implements Call, Expiring {
   #silentAttempts: Set<SilentAttempt> | null = null;
   /** The response to a retry if the write was executed, and only a silent attempt can still bring the result. */
   #resultNotKept: ClientError | null = null;
+  /** A retry of the write was sent while an earlier attempt had an unknown outcome. */
+  #hasSentRetry = false;
+  /** The result of a silent attempt, which waits for the response to the retry. */
+  #silentResult: { readonly value: T } | null = null;
 
   /** All calls that share `deadlines` must have the same `deadlineMs`. */
   constructor(
@@ -139,19 +143,31 @@ export class UnaryCall<T> implements Call, Expiring {
       if (channel?.isOutdated(error, this.#startedMs) === true) this.#resend(error);
       else if (error.outcome === 'not_executed') this.#refused(error, channel);
       else if (this.#wasSentWithSlot && mayHelpToRepeat(error)) this.#repeat(error);
-      else if (error.extra['wasAnswered'] === true && this.#silentAttempts?.size) this.#resultNotKept = error;
+      else if (error.extra['wasAnswered'] === true) this.#wasExecuted(error);
       else this.#fail(error);
-    } else this.#succeed(response);
+    } else this.#decode(response, true);
   }
 
-  #succeed(response: ResponseFields): void {
+  #wasExecuted(resultNotKept: ClientError): void {
+    if (this.#silentResult !== null) this.#succeed(this.#silentResult.value);
+    else if (this.#silentAttempts?.size) this.#resultNotKept = resultNotKept;
+    else this.#fail(resultNotKept);
+  }
+
+  /** `isFinal`: no other attempt can change anything any more. */
+  #decode(response: ResponseFields, isFinal: boolean): void {
     let value: T;
     try {
       value = this.#request.decode(response, this.#isUncertain);
     } catch (error) {
-      this.#fail(error);
+      if (isFinal) this.#fail(error);
       return;
     }
+    if (isFinal) this.#succeed(value);
+    else this.#silentResult = { value };
+  }
+
+  #succeed(value: T): void {
     this.#settle();
     this.#resolve(value);
   }
@@ -177,8 +193,10 @@ export class UnaryCall<T> implements Call, Expiring {
     const end = (response?: ResponseFields): void => {
       attempts.delete(attempt);
       attempt.channel.forget(attempt.id);
-      // An error says nothing about the retry, which may still be executed.
-      if (response !== undefined && !response.error) this.#succeed(response);
+      // A first attempt that has changed nothing leaves no record, so its retry may still be executed. The call therefore
+      // waits for a retry that was sent (rule returned-call-changes-nothing).
+      const isFinal = !this.#hasSentRetry || this.#resultNotKept !== null;
+      if (response !== undefined && !response.error) this.#decode(response, isFinal);
       else if (this.#resultNotKept !== null && attempts.size === 0) this.#fail(this.#resultNotKept);
     };
     attempt.channel.redirect(attempt.id, { answered: end, lost: () => end(), move: () => undefined });
@@ -234,9 +252,11 @@ export class UnaryCall<T> implements Call, Expiring {
     }
     try {
       this.#request.check?.(channel);
+      this.#hasSentRetry ||= this.#isUncertain;
       this.#id = channel.send(this);
     } catch (error) {
-      this.#fail(error);
+      if (error instanceof UnavailableError) this.#refused(error, channel);
+      else this.#fail(error);
       return;
     }
     this.#channel = channel;

@@ -266,6 +266,20 @@ for (const nodes of [['a1'], ['a1', 'a2']]) {
     assert.deepEqual([revision, world.txnCount, world.connections.size], [7, 2, 1]);
   });
 
+  test(`Rule returned-call-changes-nothing: a write waits for a retry that was sent, with the endpoints ${nodes.join()}`, async () => {
+    const world = await behindProxy({ endpoints });
+    const { scheduler } = world;
+    const deliver = world.holdUpResponses();
+    const txnCountAtEnd = take(world.client).then(() => world.txnCount);
+    await scheduler.runFor(500);
+    // The retry is sent after about 3.5 s, and takes effect 1.4 s later.
+    world.delayMs = 1400;
+    await scheduler.runFor(3700);
+    assert.equal(world.txnCount, 1);
+    deliver();
+    assert.equal(await scheduler.run(txnCountAtEnd), 2);
+  });
+
   test(`a result that never arrives is reported as executed, with the endpoints ${nodes.join()}`, async () => {
     for (const isReset of [false, true]) {
       const world = await behindProxy({ endpoints, deadlineMs: isReset ? Infinity : 15_000 });
