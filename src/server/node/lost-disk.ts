@@ -7,16 +7,21 @@
 
 import { CairnError } from '../../base/errors.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
+import { AUTH_CONFIG } from '../../database/access/auth-config.js';
+import { SCHEMA_SET } from '../../database/schemas/schema-set.js';
 import { sleep } from '../../ports/backoff.js';
 import { readFileSync, replaceFileSync } from '../../ports/file-io.js';
 import { isOfThisMachine } from '../../replication/cluster/members/cluster-map.js';
 import { addressText } from '../../replication/cluster/members/members.js';
 import type { Membership } from '../../replication/cluster/members/membership.js';
 import { IDENTITY_FILE } from '../../replication/cluster/members/node-identity.js';
+import type { Settings } from '../../replication/cluster/settings.js';
 import type { PeerAddress } from '../../replication/peers/handshake.js';
 import { respondWithHello, type PeerHello } from '../../replication/peers/hello-exchange.js';
 import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.js';
 import { ThrottledWarnings } from '../../replication/peers/throttled-warnings.js';
+import { BACKUP_PLAN } from '../../streams/backup/plan.js';
+import { FEED_DEFINITIONS } from '../../streams/feeds/definition.js';
 import type { LocalNode } from './local-node.js';
 import type { NodeOptions } from './node-options.js';
 
@@ -63,7 +68,7 @@ export async function listenForFormerPeers(options: NodeOptions, address: PeerAd
 export function watchForFormerPeers(
   options: NodeOptions,
   { identity, host }: LocalNode,
-  membership: Membership,
+  { membership, settings }: { readonly membership: Membership; readonly settings: Settings },
   isNew: boolean,
 ): (caller: PeerHello) => void {
   const { clock, logger, peerPort, onFatal } = options;
@@ -73,7 +78,7 @@ export function watchForFormerPeers(
   return (caller) => {
     const { map } = membership;
     const hasGrown = map !== null && map.nodes.length + map.removed.length > 1;
-    const hasWritten = host.groups.some(({ raft }, i) => raft.lastIndex > firstIndexes[i]!);
+    const hasWritten = host.groups.some(({ raft }, i) => raft.lastIndex > firstIndexes[i]!) || isConfigured(settings);
     const isInUse = !isNew || hasGrown || (hasWritten && clock.monotonicMs() - startedMs >= MIN_USE_MS);
     if (!isInUse && peerPort !== 0) {
       const writes = hasWritten && !identity.mirror ? 'save the writes that only this node has acknowledged, ' : '';
@@ -83,6 +88,15 @@ export function watchForFormerPeers(
       warnings.warn(caller.clusterId, {}, `${callText(options, caller)}. ${risk}: see ${GUIDE}`);
     }
   };
+}
+
+/** The first administrator does not count, because the options may create that user at each first start. */
+function isConfigured(settings: Settings): boolean {
+  const hasUsers = (settings.current(AUTH_CONFIG)?.users.length ?? 0) > 1;
+  const names = [SCHEMA_SET.name, FEED_DEFINITIONS.name, BACKUP_PLAN.name];
+  return (
+    hasUsers || settings.all.some(({ definition, current }) => names.includes(definition.name) && current !== null)
+  );
 }
 
 function callText({ nodeId }: NodeOptions, caller: PeerHello): string {

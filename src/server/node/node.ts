@@ -155,7 +155,7 @@ async function startServices(
   registerRpcs({ ...context, ...layers, splits });
 
   await startLayers(layers);
-  const onMemberCall = watchForFormerPeers(options, local, cluster.membership, isNewAndAlone);
+  const onMemberCall = watchForFormerPeers(options, local, { ...context, ...cluster }, isNewAndAlone);
   await listen(options, links, host, cluster.membership, onMemberCall);
   void services.integrity.scrub.start();
   const campaigns = finished && campaignAfterSplit(host, options.clock, finished.leadsMeta === true);

@@ -160,6 +160,10 @@ test('a call stops a new cluster of any age that has had no write', async (t) =>
 
 const USES: Record<string, (world: World, node: Node) => Promise<unknown>> = {
   'has had a write': (world, node) => world.write(node).then(() => world.scheduler.runFor(10_000)),
+  'has only a schema': (world, { schemas }) =>
+    world.scheduler
+      .run(schemas.set({ prefix: 'k', mode: 'enforce', schema: 'true' }))
+      .then(() => world.scheduler.runFor(10_000)),
   'has restarted': (world) => world.start('n1'),
   'has grown': (world) => world.start('n4', { join: [at('n1')] }),
 };
