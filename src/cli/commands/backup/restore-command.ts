@@ -101,6 +101,8 @@ export function toOption(): Option {
 function checkInto({ prefix, into }: Options): void {
   if (into === undefined) return;
   if (prefix === undefined) throw new UsageError('--into needs --prefix, which selects the keys to copy');
+  // With an empty shell variable, `--into $TARGET --dry-run` would write keys.
+  if (/^(?:--|-y$)/.test(into)) throw new UsageError(`--into needs a prefix, but is followed by the flag ${into}`);
   if (!into.startsWith(prefix) && !prefix.startsWith(into)) return;
   throw new UsageError(
     '--into overlaps --prefix, so the copies would mix with the live keys; neither may begin with the other',

@@ -53,8 +53,9 @@ export async function restoreInto(
   const compare = async (past: PastItem): Promise<Difference> => {
     const current = isEmpty ? null : await client.getRaw(past.key);
     if (current === null) return { past, nowRevision: 0 };
-    // Each run with --ttl has its own expiry time.
-    if (!(ttl === undefined ? isSameValue : isSameContent)(current, past.value!)) throw occupied(into);
+    // Each run with --ttl has its own expiry time. A key that never expires may be live data, and must get no expiry.
+    const isCopy = (ttl === undefined ? isSameValue : isSameContent)(current, past.value!);
+    if (!isCopy || ((ttl ?? 0) > 0 && current.expiresAt === undefined)) throw occupied(into);
     present++;
     return { past, nowRevision: current.revision };
   };

@@ -77,6 +77,11 @@ for (const source of ['history', 'backup'] as const) {
       await restore('t:', '--ttl', '0');
       assert.equal(await content('t:'), copy.replaceAll('öld:', 't:').replace(/,"expiresAt":"[^"]*"/, ''));
     });
+    await t.test('--ttl gives no expiry to keys that had none', async () => {
+      const before = await content('t:');
+      assert.match((await restore('t:', '--ttl', '1h')).err, /no part of this copy/);
+      assert.equal(await content('t:'), before);
+    });
     await t.test('the schema of the new prefix rejects values, and stays enforced', async () => {
       assert.equal((await run(['schema', 'set', 's:'], '{"type":"object"}')).code, 0);
       for (const { code, out } of [await restore('s:', '--dry-run'), await restore('s:')]) {
@@ -114,6 +119,7 @@ test('--into needs --prefix, and is completed', async () => {
   for (const words of ['u:1 --at 5m', 's3://b/p --to newest --all']) {
     assert.match((await runCli(`restore ${words} --into old:`.split(' '))).err, /--into needs --prefix/);
   }
+  assert.match((await runCli('restore --at 5m --prefix u: --into --dry-run'.split(' '))).err, /--into needs a prefix/);
   assert.match((await runCli(['completion', 'bash', '--line', 'cairn restore --in'])).out, /--into/);
 });
 
