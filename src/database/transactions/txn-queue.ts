@@ -23,7 +23,7 @@ export const MAX_RUNNING_TXNS = 256;
  * fast that it takes the requests of several connections.
  */
 export const BACKLOG_DEPTH = { busyKey: 1000, freeKeys: 2048 } as const;
-/** A lane may fill this share of the quota. The rest is for transactions with other keys. */
+/** Above this share of the quota, no transaction joins a lane. The rest is for transactions whose lane is empty. */
 const LANE_SHARE = 7 / 8;
 /** The expected wait is only an estimate, so a transaction may wait for this larger share of its time. */
 const TIMEOUT_SHARE = 0.8;
