@@ -14,7 +14,7 @@ import {
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
 import { OPTIONS } from './check-options.js';
-import { asUncertain, ClientError } from './errors.js';
+import { asUncertain, ClientError, unavailable } from './errors.js';
 import { NO_BYTES, patchFields, wanted } from './fields.js';
 import { filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
@@ -91,7 +91,7 @@ class FilteredWriteRun {
     try {
       selection = await this.#send(cursor, { onlySelects: true });
     } catch (error) {
-      if (isTooOld(error) && this.#options.runId === undefined) return this.#wholeStep(cursor);
+      if (isTooOld(error)) return this.#wholeStep(cursor);
       throw error;
     }
     this.#add(selection, selection.keys.length === 0);
@@ -138,7 +138,8 @@ class FilteredWriteRun {
       isRead: dryRun === true || fields.onlySelects === true,
       isStoppable: true,
       isUnrepeatable: !isDivided,
-      check: isDivided || runId !== undefined ? requireFencedChanges : requireFilteredWrites,
+      check:
+        session !== null || runId !== undefined ? awaitNewerNode : isDivided ? requireSelection : requireFilteredWrites,
       encode: (id) => encodeRequestFrame({ id, session, [this.#message]: { json, ...fields } }),
       decode(response, isUncertain): Step {
         const answer = wanted(response.query, response);
@@ -152,8 +153,14 @@ class FilteredWriteRun {
   }
 }
 
-function requireFencedChanges(channel: Channel): void {
-  requireProtocol(channel, MINOR_WITH_FENCED_CHANGES, 'repeating a patch or a delete by a filter');
+function requireSelection(channel: Channel): void {
+  requireProtocol(channel, MINOR_WITH_FENCED_CHANGES, 'the selection of a step');
+}
+
+/** Selected keys and run ids come from a newer node. During a rolling upgrade, the call looks for such a node. */
+function awaitNewerNode({ endpoint, server }: Channel): void {
+  if ((server.versionMinor ?? 0) >= MINOR_WITH_FENCED_CHANGES) return;
+  throw unavailable(`${endpoint}: this node runs a release before 0.7.0, which cannot continue this run; upgrade it`);
 }
 
 function requireFilteredWrites({ endpoint, server }: Channel): void {

@@ -25,6 +25,9 @@ test('the management port lists, forgets and promotes a standby', async (t) => {
   assert.equal(await codeOf(source.manage('POST', PROMOTE), 409), 'mirror_refused');
   for (const body of [{ force: 'yes' }, { forced: true }, []]) await answer(standby.manage('POST', PROMOTE, body), 400);
   assert.equal(await codeOf(source.manage('DELETE', '/api/v1/mirror/standbys/eu'), 404), 'name_not_found');
+  const change = { prefix: 'b', filter: {}, patch: [{ op: 'add', path: '/-', value: 1 }] };
+  const dryRun = standby.api('POST', 'query/patch', { ...change, dryRun: true });
+  const { runId } = await answer<{ runId: string }>(dryRun, 200);
   link.cut();
   assert.deepEqual(await answer(source.manage('DELETE', '/api/v1/mirror/standbys/us'), 200), { name: 'us' });
   link.heal();
@@ -35,6 +38,8 @@ test('the management port lists, forgets and promotes a standby', async (t) => {
   assert.ok(promotion.revision >= (JSON.parse(written.body) as { revision: number }).revision);
   assert.deepEqual(await answer(standby.manage('POST', PROMOTE, { force: true }), 200), promotion);
   assert.equal((await answer<{ value: number }>(standby.api('GET', 'kv/a'), 200)).value, 1);
+  // The records of that run would have stayed at the source.
+  assert.equal(await codeOf(standby.api('POST', 'query/patch', { ...change, runId }), 400), 'invalid_query');
   const next = await answer<{ revision: number }>(standby.api('PUT', 'kv/a', { value: 2 }), 200);
   assert.ok(next.revision >= promotion.firstRevision);
   await answer(source.api('PUT', 'kv/a', { value: 3 }), 503);

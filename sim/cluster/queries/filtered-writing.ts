@@ -81,7 +81,7 @@ export class FilteredWriter {
       change,
       unchangedSince: null,
       // Such an id never counts as expired.
-      runId: format === 'json' ? newRunId(Number.MAX_SAFE_INTEGER, change, prng) : null,
+      runId: format === 'json' ? newRunId(Number.MAX_SAFE_INTEGER, { change, origin: '' }, prng) : null,
       isDry: false,
     };
     const client = Buffer.alloc(SESSION_CLIENT_BYTES);

@@ -4,7 +4,8 @@
 // JSON patch may also have to continue in another process, which knows neither that session nor its keys. With a *run
 // id*, each key therefore has its own slots, which cost one small row for each key until the records expire.
 //
-// A run id has the form REVISION-RANDOM-CHECKSUM: the revision of its dry run, and a checksum of its patch.
+// A run id has the form REVISION-RANDOM-CHECKSUM: the revision of its dry run, and a checksum of its patch and
+// its *origin*. The origin names the cluster and its last promotion, because a standby does not get the records.
 
 import { createHash } from 'node:crypto';
 import { invalidRequest } from '../../base/errors.js';
@@ -27,13 +28,18 @@ export function slotsOfRun(runId: string): SlotOf {
   return ({ key }) => ({ client: clientOf(`run ${runId}`, key), slot: 0, sequence: 1 });
 }
 
-export function newRunId(revision: Revision, change: MatchChange['change'], random: Pick<Random, 'uint32'>): string {
-  const digits = [random.uint32(), random.uint32()].map((number) => number.toString(16).padStart(8, '0'));
-  return `${revision}-${digits.join('')}-${checksumOf(change)}`;
+/** What a run id is valid for. */
+export interface RunScope extends Pick<MatchChange, 'change'> {
+  readonly origin: string;
 }
 
-export function isRunIdOf(text: string, change: MatchChange['change']): boolean {
-  return RUN_ID.exec(text)?.[1] === checksumOf(change);
+export function newRunId(revision: Revision, scope: RunScope, random: Pick<Random, 'uint32'>): string {
+  const digits = [random.uint32(), random.uint32()].map((number) => number.toString(16).padStart(8, '0'));
+  return `${revision}-${digits.join('')}-${checksumOf(scope)}`;
+}
+
+export function isRunIdOf(text: string, scope: RunScope): boolean {
+  return RUN_ID.exec(text)?.[1] === checksumOf(scope);
 }
 
 /** Throws if the records of the run's first writes may have expired. */
@@ -47,8 +53,11 @@ export function checkRunAge(runId: string, now: Revision): void {
   );
 }
 
-function checksumOf(change: MatchChange['change']): string {
-  return createHash('sha256').update(JSON.stringify(change)).digest('hex').slice(0, 8);
+function checksumOf({ change, origin }: RunScope): string {
+  return createHash('sha256')
+    .update(JSON.stringify([change, origin]))
+    .digest('hex')
+    .slice(0, 8);
 }
 
 function clientOf(label: string, bytes: Uint8Array): string {

@@ -219,6 +219,7 @@ function sharedOptions(node: Node, { ports, logins, rateLimits, slowRequests }: 
     memory: node.memory,
     gate,
     storeBegin: () => node.historyBegin.revision,
+    dataOrigin: () => `${node.identity.clusterId} ${node.mirror.source.promotionCount}`,
     clockSteps: () => node.engine.clockSteps,
     historyFloor: () => node.engine.history.floor,
     schemas: node.schemas,

@@ -78,6 +78,11 @@ export class Source {
     return { beganAt, isMirrored: history !== null || mayBeMirror, clockSteps: [...engine.clockSteps] };
   }
 
+  /** How often a standby was promoted in the history of this cluster's data. */
+  get promotionCount(): number {
+    return this.#context.role.state.history?.ancestors.length ?? 0;
+  }
+
   /** Authenticates and validates a mirror's request. `connected` is the user of the connection. Throws a CairnError. */
   admit(connected: Identity | null, { token, prefixes, standby, historyId }: MirrorFields): MirrorCaller {
     const { access, features } = this.#context;

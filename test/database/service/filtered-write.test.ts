@@ -12,6 +12,7 @@ import {
   type StepContext,
   type StepResult,
 } from '../../../src/database/service/filtered-write.js';
+import { newRunId } from '../../../src/database/service/run-slots.js';
 import { JsonPatch } from '../../../src/encoding/json/json-patch.js';
 import { encodePosition, parseFilteredWrite } from '../../../src/server/api/http/request/filtered-write-body.js';
 import { keysOf, orderKey, PARTITIONS, query, QueryWorld } from '../queries/query-world.js';
@@ -134,6 +135,17 @@ test("MongoDB's spellings of positions and updates are rejected, because they wo
   assert.doesNotThrow(parse({ filter: { '$.loc[0]': 1, '$.loc["0"]': 1, 'sales.2026': 1 } }));
   assert.doesNotThrow(parse({ patch: { at: { $date: '2026' }, hosts: { 'a.example': 1 } } }));
   assert.doesNotThrow(parse({ patch: [{ op: 'add', path: '/a.b', value: { $inc: 1 } }] }));
+});
+
+test('a cursor belongs to its run id, and a run id to its patch and its cluster', () => {
+  const parse = (members: object, origin = 'a'): ReturnType<typeof parseFilteredWrite> =>
+    parseFilteredWrite('patch', Buffer.from(JSON.stringify({ prefix: '', filter: {}, ...APPEND, ...members })), origin);
+  const runId = newRunId(1, parse({}), { uint32: () => 7 });
+  const cursor = encodePosition({ revision: 1, lastKey: Buffer.from('k') }, parse({ runId }).parameters);
+  assert.equal(parse({ runId, cursor }).runId, runId);
+  assert.throws(() => parse({ cursor }), { code: 'invalid_cursor' });
+  assert.throws(() => parse({ runId, ttl: 5 }), { code: 'invalid_query' });
+  assert.throws(() => parse({ runId }, 'b'), { code: 'invalid_query' });
 });
 
 test("a step is charged like a batch, and uses at most one second's allowance", async () => {

@@ -38,6 +38,8 @@ export interface TcpServerOptions extends AdmissionOptions {
   readonly checkJson: JsonCheck;
   /** The leaders of all partitions, as this node knows them. Default: an empty map. */
   readonly clusterMap?: () => ClusterMapFields;
+  /** Names the cluster and its last promotion, for run ids. Default: ''. */
+  readonly dataOrigin?: () => string;
   readonly metrics: Metrics;
   readonly limits?: Partial<TcpLimits>;
   readonly logger?: Logger;
@@ -68,6 +70,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
   readonly clock: Clock;
   readonly random: Pick<Random, 'uint32'>;
   clusterMap!: () => ClusterMapFields;
+  dataOrigin!: () => string;
   readonly writer = new AnswerWriter();
   readonly sparePageBuffers: Uint8Array[] = [];
   readonly writers = new WriterPool();
@@ -119,6 +122,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
     this.service = options.service;
     this.admission.switchTo(options);
     this.clusterMap = options.clusterMap ?? (() => ({}));
+    this.dataOrigin = options.dataOrigin ?? (() => '');
     this.source = options.source ?? null;
     this.etcdKeyspace = options.etcdKeyspace ?? null;
     this.catalog = options.catalog ?? null;

@@ -57,6 +57,8 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
   readonly gate?: RequestGate;
   /** The first revision of this store (`HistoryBegin.revision`). Default: 0. */
   readonly storeBegin?: () => number;
+  /** Names the cluster and its last promotion, for run ids. Default: ''. */
+  readonly dataOrigin?: () => string;
   /** `Engine.history.floor`. Default: 0. */
   readonly historyFloor?: () => number;
   /** `Engine.clockSteps`. Default: none. */
@@ -79,6 +81,7 @@ export class HttpContext implements GatedPort {
   /** Changes when the node reopens, which can happen while a request waits for its body. */
   partitionCount!: number;
   storeBegin!: () => number;
+  dataOrigin!: () => string;
   historyFloor!: () => number;
   clockSteps!: () => ClockSteps;
   readonly gate: RequestGate;
@@ -141,11 +144,15 @@ export class HttpContext implements GatedPort {
 
   /** Serves the node in `options` from now on, also to the requests that wait. */
   switchTo(
-    options: Pick<HttpContextOptions, 'service' | 'storeBegin' | 'historyFloor' | 'clockSteps' | 'access'>,
+    options: Pick<
+      HttpContextOptions,
+      'service' | 'storeBegin' | 'dataOrigin' | 'historyFloor' | 'clockSteps' | 'access'
+    >,
   ): void {
     this.#service = options.service;
     this.partitionCount = options.service.partitionCount;
     this.storeBegin = options.storeBegin ?? noRevision;
+    this.dataOrigin = options.dataOrigin ?? (() => '');
     this.historyFloor = options.historyFloor ?? noRevision;
     this.clockSteps = options.clockSteps ?? (() => NO_STEPS);
     this.admission.switchTo(options);

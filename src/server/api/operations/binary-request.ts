@@ -52,6 +52,7 @@ export interface SessionHost {
   readonly etcdKeyspace: Pick<EtcdKeyspace, 'enable'> | null;
   readonly catalog: CatalogCalls | null;
   clusterMap(): ClusterMapFields;
+  dataOrigin(): string;
 }
 
 /** The connection of a client, as a handler sees it. */

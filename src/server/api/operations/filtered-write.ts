@@ -156,7 +156,7 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
       isForwarded: false,
       handle(session, { id, idempotencyKey, session: slot }, { json, onlySelects, keys }) {
         if (idempotencyKey) throw invalidRequest(`a ${kind} by a filter does not support an idempotency key`);
-        const request = parseFilteredWrite(kind, json ?? new Uint8Array(0));
+        const request = parseFilteredWrite(kind, json ?? new Uint8Array(0), session.host.dataOrigin());
         const selected = selectedKeysOf(keys ?? [], request);
         const call = selected.length > 0 ? sessionCallOf(slot ?? {}) : null;
         const stream = new SinglePageStream(id, session, async (caller) => {
@@ -190,7 +190,7 @@ function selectedKeysOf(keys: NonNullable<FieldsOf<'patchMany'>['keys']>, reques
 async function answer(exchange: Exchange, kind: ChangeKind, json: Uint8Array): Promise<void> {
   const { context, service, identity, allowance, audited } = exchange;
   if (audited !== null) Object.assign(audited.names, auditedPrefix({ json }));
-  const request = parseFilteredWrite(kind, json);
+  const request = parseFilteredWrite(kind, json, context.dataOrigin());
   checkRights(identity, request);
   const { clock, limits, random } = context;
   const result = await new FilteredWriteStep({ service, clock, limits, caller: exchange, allowance }, request).run();
@@ -209,7 +209,7 @@ function responseText(request: FilteredWriteRequest, result: StepResult, random:
   const step: FilteredWriteStepJson = {
     ...counts,
     ...(warnings.length > 0 && { warnings }),
-    ...(offersRunId && { runId: request.runId ?? newRunId(result.revision, change, random) }),
+    ...(offersRunId && { runId: request.runId ?? newRunId(result.revision, request, random) }),
     ...(next && { cursor: encodePosition(next, parameters) }),
   };
   return JSON.stringify(step);

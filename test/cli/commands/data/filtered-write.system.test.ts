@@ -131,7 +131,7 @@ test('a JSON patch that is repeated with its run id patches each key once, also 
   assert.equal((await cairn.count({ prefix: 'run:', filter: { log: { $size: 1 } } })).count, 4);
 
   const other = await cli(`patch --prefix run: --filter {} [{"op":"remove","path":"/n"}] --yes --run-id ${runId}`);
-  assert.deepEqual([other.code, /same JSON patch/.test(other.err)], [2, true]);
+  assert.deepEqual([other.code, /same text of a JSON patch/.test(other.err)], [2, true]);
   const expired = await cli(`${line} {} --run-id ${runId.replace(/^\d+/, '1')}`);
   assert.deepEqual([expired.code, /more than 24 hours ago/.test(expired.err)], [2, true]);
   assert.match((await cli(`${line} {} --if-unchanged-since 1`)).err, /4 matching keys were skipped/);
@@ -206,12 +206,9 @@ test('a step covers at most 4 MiB of values, and 4 MiB of copies of its patch', 
   assert.deepEqual(totals, [69, 80, 69, 80]);
 });
 
-/** A node that gives these responses in order. Returns its endpoints, and the requests after the hello. */
-async function scriptedNode(t: TestContext, versionMinor: number, script: ResponseFields[]) {
-  const responses = [
-    { hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor, maxFrameBytes: 1 << 20 } },
-    ...script,
-  ];
+/** A node that gives these responses in order. Returns a client of it, and the requests other than hellos. */
+async function scriptedNode(t: TestContext, versionMinor: number, responses: ResponseFields[], others: string[] = []) {
+  const hello = { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor, maxFrameBytes: 1 << 20 };
   const requests: Request[] = [];
   const server = net.createServer((socket) => {
     socket.on('error', () => socket.destroy());
@@ -219,13 +216,13 @@ async function scriptedNode(t: TestContext, versionMinor: number, script: Respon
       const request = decodeRequest(frame, FRAME_HEADER_BYTES, frame.length);
       if (request.rangeStop) return;
       if (!request.hello) requests.push(request);
-      socket.write(encodeResponseFrame({ id: request.id, ...responses.shift() }));
+      socket.write(encodeResponseFrame({ id: request.id, ...(request.hello ? { hello } : responses.shift()) }));
     });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   afterwards(t, () => void server.close());
-  const endpoints = [`127.0.0.1:${(server.address() as net.AddressInfo).port}`];
-  return { cairn: node.client(t, { endpoints, routing: false }), requests };
+  const endpoint = `127.0.0.1:${(server.address() as net.AddressInfo).port}`;
+  return { cairn: node.client(t, { endpoints: [endpoint, ...others], routing: false }), endpoint, requests };
 }
 
 function stepOf(changed: number, more: object = {}, keys: string[] = []): ResponseFields {
@@ -249,6 +246,14 @@ test('a step on a node of release 0.6.0 is not repeated, and the totals say that
     requests.map(({ deleteMany }) => deleteMany!.onlySelects),
     [false, false],
   );
+});
+
+test('selected keys are never sent to a node of release 0.6.0, and wait for a newer node', async (t) => {
+  const older = await scriptedNode(t, 13, []);
+  const script = [stepOf(0, {}, ['a']), { error: { code: 'shutting_down' } }, stepOf(1)];
+  const { cairn } = await scriptedNode(t, PROTOCOL_MINOR, script, [older.endpoint]);
+  assert.equal((await cairn.deleteMany({ prefix: '', filter: { n: 1 } })).changed, 1);
+  assert.deepEqual(older.requests, []);
 });
 
 test('unfinished keys are sent again under the same session, and only a failed call has inexact totals', async (t) => {

@@ -1,7 +1,7 @@
 // The bodies of POST /query/patch and POST /query/delete. The binary protocol carries the same JSON.
 
 import type { FilteredWrite, RunPosition } from '../../../../database/service/filtered-write.js';
-import { isRunIdOf } from '../../../../database/service/run-slots.js';
+import { isRunIdOf, type RunScope } from '../../../../database/service/run-slots.js';
 import { pathsOfFilter, type FilterNode } from '../../../../encoding/json/filter/filter.js';
 import type { Path } from '../../../../encoding/json/filter/path.js';
 import { positionWarnings, wildcardWarning } from '../../../../encoding/json/filter/position-warnings.js';
@@ -18,7 +18,7 @@ import { parseTtl, secondsOfJson } from './ttl.js';
 
 export type ChangeKind = FilteredWrite['change']['kind'];
 
-export interface FilteredWriteRequest extends FilteredWrite {
+export interface FilteredWriteRequest extends FilteredWrite, RunScope {
   /** The members that a cursor is bound to. */
   readonly parameters: string;
   /** Only the first step has warnings. */
@@ -30,7 +30,7 @@ const DELETE_MEMBERS = ['prefix', 'filter', 'dryRun', 'ifUnchangedSince', 'index
 const PATCH_MEMBERS = [...DELETE_MEMBERS, 'patch', 'ttl', 'runId'];
 const DELETE_ALL = 'To delete all keys with a prefix, use a range delete. With `cairn del`, omit --filter';
 
-export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): FilteredWriteRequest {
+export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array, origin = ''): FilteredWriteRequest {
   const members = readRequest(body).object(kind === 'patch' ? PATCH_MEMBERS : DELETE_MEMBERS);
   const filter = members.required('filter', kind === 'patch' ? 'Give {} to patch all JSON values' : DELETE_ALL);
   const query = queryOf(members);
@@ -42,13 +42,16 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): Filtered
   const change = kind === 'patch' ? parsePatch(members) : { kind };
   const unchangedSince = members.get('ifUnchangedSince')?.wholeNumber(1, Number.MAX_SAFE_INTEGER) ?? null;
   const isDry = members.get('dryRun')?.flag() ?? false;
-  const parameters = JSON.stringify([query.prefix, query.filter, change, unchangedSince, isDry]);
+  const runId = parseRunId(members.get('runId'), { change, origin });
+  // A step that omits the run's id would leave its keys without records.
+  const parameters = JSON.stringify([query.prefix, query.filter, change, unchangedSince, isDry]) + (runId ?? '');
   return {
     query: { ...query, limit: STEP_KEYS, cursor: null },
     filterText: sourceOf(filter),
     change,
     unchangedSince,
-    runId: parseRunId(members.get('runId'), change),
+    runId,
+    origin,
     isDry,
     position: query.cursor === null ? null : decodePosition(query.cursor, parameters),
     parameters,
@@ -57,10 +60,13 @@ export function parseFilteredWrite(kind: ChangeKind, body: Uint8Array): Filtered
 }
 
 /** An id that was used with another patch would make the run report keys as patched that it has not patched. */
-function parseRunId(member: Member | undefined, change: FilteredWrite['change']): string | null {
+function parseRunId(member: Member | undefined, scope: RunScope): string | null {
   if (member === undefined) return null;
-  if (isRunIdOf(member.string(), change)) return member.string();
-  throw member.wrong('the "runId" that a dry run of the same JSON patch and ttl has returned');
+  if (isRunIdOf(member.string(), scope)) return member.string();
+  throw member.wrong(
+    'a run id for the same text of a JSON patch and the same ttl, from this cluster and after its last promotion',
+    'A run without its id patches keys again, unless the filter or "ifUnchangedSince" excludes them',
+  );
 }
 
 function warningsOf(filter: FilterNode, patch: Member | undefined): string[] {
