@@ -25,7 +25,7 @@ export interface FilteredWriteResult {
   readonly mayHaveChangedMore?: true;
   /** Probable mistakes in the filter or the patch, such as the name `tags[]`. Absent if there are none. */
   readonly warnings?: readonly string[];
-  /** Only a dry run of a JSON patch returns it. All real runs that pass this id patch each key at most once together. */
+  /** Only a dry run of a JSON patch returns it. The runs that pass this id together patch a key at most once. */
   readonly runId?: string;
 }
 

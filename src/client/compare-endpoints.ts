@@ -6,7 +6,7 @@ import type { Channel, Connecting } from './channel.js';
 import { UnavailableError } from './errors.js';
 import type { KnownCluster } from './known-cluster.js';
 
-/** The other endpoints get as long as the first has taken, and a margin. One that drops packets delays the first call. */
+/** The other endpoints get as long as the first has taken, and a margin. A silent endpoint delays the first call. */
 const WAIT_MS = { margin: 250, max: 1000 };
 
 /** Resolves with `first`, unless one of `others` leads to another cluster in time. Closes all other connections. */

@@ -41,7 +41,7 @@ export interface UnaryRequest<T> {
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
   readonly isUnrepeatable?: boolean;
-  /** Throws a ClientError if this node can't take the request. After an UnavailableError, the call tries other nodes. */
+  /** Throws a ClientError if this node can't take the request. After an UnavailableError, other nodes are tried. */
   readonly check?: (channel: Channel) => void;
 }
 
@@ -193,8 +193,8 @@ export class UnaryCall<T> implements Call, Expiring {
     const end = (response?: ResponseFields): void => {
       attempts.delete(attempt);
       attempt.channel.forget(attempt.id);
-      // A first attempt that has changed nothing leaves no record, so its retry may still be executed. The call therefore
-      // waits for a retry that was sent (rule returned-call-changes-nothing).
+      // A first attempt that has changed nothing leaves no record, so its retry may still be executed. The call
+      // therefore waits for a retry that was sent (rule returned-call-changes-nothing).
       const isFinal = !this.#hasSentRetry || this.#resultNotKept !== null;
       if (response !== undefined && !response.error) this.#decode(response, isFinal);
       else if (this.#resultNotKept !== null && attempts.size === 0) this.#fail(this.#resultNotKept);
@@ -270,7 +270,7 @@ export class UnaryCall<T> implements Call, Expiring {
     // write would then be unknown, while it is known now.
     const leftMs = this.#deadline.atMs - nowMs;
     // After a full queue, the pause takes up to the expected wait, and the next wait may take twice as long. It takes
-    // longer still if the client has more writes in progress, because a node reads only `maxInFlight` of them at a time.
+    // longer still if the client has more writes in progress, because a node reads only `maxInFlight` at a time.
     const rounds = Math.max(2, (this.#slots?.usedCount ?? 0) / (channel?.server.maxInFlight || Infinity));
     const mayEndLate = Math.max(nowMs - this.#attemptedMs, (1 + rounds) * expectedWaitMs(error)) > leftMs;
     const waitMs = retryAfterMs(error);

@@ -1,8 +1,8 @@
 // A patch or a delete by a filter may change millions of keys, while other clients write to the same keys.
 //
 // A *run* therefore consists of short *steps*. A step selects the next matching keys with a query, and then writes each
-// key under a condition (match-writes.ts). Over HTTP, one request does both. A client that repeats its requests gets the
-// selected keys first, and sends them back for the writes, so that a delayed attempt cannot select other keys.
+// key under a condition (match-writes.ts). Over HTTP, one request does both. A client that repeats its requests gets
+// the selected keys first, and sends them back for the writes, so that a delayed attempt cannot select other keys.
 //
 // Each step queries the current data, so a run may outlast the history window. The steps advance in key order, even
 // with an index. A patch cannot change a key's position in that order, so a run never meets a key twice.

@@ -86,7 +86,7 @@ function adviceFor(patch: Buffer | null, { runId, revision }: FilteredWriteResul
   if (runId !== undefined) return `with --run-id ${runId} within 24 hours, so that each key is patched exactly once`;
   if (!patch?.toString('utf8').trimStart().startsWith('[') || flags.ifUnchangedSince !== undefined) return null;
   // A node of release 0.6.0 has no run ids.
-  return `with --if-unchanged-since ${revision}, which skips the patched keys, and also the keys that others write meanwhile`;
+  return `with --if-unchanged-since ${revision}, which skips the patched keys, and also keys that others have written`;
 }
 
 function senderOf(client: CairnClient, selection: DeleteManyOptions, patch: Buffer | null, flags: Flags): Send {
