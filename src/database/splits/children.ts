@@ -64,7 +64,10 @@ export class Children {
 
   /** `to` is the partition count of the wanted copy, or null. Call it periodically. */
   reconcile(to: number | null): void {
-    if (this.#copy !== null && this.#copy.layout.partitionCount !== to) this.stop();
+    const copy = this.#copy;
+    // A replica that was removed before the split may leave during the copy. No switch would accept its children.
+    const hasLeftReplica = copy !== null && this.#options.host.groups.some((each) => !each.isPresent && copy.has(each));
+    if (copy !== null && (copy.layout.partitionCount !== to || hasLeftReplica)) this.stop();
     const problem = this.#copy === null ? null : this.#storageProblem;
     if (problem !== null) this.#fail(problem);
     if (this.#copy !== null || this.#isBusy || this.#options.prepared() !== null) return;
