@@ -110,6 +110,11 @@ function noteLoss(options: NodeOptions, caller: PeerHello, firstSteps: string): 
     `To join again, ${firstSteps}run \`cairn node remove ${options.nodeId}\` against that cluster, ` +
     `and start this node with --join ${addressText(caller.address)}, without --cluster or --discover. ` +
     `To start a new cluster on purpose, stop the nodes of that cluster and delete ${path}. See ${GUIDE}`;
-  replaceFileSync(options.disk.blocking, path, `${path}.tmp`, Buffer.from(`${text}\n`));
+  try {
+    replaceFileSync(options.disk.blocking, path, `${path}.tmp`, Buffer.from(`${text}\n`));
+  } catch (error) {
+    // The node must stop in any case, and its error must name the steps to join again.
+    options.logger.error({ err: error, path }, 'cannot store the note that refuses the next start of this node');
+  }
   return new CairnError('configuration', text);
 }

@@ -127,6 +127,17 @@ for (const [name, options] of Object.entries(ALONE)) {
   });
 }
 
+test('a late call stops the node and names the steps, even if its disk is full', async (t) => {
+  const world = await afterLoss(t);
+  world.cutOffFirst();
+  await world.start('n1');
+  world.machines.get('n1')!.disk.capacityBytes = 0;
+  world.network.heal();
+  await world.until(() => world.stops.length > 0);
+  assert.match(world.stops[0]!, STEPS);
+  assert.ok(world.loggedErrors.some((text) => text.startsWith('cannot store the note')));
+});
+
 test('a single peer that has called in vain for an hour is heard before the node opens', async (t) => {
   const world = await afterLoss(t, { joiners: ['n2'] });
   await world.scheduler.runFor(3_600_000);
