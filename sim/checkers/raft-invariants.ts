@@ -340,9 +340,9 @@ export class RaftInvariants {
     if (expected !== term) fail('Rule snapshot-before-log', `of term ${term}, committed is term ${expected}`);
     if (member.log.termAt(index) === term) member.log.compact(index);
     else {
-      // What it acknowledged above was never committed, as with `truncated`.
+      // What it acknowledged from this index on was never committed, as with `truncated`. A crash may bring it back.
       member.log = new LogMirror({ index, term });
-      member.acknowledgedIndex = Math.min(member.acknowledgedIndex, index);
+      member.acknowledgedIndex = Math.min(member.acknowledgedIndex, index - 1);
     }
     member.appliedIndex = index;
     member.commitIndex = Math.max(member.commitIndex, index);

@@ -195,6 +195,20 @@ test('a snapshot takes the place of acknowledged entries that were never committ
   raft.recovered(G, 'c', { ...EMPTY, term: 2, appliedIndex: 2, snapshot: { index: 2, term: 2 } });
 });
 
+test('a crash during the installation of a snapshot may bring back the conflicting entry at its index', () => {
+  const raft = new RaftInvariants();
+  for (const name of ['a', 'b', 'c']) raft.recovered(G, name, EMPTY);
+  raft.term(G, 'c', 1);
+  raft.appended(G, 'c', entry(1, 1));
+  raft.acknowledged(G, 'c', 1);
+  raft.becameLeader(G, 'a', 2);
+  raft.appended(G, 'a', entry(1, 2));
+  raft.committed(G, 'a', 1);
+  raft.snapshotInstalled(G, 'c', 1, 2);
+  raft.recovered(G, 'c', { ...EMPTY, term: 2, entries: [entry(1, 1)] });
+  assert.equal(raft.committedIndex(G), 1);
+});
+
 test('what a single voter wrote before another one came is committed', () => {
   const raft = cluster();
   raft.appended(G, 'b', entry(2, 1));
