@@ -8,6 +8,7 @@ import type { Watch, WatchEvent } from '../../src/database/watch/watch.js';
 import type { WatchOptions } from '../../src/database/watch/watches.js';
 import type { AccessCall, Need } from '../checkers/access.js';
 import type { Running } from './host.js';
+import { portGet } from './port-get.js';
 
 /** What a client of the simulator needs of a watch. */
 export type ClientWatch = Pick<Watch, 'state' | 'from' | 'next' | 'close'>;
@@ -15,6 +16,18 @@ export type ClientWatch = Pick<Watch, 'state' | 'from' | 'next' | 'close'>;
 /** What clients of the simulator call. */
 export interface ClientCalls extends Pick<Service, 'partitionCount' | 'get' | 'write' | 'openScan'> {
   openWatch(options: WatchOptions): Promise<ClientWatch>;
+}
+
+/** The calls of a node without access control. */
+export function openDoor(running: Running): ClientCalls {
+  const { service } = running.node;
+  return {
+    partitionCount: service.partitionCount,
+    get: (key, options) => portGet(running, service, key, options),
+    write: (command, done) => service.write(command, done),
+    openScan: (options) => service.openScan(options),
+    openWatch: (options) => service.openWatch(options),
+  };
 }
 
 /** The credentials of a client. */
@@ -53,7 +66,7 @@ export class FrontDoor implements ClientCalls {
   }
 
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
-    return this.#ask([needOf('read', key)], (service) => service.get(key, options));
+    return this.#ask([needOf('read', key)], (service) => portGet(this.#options.running, service, key, options));
   }
 
   write(command: Command, done: Done): void {

@@ -31,7 +31,7 @@ import type { ClusterClient } from './cluster-client.js';
 import { ClusterNetwork } from './cluster-network.js';
 import { hideOldEntries } from './faults/hidden-entries.js';
 import type { Promises } from './faults/promises.js';
-import type { ClientCalls } from './front-door.js';
+import { openDoor, type ClientCalls } from './front-door.js';
 import { DATA_DIR, DEFAULT_LOG_WRITE_MS, Host, Running } from './host.js';
 import { RaftWatch, type Election, type OnApplied, type OnEntry } from './raft-watch.js';
 import type { Reached } from './reached.js';
@@ -157,7 +157,7 @@ export class SimCluster {
   /** As --auth-max-age. */
   authMaxAgeMs = 60_000;
   /** Returns the node's API, authenticated as this user. */
-  enter: (running: Running, user: string) => ClientCalls = ({ node }) => node.service;
+  enter: (running: Running, user: string) => ClientCalls = openDoor;
   /** What the feeds of a process deliver to. Null: the nodes have no feeds. */
   feeds: ((machine: SimMachine) => { readonly sinks: Sinks; readonly tuning?: Partial<FeedTuning> }) | null = null;
   /** As in the options, for the processes that start from now on. */

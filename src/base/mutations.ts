@@ -50,6 +50,7 @@ export const MUTATIONS = {
   'cluster-read-without-round': 'a get reads what this replica has applied, without a ReadIndex round',
   'pair-read-any-term': 'a node confirms a read although it is in another term than the node that asks',
   'pair-read-before-applied': 'a get that another node has confirmed does not wait until the index is applied',
+  'read-joins-earlier-round': 'a get joins a confirmation that was sent before the get arrived',
   'pair-read-judges-expiry': 'a get calls a value expired although no quorum has bound its clocks',
   'cluster-read-before-applied': 'a get does not wait until the read index is applied',
   'cluster-install-overtaken': 'entries after a snapshot are written to the log while the snapshot is being installed',

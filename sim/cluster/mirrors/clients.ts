@@ -93,8 +93,8 @@ export class Clients {
   quickGet(site: Site, key: string, mode: Pick<ReadMode, 'consistency'> = {}): Promise<Read | null> {
     return this.#read(site, 'quick get', mode, async (service, options, age) => {
       const bytes = Buffer.from(key);
-      const tried = service.tryGet(bytes, 0, bytes.length, options.consistency === 'stale');
-      if (tried === 'blocked') throw new CairnError('unavailable', 'the read would have to wait');
+      const tried = service.tryGet(bytes, 0, bytes.length, options);
+      if (tried !== 'found' && tried !== 'absent') throw new CairnError('unavailable', 'the read would have to wait');
       age(service.stalenessMs);
       const { found } = service;
       const item =

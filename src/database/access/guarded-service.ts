@@ -15,6 +15,8 @@ import type {
   Scan,
   ScanOptions,
   TakeItem,
+  TriedGet,
+  TryOptions,
   VersionsOptions,
   VersionsPage,
 } from '../reads/scan.js';
@@ -102,17 +104,10 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     return this.service.triedPartition;
   }
 
-  tryGet(
-    key: Uint8Array,
-    start: number,
-    length: number,
-    isStale?: boolean,
-    minRevision?: number,
-    arrivedMs?: number,
-  ): 'found' | 'absent' | 'blocked' {
+  tryGet(key: Uint8Array, start: number, length: number, options?: TryOptions, nowMs?: number): TriedGet {
     // `get` then rejects with the reason.
     if (this.identity.keyRefusal('read', key, start, length) !== null) return 'blocked';
-    return this.service.tryGet(key, start, length, isStale, minRevision, arrivedMs);
+    return this.service.tryGet(key, start, length, options, nowMs);
   }
 
   async openScan(options: ScanOptions): Promise<Scan> {

@@ -95,20 +95,27 @@ export class Freshness<G extends Replica> {
     this.#states = host.groups.map(({ generation }) => newState(generation));
   }
 
+  /** The last confirmed state, or null if that state is old. Starts a round for later reads if one is due. */
+  recent(group: G, nowMs: number): Confirmed | null {
+    this.#refreshAll(nowMs, REFRESH_ALL_MS);
+    this.#refresh(group, nowMs, REFRESH_AFTER_MS);
+    const { confirmed } = this.#stateOf(group);
+    return confirmed === null || nowMs - confirmed.asOfMs > OLD_MS ? null : confirmed;
+  }
+
   /**
    * The last confirmed state. Waits for a newer one only for a moment, even if the other nodes are
    * gone. If this replica has no data yet, it waits for a round, and rejects as `linearize` does.
    */
   async last(group: G): Promise<Confirmed> {
-    const state = this.#stateOf(group);
     const nowMs = this.#clock.monotonicMs();
-    this.#refreshAll(nowMs, REFRESH_ALL_MS);
-    this.#refresh(group, nowMs, REFRESH_AFTER_MS);
+    const recent = this.recent(group, nowMs);
+    if (recent !== null) return recent;
+    const state = this.#stateOf(group);
     const { confirmed, round } = state;
     if (confirmed === null && group.appliedRevision === 0) return round ?? this.#round(group);
-    const isOld = confirmed === null || nowMs - confirmed.asOfMs > OLD_MS;
     const leftMs = state.triedMs + TIMEOUT_MS + 2 * this.#roundTrips.longestMs - nowMs;
-    if (isOld && round !== null && leftMs > 0) {
+    if (round !== null && leftMs > 0) {
       await succeedsWithin(this.#clock, round, leftMs);
       if (state !== this.#stateOf(group)) return this.last(group);
     }
@@ -136,8 +143,8 @@ export class Freshness<G extends Replica> {
   }
 
   /** The staleness of a response that is served from this state now. */
-  stalenessMs({ asOfMs }: Confirmed): number {
-    return Math.min(MAX_STALENESS_MS, Math.max(0, Math.ceil(this.#clock.monotonicMs() - asOfMs)));
+  stalenessMs({ asOfMs }: Confirmed, nowMs: number = this.#clock.monotonicMs()): number {
+    return Math.min(MAX_STALENESS_MS, Math.max(0, Math.ceil(nowMs - asOfMs)));
   }
 
   #refreshAll(nowMs: number, afterMs: number): void {

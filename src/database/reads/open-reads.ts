@@ -3,7 +3,9 @@ import type { LeaderCache } from '../../replication/cluster/members/leader-cache
 import type { PeerTransport } from '../../replication/peers/transport.js';
 import type { Executor } from '../../ports/executor.js';
 import type { Transactions } from '../transactions/transactions.js';
-import { QuorumReads } from './quorum-reads/quorum-reads.js';
+import { Freshness } from './freshness.js';
+import { LocalGets, type LocalGetsOptions } from './local-gets.js';
+import { Confirmations } from './quorum-reads/confirmations.js';
 import { PeerRanks } from './quorum-reads/peer-ranks.js';
 import { RemoteGets, type RemoteGetsOptions } from './quorum-reads/remote-gets.js';
 import { RoundSchedule } from './quorum-reads/round-schedule.js';
@@ -19,7 +21,12 @@ import { CommitFences } from './timestamps/commit-fences.js';
 import { ReadTimestamps } from './timestamps/read-timestamps.js';
 import { TIMESTAMP } from './timestamps/timestamp-round.js';
 
-export interface ReadsOptions extends ClusterContext, RemoteGetsOptions, Pick<ScanPoolOptions, 'workers'> {
+export interface ReadsOptions
+  extends
+    ClusterContext,
+    RemoteGetsOptions,
+    Pick<LocalGetsOptions, 'revisionClock' | 'mirrorView'>,
+    Pick<ScanPoolOptions, 'workers'> {
   readonly executor: Executor<ChunkJobs & ScanJobs>;
   readonly directory: LeaderCache;
   readonly peers: Pick<PeerTransport, 'isResponding'>;
@@ -35,7 +42,8 @@ export interface Reads extends Pick<TableReadsOptions, 'readChunk'> {
   readonly replicaReads: ReplicaReads;
   /** The caller serves PART with it, after a check of the reader's rights. */
   readonly replicaReadServer: ReplicaReadServer;
-  readonly quorumReads: QuorumReads;
+  readonly confirmations: Confirmations;
+  readonly localGets: LocalGets;
   readonly remoteGets: RemoteGets;
   readonly scanPool: ScanPool;
 }
@@ -70,13 +78,17 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
   serve(RUN, (request) => chunkServer.handle(request));
   const peerRanks = new PeerRanks(options);
   const schedule = new RoundSchedule(options, peerRanks);
+  const remoteGets = new RemoteGets(options, peerRanks, schedule);
+  const freshness = new Freshness(host, clock, options.roundTrips, () => options.engine.clockSteps);
+  const confirmations = new Confirmations(options, freshness, peerRanks, schedule);
   return {
     fences,
     timestamps,
     replicaReads,
     replicaReadServer,
-    remoteGets: new RemoteGets(options, peerRanks, schedule),
-    quorumReads: new QuorumReads(options, transactions.records, peerRanks, schedule),
+    remoteGets,
+    confirmations,
+    localGets: new LocalGets({ ...options, transactions, timestamps, freshness, confirmations }),
     readChunk: (nodeId, request) =>
       nodeId === options.nodeId ? chunkServer.handle(request) : ask(RUN, nodeId, request, CHUNK_RESPONSE_MS),
     scanPool: pool,

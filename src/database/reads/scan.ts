@@ -4,6 +4,7 @@ import type { PartRange } from '../../encoding/codec/part-protocol.js';
 import type { ItemView, PastVersion, StoredVersion } from '../../encoding/codec/versions.js';
 import type { Caller } from '../../ports/admission-queue.js';
 import type { ResponseMemory } from '../../ports/response-memory.js';
+import type { ReadConfirmation } from './read-confirmation.js';
 
 export type { Caller };
 
@@ -29,7 +30,14 @@ export interface ReadOptions {
   readonly user?: string;
   /** For a stale read of one key. Called before the result, with an upper bound of its staleness. */
   readonly onStaleness?: (stalenessMs: number) => void;
+  /** For a read of one key: what `tryGet` has returned for this same request. */
+  readonly confirmation?: ReadConfirmation | undefined;
 }
+
+export type TryOptions = Pick<ReadOptions, 'consistency' | 'minRevision' | 'confirmation'>;
+
+/** See `Service.tryGet`. */
+export type TriedGet = 'found' | 'absent' | 'blocked' | ReadConfirmation;
 
 export interface VersionsOptions extends Pick<ReadOptions, 'caller' | 'user'> {
   /** 0 for the first page, then the revision of the last version of the previous page. */

@@ -16,7 +16,16 @@ import type { Command, Done } from '../commands/command.js';
 import type { Key } from '../commands/key.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import type { QueryOptions } from '../queries/query-options.js';
-import type { MultiGetResult, ReadOptions, Scan, ScanOptions, VersionsOptions, VersionsPage } from '../reads/scan.js';
+import type {
+  MultiGetResult,
+  ReadOptions,
+  Scan,
+  ScanOptions,
+  TriedGet,
+  TryOptions,
+  VersionsOptions,
+  VersionsPage,
+} from '../reads/scan.js';
 import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
 import type { IntegrityJson } from '../../base/integrity-json.js';
@@ -34,19 +43,12 @@ export interface Service {
   readonly partitionCount: number;
 
   /**
-   * Linearizable point read that never waits. 'found' leaves the version in `found`, valid until
-   * the current call stack returns to the event loop or calls the service again; 'blocked' means:
-   * use `get`. With `isStale` a mirror answers at its watermark, if that has reached `minRevision`.
-   * `arrivedMs`, by the monotonic clock, saves it a reading of the clock.
+   * Point read that never waits. `nowMs`, a monotonic time since the request's arrival, saves a reading of the clock.
+   * - 'found' leaves the version in `found`, until the caller returns to the event loop or calls the service again.
+   * - A pending confirmation means: wait until it has ended, and then try again with its `options`.
+   * - 'blocked' means: call `get` with the same options.
    */
-  tryGet(
-    key: Uint8Array,
-    start: number,
-    length: number,
-    isStale?: boolean,
-    minRevision?: Revision,
-    arrivedMs?: number,
-  ): 'found' | 'absent' | 'blocked';
+  tryGet(key: Uint8Array, start: number, length: number, options?: TryOptions, nowMs?: number): TriedGet;
   /** An upper bound of the staleness of the last result of `tryGet`. */
   readonly stalenessMs?: number;
   readonly found: VersionView;
@@ -95,11 +97,6 @@ export interface Service {
 
 /** Serves a node's own groups. */
 export interface LocalService extends Omit<Service, 'write' | 'query' | 'openWatch'> {
-  /**
-   * Reads the latest version of a key on a single node, where a read usually waits only for the disk. Leaves all other
-   * cases to `routed`: no leadership, a lock, an expired key or a damaged table.
-   */
-  getAlone?(key: Key, routed: () => Promise<StoredVersion | null>): Promise<StoredVersion | null>;
   /**
    * Executes a command in its primary partition. Returns null if it was taken, and `done` is called
    * later. Otherwise it returns the reason: nothing was executed, and `done` is not called.

@@ -4,10 +4,17 @@ import { CairnError } from '../../base/errors.js';
 import type { Answer, Done, Outcome, Txn } from '../../database/commands/command.js';
 import { MAX_READ_BYTES } from '../../database/commands/effort.js';
 import { TXN } from '../../database/commands/txn.js';
-import type { TakeItem } from '../../database/reads/scan.js';
+import type { TakeItem, TriedGet } from '../../database/reads/scan.js';
+import type { Service } from '../../database/service/service.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
-import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../ports/memory-budget.js';
+import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
 import { withResponseMemory, type Recipient, type ResponseMemory } from '../../ports/response-memory.js';
+
+/** Passes the outcome of `tryGet` on, unless it has found a large value that has to wait for memory. */
+export function withinBudget(outcome: TriedGet, service: Service, memory: MemoryBudget): TriedGet {
+  const length = outcome === 'found' ? service.found.length : 0;
+  return length <= SMALL_MESSAGE_BYTES || memory.hasRoom(length) ? outcome : 'blocked';
+}
 
 export function isLarge(version: StoredVersion | null): version is StoredVersion {
   return version !== null && version.value.length > SMALL_MESSAGE_BYTES;

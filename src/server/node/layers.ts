@@ -135,7 +135,7 @@ export async function openServiceLayer(
 ): Promise<ServiceLayer> {
   const { nodeId, dataDir, host } = context;
   const { version, known, peers, directory } = links;
-  const reads = openReads({ ...context, peers }, transactions);
+  const reads = openReads({ ...context, peers, revisionClock: local.revisionClock }, transactions);
   const integrity = new Integrity({
     ...context,
     damage: local.engine.damage,
@@ -148,7 +148,6 @@ export async function openServiceLayer(
     ...options,
     ...local,
     ...reads,
-    roundTrips: peers.roundTrips,
     historyBegin,
     mirrorView: context.mirrorView,
     writer,
@@ -183,6 +182,7 @@ export async function openServiceLayer(
     ...context,
     local: localService,
     queries,
+    localGets: reads.localGets,
     remoteGets: reads.remoteGets,
     watches: new ResumedWatches({ ...context, watches, timelines, historyBegin }),
     claims,

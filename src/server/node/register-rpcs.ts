@@ -9,6 +9,7 @@ import type { Membership } from '../../replication/cluster/members/membership.js
 import type { NodeService } from '../../database/service/node-service.js';
 import type { Queries } from '../../database/queries/queries.js';
 import { QUERY_STEP } from '../../database/queries/step-rpc.js';
+import type { Reads } from '../../database/reads/open-reads.js';
 import { GETS } from '../../database/reads/quorum-reads/gets-rpc.js';
 import { PART } from '../../database/reads/replica-reads/replica-reads.js';
 import type { ReplicaReadServer } from '../../database/reads/replica-reads/replica-read-server.js';
@@ -24,7 +25,7 @@ import type { Watches } from '../../database/watch/watches.js';
 import { throwIf } from '../api/problem.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 
-export interface RpcHandlers extends ClusterContext {
+export interface RpcHandlers extends ClusterContext, Pick<Reads, 'localGets' | 'confirmations'> {
   readonly localService: NodeService;
   readonly memory: MemoryBudget;
   readonly map: PartitionMap;
@@ -57,7 +58,7 @@ export function registerRpcs(handlers: RpcHandlers): void {
     limits: { maxValueBytes },
   });
   serve(CALL, (call, from, timeoutMs) => calls.handle(call, from, timeoutMs));
-  const gets = new ForwardedGets(host, localService, access.known, handlers.memory);
+  const gets = new ForwardedGets({ ...handlers, access: access.known });
   serve(GETS, (request) => gets.handle(request));
   serve(CLAIM, claims.answer);
   serve(WRITE_CLAIM, claims.answer);

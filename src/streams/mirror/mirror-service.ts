@@ -27,6 +27,8 @@ import type {
   ReadOptions,
   Scan,
   ScanOptions,
+  TriedGet,
+  TryOptions,
   VersionsOptions,
   VersionsPage,
 } from '../../database/reads/scan.js';
@@ -47,7 +49,6 @@ const MAX_ATTEMPTS = 3;
 
 export class MirrorService implements Service {
   readonly nodeId: string;
-  stalenessMs = 0;
   readonly forwarding: Forwarding;
   readonly #context: MirrorContext;
   readonly #routed: RoutedService;
@@ -55,6 +56,7 @@ export class MirrorService implements Service {
   readonly #maxStalenessMs: number;
   readonly #found = new RecordView();
   #triedPartition = 0;
+  #stalenessMs = 0;
 
   constructor(context: MirrorContext) {
     this.nodeId = context.routed.nodeId;
@@ -81,39 +83,28 @@ export class MirrorService implements Service {
     return this.#role.isSource ? this.#routed.triedPartition : this.#triedPartition;
   }
 
-  tryGet(
-    key: Uint8Array,
-    start: number,
-    length: number,
-    isStale?: boolean,
-    minRevision = 0,
-    arrivedMs?: number,
-  ): 'found' | 'absent' | 'blocked' {
-    if (!this.#role.isSource) return this.#tryAtWatermark(key, start, length, isStale === true, minRevision, arrivedMs);
-    this.stalenessMs = 0;
-    return this.#routed.tryGet(key, start, length);
+  get stalenessMs(): number {
+    return this.#role.isSource ? this.#routed.stalenessMs : this.#stalenessMs;
+  }
+
+  tryGet(key: Uint8Array, start: number, length: number, options: TryOptions = {}, nowMs?: number): TriedGet {
+    if (this.#role.isSource) return this.#routed.tryGet(key, start, length, atSource(options), nowMs);
+    return this.#tryAtWatermark(key, start, length, options, nowMs);
   }
 
   /**
    * The hot path of an edge. It is synchronous, so it needs no pin. After 'blocked', `get` reads the key or reports the
    * error.
    */
-  #tryAtWatermark(
-    key: Uint8Array,
-    start: number,
-    length: number,
-    isStale: boolean,
-    minRevision: Revision,
-    arrivedMs: number | undefined,
-  ): 'found' | 'absent' | 'blocked' {
+  #tryAtWatermark(key: Uint8Array, start: number, length: number, options: TryOptions, nowMs?: number): TriedGet {
     const { host, engine } = this.#context;
     const hash = xxHash32(key, start, length);
     const partition = partitionOf(key, start, length, hash, host.groups.length);
     this.#triedPartition = partition;
     const group = host.groups[partition]!;
     const mark =
-      isStale && isInRanges(this.#role.ranges, key, start, length)
-        ? this.#localWatermark(group, minRevision, arrivedMs)
+      options.consistency === 'stale' && isInRanges(this.#role.ranges, key, start, length)
+        ? this.#localWatermark(group, options.minRevision ?? 0, nowMs)
         : null;
     if (mark === null) return 'blocked';
     const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, mark.revision);
@@ -124,14 +115,14 @@ export class MirrorService implements Service {
     return 'found';
   }
 
-  /** Returns the watermark if the replica here can serve a stale read at once, and sets `stalenessMs`. */
+  /** Returns the watermark if the replica here can serve a stale read at once, and sets `#stalenessMs`. */
   #localWatermark({ partition, appliedIndex }: Group, minRevision: Revision, nowMs?: number): Watermark | null {
     const { engine, staleness } = this.#context;
     const { mark } = this.#role.state;
     if (!this.#role.isKnown || mark === null || mark.revision < minRevision) return null;
     if (appliedIndex < mark.indexes[partition]! || engine.history.keptFrom > mark.revision) return null;
-    this.stalenessMs = nowMs === undefined ? staleness.ms : staleness.msAt(nowMs);
-    return this.stalenessMs > this.#maxStalenessMs ? null : mark;
+    this.#stalenessMs = nowMs === undefined ? staleness.ms : staleness.msAt(nowMs);
+    return this.#stalenessMs > this.#maxStalenessMs ? null : mark;
   }
 
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
@@ -147,7 +138,7 @@ export class MirrorService implements Service {
     const mark = isPlain ? this.#localWatermark(group, options.minRevision ?? 0) : null;
     if (mark === null) return this.#getAnywhere(key, options);
     // This read has only missed the cache. It needs no pin, as it checks afterwards that the history was kept.
-    options.onStaleness?.(this.stalenessMs);
+    options.onStaleness?.(this.#stalenessMs);
     return readVersion(engine, group, key.bytes, mark.revision).catch(() => this.#getAnywhere(key, options));
   }
 

@@ -6,6 +6,7 @@ import type {
   ReadOptions,
   Scan,
   ScanOptions,
+  TriedGet,
   VersionsOptions,
   VersionsPage,
 } from '../../../src/database/reads/scan.js';
@@ -40,7 +41,7 @@ export class LocalOnly implements Service {
     return this.local.triedPartition;
   }
 
-  tryGet(key: Uint8Array, start: number, length: number): 'found' | 'absent' | 'blocked' {
+  tryGet(key: Uint8Array, start: number, length: number): TriedGet {
     return this.local.tryGet(key, start, length);
   }
 

@@ -229,7 +229,7 @@ test('Rule reads-are-linearizable: a single node reads from disk without the rou
   const routed: string[] = [];
   const get = async (name: string): Promise<string | null> => {
     const key = hashKey(Buffer.from(name), 1);
-    const version = await node.service.getAlone(key, () => {
+    const version = await node.node.localGets.get(key, { at: 0 }, () => {
       routed.push(name);
       return node.service.get(key, { at: 0 });
     });

@@ -67,9 +67,8 @@ test('a leader declines the gets of users without the right, and a follower decl
   const access = { isEnabled: true, problem: null, ofUser } as unknown as Authenticator;
   const gets = ['ann', 'bob', ''].map((user) => ({ bytes: Buffer.from('key'), user }));
   const served = async ({ running }: Host): Promise<boolean[]> => {
-    const { host, localService, memory } = running!.node;
     const { results } = await world.run(
-      new ForwardedGets(host, localService, access, memory).handle({ partitions: [], gets }),
+      new ForwardedGets({ ...running!.node, access }).handle({ partitions: [], gets }),
     );
     return results.map(({ voters }) => voters.length > 0);
   };

@@ -22,7 +22,7 @@ export const NOT_CONFIRMED = 0;
 /** Stands for the index of a follower that confirms. The asking leader has its own. */
 export const FOLLOWS = 1;
 
-export interface Confirmation {
+export interface ConfirmedTerms {
   /** No write, read or scan of the partitions that the node leads has judged expiry later. */
   readonly clock: Revision;
   /** For each question: the commit index of a leader, `FOLLOWS` or `NOT_CONFIRMED`. */
@@ -32,7 +32,7 @@ export interface Confirmation {
 const NUMBERS_PER_QUESTION = 4;
 
 /** Both bodies are bare varints, as the generated code would make objects for each number. */
-export const CONFIRM: Rpc<readonly TermQuestion[], Confirmation> = {
+export const CONFIRM: Rpc<readonly TermQuestion[], ConfirmedTerms> = {
   number: peerWire.Rpc.CONFIRM_TERMS,
   request: {
     encode(questions) {
@@ -94,7 +94,7 @@ export function areQuorum({ joint, voters }: Configuration, a: MemberId, b: Memb
 }
 
 /** Answers the questions of another node. It changes no Raft core, and waits for nothing. */
-export function confirmTerms(host: GroupHost, questions: readonly TermQuestion[]): Confirmation {
+export function confirmTerms(host: GroupHost, questions: readonly TermQuestion[]): ConfirmedTerms {
   // Until no member is missing, this data directory may belong to another member (rule new-directory-new-member).
   const takesPart = host.missingMembers.length === 0;
   let clock = host.now();

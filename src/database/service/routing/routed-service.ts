@@ -1,7 +1,5 @@
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { etcdKindOf, etcdPartition } from '../../../base/etcd-keys.js';
-import { xxHash32 } from '../../../base/hash.js';
-import { partitionOf } from '../../../base/placement.js';
 import { featureMissing, type Feature, type Features } from '../../../base/versions.js';
 import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
 import type { StoredVersion, VersionView } from '../../../encoding/codec/versions.js';
@@ -14,11 +12,15 @@ import type { Key } from '../../commands/key.js';
 import type { AnyRequest } from '../../../encoding/json/query/request.js';
 import type { Queries } from '../../queries/queries.js';
 import type { QueryOptions } from '../../queries/query-options.js';
+import type { LocalGets, RoutedGet } from '../../reads/local-gets.js';
+import type { ReadConfirmation } from '../../reads/read-confirmation.js';
 import type {
   MultiGetResult,
   ReadOptions,
   Scan,
   ScanOptions,
+  TriedGet,
+  TryOptions,
   VersionsOptions,
   VersionsPage,
 } from '../../reads/scan.js';
@@ -37,6 +39,8 @@ import { SharedEntries } from './shared-entries.js';
 
 export interface RoutedServiceOptions extends RouterOptions {
   readonly features: Features;
+  /** If absent, each get that has to wait passes the router. */
+  readonly localGets?: Pick<LocalGets, 'get'>;
   /** If absent, watches are not available. */
   readonly watches?: Pick<Watches, 'open'>;
   /** If absent, queries are not available. */
@@ -63,7 +67,6 @@ export interface StreamGuard {
  */
 export class RoutedService implements Service {
   readonly nodeId: string;
-  triedPartition = 0;
   readonly #options: RoutedServiceOptions;
   readonly #local: LocalService;
   readonly #map: PartitionMap;
@@ -121,31 +124,37 @@ export class RoutedService implements Service {
     return this.#local.found;
   }
 
-  tryGet(key: Uint8Array, start: number, length: number): 'found' | 'absent' | 'blocked' {
-    if (this.#map.isAlone) {
-      const outcome = this.#local.tryGet(key, start, length);
-      this.triedPartition = this.#local.triedPartition;
-      return outcome;
-    }
-    // With other nodes, each read of the latest state needs a round.
-    this.triedPartition = partitionOf(key, start, length, xxHash32(key, start, length), this.partitionCount);
-    return 'blocked';
+  get triedPartition(): number {
+    return this.#local.triedPartition;
+  }
+
+  get stalenessMs(): number {
+    return this.#local.stalenessMs ?? 0;
+  }
+
+  tryGet(key: Uint8Array, start: number, length: number, options?: TryOptions, nowMs?: number): TriedGet {
+    return this.#local.tryGet(key, start, length, options, nowMs);
   }
 
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
-    const routed = (): Promise<StoredVersion | null> => this.#read(GET, key, options);
-    if (!this.#map.isAlone || options.at !== 0 || options.consistency === 'stale') return routed();
-    // A GET that misses the cache avoids the promises and closures of the router and of the general read path.
-    return this.#local.getAlone?.(key, routed) ?? routed();
+    const routed: RoutedGet = (confirmation) => this.#read(GET, key, options, confirmation);
+    const { localGets } = this.#options;
+    return localGets === undefined || options.at !== 0 ? routed() : localGets.get(key, options, routed);
   }
 
   versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
     return this.#read(VERSIONS, key, options);
   }
 
-  #read<O extends KeyReadOptions, T>(read: KeyRead<O, T>, key: Key, options: O): Promise<T> {
+  /** A confirmation that the read has waited for counts as its first attempt. */
+  #read<O extends KeyReadOptions, T>(read: KeyRead<O, T>, key: Key, options: O, tried?: ReadConfirmation): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.#router.start(new RoutedRead(read, key, options, this.#router.deadlineMs(), { resolve, reject }));
+      const router = this.#router;
+      const call = new RoutedRead(read, key, options, router.deadlineMs(tried?.beganMs), { resolve, reject });
+      const error = tried?.error ?? null;
+      if (error === null) router.start(call);
+      else if (isRefusal(error)) router.refused(call, error, this.nodeId);
+      else reject(error);
     });
   }
 

@@ -61,8 +61,8 @@ export class Router {
     this.#clock = options.clock;
   }
 
-  deadlineMs(): number {
-    return this.#clock.monotonicMs() + this.#options.requestTimeoutMs;
+  deadlineMs(beganMs: number = this.#clock.monotonicMs()): number {
+    return beganMs + this.#options.requestTimeoutMs;
   }
 
   start(call: RoutedCall): void {

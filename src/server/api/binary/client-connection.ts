@@ -2,9 +2,9 @@
 // must serve them with few system calls, and with bounded memory even if the client never reads a response.
 //
 // A connection therefore reads all complete frames in one loop. A Get whose key is in memory is answered within that
-// loop. Other requests are *in flight* until the service calls back, so responses may leave in any order. A range, a
-// query or a watch is a *stream*, which sends many responses under one request id. The responses of one loop turn are
-// written together (connection-output.ts).
+// loop, or in a cluster after its confirmation (held-gets.ts). Other requests are *in flight* until the service calls
+// back, so responses may leave in any order. A range, a query or a watch is a *stream*, which sends many responses under
+// one request id. The responses of one loop turn are written together (connection-output.ts).
 //
 // - The first request is the hello. Every request passes `#admit`, which checks the token and the rate limit.
 // - While too many requests are in flight, or the output is full, the connection reads no further request. TCP then
@@ -36,11 +36,12 @@ import { FrameSplitter } from '../../../encoding/codec/frame.js';
 import { keyLengthProblem } from '../../../database/commands/write-limits.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Connection } from '../../../ports/network.js';
-import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
+import type { MemoryShare } from '../../../ports/memory-budget.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import type { Service } from '../../../database/service/service.js';
 import { FOR_KEYS, type AuditedCall } from '../admission.js';
 import { BodyShare } from '../body-share.js';
+import { withinBudget } from '../budgeted-reads.js';
 import { networkOf } from '../client-address.js';
 import { keyText, type Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
@@ -50,6 +51,7 @@ import { ConnectionOutput, type OutputHost } from './connection-output.js';
 import { ConnectionStreams } from './connection-streams.js';
 import { ConnectionTimeouts } from './connection-timeouts.js';
 import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
+import { HeldGets, type HeldGet } from './held-gets.js';
 import type { PageFrame, PageStream } from './page-stream.js';
 import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
 import { LATEST_READ, stalenessField, staleRead, type Body } from './requests.js';
@@ -99,6 +101,7 @@ export class ClientConnection implements Session {
   requests: UnaryRequests;
   #inFlight = 0;
   #waitingReads = 0;
+  readonly #heldGets = new HeldGets(() => this.#wake());
   /** Ranges, watches and queries. */
   readonly #streams: ConnectionStreams;
   #reading = false;
@@ -160,6 +163,9 @@ export class ClientConnection implements Session {
     this.#reading = true;
     this.#underWay.readingBegins();
     const { maxBytes } = this.#output;
+    // While the gate holds requests, the node that has confirmed the gets may close.
+    if (this.#heldGets.isReady && this.#state === 'open' && !this.host.gate.isHolding)
+      this.#heldGets.retry(this.#retryGet);
     let waits = false;
     while (this.#state === 'hello' || this.#state === 'open') {
       if (this.#mustWait()) {
@@ -187,7 +193,14 @@ export class ClientConnection implements Session {
   #mustWait(): boolean {
     if (this.#share.isWaiting || (this.host.gate.isHolding && this.#state === 'open')) return true;
     const limits = this.host.limits;
-    return this.#inFlight >= limits.maxInFlight || this.#waitingReads >= limits.maxWaitingReads || this.#output.isFull;
+    const held = this.#heldGets;
+    if (this.#inFlight + held.length >= limits.maxInFlight || held.keyBytes >= limits.maxHeldKeyBytes) return true;
+    return this.#waitingReads >= limits.maxWaitingReads || this.#output.isFull;
+  }
+
+  /** Whether requests that have arrived could not be executed yet. */
+  get #hasBacklog(): boolean {
+    return this.#paused || this.#heldGets.isReady;
   }
 
   #waitForMemory(): void {
@@ -355,25 +368,55 @@ export class ClientConnection implements Session {
     else this.requests.get(this, id, key, options);
   }
 
-  /** Answers at once when the key is in memory. */
+  /** Answers at once when the key is in memory, and needs no confirmation. */
   #get(id: number, bytes: Uint8Array, keyStart: number, keyLength: number, options: ReadOptions): void {
     const problem = keyLengthProblem(keyLength);
     if (problem !== null) {
       this.answerError(id, problem);
       return;
     }
-    const { writer } = this.host;
-    const service = this.service;
-    const isStale = options.consistency === 'stale';
-    const outcome = service.tryGet(bytes, keyStart, keyLength, isStale, options.minRevision);
-    const valueBytes = outcome === 'found' ? service.found.length : 0;
-    if (outcome === 'blocked' || (valueBytes > SMALL_MESSAGE_BYTES && !this.host.memory.hasRoom(valueBytes))) {
-      this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
-      return;
+    const underWay = this.#underWay;
+    const { service, host } = this;
+    const outcome = withinBudget(
+      service.tryGet(bytes, keyStart, keyLength, options, underWay.readMs),
+      service,
+      host.memory,
+    );
+    if (typeof outcome === 'object') {
+      this.#heldGets.add(underWay.hold(outcome.group.partition), bytes, keyStart, keyLength, outcome);
+    } else if (outcome !== 'blocked') {
+      underWay.memoryGet();
+      this.#writeGet(id, outcome, options.consistency === 'stale' ? stalenessField(service.stalenessMs) : 0);
+    } else this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
+  }
+
+  /** Tries a get again after its confirmation. Returns false if the get must go on waiting. */
+  readonly #retryGet = (get: HeldGet): boolean => {
+    if (this.#output.isFull) return false;
+    const { call, keyStart, keyLength } = get;
+    const { options } = get.confirmation;
+    const { keys } = this.#heldGets;
+    const { service, host } = this;
+    const outcome = withinBudget(service.tryGet(keys, keyStart, keyLength, options), service, host.memory);
+    if (typeof outcome === 'object') {
+      get.confirmation = outcome;
+      return false;
     }
-    this.#underWay.memoryGet();
-    const found = service.found;
-    const stalenessMs = isStale ? stalenessField(service.stalenessMs) : 0;
+    if (outcome !== 'blocked') {
+      this.#underWay.confirmedGet(call);
+      this.#writeGet(call.id, outcome, 0);
+      if (host.writer.pendingBytes >= this.#output.maxBytes) this.#output.flush();
+      return true;
+    }
+    if (this.#waitingReads >= host.limits.maxWaitingReads) return false;
+    this.#underWay.resume(call);
+    this.requests.get(this, call.id, keys.subarray(keyStart, keyStart + keyLength), options);
+    return true;
+  };
+
+  #writeGet(id: number, outcome: 'found' | 'absent', stalenessMs: number): void {
+    const { writer } = this.host;
+    const { found } = this.service;
     if (outcome === 'absent') {
       writer.reserve(maxGetAnswerFrameBytes(0, 0));
       writer.at = writeAbsentAnswerFrame(writer.bytes, writer.at, id, stalenessMs);
@@ -529,14 +572,14 @@ export class ClientConnection implements Session {
     this.#awake = false;
     if (this.#state === 'closed') return;
     this.#output.flush(true);
-    if (this.#paused) this.#readRequests();
+    if (this.#hasBacklog) this.#readRequests();
     this.#endWhenDone();
   }
 
   #drained(): void {
     if (!this.#output.drained()) return;
     for (const range of this.#streams.values()) range.resume();
-    if (this.#paused) this.#readRequests();
+    if (this.#hasBacklog) this.#readRequests();
     // Watches come last, because they may fill the output again.
     this.#output.sendDeferred();
   }
@@ -544,7 +587,7 @@ export class ClientConnection implements Session {
   // --- A reopening of the node ---
 
   get isDrained(): boolean {
-    if (this.#inFlight > 0) return false;
+    if (this.#inFlight > 0 || this.#heldGets.isConfirming) return false;
     for (const stream of this.#streams.values()) if (stream.isExecuting) return false;
     return true;
   }
@@ -555,7 +598,7 @@ export class ClientConnection implements Session {
 
   /** A closed connection tells the client that the outcome of its requests is unknown. */
   abortRequests(): void {
-    if (!this.#isIdle) this.#close();
+    if (this.#inFlight > 0 || this.#heldGets.isConfirming || this.#streams.size > 0) this.#close();
   }
 
   useCurrentNode(): void {
@@ -575,7 +618,7 @@ export class ClientConnection implements Session {
   }
 
   gateOpened(): void {
-    if (this.#paused) this.#wake();
+    if (this.#hasBacklog) this.#wake();
   }
 
   // --- The end ---
@@ -605,7 +648,7 @@ export class ClientConnection implements Session {
   }
 
   get #isIdle(): boolean {
-    return this.#inFlight === 0 && this.#streams.size === 0;
+    return this.#inFlight === 0 && this.#heldGets.length === 0 && this.#streams.size === 0;
   }
 
   #endWhenDone(): void {
@@ -641,7 +684,7 @@ export class ClientConnection implements Session {
     this.#output.close();
     this.#splitter.drop();
     this.#share.giveBack();
-    this.#underWay.abort();
+    this.#underWay.abort(this.#heldGets.takeAll());
     this.#streams.clear();
     this.host.closed(this);
   }

@@ -15,7 +15,7 @@ export interface RequestObservers {
 type Names = AuditedCall['names'] | null;
 
 /** A request in flight. Its strings are getters, so they are built only if the request is audited or slow. */
-class BinaryCall implements AdmittedRequest {
+export class BinaryCall implements AdmittedRequest {
   readonly id: number;
   readonly series: RequestSeries;
   readonly partition: number;
@@ -94,6 +94,21 @@ export class RequestsUnderWay {
     this.#waiting.add(this.#take(partition));
   }
 
+  /** The caller keeps the request that began last, until it passes the request to `confirmedGet` or `resume`. */
+  hold(partition: number): BinaryCall {
+    return this.#take(partition);
+  }
+
+  /** A request that was held waits for its answer like any other. */
+  resume(call: BinaryCall): void {
+    this.#waiting.add(call);
+  }
+
+  /** Memory has answered a Get that was held. */
+  confirmedGet(call: BinaryCall): void {
+    this.#observers.admission.ended(call, OK, this.readMs - call.startedMs);
+  }
+
   /** The request that began last has no answer of its own. */
   forget(): void {
     this.#series = null;
@@ -128,9 +143,9 @@ export class RequestsUnderWay {
   }
 
   /** The client has gone. */
-  abort(): void {
+  abort(held: readonly BinaryCall[]): void {
     const nowMs = this.#observers.clock.monotonicMs();
-    for (const call of this.#waiting.takeAll())
+    for (const call of [...held, ...this.#waiting.takeAll()])
       this.#observers.admission.ended(call, 'aborted', nowMs - call.startedMs);
   }
 

@@ -3,10 +3,13 @@
 // any reason is declined. The other node then forwards that get on its own, and receives the error.
 
 import { AssertionFailure } from '../../../base/assert.js';
-import { errorOrThrow } from '../../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { PayloadSlabs } from '../../../base/payload-slabs.js';
 import type { Authenticator } from '../../../database/access/authenticator.js';
-import { hashKey } from '../../../database/commands/key.js';
+import { hashKey, type Key } from '../../../database/commands/key.js';
 import { keyLengthProblem } from '../../../database/commands/write-limits.js';
+import type { RoutedGet } from '../../../database/reads/local-gets.js';
+import type { Reads } from '../../../database/reads/open-reads.js';
 import {
   DECLINED,
   type FollowerTerm,
@@ -16,7 +19,8 @@ import {
   type LeaderResult,
 } from '../../../database/reads/quorum-reads/gets-rpc.js';
 import { MAX_GETS } from '../../../database/reads/quorum-reads/remote-gets.js';
-import type { NodeService } from '../../../database/service/node-service.js';
+import type { ReadConfirmation } from '../../../database/reads/read-confirmation.js';
+import type { StoredVersion, VersionView } from '../../../encoding/codec/versions.js';
 import type { MemoryBudget } from '../../../ports/memory-budget.js';
 import { ResponseMemory } from '../../../ports/response-memory.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
@@ -25,18 +29,35 @@ import { admitForwarded } from '../admission.js';
 
 /** When the values of a response have reached this size, or the memory budget is full, its other gets are declined. */
 const MAX_VALUES_BYTES = 4 << 20;
+const SLAB_BYTES = 16 << 10;
+
+export interface ForwardedGetsOptions extends Pick<Reads, 'localGets' | 'confirmations'> {
+  readonly host: GroupHost;
+  readonly access: Authenticator;
+  readonly memory: MemoryBudget;
+}
+
+/** The leader's half of the confirmation of one partition, and the state of the leader at that moment. */
+interface LedPartition extends Pick<LeaderResult, 'term' | 'voters'> {
+  readonly confirmation: ReadConfirmation;
+}
+
+/** Takes the value of one get. */
+type Keep = (version: StoredVersion | null) => void;
+
+const DECLINE: RoutedGet = () => Promise.reject(new CairnError('not_ready', 'the get must be forwarded on its own'));
 
 export class ForwardedGets {
+  readonly #options: ForwardedGetsOptions;
   readonly #host: GroupHost;
-  readonly #local: NodeService;
   readonly #access: Authenticator;
-  readonly #memory: MemoryBudget;
+  /** Small copies share a slab, because a separate allocation would cost more than the lookup. */
+  readonly #slabs = new PayloadSlabs(SLAB_BYTES);
 
-  constructor(host: GroupHost, local: NodeService, access: Authenticator, memory: MemoryBudget) {
-    this.#host = host;
-    this.#local = local;
-    this.#access = access;
-    this.#memory = memory;
+  constructor(options: ForwardedGetsOptions) {
+    this.#options = options;
+    this.#host = options.host;
+    this.#access = options.access;
   }
 
   async handle({ partitions, gets }: GetsRequest): Promise<GetsResponse> {
@@ -44,21 +65,23 @@ export class ForwardedGets {
     if (this.#host.missingMembers.length > 0 || gets.length > MAX_GETS) return { terms: [], results: [] };
     const terms = partitions.map((partition) => this.#termOf(partition));
     const results = gets.map(() => DECLINED);
-    const memory = new ResponseMemory(this.#memory.share('peer'));
+    const memory = new ResponseMemory(this.#options.memory.share('peer'));
     const hasRoom = (): boolean => memory.bytes < MAX_VALUES_BYTES && !memory.isRefused;
-    let pending = 1;
-    // Most keys are in memory, and callbacks save a promise for each of them.
-    await new Promise<void>((resolve) => {
-      const settle = (position: number, result: LeaderResult): void => {
-        if (hasRoom() && memory.tryAdd(result.version?.value.length ?? 0)) results[position] = result;
-        if (--pending === 0) resolve();
-      };
-      for (let i = 0; i < gets.length && hasRoom(); i++) {
-        pending++;
-        this.#read(gets[i]!, (result) => settle(i, result));
-      }
-      if (--pending === 0) resolve();
-    });
+    const waiting: Promise<void>[] = [];
+    let led: LedPartition | null = null;
+    for (let i = 0; i < gets.length && hasRoom(); i++) {
+      if (!this.#isAllowed(gets[i]!)) continue;
+      const key = hashKey(gets[i]!.bytes, this.#host.groups.length);
+      // The gets of a partition follow each other.
+      if (led?.confirmation.group.partition !== key.partition) led = this.#lead(key.partition);
+      if (led === null) continue;
+      const { term, voters, confirmation } = led;
+      const reading = this.#read(key, confirmation, (version) => {
+        if (hasRoom() && memory.tryAdd(version?.value.length ?? 0)) results[i] = { term, voters, version };
+      });
+      if (reading !== null) waiting.push(reading);
+    }
+    if (waiting.length > 0) await Promise.all(waiting);
     memory.share.release();
     return { terms, results };
   }
@@ -69,19 +92,26 @@ export class ForwardedGets {
     return { term: raft.term, member: raft.repairing || raft.leader === NO_MEMBER ? NO_MEMBER : raft.id };
   }
 
-  #read(get: ForwardedGet, done: (result: LeaderResult) => void): void {
-    const key = hashKey(get.bytes, this.#local.partitionCount);
-    const { term, configuration } = this.#host.groups[key.partition]!.raft;
-    const isReading =
-      this.#isAllowed(get) &&
-      this.#local.getUnconfirmed(key, {
-        resolve: (version) => done({ term, voters: configuration.voters, version }),
-        reject: (error) => {
-          if (error instanceof AssertionFailure) throw error;
-          done(DECLINED);
-        },
-      });
-    if (!isReading) done(DECLINED);
+  #lead(partition: number): LedPartition | null {
+    const group = this.#host.groups[partition]!;
+    const confirmation = this.#options.confirmations.asLeader(group);
+    return confirmation && { term: group.raft.term, voters: group.raft.configuration.voters, confirmation };
+  }
+
+  /** Returns null if the key was in memory, as most keys are. */
+  #read(key: Key, { options }: ReadConfirmation, keep: Keep): Promise<void> | null {
+    const { localGets } = this.#options;
+    const outcome = localGets.tryGet(key.bytes, 0, key.bytes.length, options);
+    if (outcome !== 'found' && outcome !== 'absent') return localGets.get(key, options, DECLINE).then(keep, decline);
+    keep(outcome === 'found' ? this.#copyOf(localGets.found) : null);
+    return null;
+  }
+
+  #copyOf({ bytes, start, length, revision, expiresAtMs, contentType }: VersionView): StoredVersion {
+    const value = this.#slabs.view(this.#slabs.reserve(length), length);
+    this.#slabs.take(length);
+    value.set(bytes.subarray(start, start + length));
+    return { value, revision, expiresAtMs, contentType };
   }
 
   #isAllowed({ bytes, user }: ForwardedGet): boolean {
@@ -93,4 +123,8 @@ export class ForwardedGets {
       return false;
     }
   }
+}
+
+function decline(error: unknown): void {
+  if (error instanceof AssertionFailure) throw error;
 }

@@ -1,10 +1,10 @@
 import { CairnError } from '../../../base/errors.js';
 import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import { SMALL_MESSAGE_BYTES } from '../../../ports/memory-budget.js';
+import type { ConfirmationWaiter, ReadConfirmation } from '../../../database/reads/read-confirmation.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import { NO_BYTES, readOptionsOf } from '../binary/requests.js';
-import { isLarge, sendLargeVersion } from '../budgeted-reads.js';
+import { isLarge, sendLargeVersion, withinBudget } from '../budgeted-reads.js';
 import { Exchange } from '../http/exchange.js';
 import { KEY_OFFSET, KEY_PATH } from '../http/request/key.js';
 import {
@@ -145,63 +145,91 @@ export const GET: Operation<'get'> = {
   },
 };
 
+/** What a request asks for, beside its key. */
+interface GetParameters {
+  readonly ifNoneMatch: string;
+  readonly consistency: Consistency;
+  readonly isRaw: boolean;
+}
+
 /**
- * Answers before it returns when the key is in memory. That path makes no promise and no closure,
- * and its body is a view of scratch memory.
+ * Answers before it returns when the key is in memory and needs no confirmation. That path makes no promise and no
+ * closure, and its body is a view of scratch memory.
  */
 function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): void {
   try {
     const { service } = target;
-    const { key, headers } = target.context;
-    const { ifNoneMatch } = headers;
-    key.decode(request.getUrl(), KEY_OFFSET);
+    const { key, headers, memory } = target.context;
+    const path = request.getUrl();
+    key.decode(path, KEY_OFFSET);
     let consistency = LINEARIZABLE;
     let isRaw = false;
+    let at = 0;
     if (query === STALE_QUERY) consistency = STALE;
     else if (query.size > 0) {
-      if (isVersionsQuery(query)) {
-        answerVersions(target, query);
-        return;
-      }
+      if (isVersionsQuery(query)) return answerVersions(target, query);
       isRaw = booleanParameter(query, 'raw');
       consistency = consistencyOf(query);
-      const at = timestampParameter(query, target.context);
-      if (at !== 0) {
-        readLater(new Exchange(target), at, ifNoneMatch, consistency, isRaw);
-        return;
-      }
+      at = timestampParameter(query, target.context);
     }
-    const isStale = consistency !== LINEARIZABLE;
-    const minRevision = isStale ? consistency.minRevision : 0;
-    const outcome = service.tryGet(key.bytes, 0, key.length, isStale, minRevision, target.startedMs);
+    const parameters = { ifNoneMatch: headers.ifNoneMatch, consistency, isRaw };
+    if (at !== 0) return readLater(new Exchange(target), parameters, { at });
+    const outcome = withinBudget(
+      service.tryGet(key.bytes, 0, key.length, consistency, target.startedMs),
+      service,
+      memory,
+    );
     target.partition = service.triedPartition;
-    const stalenessMs = isStale ? (service.stalenessMs ?? 0) : NOT_STALE;
-    const bytes = outcome === 'found' ? service.found.length : 0;
-    const mustWait = bytes > SMALL_MESSAGE_BYTES && !target.context.memory.hasRoom(bytes);
-    switch (mustWait ? 'blocked' : outcome) {
-      case 'found':
-        writeVersion(target, key, service.found, ifNoneMatch, stalenessMs, isRaw);
-        return;
-      case 'absent':
-        writeProblem(target, notFound(key.text(), stalenessMs));
-        return;
-      case 'blocked':
-        readLater(new Exchange(target), 0, ifNoneMatch, consistency, isRaw);
-        return;
-    }
+    if (outcome === 'found' || outcome === 'absent') writeOutcome(target, outcome, parameters);
+    else if (outcome === 'blocked') readLater(new Exchange(target), parameters, { at });
+    else outcome.wait(new HeldGet(new Exchange(target), path, parameters, outcome));
   } catch (error) {
     writeProblem(target, error);
   }
 }
 
+/** Answers with what `tryGet` has just found for the key in the context's decoder. */
+function writeOutcome(target: AnswerTarget, outcome: 'found' | 'absent', parameters: GetParameters): void {
+  const { service, context } = target;
+  const stalenessMs = parameters.consistency === LINEARIZABLE ? NOT_STALE : (service.stalenessMs ?? 0);
+  if (outcome === 'absent') writeProblem(target, notFound(context.key.text(), stalenessMs));
+  else writeVersion(target, context.key, service.found, parameters.ifNoneMatch, stalenessMs, parameters.isRaw);
+}
+
+/** A GET that waits for a confirmation. Decoding the path again costs less than a copy of the key. */
+class HeldGet implements ConfirmationWaiter {
+  readonly #exchange: Exchange;
+  readonly #path: string;
+  readonly #parameters: GetParameters;
+  readonly #confirmation: ReadConfirmation;
+
+  constructor(exchange: Exchange, path: string, parameters: GetParameters, confirmation: ReadConfirmation) {
+    this.#exchange = exchange;
+    this.#path = path;
+    this.#parameters = parameters;
+    this.#confirmation = confirmation;
+  }
+
+  confirmationEnded(): void {
+    const exchange = this.#exchange;
+    if (!exchange.isOpen) return;
+    const { service } = exchange;
+    const { key, memory } = exchange.context;
+    const { options } = this.#confirmation;
+    try {
+      key.decode(this.#path, KEY_OFFSET);
+      const outcome = withinBudget(service.tryGet(key.bytes, 0, key.length, options), service, memory);
+      if (outcome !== 'found' && outcome !== 'absent') return readLater(exchange, this.#parameters, options);
+      exchange.answerWith((target) => writeOutcome(target, outcome, this.#parameters));
+    } catch (error) {
+      exchange.fail(error);
+    }
+  }
+}
+
 /** Reads the key in the context's decoder. The read may wait for the disk, for another node, or for memory. */
-function readLater(
-  exchange: Exchange,
-  at: number,
-  ifNoneMatch: string,
-  consistency: Consistency,
-  isRaw: boolean,
-): void {
+function readLater(exchange: Exchange, parameters: GetParameters, { at, confirmation }: ReadOptions): void {
+  const { ifNoneMatch, consistency, isRaw } = parameters;
   const { context, service } = exchange;
   const key = context.key.hashed(context.partitionCount);
   const { partition } = key;
@@ -217,8 +245,8 @@ function readLater(
     exchange.answerWith((target) => writeVersion(target, keyBytes, viewOf(version), ifNoneMatch, stalenessMs, isRaw));
   };
   const options: ReadOptions = isStale
-    ? { at, caller: exchange, onStaleness: (ms) => (stalenessMs = ms), ...consistency }
-    : { at, caller: exchange };
+    ? { at, confirmation, caller: exchange, onStaleness: (ms) => (stalenessMs = ms), ...consistency }
+    : { at, confirmation, caller: exchange };
   const answerWithinBudget = (version: StoredVersion | null): void => {
     if (isLarge(version)) exchange.failOn(sendLargeVersion(exchange, version, () => service.get(key, options), answer));
     else answer(version);

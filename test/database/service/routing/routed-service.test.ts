@@ -329,18 +329,6 @@ test('so are its bytes; one value that is larger than the bound still goes throu
   );
 });
 
-test('a read of memory is answered here when there is no other node, else it is left to get, with its partition', async () => {
-  const world = worldLedBy('n2');
-  const key = Buffer.from(keyIn(5));
-  const { routed } = world.node('n1');
-  assert.equal(routed.tryGet(key, 0, key.length), 'blocked');
-  assert.equal(routed.triedPartition, 5);
-  world.elect('n1');
-  assert.equal(routed.tryGet(key, 0, key.length), 'blocked', 'a leader has to hear from others too');
-  world.node('n1').isAlone = true;
-  assert.equal(routed.tryGet(key, 0, key.length), 'absent');
-});
-
 test('a get is served by this node when it has the data, with all its options', async () => {
   const world = worldLedBy('n2');
   const node = world.node('n1');

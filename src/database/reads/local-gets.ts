@@ -1,0 +1,266 @@
+// The whole way of a point read in this node's replicas.
+//
+// In the *common case* a get needs only a *basis*, which says how current the replica is, and one lookup:
+// - A single node is always current.
+// - A stale get relies on the last ReadIndex round.
+// - A linearizable get in a cluster first waits for a confirmation, which it shares with the other gets of its round.
+// `tryGet` serves this case without allocating, and `get` continues it after a cache miss.
+//
+// The *general path*, `readNewest`, serves the rest with a ReadIndex round of its own: a locked key, a key that has only
+// just expired, and each attempt of the router after an error.
+
+import { compareBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { failpoint } from '../../base/failpoints.js';
+import { xxHash32 } from '../../base/hash.js';
+import { bugPlanted } from '../../base/mutations.js';
+import { partitionOf } from '../../base/placement.js';
+import type { Revision } from '../../base/times.js';
+import type { StoredVersion } from '../../encoding/codec/versions.js';
+import { succeedsWithin } from '../../ports/backoff.js';
+import type { ClusterContext } from '../../replication/cluster/context.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { Group } from '../../replication/groups/group.js';
+import type { RevisionClock } from '../../replication/groups/revision-clock.js';
+import { isCorruption } from '../../storage/engine/damage/read-errors.js';
+import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
+import type { FoundRecord } from '../../storage/engine/point-read.js';
+import { isAbsentAt, recordExpiresAt } from '../../storage/lsm/record.js';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Key } from '../commands/key.js';
+import type { OpenIntent } from '../transactions/open-record.js';
+import type { Transactions } from '../transactions/transactions.js';
+import type { Confirmed, Freshness } from './freshness.js';
+import type { MirrorView } from './mirror-view.js';
+import type { Confirmations } from './quorum-reads/confirmations.js';
+import { ReadConfirmation } from './read-confirmation.js';
+import { RecordView, storedVersion } from './record-view.js';
+import type { ReadOptions, TriedGet, TryOptions } from './scan.js';
+import type { ReadTimestamps } from './timestamps/read-timestamps.js';
+
+export interface LocalGetsOptions extends Pick<ClusterContext, 'host' | 'engine' | 'clock' | 'roundTrips'> {
+  readonly revisionClock: RevisionClock;
+  readonly mirrorView: MirrorView;
+  readonly transactions: Transactions;
+  readonly timestamps: ReadTimestamps;
+  readonly freshness: Freshness<Group>;
+  readonly confirmations: Confirmations;
+}
+
+/** Reads a key that the common case cannot serve. It is given the confirmation that the get has waited for. */
+export type RoutedGet = (confirmation?: ReadConfirmation) => Promise<StoredVersion | null>;
+
+type Basis = 'alone' | Confirmed | ReadConfirmation;
+type Verdict = 'found' | 'absent' | 'expired' | 'blocked';
+
+/** Most transactions end much sooner. It takes three round trips more to ask, resolve and commit. */
+const LOCK_TIMEOUT_MS = 250;
+
+type Since = Pick<OpenIntent, 'revision' | 'sinceMs'>;
+
+/** Stands for a key that may have been locked at any time. */
+const NOT_KNOWN: Since = { revision: 1, sinceMs: 0 };
+
+type ShowNewest<T> = (newest: FoundRecord | null, at: Revision) => T | Promise<T>;
+
+export class LocalGets {
+  /** See `Service` for these three results of `tryGet`. */
+  readonly found = new RecordView();
+  triedPartition = 0;
+  stalenessMs = 0;
+  readonly #options: LocalGetsOptions;
+  readonly #host: GroupHost;
+  readonly #engine: Engine;
+  readonly #groups: readonly Group[];
+  readonly #transactions: Transactions;
+  readonly #freshness: Freshness<Group>;
+
+  constructor(options: LocalGetsOptions) {
+    this.#options = options;
+    this.#host = options.host;
+    this.#engine = options.engine;
+    this.#groups = options.host.groups;
+    this.#transactions = options.transactions;
+    this.#freshness = options.freshness;
+  }
+
+  // --- The common case.
+
+  /** See `Service.tryGet`. */
+  tryGet(key: Uint8Array, start: number, length: number, options: TryOptions = {}, nowMs?: number): TriedGet {
+    const hash = xxHash32(key, start, length);
+    const partition = partitionOf(key, start, length, hash, this.#groups.length);
+    this.triedPartition = partition;
+    const group = this.#groups[partition]!;
+    const basis = this.#basisOf(group, options, nowMs);
+    if (basis instanceof ReadConfirmation && basis.isPending) return basis;
+    if (basis === null || this.#mayBeLocked(partition, key, start, length)) return 'blocked';
+    const engine = this.#engine;
+    try {
+      const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, LATEST);
+      if (code === BLOCKED) return 'blocked';
+      const { hit } = engine;
+      const verdict = this.#judge(basis, code === ABSENT ? null : hit.bytes, hit.start, hit.revision);
+      if (verdict === 'found') this.found.set(hit.bytes, hit.start, hit.length, hit.revision, engine.clockSteps);
+      if (verdict !== 'expired') return verdict;
+      const expired = { bytes: key.subarray(start, start + length), hash, partition };
+      return this.#staysExpired(basis, expired, recordExpiresAt(hit.bytes, hit.start)) ? 'absent' : 'blocked';
+    } catch (error) {
+      if (isCorruption(error)) return 'blocked';
+      throw error;
+    }
+  }
+
+  /** Does the same as `tryGet`, but waits for the confirmation and the disk. */
+  get(key: Key, options: ReadOptions, routed: RoutedGet): Promise<StoredVersion | null> {
+    const group = this.#groups[key.partition]!;
+    const basis = this.#basisOf(group, options);
+    if (basis instanceof ReadConfirmation && basis.isPending) {
+      return basis.ended().then(() => this.get(key, { ...options, confirmation: basis }, routed));
+    }
+    const tried = options.confirmation?.group === group ? options.confirmation : undefined;
+    if (basis === null || this.#mayBeLocked(key.partition, key.bytes, 0, key.bytes.length)) return routed(tried);
+    return this.#readFromDisk(key, basis, options, () => routed(tried));
+  }
+
+  async #readFromDisk(key: Key, basis: Basis, options: ReadOptions, routed: RoutedGet): Promise<StoredVersion | null> {
+    const space = spaceOf(this.#groups[key.partition]!.replicaId, USER_DATA);
+    try {
+      const newest = await this.#engine.read(space, key.bytes, key.hash, LATEST);
+      const verdict = this.#judge(basis, newest?.record ?? null, 0, newest?.revision ?? 0);
+      options.onStaleness?.(basis !== 'alone' && 'asOfMs' in basis ? this.#freshness.stalenessMs(basis) : 0);
+      if (verdict === 'found') return storedVersion(newest!.record, newest!.revision, this.#engine.clockSteps);
+      if (verdict === 'absent') return null;
+      // An expired key is read again, because a write may have renewed it during the wait for the disk.
+    } catch (error) {
+      if (!isCorruption(error)) throw error;
+    }
+    return routed();
+  }
+
+  /** Returns null if the common case does not apply. Sets `stalenessMs`. */
+  #basisOf(group: Group, { consistency, confirmation }: TryOptions, nowMs?: number): Basis | null {
+    this.stalenessMs = 0;
+    if (this.#host.readsAlone(group)) return 'alone';
+    if (confirmation?.group === group) return confirmation.isPending || confirmation.isValid ? confirmation : null;
+    if (!group.isCurrent) return null;
+    if (consistency !== 'stale') return this.#options.confirmations.next(group);
+    const atMs = nowMs ?? this.#options.clock.monotonicMs();
+    const recent = this.#freshness.recent(group, atMs);
+    if (recent !== null) this.stalenessMs = this.#freshness.stalenessMs(recent, atMs);
+    return recent;
+  }
+
+  #mayBeLocked(partition: number, key: Uint8Array, start: number, length: number): boolean {
+    const { records } = this.#transactions;
+    if (records.intentCount === 0 && records.unreadCount === 0) return false;
+    if (!records.isRead(partition)) return true;
+    const hasIntents = records.of(partition).intents.size > 0;
+    return hasIntents && records.holderOf(partition, key.subarray(start, start + length)) !== null;
+  }
+
+  /** `record` has the newest version of a key at `start`. It is null if the key has no version. */
+  #judge(basis: Basis, record: Uint8Array | null, start: number, revision: Revision): Verdict {
+    if (record !== null) {
+      if (recordExpiresAt(record, start) !== 0) {
+        const now = basis === 'alone' ? this.#host.now() : basis.timestamp;
+        return isAbsentAt(record, start, Math.max(now, revision)) ? 'expired' : 'found';
+      }
+      if (!isAbsentAt(record, start, revision)) return 'found';
+    }
+    // A compaction leaves no trace of a value that has expired below the history floor.
+    const mayHaveExpired = basis instanceof ReadConfirmation && this.#engine.history.floor > basis.bound;
+    return mayHaveExpired && !bugPlanted('pair-read-judges-expiry') ? 'blocked' : 'absent';
+  }
+
+  /**
+   * Whether no later read can show the version that has expired. For that, no clock may fall below the expiry again, and
+   * no write from before the expiry may still renew the key.
+   */
+  #staysExpired(basis: Basis, key: Key, expiry: Revision): boolean {
+    const isDecided = expiry <= this.#options.timestamps.completeUpTo(key.partition);
+    if (basis instanceof ReadConfirmation)
+      return (isDecided && expiry <= basis.bound) || bugPlanted('pair-read-judges-expiry');
+    if (basis !== 'alone') return true;
+    const group = this.#groups[key.partition]!;
+    const { locks } = this.#transactions;
+    if (!isDecided && (group.findUnapplied(USER_DATA, key) || locks.isKeyLocked(group, key.bytes))) return false;
+    const { revisionClock } = this.#options;
+    const at = Math.max(this.#host.now(), expiry);
+    if (at > revisionClock.durableBound) return false;
+    revisionClock.raise(at);
+    return true;
+  }
+
+  // --- The general path.
+
+  /**
+   * The general path. Finds the newest version of a key, which may be a tombstone or expired. Resolves with what `show`
+   * makes of that version, and of the timestamp at which expiry is judged.
+   */
+  async readNewest<T>(key: Key, options: ReadOptions, show: ShowNewest<T>): Promise<T> {
+    const { bytes, hash, partition } = key;
+    const group = this.#groups[partition]!;
+    // Expiry is judged at the start of the read. Judged later, a key that was written again in time
+    // could seem absent.
+    const alone = this.#host.readsAlone(group);
+    const isStale = options.consistency === 'stale';
+    const confirmed = alone ? null : isStale ? await this.#freshness.last(group) : await this.#freshness.pass(group);
+    const now = confirmed === null ? this.#host.now() : confirmed.timestamp;
+    const passLocks = (): Promise<void> | null =>
+      isStale
+        ? null
+        : this.#transactions.gate.pass([group], now, (locked) => compareBytes(locked, bytes) === 0, LATEST);
+    const passing = passLocks();
+    if (passing !== null) await passing;
+    const lock = isStale ? await this.#lockMet(group, bytes, now) : null;
+    const complete = isStale ? Infinity : this.#options.timestamps.completeUpTo(group.partition);
+    let version = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
+    const expiry = version === null ? 0 : recordExpiresAt(version.record, 0);
+    if (expiry > complete && expiry <= now && !bugPlanted('server-expired-before-decided')) {
+      failpoint('server-expiry-met');
+      await this.#options.timestamps.complete(group.partition, expiry, now);
+      // A transaction that has found the value may have locked it just before.
+      const passingAgain = passLocks();
+      if (passingAgain !== null) await passingAgain;
+      version = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
+    }
+    if (isStale) {
+      const states = [confirmed, lock === null ? null : this.#stateBefore(lock, alone)];
+      const ages = states.map((state) => (state === null ? 0 : this.#freshness.stalenessMs(state)));
+      options.onStaleness?.(Math.max(...ages));
+    }
+    if (version === null) return show(null, now);
+    const at = Math.max(now, version.revision);
+    // With several voters, the round itself has bound their clocks to its timestamp.
+    const isExpired = recordExpiresAt(version.record, 0) !== 0 && isAbsentAt(version.record, 0, at);
+    // The source was fenced during this read. The key may still be alive by the clock of the new source.
+    if (isExpired && this.#options.mirrorView.position.isOn === true) {
+      throw new CairnError(
+        'unavailable',
+        'the read was interrupted, because this cluster has just become a mirror of another cluster; retry',
+      );
+    }
+    if (alone && isExpired) await this.#host.raiseClockDurably(at);
+    return show(version, at);
+  }
+
+  /**
+   * Returns the intent on the key of a stale read, if the outcome of its transaction is not known
+   * in time. The transaction may have committed.
+   */
+  async #lockMet(group: Group, key: Uint8Array, now: Revision): Promise<Since | null> {
+    const { records, gate } = this.#transactions;
+    const { partition } = group;
+    const isKey = (locked: Uint8Array): boolean => compareBytes(locked, key) === 0;
+    const timeoutMs = LOCK_TIMEOUT_MS + 3 * this.#options.roundTrips.longestMs;
+    const passing = gate.pass([group], now, isKey, LATEST, timeoutMs);
+    if (passing === null || (await succeedsWithin(this.#options.clock, passing, timeoutMs))) return null;
+    return records.isRead(partition) ? records.holderOf(partition, key) : NOT_KNOWN;
+  }
+
+  /** What was read from a locked key was current when the intent was written. */
+  #stateBefore({ revision, sinceMs }: Since, isAlone: boolean): Confirmed {
+    return isAlone ? { asOfMs: sinceMs, timestamp: revision } : this.#freshness.byWallClock(revision, sinceMs);
+  }
+}
