@@ -9,6 +9,7 @@ import { root, stopAll } from './runner/child.js';
 import { figureText, json, table, type RowResult } from './runner/report.js';
 import { Unavailable, type Figure, type Row } from './runner/row.js';
 import { againstCommit } from './server/against-commit.js';
+import { growingCluster } from './server/growing-cluster/growing-cluster.js';
 import { fewerPartitions } from './server/partitions.js';
 import { rows } from './server/rows.js';
 import { targetsText } from './server/targets/report.js';
@@ -24,7 +25,8 @@ const USAGE = `npm run bench [-- OPTION...]
   --only NAME       only rows whose name contains NAME; separate several by commas
   --against COMMIT  run that commit and today's build at the same time, and compare their CPU time
                     for a GET, a range, a PUT and a batch; other rows run only with --only.
-                    With --only partitions, that commit is the side with 64 partitions
+                    With --only partitions, that commit is the side with 64 partitions. With
+                    --only growing-cluster, three nodes of that commit are a second baseline
   --other-node FILE the Node.js executable that runs the built-in server in the row node-http-get
   --partitions N    start all nodes with N partitions. By default the nodes choose, but --against and the
                     rows of transactions and moves use 64. The row "partitions" compares N (1) with 64
@@ -229,7 +231,8 @@ if (only.length > 0 && chosen.length === 0) {
   process.stderr.write(`no row matches ${only.join(', ')}; --list prints the names\n`);
   process.exit(2);
 }
-if (against !== undefined && !chosen.includes(fewerPartitions)) chosen.push(againstCommit(against));
+if (against !== undefined && !chosen.some((row) => row === fewerPartitions || row === growingCluster))
+  chosen.push(againstCommit(against));
 // Every node inherits the variable, whichever row starts the node.
 if (chosenOptions.partitions !== undefined) process.env['CAIRN_PARTITIONS'] = String(chosenOptions.partitions);
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {

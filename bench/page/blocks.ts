@@ -4,6 +4,7 @@ import { numberText, ratioText, seriesText, type SavedRun } from '../runner/repo
 import type { Figure } from '../runner/row.js';
 import { median, spread } from '../runner/statistics.js';
 import {
+  secureNodesLines,
   targetsByRuntime,
   targetsPageLines,
   targetsReadmeLines,
@@ -48,6 +49,7 @@ function linesOf(block: string, find: Find): string[] {
   if (block === 'http-servers') return httpServerLines(find);
   if (block === 'generator') return generatorLines(find);
   if (block === 'growing-cluster') return growthLines(find);
+  if (block === 'secure-nodes') return secureNodesLines(find);
   if (block === 'tenths') return tenthsLines(find);
   const table = TABLES[block];
   if (table === undefined) throw new Error(`expected a block of bench/page/contents.ts, found "${block}"`);

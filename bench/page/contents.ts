@@ -4,6 +4,8 @@ import type { Row } from '../runner/row.js';
 /** The long rows `capacity` and `growing-cluster` are missing here, and have commands of their own. */
 const PAGE_ROWS = [
   'targets',
+  'secure-nodes',
+  'cluster-cost',
   'binary-get-redis',
   'binary-put',
   'range',
@@ -59,6 +61,15 @@ export interface PageTable {
 
 /** By the name of the block in the page. */
 export const TABLES: Readonly<Record<string, PageTable>> = {
+  'cluster-cost': {
+    heading: 'CPU time of all nodes',
+    peers: ['three separate nodes'],
+    lines: [
+      ['binary GET', 'cluster-cost-get'],
+      ['stale binary GET', 'cluster-cost-stale-get'],
+      ['HTTP GET', 'cluster-cost-http-get'],
+    ],
+  },
   large: {
     heading: 'one node',
     peers: ['etcd', 'MongoDB'],

@@ -13,12 +13,14 @@ const PAGE = path.join(root, 'docs/benchmarks.md');
 const README = path.join(root, 'README.md');
 const CHART = path.join(root, 'docs/images/speed.svg');
 const GROWTH_CHART = path.join(root, 'docs/images/growth.svg');
+/** A run with one of these figures can be published without the rest of the page. */
+const OWN_TABLES = ['capacity-load', 'secure-nodes-read', 'cluster-cost-get', ...HTTP_SERVERS.map(([, name]) => name)];
 
 /**
  * Writes the tables of the page, the README's figures and the charts from the files of `--json`, and returns warnings.
  * The first file describes the machine. If several files have a figure, the last file wins.
  * The targets are shown once for each Node.js and HTTP server among the files.
- * A run of `--targets` or of the rows `capacity`, `node-http-get` and `growing-cluster` changes only its own tables.
+ * A run of `--targets` or of a row with a table of its own, such as `capacity`, changes only its own tables.
  */
 export function publish(files: readonly string[]): string[] {
   const runs = files.map(readRun);
@@ -39,10 +41,10 @@ export function publish(files: readonly string[]): string[] {
   const targets = targetsByRuntime(runs);
   if (targets.size === 1)
     warnings.add('the targets show only one Node.js; add a file of --targets from another version');
-  const hasOwnTable = figures.has('capacity-load') || HTTP_SERVERS.some(([, name]) => figures.has(name));
+  const hasOwnTable = OWN_TABLES.some((name) => figures.has(name));
   if ((image ?? growthImage) === null && targets.size === 0 && !hasOwnTable) {
     throw new Error(
-      'expected the figures of a run with --page, --targets or --only capacity,node-http-get,growing-cluster, found none',
+      'expected the figures of a run with --page, --targets or --only capacity,cluster-cost,growing-cluster,node-http-get,secure-nodes, found none',
     );
   }
   const pageRun = image === null ? null : runs[0]!;

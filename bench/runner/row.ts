@@ -12,6 +12,8 @@ export interface Figure {
   readonly ours: Series;
   readonly reference: Series | null;
   readonly load?: LoadDetails;
+  /** The CPU times from which a rate was computed. */
+  readonly costs?: readonly Series[];
   /** Why the figure does not count. Such a figure is shown, but is not compared with its bar. */
   readonly flaw?: string | undefined;
 }

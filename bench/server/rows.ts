@@ -6,6 +6,7 @@ import { binaryGetPlain, binaryGetRedis } from './binary-get.js';
 import { binaryPut } from './binary-put.js';
 import { clientBalance } from './client-balance.js';
 import { clientCpu } from './client-cpu.js';
+import { clusterCost } from './cluster-cost.js';
 import { encryption } from './encryption.js';
 import { engine } from './engine.js';
 import { etcdCalls } from './etcd/calls.js';
@@ -44,6 +45,7 @@ import { restart } from './restart.js';
 import { retries } from './retries.js';
 import { besideWork, tailLatency } from './tail-latency.js';
 import { leanGenerator } from './targets/lean-generator.js';
+import { secureNodes } from './targets/secure-nodes.js';
 import { targets } from './targets/targets.js';
 import { threeNodes } from './three-nodes.js';
 import { transactions } from './transactions.js';
@@ -53,6 +55,7 @@ import { writeAmplification } from './write-amplification.js';
 /** In the order in which they run. */
 export const rows: readonly Row[] = [
   targets,
+  secureNodes,
   leanGenerator,
   ...largeStore,
   shortPrefix,
@@ -81,6 +84,7 @@ export const rows: readonly Row[] = [
   restart,
   memory,
   ...threeNodes,
+  clusterCost,
   clientBalance,
   ...transactions,
   busyTransactions,

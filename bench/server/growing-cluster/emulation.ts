@@ -10,7 +10,7 @@ import { sum } from '../../runner/statistics.js';
 import type { Round, Side } from './figures.js';
 import { LoadGenerator, type Sample } from './generator.js';
 import { BATCH_POLICY, stolenMs, type Host } from './host.js';
-import { stableLayout } from './layout.js';
+import { readLayout, stableLayout } from './layout.js';
 import { fill, type Load } from './loads.js';
 import { SlowClock } from './slow-clock.js';
 
@@ -94,10 +94,16 @@ export class Emulation {
   async #addCluster(): Promise<void> {
     const folder = path.join(this.#folder, `cluster-${this.#clusters.length + 1}`);
     // A quick start does not wait for spread leaderships. `stableLayout` waits for more than that.
-    const setting = { folder, quick: true, say: () => undefined, launcher: () => this.#nextLauncher() };
+    const setting = {
+      folder,
+      build: this.side.build,
+      quick: true,
+      say: () => undefined,
+      launcher: () => this.#nextLauncher(),
+    };
     const cluster = await startCairnCluster(setting, undefined, [], this.side.size);
     this.#clusters.push(cluster);
-    this.#generators.push(new LoadGenerator(cluster, path.join(folder, 'requests')));
+    this.#generators.push(new LoadGenerator(cluster.nodes, path.join(folder, 'requests'), () => readLayout(cluster)));
   }
 
   /** A node stays on one core, because a quota that is split between cores goes partly unused. */

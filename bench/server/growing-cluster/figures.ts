@@ -10,6 +10,8 @@ export interface Side {
   readonly clusters: number;
   /** The number of nodes in each cluster. */
   readonly size: number;
+  /** The folder with the dist/ to run. Default: today's build. */
+  readonly build?: string;
 }
 
 export interface Round {
@@ -47,20 +49,42 @@ export function sidesFor(load: Load, wants: Bench['wants']): Side[] {
   return wanted.length === 0 ? [] : [BASELINE, ...wanted];
 }
 
-/** One figure for each side but the baseline. */
+/** Three nodes of another commit. */
+export function otherBaseline(commit: string, build: string): Side {
+  return { ...BASELINE, name: commit.slice(0, 7), title: `3 nodes of ${commit.slice(0, 7)}`, build };
+}
+
+/** Today's clusters, as multiples of three nodes of another commit. `flaw` is that of the figures of today's build. */
+export function figuresAgainst(
+  load: Load,
+  rounds: ReadonlyMap<Side, readonly Round[]>,
+  other: Side,
+  flaw: string | undefined,
+): Figure[] {
+  const reference = ratesOf(other, rounds);
+  return [...rounds.keys()]
+    .filter((side) => side !== other && side !== CONTROL)
+    .map((side) => {
+      const title = `${load.title}, ${side.title}, against ${other.name}`;
+      const figure = ratioFigure(`${figureName(load, side)}-against`, title, null, ratesOf(side, rounds), reference);
+      return { ...figure, flaw: flawOfRounds(rounds.get(other)!) ?? flaw };
+    });
+}
+
+function ratesOf(side: Side, rounds: ReadonlyMap<Side, readonly Round[]>): Series {
+  return { name: side.title, unit: '/s', rounds: rounds.get(side)!.map(({ perSecond }) => perSecond) };
+}
+
+/** One figure for each side of today's build but the baseline. */
 export function figuresOf(load: Load, rounds: ReadonlyMap<Side, readonly Round[]>): Figure[] {
-  const rates = (side: Side): Series => ({
-    name: side.title,
-    unit: '/s',
-    rounds: rounds.get(side)!.map(({ perSecond }) => perSecond),
-  });
+  const rates = (side: Side): Series => ratesOf(side, rounds);
   const ratioOf = (side: Side): Figure => {
     const title = `${load.title}, ${side.title}`;
     return ratioFigure(figureName(load, side), title, load.bars[side.size] ?? null, rates(side), rates(BASELINE));
   };
   const controlFlaw = rounds.has(CONTROL) ? flawOfControl(ratioOf(CONTROL).value) : 'the control did not run';
   return [...rounds]
-    .filter(([side]) => side !== BASELINE)
+    .filter(([side]) => side !== BASELINE && side.build === undefined)
     .map(([side, own]) => ({
       ...ratioOf(side),
       flaw: flawOfRounds([...own, ...rounds.get(BASELINE)!]) ?? controlFlaw,

@@ -2,12 +2,12 @@
 // leave, so this process encodes the requests, and the generator only routes and sends their bytes.
 import fs from 'node:fs';
 import { compiled } from '../../runner/c-program.js';
-import type { CairnCluster } from '../../runner/cairn-cluster.js';
+import type { CairnNode } from '../../runner/cairn-node.js';
 import { Child } from '../../runner/child.js';
 import { partitionOfKey } from '../../runner/partition-tags.js';
 import { sum } from '../../runner/statistics.js';
 import { BATCH_POLICY } from './host.js';
-import { readLayout, type Layout } from './layout.js';
+import type { Layout } from './layout.js';
 import { LOAD_KEYS, type Load } from './loads.js';
 import { threadTimesOf, type ThreadTimes } from './thread-times.js';
 
@@ -25,20 +25,22 @@ export interface Sample {
 }
 
 export class LoadGenerator {
-  readonly #cluster: CairnCluster;
+  readonly #nodes: readonly CairnNode[];
+  readonly #readLayout: () => Promise<Layout>;
   readonly #file: string;
   /** Identifies the load and the layout of the requests in the file. */
   #prepared = '';
   #isSettled = false;
 
-  constructor(cluster: CairnCluster, file: string) {
-    this.#cluster = cluster;
+  constructor(nodes: readonly CairnNode[], file: string, readLayout: () => Promise<Layout>) {
+    this.#nodes = nodes;
+    this.#readLayout = readLayout;
     this.#file = file;
   }
 
   /** Must precede each `run`, because leaders may have changed. */
   async prepare(load: Load): Promise<void> {
-    const layout = await readLayout(this.#cluster);
+    const layout = await this.#readLayout();
     const wanted = JSON.stringify([load.name, layout.partitions]);
     if (wanted !== this.#prepared) fs.writeFileSync(this.#file, recordsOf(load, layout));
     this.#prepared = wanted;
@@ -47,7 +49,7 @@ export class LoadGenerator {
 
   async run(load: Load, rampSeconds: number, seconds: number): Promise<Sample> {
     const { routing, inFlightPerNode, minResponseBytes } = load;
-    const { nodes } = this.#cluster;
+    const nodes = this.#nodes;
     const ports = nodes.map((node) => (routing === 'any-node' ? new URL(node.httpUrl).port : node.clientPort));
     const args = [this.#file, routing, inFlightPerNode, minResponseBytes, rampSeconds, seconds, ...ports].map(String);
     const program = new Child('routed-load', 'chrt', [...BATCH_POLICY, compiled('routed-load'), ...args]);

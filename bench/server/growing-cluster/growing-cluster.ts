@@ -1,9 +1,10 @@
 // How many requests clusters of several sizes serve when each node has a machine of its own, as a multiple of three
 // nodes. emulation.ts explains how one machine stands in for nine. The sides take turns in each round, so a change in
 // the machine's speed affects all sides alike.
+import { buildForBench } from '../../runner/commit-build.js';
 import type { Bench, Figure, Row } from '../../runner/row.js';
 import { Emulation } from './emulation.js';
-import { figuresOf, progressText, sidesFor, type Round } from './figures.js';
+import { figuresAgainst, figuresOf, otherBaseline, progressText, sidesFor, type Round } from './figures.js';
 import { withHost } from './host.js';
 import { LOADS, type Load } from './loads.js';
 
@@ -18,7 +19,10 @@ async function compare(bench: Bench, load: Load, emulations: readonly Emulation[
     for (const emulation of emulations) rounds.get(emulation.side)!.push(await emulation.measure(load, bench.seconds));
   }
   for (const [side, own] of rounds) bench.say(`${load.name}, ${side.title}: ${progressText(own)}`);
-  for (const figure of figuresOf(load, rounds)) bench.report(figure);
+  const figures = figuresOf(load, rounds);
+  const other = [...rounds.keys()].find(({ build }) => build !== undefined);
+  if (other !== undefined) figures.push(...figuresAgainst(load, rounds, other, figures.find(({ flaw }) => flaw)?.flaw));
+  for (const figure of figures) bench.report(figure);
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
@@ -27,12 +31,15 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     bench.say('--figures matches no figure; try client-get, 9-nodes, http-put-6 or control');
     return [];
   }
+  const { against } = bench;
+  const others = against === undefined ? [] : [otherBaseline(against, await buildForBench(against))];
   await withHost(async (host) => {
-    const emulations = [...sides].map((side) => new Emulation(side, host, bench.folder));
+    const emulations = [...sides, ...others].map((side) => new Emulation(side, host, bench.folder));
     for (const emulation of emulations) await emulation.start(bench.say);
     for (const load of LOADS) {
-      const needed = emulations.filter(({ side }) => sidesFor(load, bench.wants).includes(side));
-      if (needed.length > 0) await compare(bench, load, needed);
+      const wanted = sidesFor(load, bench.wants);
+      const needed = emulations.filter(({ side }) => wanted.includes(side) || others.includes(side));
+      if (wanted.length > 0) await compare(bench, load, needed);
     }
   });
   return [];

@@ -11,7 +11,7 @@ const FILL_BATCHES = 47;
 /** Each tag has RANGE_ITEMS keys. Every partition gets the same number of tags, whatever the partition count is. */
 const TAGS = partitionTags(256);
 /** The generator overwrites this id with another varint of two bytes. */
-const id = 128;
+export const PREPARED_ID = 128;
 
 interface PreparedRequest {
   /** The key by which the request is routed. */
@@ -47,7 +47,7 @@ export const LOADS: readonly Load[] = [
     bars: { 6: bar(1.5, 2), 9: bar(2.2, 3) },
     request(number) {
       const key = rangeKeyOf(number);
-      return { key, bytes: encodeRequestFrame({ id, get: { key: Buffer.from(key) } }) };
+      return { key, bytes: encodeRequestFrame({ id: PREPARED_ID, get: { key: Buffer.from(key) } }) };
     },
   },
   {
@@ -67,7 +67,7 @@ export const LOADS: readonly Load[] = [
     request(number) {
       const key = tagPrefixOf(number);
       const range = { startKey: Buffer.from(key), endKey: Buffer.from(`${key}~`), limit: RANGE_ITEMS };
-      return { key, bytes: encodeRequestFrame({ id, range }) };
+      return { key, bytes: encodeRequestFrame({ id: PREPARED_ID, range }) };
     },
   },
   {
@@ -87,7 +87,10 @@ export const LOADS: readonly Load[] = [
     bars: { 6: bar(1.7, 2), 9: bar(2.2, 3) },
     request(number) {
       const key = `written:${number}`;
-      return { key, bytes: encodeRequestFrame({ id, put: { key: Buffer.from(key), value: Buffer.from(VALUE_TEXT) } }) };
+      return {
+        key,
+        bytes: encodeRequestFrame({ id: PREPARED_ID, put: { key: Buffer.from(key), value: Buffer.from(VALUE_TEXT) } }),
+      };
     },
   },
   {
@@ -112,7 +115,7 @@ function tagPrefixOf(number: number): string {
   return `order:{${TAGS[number % TAGS.length]!}}:`;
 }
 
-function httpRequest(method: 'GET' | 'PUT', target: string, body = ''): PreparedRequest {
+export function httpRequest(method: 'GET' | 'PUT', target: string, body = ''): PreparedRequest {
   const length = body === '' ? '' : `Content-Length: ${body.length}\r\n`;
   const text = `${method} /api/v1/kv/${target} HTTP/1.1\r\nHost: 127.0.0.1\r\n${length}\r\n${body}`;
   return { key: '', bytes: Buffer.from(text) };

@@ -23,7 +23,7 @@ export type Load = (
   signal: AbortSignal,
 ) => Promise<void>;
 
-function randomKey(): string {
+export function randomKey(): string {
   return userKeyOf(Math.floor(Math.random() * KEY_COUNT));
 }
 

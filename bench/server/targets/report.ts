@@ -24,6 +24,10 @@ export function targetFigureName(operation: string, protocol: string): string {
   return `targets-${operation}-${protocol}`;
 }
 
+export function secureFigureName(operation: string): string {
+  return `secure-nodes-${operation}`;
+}
+
 const FIGURE_NAMES = Object.keys(OPERATIONS).flatMap((operation) =>
   Object.keys(PROTOCOLS).map((protocol) => targetFigureName(operation, protocol)),
 );
@@ -114,6 +118,18 @@ export function targetsReadmeLines(targets: TargetsByRuntime): string[] {
     return first === undefined ? [] : [[first.title, targetText(first), ...figures.map(rateCell)]];
   });
   return body.length === 0 ? [] : markdownTable([['one node', 'target', ...targets.keys()], ...body]);
+}
+
+/** The table of the row `secure-nodes`. */
+export function secureNodesLines(find: Find): string[] {
+  const head = ['three nodes, TLS and users', 'target', 'CPU time, all nodes', 'busiest node', 'computed rate'];
+  const body = Object.entries(OPERATIONS).flatMap(([operation, { title }]) => {
+    const figure = find(secureFigureName(operation));
+    if (figure?.costs === undefined) return [];
+    const rate = `**${seriesText(figure.ours)}**${verdict(figure) === 'short' ? ' (short)' : ''}`;
+    return [[title, targetText(figure), ...figure.costs.map(seriesText), rate]];
+  });
+  return markdownTable([head, ...body]);
 }
 
 function rateCell(figure: TargetFigure | undefined): string {
