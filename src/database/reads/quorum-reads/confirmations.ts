@@ -55,7 +55,7 @@ export class Confirmations {
     context.serve(CONFIRM, async (questions) => confirmTerms(context.host, questions));
   }
 
-  /** Adds a get to the next round. A get never joins a round in progress, because that round may be older than the get. */
+  /** Adds a get to the next round. A round in progress is older than the get (rule reads-join-later-rounds). */
   next(group: Group): ReadConfirmation {
     let confirmation = this.#next[group.partition];
     if (confirmation?.isPending !== true) {
