@@ -1,6 +1,6 @@
 import protobuf from 'protobufjs/minimal.js';
 import { CairnError, type ErrorCode, type ErrorExtra } from '../../base/errors.js';
-import { FRAME_HEADER_BYTES, writeFrameHeader } from './frame.js';
+import { encodeFrame } from './encode-frame.js';
 import { cairn } from './generated/client.js';
 
 /** Names and limits of the client protocol (proto/README.md). */
@@ -25,7 +25,6 @@ export const MINOR_WITH_CATALOG = 12;
 export const MINOR_WITH_FENCED_CHANGES = 14;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
-const MAX_COPIED_MESSAGE_BYTES = 2 << 20;
 /** A batch of 10,000 puts has up to 80,000 fields. */
 const MAX_REQUEST_FIELDS = 100_000;
 
@@ -131,36 +130,14 @@ export function decodeTxnFields(bytes: Uint8Array): cairn.client.v1.Txn {
   return decode(wire.Txn, bytes, 0, bytes.length);
 }
 
-/** A message with its length in front. The writer must not be used afterwards. */
-export function frame(writer: protobuf.Writer): Uint8Array {
-  if (writer.len > MAX_COPIED_MESSAGE_BYTES) return frameInPlace(writer);
-  const frameBytes = new Uint8Array(FRAME_HEADER_BYTES + writer.len);
-  writeFrameHeader(frameBytes, 0, writer.len);
-  return writer.finishInto(frameBytes, FRAME_HEADER_BYTES);
-}
-
-/** Moves the message within the writer's buffer, because a copy would double the memory of a large message. */
-function frameInPlace(writer: protobuf.Writer): Uint8Array {
-  const messageBytes = writer.len;
-  const frameBytes = writer.fixed32(0).finish(true);
-  frameBytes.copyWithin(FRAME_HEADER_BYTES, 0, messageBytes);
-  writeFrameHeader(frameBytes, 0, messageBytes);
-  return frameBytes;
-}
-
 /** A whole frame with its length in front. */
 export function encodeRequestFrame(request: RequestFields): Uint8Array {
-  return frame(wire.Request.encode(request));
-}
-
-/** `len` of the result says how long the message is. `frame` returns its bytes. */
-export function encodeResponse(response: ResponseFields): protobuf.Writer {
-  return wire.Response.encode(response);
+  return encodeFrame(wire.Request, request);
 }
 
 /** A whole frame with its length in front. */
 export function encodeResponseFrame(response: ResponseFields): Uint8Array {
-  return frame(encodeResponse(response));
+  return encodeFrame(wire.Response, response);
 }
 
 export function errorToWire(error: CairnError): ErrorFields {

@@ -12,11 +12,11 @@ import {
 } from '../../../encoding/codec/client-hot-codec.js';
 import {
   CONNECTION_ID,
-  encodeResponse,
+  encodeResponseFrame,
   errorToWire,
-  frame,
   type ResponseFields,
 } from '../../../encoding/codec/client-protocol.js';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
 import { OK } from '../../observability/request-metrics.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Connection } from '../../../ports/network.js';
@@ -103,22 +103,23 @@ export class ConnectionOutput {
   /** Queues the response, or an error instead if it is too large. */
   add(response: ResponseFields, maxFrameBytes: number, isReserved = false): void {
     const id = response.id ?? CONNECTION_ID;
-    let message = encodeResponse(response);
+    let frame = encodeResponseFrame(response);
     let code = response.error?.code ?? OK;
+    const messageBytes = frame.length - FRAME_HEADER_BYTES;
     const error =
-      message.len > maxFrameBytes
+      messageBytes > maxFrameBytes
         ? answerTooLarge(maxFrameBytes)
-        : message.len > SMALL_MESSAGE_BYTES && !isReserved
-          ? this.#noRoomFor(response, message.len)
+        : messageBytes > SMALL_MESSAGE_BYTES && !isReserved
+          ? this.#noRoomFor(response, messageBytes)
           : null;
     if (error !== null) {
-      message = encodeResponse({ id, error: errorToWire(error) });
+      frame = encodeResponseFrame({ id, error: errorToWire(error) });
       code = error.code;
     }
     this.#underWay.answered(id, code);
-    this.#frames.push(frame(message));
+    this.#frames.push(frame);
     // The next answer of this turn must find this one counted.
-    if (message.len > SMALL_MESSAGE_BYTES) this.flush();
+    if (error === null && messageBytes > SMALL_MESSAGE_BYTES) this.flush();
   }
 
   /**
