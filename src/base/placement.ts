@@ -34,6 +34,7 @@ export function partitionOf(
   keyHash: number,
   partitionCount: number,
 ): number {
+  if (partitionCount === 1) return 0;
   const hash = placementHash(key, start, length, keyHash);
   return ((hash * partitionCount) / HASH_SPACE) | 0;
 }

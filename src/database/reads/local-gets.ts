@@ -25,7 +25,7 @@ import type { RevisionClock } from '../../replication/groups/revision-clock.js';
 import { isCorruption } from '../../storage/engine/damage/read-errors.js';
 import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
 import type { FoundRecord } from '../../storage/engine/point-read.js';
-import { isAbsentAt, recordExpiresAt } from '../../storage/lsm/record.js';
+import { isAbsentAt, isTombstone, recordExpiresAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Key } from '../commands/key.js';
 import type { OpenIntent } from '../transactions/open-record.js';
@@ -118,9 +118,10 @@ export class LocalGets {
     if (basis instanceof ReadConfirmation && basis.isPending) {
       return basis.ended().then(() => this.get(key, { ...options, confirmation: basis }, routed));
     }
-    const tried = options.confirmation?.group === group ? options.confirmation : undefined;
-    if (basis === null || this.#mayBeLocked(key.partition, key.bytes, 0, key.bytes.length)) return routed(tried);
-    return this.#readFromDisk(key, basis, options, () => routed(tried));
+    if (basis !== null && !this.#mayBeLocked(key.partition, key.bytes, 0, key.bytes.length)) {
+      return this.#readFromDisk(key, basis, options, routed);
+    }
+    return routed(options.confirmation?.group === group ? options.confirmation : undefined);
   }
 
   async #readFromDisk(key: Key, basis: Basis, options: ReadOptions, routed: RoutedGet): Promise<StoredVersion | null> {
@@ -135,7 +136,7 @@ export class LocalGets {
     } catch (error) {
       if (!isCorruption(error)) throw error;
     }
-    return routed();
+    return routed(basis instanceof ReadConfirmation ? basis : undefined);
   }
 
   /** Returns null if the common case does not apply. Sets `stalenessMs`. */
@@ -161,12 +162,10 @@ export class LocalGets {
 
   /** `record` has the newest version of a key at `start`. It is null if the key has no version. */
   #judge(basis: Basis, record: Uint8Array | null, start: number, revision: Revision): Verdict {
-    if (record !== null) {
-      if (recordExpiresAt(record, start) !== 0) {
-        const now = basis === 'alone' ? this.#host.now() : basis.timestamp;
-        return isAbsentAt(record, start, Math.max(now, revision)) ? 'expired' : 'found';
-      }
-      if (!isAbsentAt(record, start, revision)) return 'found';
+    if (record !== null && !isTombstone(record, start)) {
+      const expiry = recordExpiresAt(record, start);
+      if (expiry === 0) return 'found';
+      return expiry <= Math.max(basis === 'alone' ? this.#host.now() : basis.timestamp, revision) ? 'expired' : 'found';
     }
     // A compaction leaves no trace of a value that has expired below the history floor.
     const mayHaveExpired = basis instanceof ReadConfirmation && this.#engine.history.floor > basis.bound;

@@ -58,7 +58,7 @@ const TAG_MIRROR_REVISION = 0x19;
 const UINT64_FIELD_BYTES = 9;
 /** Length prefix, id, and the tag and length of the body. */
 const MAX_ENVELOPE_BYTES = FRAME_HEADER_BYTES + 6 + 6;
-const SHORT_COPY_BYTES = 192;
+const SHORT_COPY_BYTES = 48;
 
 export const MAX_PUT_ANSWER_FRAME_BYTES = MAX_ENVELOPE_BYTES + UINT64_FIELD_BYTES;
 export const MAX_PROGRESS_FRAME_BYTES = MAX_PUT_ANSWER_FRAME_BYTES;
@@ -84,7 +84,7 @@ function writeVarint(target: Uint8Array, offset: number, value: number): number 
   return at;
 }
 
-/** Copies `length` bytes. A loop beats `set` with a new view up to about 200 bytes. */
+/** Copies `length` bytes. From shared memory, a loop beats `set` with a new view only for a few dozen bytes. */
 function copy(target: Uint8Array, at: number, source: Uint8Array, start: number, length: number): void {
   if (length <= SHORT_COPY_BYTES) for (let i = 0; i < length; i++) target[at + i] = source[start + i]!;
   else target.set(source.subarray(start, start + length), at);
