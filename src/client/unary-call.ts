@@ -94,6 +94,8 @@ export class UnaryCall<T> implements Call, Expiring {
   #hasSentRetry = false;
   /** The result of a silent attempt, which waits for the response to the retry. */
   #silentResult: { readonly value: T } | null = null;
+  /** A retry has an unknown outcome too. It may have written, although the first attempt reports that it has not. */
+  #hasUncertainRetry = false;
 
   /** All calls that share `deadlines` must have the same `deadlineMs`. */
   constructor(
@@ -190,13 +192,15 @@ export class UnaryCall<T> implements Call, Expiring {
   move(cause: Error): void {
     const attempt = { channel: this.#channel!, id: this.#id };
     const attempts = (this.#silentAttempts ??= new Set()).add(attempt);
+    const isFirst = !this.#isUncertain;
     const end = (response?: ResponseFields): void => {
       attempts.delete(attempt);
       attempt.channel.forget(attempt.id);
       // A first attempt that has changed nothing leaves no record, so its retry may still be executed. The call
       // therefore waits for a retry that was sent (rule returned-call-changes-nothing).
       const isFinal = !this.#hasSentRetry || this.#resultNotKept !== null;
-      if (response !== undefined && !response.error) this.#decode(response, isFinal);
+      const mayBeOutdated = isFirst && this.#hasUncertainRetry;
+      if (response !== undefined && !response.error && !mayBeOutdated) this.#decode(response, isFinal);
       else if (this.#resultNotKept !== null && attempts.size === 0) this.#fail(this.#resultNotKept);
     };
     attempt.channel.redirect(attempt.id, { answered: end, lost: () => end(), move: () => undefined });
@@ -205,6 +209,8 @@ export class UnaryCall<T> implements Call, Expiring {
 
   /** Retries a write whose outcome is unknown. The node knows from the session slot whether it was executed. */
   #repeat(error: ClientError): void {
+    this.#hasUncertainRetry = this.#isUncertain;
+    this.#silentResult = null;
     this.#isUncertain = true;
     this.#slot!.repeated = true;
     this.#resend(error);
