@@ -162,7 +162,7 @@ export class NodeResponse implements HttpResponse {
     try {
       write();
     } finally {
-      this.#output.uncork();
+      this.#output.uncorkAtEndOfTurn();
     }
     return this;
   }
