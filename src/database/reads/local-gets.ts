@@ -177,6 +177,8 @@ export class LocalGets {
    * no write from before the expiry may still renew the key.
    */
   #staysExpired(basis: Basis, key: Key, expiry: Revision): boolean {
+    // This source has just been fenced, and the key may still be alive by the clock of the new source.
+    if (this.#options.mirrorView.position.isOn) return false;
     const isDecided = expiry <= this.#options.timestamps.completeUpTo(key.partition);
     if (basis instanceof ReadConfirmation)
       return (isDecided && expiry <= basis.bound) || bugPlanted('pair-read-judges-expiry');

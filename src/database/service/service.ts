@@ -43,7 +43,7 @@ export interface Service {
   readonly partitionCount: number;
 
   /**
-   * Point read that never waits. `nowMs`, a monotonic time since the request's arrival, saves a reading of the clock.
+   * Point read that never waits. `nowMs`, a monotonic time of this loop turn, saves a reading of the clock.
    * - 'found' leaves the version in `found`, until the caller returns to the event loop or calls the service again.
    * - A pending confirmation means: wait until it has ended, and then try again with its `options`.
    * - 'blocked' means: call `get` with the same options.

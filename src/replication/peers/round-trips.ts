@@ -14,9 +14,6 @@ export interface RoundTrips {
   readonly longestMs: number;
 }
 
-/** For a node without peers. */
-export const NO_ROUND_TRIPS: RoundTrips = { toMs: () => 0, fastestMs: () => Infinity, longestMs: 0 };
-
 /** The maximum round-trip time that is added to timeouts. Raft's election timeout is only twice as long. */
 export const MAX_ROUND_TRIP_MS = 500;
 /** Four seconds of pings. */

@@ -5,6 +5,7 @@
 // arrived is `deadline_exceeded`. If the source rejects the mirror itself, the error is `unavailable` too, as the
 // client can do nothing about it but ask another node.
 
+import { copyBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { decodeResponse } from '../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../encoding/codec/frame.js';
@@ -49,7 +50,8 @@ export class Forwarding {
   }
 
   write(command: Command, done: Done): void {
-    const write = encodeCommandFrame(ONLY_ID, command).subarray(FRAME_HEADER_BYTES);
+    // A frame is part of a shared slab, which a write in the queue must not keep.
+    const write = copyBytes(encodeCommandFrame(ONLY_ID, command), FRAME_HEADER_BYTES);
     const refusal = this.#quota.refusal(write.length);
     if (refusal !== null) return queueMicrotask(() => done(refusal));
     this.#quota.add(write.length);

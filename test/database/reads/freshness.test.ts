@@ -5,7 +5,7 @@ import type { ClockStep } from '../../../src/base/clock-steps.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../sim/prng.js';
 import { Freshness, type Confirmed } from '../../../src/database/reads/freshness.js';
-import { NO_ROUND_TRIPS } from '../../../src/replication/peers/round-trips.js';
+import { NO_ROUND_TRIPS } from '../../replication/peers/no-round-trips.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';
 

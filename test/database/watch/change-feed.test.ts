@@ -12,7 +12,7 @@ import { ChangeFeed } from '../../../src/database/watch/change-feed.js';
 import type { PolledPart } from '../../../src/database/watch/resolved-revision.js';
 import { RecentChanges } from '../../../src/database/watch/recent-changes.js';
 import type { StoredChanges } from '../../../src/database/watch/stored-changes.js';
-import { NO_ROUND_TRIPS } from '../../../src/replication/peers/round-trips.js';
+import { NO_ROUND_TRIPS } from '../../replication/peers/no-round-trips.js';
 import { Scheduler } from '../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../sim/ports/sim-clock.js';
 

@@ -4,6 +4,9 @@ import type { Host } from '../../../sim/cluster/host.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import type { Swarm } from '../../../sim/cluster/swarm.js';
 import { putOf, write } from '../../../sim/writing.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { hashKey } from '../../../src/database/commands/key.js';
+import { ReadConfirmation } from '../../../src/database/reads/read-confirmation.js';
 import type { TryOptions } from '../../../src/database/reads/scan.js';
 import { holdsUnlike } from '../../base/holds-unlike.js';
 
@@ -75,6 +78,16 @@ for (const nodes of [1, 3]) {
     assert.match(await tried(world, host, locked), /^blocked/);
   });
 }
+
+test('a get whose client has read nothing for longer than the timeout is not failed by its old confirmation', async (t) => {
+  const world = await settled(t, {});
+  const leader = world.cluster.leaderOf(0)!;
+  await world.run(world.put(leader, 'key', 'value'));
+  const confirmation = new ReadConfirmation(world.group(leader, 0), leader.machine.clock.monotonicMs() - 60_000);
+  confirmation.fail(new CairnError('not_leader', 'there was an election'));
+  const reading = leader.running!.node.service.get(hashKey(Buffer.from('key'), 1), confirmation.options);
+  assert.equal(Buffer.from((await world.run(reading))!.value).toString(), '"value"');
+});
 
 test('Rule reads-join-later-rounds: a get does not join a confirmation that is on its way', (t) =>
   holdsUnlike('read-joins-earlier-round', async () => {

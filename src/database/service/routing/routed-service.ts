@@ -149,12 +149,15 @@ export class RoutedService implements Service {
   /** A confirmation that the read has waited for counts as its first attempt. */
   #read<O extends KeyReadOptions, T>(read: KeyRead<O, T>, key: Key, options: O, tried?: ReadConfirmation): Promise<T> {
     return new Promise((resolve, reject) => {
-      const router = this.#router;
-      const call = new RoutedRead(read, key, options, router.deadlineMs(tried?.beganMs), { resolve, reject });
       const error = tried?.error ?? null;
-      if (error === null) router.start(call);
-      else if (isRefusal(error)) router.refused(call, error, this.nodeId);
-      else reject(error);
+      if (error !== null && !isRefusal(error)) return reject(error);
+      const router = this.#router;
+      // A get that has waited past its deadline for its client or for memory begins again.
+      const continues = tried !== undefined && router.deadlineMs(tried.beganMs) > this.#options.clock.monotonicMs();
+      const deadlineMs = continues ? router.deadlineMs(tried.beganMs) : router.deadlineMs();
+      const call = new RoutedRead(read, key, options, deadlineMs, { resolve, reject });
+      if (continues && error !== null) router.refused(call, error, this.nodeId);
+      else router.start(call);
     });
   }
 

@@ -392,7 +392,8 @@ export class ClientConnection implements Session {
 
   /** Tries a get again after its confirmation. Returns false if the get must go on waiting. */
   readonly #retryGet = (get: HeldGet): boolean => {
-    if (this.#output.isFull) return false;
+    const mayBlock = this.#waitingReads < this.host.limits.maxWaitingReads;
+    if (this.#output.isFull || (get.isBlocked && !mayBlock)) return false;
     const { call, keyStart, keyLength } = get;
     const { options } = get.confirmation;
     const { keys } = this.#heldGets;
@@ -408,7 +409,8 @@ export class ClientConnection implements Session {
       if (host.writer.pendingBytes >= this.#output.maxBytes) this.#output.flush();
       return true;
     }
-    if (this.#waitingReads >= host.limits.maxWaitingReads) return false;
+    get.isBlocked = true;
+    if (!mayBlock) return false;
     this.#underWay.resume(call);
     this.requests.get(this, call.id, keys.subarray(keyStart, keyStart + keyLength), options);
     return true;

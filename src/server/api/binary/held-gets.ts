@@ -15,6 +15,8 @@ export interface HeldGet {
   keyStart: number;
   readonly keyLength: number;
   confirmation: ReadConfirmation;
+  /** The get was tried after its confirmation, and has to wait for the disk or the router. */
+  isBlocked: boolean;
 }
 
 /** The gets of one connection that wait for a confirmation, or after it for room in the output. */
@@ -46,7 +48,7 @@ export class HeldGets implements ConfirmationWaiter {
     if (this.keyBytes > this.keys.length) this.#grow();
     const { keys } = this;
     for (let i = 0; i < keyLength; i++) keys[keyStart + i] = bytes[start + i]!;
-    this.#gets.push({ call, keyStart, keyLength, confirmation });
+    this.#gets.push({ call, keyStart, keyLength, confirmation, isBlocked: false });
     confirmation.wait(this);
   }
 

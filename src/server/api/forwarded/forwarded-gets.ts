@@ -45,7 +45,9 @@ interface LedPartition extends Pick<LeaderResult, 'term' | 'voters'> {
 /** Takes the value of one get. */
 type Keep = (version: StoredVersion | null) => void;
 
-const DECLINE: RoutedGet = () => Promise.reject(new CairnError('not_ready', 'the get must be forwarded on its own'));
+/** The general path would hold up the other gets of the request. */
+const NOT_COMMON = new CairnError('not_ready', 'the get must be forwarded on its own');
+const DECLINE: RoutedGet = () => Promise.reject(NOT_COMMON);
 
 export class ForwardedGets {
   readonly #options: ForwardedGetsOptions;

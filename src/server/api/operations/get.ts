@@ -174,11 +174,9 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
     }
     const parameters = { ifNoneMatch: headers.ifNoneMatch, consistency, isRaw };
     if (at !== 0) return readLater(new Exchange(target), parameters, { at });
-    const outcome = withinBudget(
-      service.tryGet(key.bytes, 0, key.length, consistency, target.startedMs),
-      service,
-      memory,
-    );
+    // A request that has waited at the gate began too long ago to bound its staleness.
+    const nowMs = target.isArriving === true ? target.startedMs : undefined;
+    const outcome = withinBudget(service.tryGet(key.bytes, 0, key.length, consistency, nowMs), service, memory);
     target.partition = service.triedPartition;
     if (outcome === 'found' || outcome === 'absent') writeOutcome(target, outcome, parameters);
     else if (outcome === 'blocked') readLater(new Exchange(target), parameters, { at });

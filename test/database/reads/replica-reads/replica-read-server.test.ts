@@ -7,7 +7,7 @@ import type { PartResponse, PartPage, PartRequest } from '../../../../src/encodi
 import { ReplicaReadServer } from '../../../../src/database/reads/replica-reads/replica-read-server.js';
 import { SimNode } from '../../../server/node/sim-node.js';
 import { SimMachine } from '../../../../sim/sim-machine.js';
-import { NO_ROUND_TRIPS } from '../../../../src/replication/peers/round-trips.js';
+import { NO_ROUND_TRIPS } from '../../../replication/peers/no-round-trips.js';
 import { QueuePool } from '../../../../src/ports/queue-pool.js';
 
 const ALL: PartPage = {

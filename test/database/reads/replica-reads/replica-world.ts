@@ -6,7 +6,7 @@ import type { StoredItem } from '../../../../src/encoding/codec/versions.js';
 import type { Engine } from '../../../../src/storage/engine/engine.js';
 import type { Group } from '../../../../src/replication/groups/group.js';
 import { pageOf } from '../../../../src/database/reads/replica-reads/encoded-pages.js';
-import { NO_ROUND_TRIPS } from '../../../../src/replication/peers/round-trips.js';
+import { NO_ROUND_TRIPS } from '../../../replication/peers/no-round-trips.js';
 import { ReplicaReads, type ReplicaTimestamp } from '../../../../src/database/reads/replica-reads/replica-reads.js';
 import { Scheduler } from '../../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../../sim/ports/sim-clock.js';

@@ -11,7 +11,7 @@ import {
 } from '../../../../src/encoding/codec/timestamp-protocol.js';
 import { Prng } from '../../../../sim/prng.js';
 import type { Group } from '../../../../src/replication/groups/group.js';
-import { NO_ROUND_TRIPS } from '../../../../src/replication/peers/round-trips.js';
+import { NO_ROUND_TRIPS } from '../../../replication/peers/no-round-trips.js';
 import { Scheduler } from '../../../../sim/ports/scheduler.js';
 import { SimClock } from '../../../../sim/ports/sim-clock.js';
 

@@ -127,6 +127,7 @@ test('confirmed gets that miss the cache keep their confirmation, and the limit 
   open();
   assert.ok((await client.take(20)).every(({ body }) => body === 'get'));
   assert.deepEqual([...reads.givenConfirmations], [confirmation]);
+  assert.ok(reads.confirmedGets <= 2 * 20, 'a get is not looked up again while it has to wait');
 });
 
 test('a client that has ended its side still gets the responses of its held gets', async (t) => {

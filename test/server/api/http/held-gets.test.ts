@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test } from 'node:test';
+import type { Service } from '../../../../src/database/service/service.js';
+import { NodeClock } from '../../../../src/platform/node-clock.js';
+import { RequestGate } from '../../../../src/server/api/request-gate.js';
 import { ConfirmingService } from '../../../database/service/confirming-service.js';
 import { problemOf, startFixture } from './http-fixture.js';
 
@@ -45,4 +48,20 @@ test('a GET whose client has left before the confirmation reads nothing', async 
   while (!(await api.metrics.text()).includes('cairn_http_aborted_total 1')) await new Promise(setImmediate);
   reads.nextRound().confirm();
   assert.equal(reads.confirmedGets, 0);
+});
+
+test('a stale GET that has waited at the gate does not bound its staleness by its arrival', async (t) => {
+  const gate = new RequestGate(new NodeClock());
+  const api = await startFixture(t, { gate });
+  const times: (number | undefined)[] = [];
+  (api.service as Service).tryGet = (_key, _start, _length, _options, nowMs) => (times.push(nowMs), 'absent');
+  let isWaiting = false;
+  const wait = gate.wait.bind(gate);
+  gate.wait = (bytes, resume) => ((isWaiting = true), wait(bytes, resume));
+  const hold = gate.hold();
+  const fetching = api.fetch('/api/v1/kv/key?consistency=stale');
+  await until(() => isWaiting);
+  hold.release();
+  assert.equal((await fetching).status, 404);
+  assert.deepEqual(times, [undefined]);
 });
