@@ -112,7 +112,7 @@ test('a malformed body aborts its handler, and gets no second response', () => {
   assert.deepEqual([aborts, statuses(), socket.writableEnded], [1, [200], true]);
 });
 
-test('a handler that writes to another connection does not mix the bytes of both', () => {
+test('a handler that writes to another connection does not mix the bytes of both', async () => {
   let notify!: () => void;
   const watcher = connect((response) => (notify = () => response.cork(() => response.end('event'))));
   const writer = connect((response) => {
@@ -122,6 +122,7 @@ test('a handler that writes to another connection does not mix the bytes of both
   });
   watcher.send(get('/'));
   writer.send(get('/'));
+  await setImmediate();
   assert.match(watcher.writes.join(''), /^HTTP\/1\.1 200 OK(\r\n.+){3}\r\n\r\nevent$/);
   assert.match(writer.writes.join(''), /^HTTP\/1\.1 201 Created(\r\n.+){3}\r\n\r\nwritten$/);
 });
