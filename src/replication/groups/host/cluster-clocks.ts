@@ -28,6 +28,9 @@ const RENEW_MS = 20;
  */
 const FIRST_CONTACT_MS = 10_000;
 
+/** A new cluster stores its first map within seconds, even if its nodes restart. */
+const MAX_EARLIER_RUN = 60_000 * REVISIONS_PER_MS;
+
 /** The part of `Group` that this needs. */
 interface Voting {
   readonly raft: Pick<Raft, 'configuration' | 'id'>;
@@ -119,7 +122,9 @@ export class ClusterClocks {
   bySlowestClock(past: Revision): Revision {
     const ownDistance = this.#own.wall - this.#clock.monotonicMs() * REVISIONS_PER_MS;
     const lag = ownDistance - Math.min(ownDistance, ...this.#distances.values());
-    return Math.floor(Math.min(past, ownDistance + this.#startedMs * REVISIONS_PER_MS) - lag);
+    const started = ownDistance + this.#startedMs * REVISIONS_PER_MS;
+    // After the clock was set back, an earlier process may have run on it for a time that nothing has recorded.
+    return Math.floor((past > started + AHEAD ? started - MAX_EARLIER_RUN : Math.min(past, started)) - lag);
   }
 
   /** The highest timestamp that this node accepts from another node. `now` is the local revision clock. */

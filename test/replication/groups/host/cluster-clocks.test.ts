@@ -182,3 +182,11 @@ test('Rule revisions-only-rise: beyond the cap revisions tick by one from the la
   assert.ok(first > ahead && first <= ahead + 64);
   assert.equal(world.revisions.next(first, 5, 64), first + 64);
 });
+
+test('Rule history-has-a-begin: the begin is below the revisions of an earlier process whose clock was set back', () => {
+  const { clusterClocks, revisions } = new World([0, 0, 0]);
+  const second = 1000 * REVISIONS_PER_MS;
+  assert.equal(clusterClocks.bySlowestClock(revisions.wall - second), revisions.wall - second);
+  // The directory was created 5 s later by the former clock, and the previous process began a second ago.
+  assert.ok(clusterClocks.bySlowestClock(revisions.wall + 5 * second) < revisions.wall - second);
+});
