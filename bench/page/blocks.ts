@@ -102,10 +102,10 @@ function tenthsLines(find: Find): string[] {
 function httpServerLines(find: Find): string[] {
   const first = HTTP_SERVERS.map(([, name]) => find(name)).find((figure) => figure !== undefined);
   if (first === undefined) return [];
-  return tableLines({ heading: 'one node', peers: [first.against], lines: HTTP_SERVERS }, find, first.ours.name);
+  return tableLines({ heading: 'one node', ours: first.ours.name, peers: [first.against], lines: HTTP_SERVERS }, find);
 }
 
-function tableLines({ heading, peers, lines }: PageTable, find: Find, ours = 'Cairn'): string[] {
+function tableLines({ heading, ours = 'Cairn', peers, lines }: PageTable, find: Find): string[] {
   const head = [heading, ours, ...(peers.length === 0 ? ['note'] : peers.flatMap((peer) => [peer, 'ratio']))];
   const alignments = head.map((cell, column) => (column === 0 || cell === 'note' ? '---' : '---:'));
   const body = lines.map(([label, ...names]) => {

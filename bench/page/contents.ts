@@ -53,6 +53,8 @@ export const HTTP_SERVERS: readonly (readonly [label: string, figure: string])[]
 
 export interface PageTable {
   readonly heading: string;
+  /** The head of the first column of figures. Default: Cairn. */
+  readonly ours?: string;
   /** One column for each store that Cairn is compared with. A table without peers shows remarks instead. */
   readonly peers: readonly string[];
   /** A label, and the name of a figure for each peer. The label null stands for the title of the figure. */
@@ -63,6 +65,7 @@ export interface PageTable {
 export const TABLES: Readonly<Record<string, PageTable>> = {
   'cluster-cost': {
     heading: 'CPU time of all nodes',
+    ours: 'a cluster of three',
     peers: ['three separate nodes'],
     lines: [
       ['binary GET', 'cluster-cost-get'],

@@ -122,11 +122,11 @@ export function targetsReadmeLines(targets: TargetsByRuntime): string[] {
 
 /** The table of the row `secure-nodes`. */
 export function secureNodesLines(find: Find): string[] {
-  const head = ['three nodes, TLS and users', 'target', 'CPU time, all nodes', 'busiest node', 'computed rate'];
+  const head = ['three nodes, TLS and users', 'target', 'CPU per call', 'on the busiest node', 'computed rate'];
   const body = Object.entries(OPERATIONS).flatMap(([operation, { title }]) => {
     const figure = find(secureFigureName(operation));
     if (figure?.costs === undefined) return [];
-    const rate = `**${seriesText(figure.ours)}**${verdict(figure) === 'short' ? ' (short)' : ''}`;
+    const rate = `${seriesText(figure.ours)}${verdict(figure) === 'short' ? ' (short)' : ''}`;
     return [[title, targetText(figure), ...figure.costs.map(seriesText), rate]];
   });
   return markdownTable([head, ...body]);
