@@ -1,15 +1,15 @@
 import { AssertionFailure } from '../../base/assert.js';
-import { equalRanges } from '../../base/bytes.js';
 import { CairnError, DISCARDED_WRITE_MESSAGE } from '../../base/errors.js';
 import { Fifo } from '../../base/fifo.js';
-import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
+import { USER_DATA } from '../../storage/lsm/row-key.js';
 import { NO_DATA, NO_MEMBER, type Entry, type MemberId } from '../raft/entry.js';
 import type { Raft } from '../raft/raft.js';
 import type { RoleName } from '../raft/ready.js';
-import { MANY_KEYS, RowReader, type RowKey } from './rows.js';
+import { MANY_KEYS, type RowKey } from './rows.js';
 import { TrackedReads } from './tracked-reads.js';
+import { UnappliedRows } from './unapplied-rows.js';
 
 /**
  * Called once: with the answer after the entry was applied, or with an error that says what is
@@ -29,31 +29,11 @@ export interface PendingEntry<Answer = unknown> {
   readonly entry: Entry;
   /** The hash of the only key of the entry, or MANY_KEYS. */
   readonly keyHash: number;
-  readonly rowCount: number;
   readonly appendedAtMs: number;
   /** The response. Storing it here avoids a closure per write. */
   readonly answer: Answer;
   done: EntryDone<Answer> | null;
-  /** The entry's rows. Null until they are added to `#newestRows`. */
-  rows: UnappliedRow[] | null;
 }
-
-/** A row of an unapplied entry. */
-interface UnappliedRow {
-  readonly pending: PendingEntry;
-  readonly namespace: number;
-  readonly hash: number;
-  readonly revision: Revision;
-  readonly keyStart: number;
-  readonly keyLength: number;
-  readonly recordStart: number;
-  readonly recordLength: number;
-  /** The next older unapplied row whose key has the same hash, or null. */
-  older: UnappliedRow | null;
-}
-
-/** Up to this many rows, a linear search is cheaper than building an index. */
-const MAX_WALKED = 32;
 
 /**
  * A replica that lacks more entries than this is far behind. The limit equals Raft's `promotionLag`, and both grow by
@@ -123,16 +103,9 @@ export class Group {
   isInstalling = false;
   /** The unapplied entries. This queue is the overlay, so a write that reads nothing maintains no other structure. */
   readonly #pending = new Fifo<PendingEntry>();
-  /** The number of rows in all pending entries. */
-  #pendingRows = 0;
-  /**
-   * The newest unapplied row for each key hash. Built only for a lookup among many rows, so plain writes pay nothing.
-   * Without this index, 10,000 deletes over an unapplied batch of the same size take 2.7 s.
-   */
-  readonly #newestRows = new Map<number, UnappliedRow>();
-  /** How many of the pending entries have their rows in `#newestRows`. */
-  #indexed = 0;
-  readonly #rows = new RowReader();
+  /** Most entries also have rows of the system, which few writes look for. So those rows have their own index. */
+  readonly #userRows = new UnappliedRows(this.#pending, (namespace) => namespace === USER_DATA);
+  readonly #systemRows = new UnappliedRows(this.#pending, (namespace) => namespace !== USER_DATA);
   /**
    * What `findUnapplied` found: the record is `foundBytes[foundStart .. foundStart + foundLength)`.
    */
@@ -219,7 +192,6 @@ export class Group {
 
   appended<Answer>(pending: PendingEntry<Answer>): void {
     this.#pending.push(pending as PendingEntry);
-    this.#pendingRows += pending.rowCount;
   }
 
   /**
@@ -301,77 +273,22 @@ export class Group {
    */
   findUnapplied(namespace: number, key: RowKey): boolean {
     if (this.#pending.length === 0 || bugPlanted('replica-overlay-ignored')) return false;
-    return this.#pendingRows <= MAX_WALKED ? this.#walk(namespace, key) : this.#lookUp(namespace, key);
-  }
-
-  #walk(namespace: number, { bytes, hash }: RowKey): boolean {
-    for (let i = this.#pending.length - 1; i >= 0; i--) {
-      const { entry, keyHash } = this.#pending.at(i)!;
-      if (keyHash !== MANY_KEYS && keyHash !== hash) continue;
-      const rows = this.#rows.open(entry.data, 0, entry.data.length, entry.revision);
-      let isFound: boolean | null = null;
-      while (rows.next()) {
-        const isSameKey = rows.keyLength === bytes.length && rows.namespace === namespace;
-        if (isSameKey && equalRanges(entry.data, rows.keyStart, bytes, 0, bytes.length))
-          isFound = this.#setFound(entry, rows);
-      }
-      if (isFound !== null) return isFound;
-    }
-    return false;
-  }
-
-  #lookUp(namespace: number, { bytes, hash }: RowKey): boolean {
-    this.#indexRows();
-    for (let row = this.#newestRows.get(hash) ?? null; row !== null; row = row.older) {
-      const { entry } = row.pending;
-      const isSameKey = row.keyLength === bytes.length && row.namespace === namespace;
-      if (!isSameKey || !equalRanges(entry.data, row.keyStart, bytes, 0, bytes.length)) continue;
-      return this.#setFound(entry, row);
-    }
-    return false;
-  }
-
-  #setFound(entry: Entry, row: Pick<UnappliedRow, 'revision' | 'recordStart' | 'recordLength'>): boolean {
-    // This row is applied by now, and so are all older ones.
-    if (entry.index <= this.appliedIndex) return false;
+    const row = (namespace === USER_DATA ? this.#userRows : this.#systemRows).find(namespace, key);
+    // If this row is applied by now, so are all older rows.
+    if (row === null || row.entry.index <= this.appliedIndex) return false;
     this.foundRevision = row.revision;
-    this.foundBytes = entry.data;
+    this.foundBytes = row.entry.data;
     this.foundStart = row.recordStart;
     this.foundLength = row.recordLength;
     return true;
   }
 
   #shift(): void {
-    const pending = this.#pending.shift()!;
-    this.#pendingRows -= pending.rowCount;
+    const { entry } = this.#pending.shift()!;
+    this.#userRows.removed(entry);
+    this.#systemRows.removed(entry);
     // Otherwise each group would keep the entries of its last look-up, which may have megabytes.
     this.foundBytes = NO_DATA;
-    this.#rows.bytes = NO_DATA;
-    if (this.#indexed > 0) this.#indexed--;
-    if (pending.rows === null) return;
-    for (const row of pending.rows) {
-      // All older rows were applied before.
-      row.older = null;
-      if (this.#newestRows.get(row.hash) === row) this.#newestRows.delete(row.hash);
-    }
-  }
-
-  /** Adds the rows of entries that were appended since the last call. */
-  #indexRows(): void {
-    for (; this.#indexed < this.#pending.length; this.#indexed++) {
-      const pending = this.#pending.at(this.#indexed)!;
-      const { data, revision: entryRevision } = pending.entry;
-      pending.rows = [];
-      const rows = this.#rows.open(data, 0, data.length, entryRevision);
-      while (rows.next()) {
-        const { namespace, revision, keyStart, keyLength, recordStart, recordLength } = rows;
-        const hash = pending.keyHash === MANY_KEYS ? xxHash32(data, keyStart, keyLength) : pending.keyHash;
-        const older = this.#newestRows.get(hash) ?? null;
-        const row = { pending, namespace, hash, revision, keyStart, keyLength, recordStart, recordLength, older };
-        pending.rows.push(row);
-        this.#newestRows.set(hash, row);
-      }
-    }
   }
 }
 

@@ -15,12 +15,6 @@ import { leadingGroup } from './leading-group.js';
 class Writer {
   readonly group = leadingGroup();
   readonly entries: Entry[] = [];
-  /** As how many rows each one counts. The group has an index when there are many. */
-  readonly weight: number;
-
-  constructor(weight = 1) {
-    this.weight = weight;
-  }
 
   append(keys: readonly string[], hashOf: (key: string) => number): number {
     const number = this.entries.length + 1;
@@ -30,8 +24,7 @@ class Writer {
     const entry = this.group.raft.propose(this.group.lastRevision + 1, rows.payload);
     assert.ok(typeof entry !== 'string');
     const { keyHash } = rows;
-    const rowCount = rows.count * this.weight;
-    this.group.appended({ entry, keyHash, rowCount, appendedAtMs: 0, answer: null, done: null, rows: null });
+    this.group.appended({ entry, keyHash, appendedAtMs: 0, answer: null, done: null });
     this.entries.push(entry);
     return number;
   }
@@ -68,8 +61,8 @@ test('Rule evaluate-and-append-at-once: the newest unapplied write of a key is f
     fc.record({ kind: fc.constant('find' as const), key }),
   );
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 60 }), fc.constantFrom(1, 10, 100), (steps, weight) => {
-      const writer = new Writer(weight);
+    fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+      const writer = new Writer();
       const unapplied: { number: number; keys: readonly string[] }[] = [];
       for (const step of steps) {
         if (step.kind === 'append') {

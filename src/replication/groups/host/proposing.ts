@@ -68,7 +68,7 @@ export class Proposing {
   ): CairnError | null {
     const { log, engine } = this.#options;
     const { turns, bounds } = this.#options.loop;
-    const { payload, keyHash, count: rowCount } = this.#rows;
+    const { payload, keyHash } = this.#rows;
     const { length } = payload;
     this.#forgetCollected(turns.collected);
     if (!log.wouldTake(this.#proposed + 1, this.#proposedBytes + length, length)) return this.logRefusal();
@@ -80,7 +80,7 @@ export class Proposing {
     turns.schedule(group);
     if (bugPlanted('cluster-answer-before-commit')) this.#options.clock.defer(done.bind(null, answer));
     const slowed = mayWait && engine.backlogExcess > 0 ? this.#slowedDown(done, length) : done;
-    group.appended({ entry, keyHash, rowCount, appendedAtMs: turns.startedMs, answer, done: slowed, rows: null });
+    group.appended({ entry, keyHash, appendedAtMs: turns.startedMs, answer, done: slowed });
     bounds.gave(revision);
     return null;
   }
