@@ -21,10 +21,28 @@ test('an id map holds what a Map would, also when ids share a slot or come twice
           model.delete(id);
         }
       }
+      assert.equal(map.size, model.size);
       const left = map.takeAll();
       assert.equal(left.length, model.size);
       assert.ok(left.every((item) => model.get(item.id) === item));
       assert.deepEqual(map.takeAll(), []);
     }),
   );
+});
+
+test('an id map keeps its items while it grows, also beyond its largest number of slots', () => {
+  const map = new IdMap<{ id: number }>();
+  const ids = Array.from({ length: 5000 }, (_, i) => 3 * i);
+  for (const id of ids) map.add({ id });
+  assert.equal(map.size, ids.length);
+  assert.ok(ids.every((id) => map.get(id)?.id === id && map.get(id + 1) === undefined));
+  for (const id of ids.splice(0, 2500)) assert.equal(map.take(id)?.id, id);
+  assert.deepEqual(
+    map
+      .values()
+      .map(({ id }) => id)
+      .sort((a, b) => a - b),
+    ids,
+  );
+  assert.equal(map.size, ids.length);
 });

@@ -5,6 +5,7 @@
 // out of credits is *paused* and returns its permit. A watch needs no permit once it has sent its initial state.
 
 import { CairnError } from '../../../base/errors.js';
+import { IdMap } from '../../../base/id-map.js';
 import { Semaphore } from '../../../base/semaphore.js';
 import type { TcpLimits } from './limits.js';
 import type { PageStream, StreamScheduler, Workload } from './page-stream.js';
@@ -14,7 +15,7 @@ const STREAM_BYTES = 1024;
 
 export class ConnectionStreams implements StreamScheduler {
   readonly #limits: TcpLimits;
-  readonly #streams = new Map<number, PageStream>();
+  readonly #streams = new IdMap<PageStream>();
   /** Scans have their own permits, so that slow queries delay no range and no lock. */
   readonly #permits: Readonly<Record<Workload, Semaphore>>;
   /** The scans that wait for credits, with the longest wait first. */
@@ -46,22 +47,21 @@ export class ConnectionStreams implements StreamScheduler {
       const problem = `this connection already has ${this.size} open ranges, watches and queries; retry, or close some`;
       return new CairnError('overloaded', problem, { extra: { maxRanges } });
     }
-    this.#streams.set(stream.id, stream);
+    this.#streams.add(stream);
     stream.scheduleBy(this, STREAM_BYTES + requestBytes);
     return null;
   }
 
   /** Stops the stream without a response, unless it has already ended. */
   remove(id: number): void {
-    const stream = this.#streams.get(id);
+    const stream = this.#streams.take(id);
     if (stream === undefined) return;
-    this.#streams.delete(id);
     this.#paused.delete(stream);
     stream.stop();
   }
 
   clear(): void {
-    for (const id of this.#streams.keys()) this.remove(id);
+    for (const { id } of this.#streams.values()) this.remove(id);
   }
 
   /** A stopped stream keeps its position and its bytes in the queue, and passes the permit on when its turn comes. */
