@@ -70,7 +70,8 @@ function operationOf(fields: OperationFields, partitionCount: number, list: stri
 }
 
 function incrementOf(key: Key, { path, by, createParents }: NonNullable<OperationFields['increment']>): Increment {
-  return { kind: 'increment', key, path: path ?? '', by: by ?? 0, ...(createParents === true && { createParents }) };
+  if (createParents === true) return { kind: 'increment', key, path: path ?? '', by: by ?? 0, createParents };
+  return { kind: 'increment', key, path: path ?? '', by: by ?? 0 };
 }
 
 export function txnAnswerFields({ revision, succeeded, results = [] }: Answer): TxnAnswerFields {

@@ -3,6 +3,7 @@ import type { CairnError } from '../../base/errors.js';
 import { copyBytes } from '../../base/bytes.js';
 import { SmallMap } from '../../base/small-map.js';
 import type { Revision } from '../../base/times.js';
+import { digitsOf } from '../../encoding/json/increment.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { isNever, type Answer, type Compare, type TxnOperation } from './command.js';
@@ -45,8 +46,13 @@ export interface Stored {
 function foundIn(state: State, key: Key): FoundContent | null {
   const version = state.read(key);
   if (version === null) return null;
-  const { value, contentType, expiry, expiresAt } = contentOf(version);
-  return { value, contentType, expiry, expiresAt, revision: version.revision };
+  const content = contentOf(version);
+  return foundOf(content, content.value, version.revision);
+}
+
+/** A spread that adds a member takes V8's slow path. */
+function foundOf({ contentType, expiry, expiresAt }: Content, value: Uint8Array, revision: Revision): FoundContent {
+  return { value, contentType, expiry, expiresAt, revision };
 }
 
 export const WRITTEN: OperationResult = { kind: 'written' };
@@ -84,7 +90,7 @@ export class TxnView {
     const found = this.peek(key);
     if (found === null) return null;
     this.#effort[use](found.value.length);
-    return { ...found, value: copyBytes(found.value) };
+    return foundOf(found, copyBytes(found.value), found.revision);
   }
 
   /**
@@ -93,7 +99,7 @@ export class TxnView {
    */
   peek(key: Key): FoundContent | null {
     const change = this.#changes.get(key.bytes);
-    if (change !== undefined) return change.content === null ? null : { ...change.content, revision: 0 };
+    if (change !== undefined) return change.content === null ? null : foundOf(change.content, change.content.value, 0);
     const found = this.#stored.find(key);
     if (found !== null && found.expiresAt !== 0 && found.expiresAt < this.ends) this.ends = found.expiresAt;
     return found;
@@ -138,7 +144,7 @@ export class TxnView {
         const { content, sum } = incremented(operation, before, this.#maxValueBytes);
         const after = withExpiryOf(before, content);
         this.#store(key, after);
-        return { kind: 'found', found: { ...after, value: Buffer.from(String(sum)), revision: 0 } };
+        return { kind: 'found', found: foundOf(after, digitsOf(sum), 0) };
       }
     }
   }
@@ -168,7 +174,9 @@ export class TxnView {
  * the previous content, that expiry is a ttl which has not started yet.
  */
 function withExpiryOf(before: Content | null, content: Content): Content {
-  return content.expiry === null && before !== null ? { ...content, expiry: before.expiry } : content;
+  return content.expiry === null && before !== null && before.expiry !== null
+    ? { ...content, expiry: before.expiry }
+    : content;
 }
 
 /**

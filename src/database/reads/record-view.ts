@@ -1,4 +1,5 @@
 import { expiryMsOf, NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
+import { PayloadSlabs } from '../../base/payload-slabs.js';
 import type { Revision } from '../../base/times.js';
 import type { ItemView, StoredVersion, VersionView } from '../../encoding/codec/versions.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
@@ -51,6 +52,21 @@ export function storedVersion(
     expiresAtMs: expiryMsOf(clockSteps, expiresAt, revision),
     contentType: recordContentType(record, 0),
   };
+}
+
+const SLAB_BYTES = 16 << 10;
+
+/** Makes short-lived copies of versions. Small copies share a slab, because an allocation costs more than a lookup. */
+export class VersionCopies {
+  readonly #slabs = new PayloadSlabs(SLAB_BYTES);
+
+  of({ bytes, start, length, revision, expiresAtMs, contentType }: VersionView): StoredVersion {
+    const value = this.#slabs.view(this.#slabs.reserve(length), length);
+    this.#slabs.take(length);
+    this.#slabs.forgetLarge();
+    value.set(bytes.subarray(start, start + length));
+    return { value, revision, expiresAtMs, contentType };
+  }
 }
 
 const EMPTY = new Uint8Array(0);

@@ -10,7 +10,11 @@ import type { Revision } from '../../base/times.js';
 import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
 import { partitionOfRange } from '../../base/placement.js';
 import type { PartRange } from '../../encoding/codec/part-protocol.js';
-import type { Engine } from '../../storage/engine/engine.js';
+import type { StoredVersion } from '../../encoding/codec/versions.js';
+import type { ResponseMemory } from '../../ports/response-memory.js';
+import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
+import { isAbsentAt } from '../../storage/lsm/record.js';
+import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import { isCorruption } from '../../storage/engine/damage/read-errors.js';
 import type { Group } from '../../replication/groups/group.js';
@@ -18,11 +22,13 @@ import { readAt, type TimestampPins } from './timestamp-pins.js';
 import type { ReplicaReads, WantedKey } from './replica-reads/replica-reads.js';
 import { ReplicaScan } from './replica-reads/replica-scan.js';
 import { ReplicaSource } from './replica-reads/replica-source.js';
+import { mustBeKept } from './history-gone.js';
+import { RecordView, VersionCopies } from './record-view.js';
 import { readVersion } from './read-version.js';
 import { TableReads, type TableReadsOptions } from './table-reads.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions } from './scan.js';
 import type { Gate } from '../transactions/lock-gate.js';
-import { keyName } from '../commands/key.js';
+import { keyName, type Key } from '../commands/key.js';
 
 export interface SnapshotReadsOptions extends Pick<TableReadsOptions, 'readChunk'> {
   readonly groups: readonly Group[];
@@ -35,6 +41,10 @@ export interface SnapshotReadsOptions extends Pick<TableReadsOptions, 'readChunk
   readonly gate: Gate;
 }
 
+type HashedWantedKey = WantedKey & Pick<Key, 'hash'>;
+
+/** Larger values are read with a promise, because the reads of a turn then share their copies. */
+const MAX_SMALL_RECORD_BYTES = 2 << 10;
 /** The default of `expectedItems`: how many items a scan reads ahead. */
 const EXPECTED_ITEMS = 100;
 
@@ -42,6 +52,8 @@ const EXPECTED_ITEMS = 100;
 export class SnapshotReads {
   readonly #options: SnapshotReadsOptions;
   readonly #allPartitions: readonly number[];
+  readonly #view = new RecordView();
+  readonly #copies = new VersionCopies();
 
   constructor(options: SnapshotReadsOptions) {
     this.#options = options;
@@ -53,40 +65,68 @@ export class SnapshotReads {
    * change. `everywhere` takes the timestamp of all partitions.
    */
   get(
-    wanted: readonly WantedKey[],
+    wanted: readonly HashedWantedKey[],
     at: Revision,
     { everywhere = false, user, memory }: Omit<ReadOptions, 'at'> = {},
   ): Promise<MultiGetResult> {
-    const { groups, engine, replicaReads } = this.#options;
-    const partitions = new Set(wanted.map(({ partition }) => partition));
-    const pinned = everywhere && at === 0 ? this.#allPartitions : [...partitions];
+    const partitions = this.#partitionsOf(wanted);
+    const pinned = everywhere && at === 0 ? this.#allPartitions : partitions;
     return readAt(this.#options, at, pinned, async (timestamp) => {
       const { revision } = timestamp;
-      const ownPartitions = [...partitions].filter((partition) => this.#isHere(timestamp, partition));
+      const ownPartitions = partitions.filter((partition) => this.#isHere(timestamp, partition));
       const passing = this.#passLocks(timestamp, ownPartitions, wanted);
       if (passing !== null) await passing;
       // A replica may have left meanwhile. A replica that has just caught up was not checked for intents.
-      const here = wanted.filter(
-        ({ partition }) => ownPartitions.includes(partition) && this.#isHere(timestamp, partition),
-      );
-      const elsewhere = wanted.filter((each) => !here.includes(each));
+      const here = passing === null ? ownPartitions : ownPartitions.filter((each) => this.#isHere(timestamp, each));
+      if (here.length > 0) mustBeKept(this.#options.engine, revision);
+      const elsewhere: WantedKey[] = [];
       const damaged: WantedKey[] = [];
-      const reads = here.map(async (each) => {
-        try {
-          const found = await readVersion(engine, groups[each.partition]!, each.key, revision);
-          if (memory?.tryAdd(found?.value.length ?? 0) !== false) each.found = found;
-        } catch (error) {
-          if (!isCorruption(error)) throw error;
-          damaged.push(each);
-        }
-      });
+      const reads: Promise<void>[] = [];
+      for (const each of wanted) {
+        if (!here.includes(each.partition)) elsewhere.push(each);
+        else if (!this.#tryHere(each, revision, memory)) reads.push(this.#readHere(each, revision, damaged, memory));
+      }
+      const { replicaReads } = this.#options;
       if (elsewhere.length > 0) reads.push(replicaReads.get(timestamp, elsewhere, user, memory));
-      await Promise.all(reads);
+      if (reads.length > 0) await Promise.all(reads);
       memory?.check();
       if (damaged.length > 0) await replicaReads.get(timestamp, damaged, user);
       timestamp.release();
       return { revision, versions: wanted.map(({ found }) => found) };
     });
+  }
+
+  #partitionsOf(wanted: readonly WantedKey[]): readonly number[] {
+    if (this.#allPartitions.length === 1 && wanted.length > 0) return this.#allPartitions;
+    return [...new Set(wanted.map(({ partition }) => partition))];
+  }
+
+  /** Reads a small value from memory, without a promise. Returns false if `#readHere` has to read the key. */
+  #tryHere(wanted: HashedWantedKey, at: Revision, memory: ResponseMemory | undefined): boolean {
+    const { groups, engine } = this.#options;
+    const { key, hash, partition } = wanted;
+    try {
+      const code = engine.lookup(spaceOf(groups[partition]!.replicaId, USER_DATA), key, 0, key.length, hash, at);
+      const { bytes, start, length, revision } = engine.hit;
+      if (code === BLOCKED || (code !== ABSENT && length > MAX_SMALL_RECORD_BYTES)) return false;
+      const isAbsent = code === ABSENT || isAbsentAt(bytes, start, at);
+      if (!isAbsent) this.#view.set(bytes, start, length, revision, engine.clockSteps);
+      keepWithin(memory, wanted, isAbsent ? null : this.#copies.of(this.#view));
+      return true;
+    } catch (error) {
+      if (isCorruption(error)) return false;
+      throw error;
+    }
+  }
+
+  async #readHere(wanted: WantedKey, at: Revision, damaged: WantedKey[], memory?: ResponseMemory): Promise<void> {
+    const { groups, engine } = this.#options;
+    try {
+      keepWithin(memory, wanted, await readVersion(engine, groups[wanted.partition]!, wanted.key, at));
+    } catch (error) {
+      if (!isCorruption(error)) throw error;
+      damaged.push(wanted);
+    }
   }
 
   openScan(options: ScanOptions): Promise<Scan> {
@@ -151,4 +191,8 @@ export class SnapshotReads {
     const { appliedIndex, awaitsRepair } = this.#options.groups[partition]!;
     return appliedIndex >= indexes.get(partition)! && !awaitsRepair;
   }
+}
+
+function keepWithin(memory: ResponseMemory | undefined, wanted: WantedKey, found: StoredVersion | null): void {
+  if (memory?.tryAdd(found?.value.length ?? 0) !== false) wanted.found = found;
 }

@@ -28,7 +28,7 @@ import type {
   VersionsPage,
 } from '../reads/scan.js';
 import type { Command, Done } from '../commands/command.js';
-import { isWithin, TXN } from '../commands/txn.js';
+import { isReadOnly, isWithin, TXN } from '../commands/txn.js';
 import { hashKey, type Key } from '../commands/key.js';
 import type { Transactions } from '../transactions/transactions.js';
 import type { Writer } from '../writes/writer.js';
@@ -133,8 +133,8 @@ export class NodeService implements LocalService {
     return timestamp;
   }
 
-  async #past({ bytes: key, partition }: Key, at: Revision): Promise<StoredVersion | null> {
-    return (await this.#snapshotReads.get([{ key, partition, found: null }], at)).versions[0]!;
+  async #past({ bytes: key, hash, partition }: Key, at: Revision): Promise<StoredVersion | null> {
+    return (await this.#snapshotReads.get([{ key, hash, partition, found: null }], at)).versions[0]!;
   }
 
   write(partition: number, command: Command, done: Done): CairnError | null {
@@ -145,13 +145,14 @@ export class NodeService implements LocalService {
   }
 
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
+    if (command.kind === 'txn' && (isReadOnly(command) || !isWithin(command, partition))) return 'later';
     return this.#writer.writeNow(partition, command, done);
   }
 
-  async multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
+  multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
     const wanted = keys.map((view) => {
-      const key = copyBytes(view);
-      return { key, partition: hashKey(key, this.partitionCount).partition, found: null };
+      const { bytes: key, hash, partition } = hashKey(copyBytes(view), this.partitionCount);
+      return { key, hash, partition, found: null };
     });
     return this.#snapshotReads.get(wanted, options.at, options);
   }

@@ -169,7 +169,7 @@ export class Writer {
    */
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
     const spec = specOf(command);
-    if (spec.isLong || this.#checkLatches.isContended(command)) return 'later';
+    if ((spec.isLong && !this.#patches.hasTime) || this.#checkLatches.isContended(command)) return 'later';
     const group = this.#host.groups[partition]!;
     const refusal = this.#host.refusalFor(group) ?? spec.validate(command, this.limits);
     if (refusal !== null) return refusal;

@@ -32,11 +32,12 @@ export function incrementedValue(
     throw failed(path, `a JSON value, found one of the type ${found.contentType}`);
   }
   const pointer = parsePointer(path);
-  if (found === null && path === '') return { value: Buffer.from(String(by)), sum: by };
+  if (found === null && path === '') return { value: digitsOf(by), sum: by };
   const text = new JsonText(found?.value ?? NO_MEMBERS);
   const node = findValue(text, pointer);
   const sum = node === null ? by : numberAt(path, text, node) + by;
   if (!Number.isSafeInteger(sum)) throw failed(path, `a sum with a magnitude below 2^53, found ${sum}`);
+  if (path === '') return { value: digitsOf(sum), sum };
   const addition: Addition =
     node === null && createParents
       ? creationOf(text, pointer, sum)
@@ -48,6 +49,14 @@ export function incrementedValue(
     // The client has sent no patch, so the error must not mention a patch operation.
     throw failed(path, error.message.replace(/^operation 0, "(?:[^"\\]|\\.)*": expected /, ''));
   }
+}
+
+/** The JSON text of an integer. Such a small array stays on V8's heap, unlike a Buffer. */
+export function digitsOf(integer: number): Uint8Array {
+  const text = String(integer);
+  const digits = new Uint8Array(text.length);
+  for (let i = 0; i < text.length; i++) digits[i] = text.charCodeAt(i);
+  return digits;
 }
 
 /** Adds the number with its missing parents, as objects. A missing element of an array is not created as a parent. */

@@ -47,7 +47,8 @@ function writeRun({ text, children, isArray }: Container, { first, end }: Unchan
 /** A buffer that grows as needed, up to a limit. */
 export class TextWriter {
   readonly #maxBytes: number;
-  #bytes = new Uint8Array(1024);
+  /** Most texts are short, and the `Buffer` pool saves them an allocation. */
+  #bytes: Uint8Array = Buffer.allocUnsafe(256);
   #length = 0;
   #isFull = false;
 

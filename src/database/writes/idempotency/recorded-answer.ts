@@ -4,7 +4,8 @@ import { bugPlanted } from '../../../base/mutations.js';
 import { partitionOf } from '../../../base/placement.js';
 import { MAX_PARTITIONS } from '../../../base/split-json.js';
 import type { Revision } from '../../../base/times.js';
-import { decodeResponse, errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
+import { decodeResponse, encodeResponseFrame, errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
+import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
 import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
 import { outcomeOf } from '../../commands/command-codec.js';
 import { specOf } from '../../commands/command-table.js';
@@ -23,11 +24,11 @@ export function answerBytes(command: Command, outcome: Outcome, isChange: boolea
     return wire.Response.encode({ error: errorToWire(withFewViolations(outcome)) }).finish();
   const spec = specOf(command);
   if (isChange && spec.isPlainAnswer(outcome)) return NO_BYTES;
-  const writer = wire.Response.encode(spec.encodeAnswer(outcome, 0));
+  const response = spec.encodeAnswer(outcome, 0);
   const partitions = command.kind === 'batch' ? finestPartitionsOf(command) : NO_BYTES;
   const mayBeDivided = partitions.some((each) => each !== partitions[0]);
-  if (mayBeDivided) peerWire.RecordedBatch.encode({ finestPartitions: partitions }, writer);
-  return writer.finish();
+  if (!mayBeDivided) return encodeResponseFrame(response).subarray(FRAME_HEADER_BYTES);
+  return peerWire.RecordedBatch.encode({ finestPartitions: partitions }, wire.Response.encode(response)).finish();
 }
 
 /** The partition of each key after the last possible split. Keys with the same number always share a partition. */

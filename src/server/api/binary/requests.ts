@@ -158,5 +158,5 @@ export function clientName(bytes: Uint8Array, start: number): string {
 
 export function versionFields(version: StoredVersion | null): NonNullable<ResponseFields['get']> {
   // An absent version is an empty message.
-  return version === null ? {} : { ...version };
+  return version ?? {};
 }

@@ -4,7 +4,6 @@
 
 import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import { PayloadSlabs } from '../../../base/payload-slabs.js';
 import type { Authenticator } from '../../../database/access/authenticator.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
 import { keyLengthProblem } from '../../../database/commands/write-limits.js';
@@ -20,7 +19,8 @@ import {
 } from '../../../database/reads/quorum-reads/gets-rpc.js';
 import { MAX_GETS } from '../../../database/reads/quorum-reads/remote-gets.js';
 import type { ReadConfirmation } from '../../../database/reads/read-confirmation.js';
-import type { StoredVersion, VersionView } from '../../../encoding/codec/versions.js';
+import { VersionCopies } from '../../../database/reads/record-view.js';
+import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import type { MemoryBudget } from '../../../ports/memory-budget.js';
 import { ResponseMemory } from '../../../ports/response-memory.js';
 import type { GroupHost } from '../../../replication/groups/group-host.js';
@@ -29,7 +29,6 @@ import { admitForwarded } from '../admission.js';
 
 /** When the values of a response have reached this size, or the memory budget is full, its other gets are declined. */
 const MAX_VALUES_BYTES = 4 << 20;
-const SLAB_BYTES = 16 << 10;
 
 export interface ForwardedGetsOptions extends Pick<Reads, 'localGets' | 'confirmations'> {
   readonly host: GroupHost;
@@ -53,8 +52,7 @@ export class ForwardedGets {
   readonly #options: ForwardedGetsOptions;
   readonly #host: GroupHost;
   readonly #access: Authenticator;
-  /** Small copies share a slab, because a separate allocation would cost more than the lookup. */
-  readonly #slabs = new PayloadSlabs(SLAB_BYTES);
+  readonly #copies = new VersionCopies();
 
   constructor(options: ForwardedGetsOptions) {
     this.#options = options;
@@ -105,15 +103,8 @@ export class ForwardedGets {
     const { localGets } = this.#options;
     const outcome = localGets.tryGet(key.bytes, 0, key.bytes.length, options);
     if (outcome !== 'found' && outcome !== 'absent') return localGets.get(key, options, DECLINE).then(keep, decline);
-    keep(outcome === 'found' ? this.#copyOf(localGets.found) : null);
+    keep(outcome === 'found' ? this.#copies.of(localGets.found) : null);
     return null;
-  }
-
-  #copyOf({ bytes, start, length, revision, expiresAtMs, contentType }: VersionView): StoredVersion {
-    const value = this.#slabs.view(this.#slabs.reserve(length), length);
-    this.#slabs.take(length);
-    value.set(bytes.subarray(start, start + length));
-    return { value, revision, expiresAtMs, contentType };
   }
 
   #isAllowed({ bytes, user }: ForwardedGet): boolean {
