@@ -3,6 +3,7 @@
 import { numberText, ratioText, seriesText, type SavedRun } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { median, spread } from '../runner/statistics.js';
+import { EVERYDAY_CALLS, EVERYDAY_STORES, everydayFigureName } from '../server/everyday-calls.js';
 import {
   secureNodesLines,
   targetsByRuntime,
@@ -50,6 +51,7 @@ function linesOf(block: string, find: Find): string[] {
   if (block === 'generator') return generatorLines(find);
   if (block === 'growing-cluster') return growthLines(find);
   if (block === 'secure-nodes') return secureNodesLines(find);
+  if (block === 'everyday-calls') return everydayLines(find);
   if (block === 'tenths') return tenthsLines(find);
   const table = TABLES[block];
   if (table === undefined) throw new Error(`expected a block of bench/page/contents.ts, found "${block}"`);
@@ -90,6 +92,17 @@ function generatorLines(find: Find): string[] {
     "The generator's share of one core in YCSB C, and its CPU time per request:",
     `${costs.join(', ') || NOT_MEASURED}.`,
   ];
+}
+
+function everydayLines(find: Find): string[] {
+  const head = ['CPU time of all nodes', ...Object.values(EVERYDAY_STORES)];
+  const body = EVERYDAY_CALLS.map(({ name, title, redis }) => {
+    const stores = Object.keys(EVERYDAY_STORES).filter((store) => store !== 'redis' || redis !== undefined);
+    const figures = stores.map((store) => find(everydayFigureName(name, store)));
+    return [title, ...figures.map((figure) => (figure === undefined ? NOT_MEASURED : seriesText(figure.ours)))];
+  });
+  const alignments = head.map((_, column) => (column === 0 ? '---' : '---:'));
+  return [head, alignments, ...body].map((cells) => `| ${head.map((_, column) => cells[column] ?? '').join(' | ')} |`);
 }
 
 function tenthsLines(find: Find): string[] {

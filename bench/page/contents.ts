@@ -6,6 +6,7 @@ const PAGE_ROWS = [
   'targets',
   'secure-nodes',
   'cluster-cost',
+  'everyday-calls',
   'binary-get-redis',
   'binary-put',
   'range',
@@ -199,5 +200,6 @@ export function isPageRow({ name, group }: Row): boolean {
 }
 
 export function isOnPage(figure: string): boolean {
+  if (figure.startsWith('everyday-')) return true;
   return Object.values(TABLES).some(({ lines }) => lines.some(([, ...names]) => names.includes(figure)));
 }

@@ -14,7 +14,13 @@ const README = path.join(root, 'README.md');
 const CHART = path.join(root, 'docs/images/speed.svg');
 const GROWTH_CHART = path.join(root, 'docs/images/growth.svg');
 /** A run with one of these figures can be published without the rest of the page. */
-const OWN_TABLES = ['capacity-load', 'secure-nodes-read', 'cluster-cost-get', ...HTTP_SERVERS.map(([, name]) => name)];
+const OWN_TABLES = [
+  'capacity-load',
+  'secure-nodes-read',
+  'cluster-cost-get',
+  'everyday-get-one',
+  ...HTTP_SERVERS.map(([, name]) => name),
+];
 
 /**
  * Writes the tables of the page, the README's figures and the charts from the files of `--json`, and returns warnings.
@@ -44,7 +50,7 @@ export function publish(files: readonly string[]): string[] {
   const hasOwnTable = OWN_TABLES.some((name) => figures.has(name));
   if ((image ?? growthImage) === null && targets.size === 0 && !hasOwnTable) {
     throw new Error(
-      'expected the figures of a run with --page, --targets or --only capacity,cluster-cost,growing-cluster,node-http-get,secure-nodes, found none',
+      'expected the figures of a run with --page, --targets or --only capacity,cluster-cost,everyday-calls,growing-cluster,node-http-get,secure-nodes, found none',
     );
   }
   const pageRun = image === null ? null : runs[0]!;

@@ -13,6 +13,7 @@ import { etcdCalls } from './etcd/calls.js';
 import { etcdFirstPage } from './etcd/first-page.js';
 import { etcdGrowth } from './etcd/growth.js';
 import { kubernetes } from './etcd/kubernetes.js';
+import { everydayCalls } from './everyday-calls.js';
 import { feeds } from './feeds.js';
 import { growingCluster } from './growing-cluster/growing-cluster.js';
 import { httpGet } from './http-get.js';
@@ -66,6 +67,7 @@ export const rows: readonly Row[] = [
   binaryGetPlain,
   binaryPut,
   clientCpu,
+  everydayCalls,
   range,
   batch,
   deletion,

@@ -2,10 +2,10 @@
 import autocannon from 'autocannon';
 import { CairnClient } from '../../../src/client/index.js';
 import type { CairnNode } from '../../runner/cairn-node.js';
+import { CALLS_IN_FLIGHT } from '../../runner/call-cost.js';
 import { KEY_COUNT, userKeyOf, valueOf } from '../../runner/data-set.js';
 import { requestsForAllKeys, sendLeanLoad } from '../../runner/lean-load.js';
 
-export const CALLS_IN_FLIGHT = 256;
 export const HTTP_CONNECTIONS = 64;
 /** autocannon builds each request before it starts, which takes too long for all keys. */
 const KEYS_PER_CONNECTION = 200;

@@ -2,35 +2,18 @@
 // cores, so the measured rate says little. The row measures CPU time, and computes the rate at which the busiest node
 // would fill a core of its own.
 import { CairnClient } from '../../../src/client/index.js';
-import type { CairnNode } from '../../runner/cairn-node.js';
+import { microsecondsPerCall } from '../../runner/call-cost.js';
 import { KEY_COUNT, userKeyOf, valueOf } from '../../runner/data-set.js';
 import { seriesText } from '../../runner/report.js';
-import { Unavailable, type Bench, type Figure, type Row } from '../../runner/row.js';
+import type { Bench, Figure, Row } from '../../runner/row.js';
 import { startSecureCluster } from '../../runner/secure-cluster.js';
 import { plainFigure, sum } from '../../runner/statistics.js';
-import { CALLS_IN_FLIGHT, randomKey, type Operation } from './loads.js';
+import { randomKey, type Operation } from './loads.js';
 import { OPERATIONS, secureFigureName } from './report.js';
 
 const WARM_UP_SECONDS = 6;
 const KEYS_PER_BATCH = 1000;
 const VALUE = valueOf(30);
-
-/** The CPU time of all threads of each node, divided by the calls to the whole cluster. */
-async function microsecondsByNode(
-  nodes: readonly CairnNode[],
-  call: () => Promise<unknown>,
-  seconds: number,
-): Promise<number[]> {
-  const beforeMs = nodes.map(({ child }) => child.cpuMs());
-  if (Number.isNaN(beforeMs[0])) throw new Unavailable('CPU time is read from /proc, which is not here');
-  const endMs = performance.now() + seconds * 1000;
-  let calls = 0;
-  const callUntilEnd = async (): Promise<void> => {
-    for (; performance.now() < endMs; calls++) await call();
-  };
-  await Promise.all(Array.from({ length: CALLS_IN_FLIGHT }, callUntilEnd));
-  return nodes.map(({ child }, i) => ((child.cpuMs() - beforeMs[i]!) * 1000) / calls);
-}
 
 function figureOf(operation: Operation, rounds: readonly (readonly number[])[]): Figure {
   const { title, target } = OPERATIONS[operation];
@@ -50,6 +33,7 @@ function figureOf(operation: Operation, rounds: readonly (readonly number[])[]):
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const { nodes, credentials } = await startSecureCluster(bench.folder);
+  const processes = nodes.map(({ child }) => child);
   const endpoints = nodes.map(({ clientPort }) => `127.0.0.1:${clientPort}`);
   const client = new CairnClient({ endpoints, ...credentials });
   try {
@@ -61,10 +45,10 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     const calls = { read: () => client.get(randomKey()), write: () => client.put(randomKey(), VALUE) };
     // The reads come first, so that the flushes and compactions of the writes do not count as their CPU time.
     for (const operation of ['read', 'write'] as const) {
-      if (!bench.quick) await microsecondsByNode(nodes, calls[operation], WARM_UP_SECONDS);
+      if (!bench.quick) await microsecondsPerCall(processes, calls[operation], WARM_UP_SECONDS);
       const rounds: number[][] = [];
       while (rounds.length < bench.rounds)
-        rounds.push(await microsecondsByNode(nodes, calls[operation], bench.seconds));
+        rounds.push(await microsecondsPerCall(processes, calls[operation], bench.seconds));
       bench.report(figureOf(operation, rounds));
     }
   } finally {
