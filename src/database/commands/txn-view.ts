@@ -90,7 +90,7 @@ export class TxnView {
     const found = this.peek(key);
     if (found === null) return null;
     this.#effort[use](found.value.length);
-    return foundOf(found, copyBytes(found.value), found.revision);
+    return { ...found, value: copyBytes(found.value) };
   }
 
   /**
