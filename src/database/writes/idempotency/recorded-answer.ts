@@ -28,7 +28,9 @@ export function answerBytes(command: Command, outcome: Outcome, isChange: boolea
   const partitions = command.kind === 'batch' ? finestPartitionsOf(command) : NO_BYTES;
   const mayBeDivided = partitions.some((each) => each !== partitions[0]);
   if (!mayBeDivided) return encodeResponseFrame(response).subarray(FRAME_HEADER_BYTES);
-  return peerWire.RecordedBatch.encode({ finestPartitions: partitions }, wire.Response.encode(response)).finish();
+  const writer = wire.Response.encode(response);
+  peerWire.RecordedBatch.encode({ finestPartitions: partitions }, writer);
+  return writer.finish();
 }
 
 /** The partition of each key after the last possible split. Keys with the same number always share a partition. */
