@@ -92,9 +92,10 @@ export class LocalGets {
     const partition = partitionOf(key, start, length, hash, this.#groups.length);
     this.triedPartition = partition;
     const group = this.#groups[partition]!;
-    const basis = this.#basisOf(group, options, nowMs);
+    // A locked key needs the general path's own round, so a confirmation would only add a round trip.
+    const basis = this.#mayBeLocked(partition, key, start, length) ? null : this.#basisOf(group, options, nowMs);
+    if (basis === null) return 'blocked';
     if (basis instanceof ReadConfirmation && basis.isPending) return basis;
-    if (basis === null || this.#mayBeLocked(partition, key, start, length)) return 'blocked';
     const engine = this.#engine;
     try {
       const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, LATEST);
@@ -114,13 +115,12 @@ export class LocalGets {
   /** Does the same as `tryGet`, but waits for the confirmation and the disk. */
   get(key: Key, options: ReadOptions, routed: RoutedGet): Promise<StoredVersion | null> {
     const group = this.#groups[key.partition]!;
-    const basis = this.#basisOf(group, options);
+    const isLocked = this.#mayBeLocked(key.partition, key.bytes, 0, key.bytes.length);
+    const basis = isLocked ? null : this.#basisOf(group, options);
     if (basis instanceof ReadConfirmation && basis.isPending) {
       return basis.ended().then(() => this.get(key, { ...options, confirmation: basis }, routed));
     }
-    if (basis !== null && !this.#mayBeLocked(key.partition, key.bytes, 0, key.bytes.length)) {
-      return this.#readFromDisk(key, basis, options, routed);
-    }
+    if (basis !== null) return this.#readFromDisk(key, basis, options, routed);
     return routed(options.confirmation?.group === group ? options.confirmation : undefined);
   }
 
