@@ -7,7 +7,6 @@ import { desiredPlacementsOf } from '../../src/replication/cluster/members/desir
 import type { Group } from '../../src/replication/groups/group.js';
 import { Scheduler } from '../ports/scheduler.js';
 import type { Host } from './host.js';
-import { portGet } from './port-get.js';
 import { Reached } from './reached.js';
 import { SimCluster, type QuerySetup } from './sim-cluster.js';
 import { drawSwarm, type Swarm } from './swarm.js';
@@ -125,9 +124,7 @@ export class StagedCluster {
   async get(host: Host, name: string): Promise<unknown> {
     try {
       const { service } = host.running!.node;
-      const version = await portGet(host.running!, service, hashKey(Buffer.from(name), service.partitionCount), {
-        at: 0,
-      });
+      const version = await service.get(hashKey(Buffer.from(name), service.partitionCount), { at: 0 });
       return version === null ? null : JSON.parse(Buffer.from(version.value).toString());
     } catch {
       return 'error';

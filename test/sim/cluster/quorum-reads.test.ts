@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
+import { portGet } from '../../../sim/cluster/port-get.js';
+import { hashKey } from '../../../src/database/commands/key.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import { CONFIRM_TIMEOUT_MS } from '../../../src/database/reads/quorum-reads/peer-ranks.js';
@@ -98,9 +100,11 @@ test('Rule pairs-confirm-reads: a key that one node has called expired is expire
     // As after a crash, which leaves the clock of a node up to 3 s ahead.
     const { revisionClock } = fast.running!.node;
     revisionClock.raise(revisionClock.now() + 3000 * REVISIONS_PER_MS);
-    const found = [await world.run(world.get(fast, 'key')), await world.run(world.get(other, 'key'))];
+    const isFound = async ({ running }: Host): Promise<boolean> =>
+      (await world.run(portGet(running!, running!.node.service, hashKey(Buffer.from('key'), 1), { at: 0 }))) !== null;
+    const found = [await isFound(fast), await isFound(other)];
     world.cluster.stopAll();
-    assert.deepEqual(found, ['value', 'value']);
+    assert.deepEqual(found, [true, true]);
   }));
 
 test('a leader reads on while either follower is cut off', async () => {
