@@ -1,4 +1,8 @@
 import { assert } from './assert.js';
+import { LinkedList, type ListEntry } from './linked-list.js';
+
+/** Identifies a request that had to wait. Null stands for a request that got its permit at once. */
+export type PermitRequest = ListEntry<() => void> | null;
 
 /**
  * A fair counting semaphore. It limits how many tasks use a resource at the same time.
@@ -11,7 +15,7 @@ export class Semaphore {
   readonly #permits: number;
   #available: number;
   /** The queues that have waiters, in the order in which they are served. */
-  readonly #queues = new Map<string, Set<() => void>>();
+  readonly #queues = new Map<string, LinkedList<() => void>>();
 
   constructor(permits: number) {
     this.#permits = permits;
@@ -35,25 +39,25 @@ export class Semaphore {
 
   /** Takes a permit. Returns null if a permit was available, so that the caller need not yield. */
   acquire(queue = ''): Promise<void> | null {
-    return this.tryAcquire() ? null : new Promise((resolve) => this.request(resolve, queue));
+    return this.tryAcquire() ? null : new Promise((resolve) => void this.request(resolve, queue));
   }
 
-  /**
-   * Like `acquire`, but can be cancelled. Calls `onAcquired` at once, or from a later `release`. The function
-   * identifies the request, so two waiting requests must not share a function.
-   */
-  request(onAcquired: () => void, queue = ''): void {
-    if (this.tryAcquire()) return onAcquired();
-    const waiters = this.#queues.get(queue) ?? new Set();
-    waiters.add(onAcquired);
-    this.#queues.set(queue, waiters);
+  /** Like `acquire`, but can be cancelled. Calls `onAcquired` at once, or from a later `release`. */
+  request(onAcquired: () => void, queue = ''): PermitRequest {
+    if (this.tryAcquire()) {
+      onAcquired();
+      return null;
+    }
+    const waiters = this.#queues.get(queue) ?? new LinkedList();
+    if (waiters.length === 0) this.#queues.set(queue, waiters);
+    return waiters.push(onAcquired);
   }
 
-  /** Withdraws a request. Does nothing if the request already has its permit. */
-  cancel(onAcquired: () => void, queue = ''): void {
+  /** Withdraws a request from the queue that it has named. Does nothing if the request already has its permit. */
+  cancel(request: PermitRequest, queue = ''): void {
     const waiters = this.#queues.get(queue);
-    waiters?.delete(onAcquired);
-    if (waiters?.size === 0) this.#queues.delete(queue);
+    if (request !== null) waiters?.remove(request);
+    if (waiters?.length === 0) this.#queues.delete(queue);
   }
 
   release(): void {
@@ -63,11 +67,13 @@ export class Semaphore {
       return;
     }
     const [queue, waiters] = this.#queues.entries().next().value!;
-    const onAcquired = waiters.values().next().value!;
-    waiters.delete(onAcquired);
-    this.#queues.delete(queue);
-    if (waiters.size > 0) this.#queues.set(queue, waiters);
-    onAcquired();
+    const request = waiters.first!;
+    waiters.remove(request);
+    if (waiters.length === 0 || this.#queues.size > 1) {
+      this.#queues.delete(queue);
+      if (waiters.length > 0) this.#queues.set(queue, waiters);
+    }
+    request.item();
   }
 
   /** Holds a permit until `task` has settled. The task never starts before `run` has returned. */

@@ -9,7 +9,8 @@
 // from such a queue must never wait in another admission queue.
 
 import { CairnError } from '../base/errors.js';
-import { Semaphore } from '../base/semaphore.js';
+import { LinkedList } from '../base/linked-list.js';
+import { Semaphore, type PermitRequest } from '../base/semaphore.js';
 import type { Clock } from './clock.js';
 import { QueuePool, type QueueQuota } from './queue-pool.js';
 
@@ -58,7 +59,7 @@ export class AdmissionQueue implements QueueStats {
   usableShare = 1;
   readonly #permits: Semaphore;
   readonly #clock: Pick<Clock, 'setTimer'>;
-  readonly #waiters = new Set<EndWait>();
+  readonly #waiters = new LinkedList<EndWait>();
   readonly #quota: QueueQuota;
 
   /** `what` names the requests in errors, in the plural. By default, the queue shares no memory with other queues. */
@@ -69,7 +70,7 @@ export class AdmissionQueue implements QueueStats {
   }
 
   get length(): number {
-    return this.#waiters.size;
+    return this.#waiters.length;
   }
 
   /** Call this first, so that a request allocates nothing while permits are free. */
@@ -98,19 +99,20 @@ export class AdmissionQueue implements QueueStats {
     this.#checkRoom(bytes, user);
     const onAcquired = (): void => end('admitted', null);
     const timer = this.#clock.setTimer(maxWaitMs, () => end('timeout', this.#timedOut(maxWaitMs)));
+    let permitRequest: PermitRequest = null;
     const end: EndWait = (outcome, refusal) => {
       timer.cancel();
       if (caller !== undefined) caller.onAborted = null;
-      this.#permits.cancel(onAcquired, user);
-      this.#waiters.delete(end);
+      this.#permits.cancel(permitRequest, user);
+      this.#waiters.remove(entry);
       this.#quota.remove(bytes);
       this.outcomes[outcome]++;
       done(refusal);
     };
     if (caller !== undefined) caller.onAborted = () => end('cancelled', disconnected());
-    this.#waiters.add(end);
+    const entry = this.#waiters.push(end);
     this.#quota.add(bytes);
-    this.#permits.request(onAcquired, user);
+    permitRequest = this.#permits.request(onAcquired, user);
     return onAcquired;
   }
 
@@ -119,7 +121,7 @@ export class AdmissionQueue implements QueueStats {
   }
 
   rejectAll(reason: CairnError): void {
-    for (const end of this.#waiters) end('cancelled', reason);
+    while (this.#waiters.first !== null) this.#waiters.first.item('cancelled', reason);
   }
 
   #checkRoom(bytes: number, user: string): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AssertionFailure } from '../../src/base/assert.js';
 import { Prng } from '../../sim/prng.js';
-import { Semaphore } from '../../src/base/semaphore.js';
+import { Semaphore, type PermitRequest } from '../../src/base/semaphore.js';
 
 test('a released permit goes to the waiter, not to a new caller', async () => {
   const semaphore = new Semaphore(1);
@@ -58,6 +58,7 @@ interface Waiter {
   /** The queues that were served while this waiter was the first of its own queue. */
   readonly passedBy: Set<string>;
   readonly onAcquired: () => void;
+  request?: PermitRequest;
 }
 
 test('random requests, releases and cancellations keep the limit, lose no permit and starve nobody', () => {
@@ -82,11 +83,11 @@ test('random requests, releases and cancellations keep the limit, lose no permit
         const queue = prng.pick(['a', 'a', 'b', 'c']);
         const waiter: Waiter = { queue, passedBy: new Set(), onAcquired: () => grant(waiter) };
         waiters.add(waiter);
-        semaphore.request(waiter.onAcquired, queue);
+        waiter.request = semaphore.request(waiter.onAcquired, queue);
       } else if (waiters.size > 0 && prng.chance(0.2)) {
         const waiter = prng.pick([...waiters]);
         waiters.delete(waiter);
-        semaphore.cancel(waiter.onAcquired, waiter.queue);
+        semaphore.cancel(waiter.request!, waiter.queue);
       } else if (held > 0) {
         held--;
         semaphore.release();

@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { LinkedList } from '../../base/linked-list.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
@@ -28,7 +29,7 @@ export class Queries {
   readonly steps: StepServer;
   readonly queue: AdmissionQueue;
   readonly #options: QueryRunOptions;
-  readonly #running = new Set<QueryRun>();
+  readonly #running = new LinkedList<QueryRun>();
   #isClosed = false;
 
   constructor(options: QueriesOptions) {
@@ -53,14 +54,15 @@ export class Queries {
     if (admitted !== null) answer.catch(() => undefined);
     const waitedMs = admitted === null ? 0 : await admitted;
     const timer = this.#options.clock.setTimer(request.timeoutMs - waitedMs, () => void run.timeOut());
-    this.stats.running = this.#running.add(run).size;
+    const entry = this.#running.push(run);
+    this.stats.running = this.#running.length;
     try {
       if (this.#isClosed) run.end(shuttingDown());
       return await answer;
     } finally {
       timer.cancel();
-      this.#running.delete(run);
-      this.stats.running = this.#running.size;
+      this.#running.remove(entry);
+      this.stats.running = this.#running.length;
       this.queue.release();
     }
   }
@@ -87,7 +89,7 @@ export class Queries {
     this.#isClosed = true;
     this.steps.close();
     this.queue.rejectAll(shuttingDown());
-    for (const run of this.#running) run.end(shuttingDown());
+    for (const run of this.#running.toArray()) run.end(shuttingDown());
   }
 }
 

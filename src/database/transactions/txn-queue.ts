@@ -9,7 +9,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import { KeyLatches, type LatchRequest, type WantedKeys } from '../../base/key-latches.js';
-import { Semaphore } from '../../base/semaphore.js';
+import { Semaphore, type PermitRequest } from '../../base/semaphore.js';
 import { WAIT_SHARE, type QueueStats } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import type { QueueQuota } from '../../ports/queue-pool.js';
@@ -152,14 +152,17 @@ export class TxnQueue implements QueueStats {
         leave?.('admitted');
         resolve(this.#run(latches));
       };
-      const onLatched = (): void => this.#permits.request(admit, permitQueue);
+      let permitRequest: PermitRequest = null;
+      const onLatched = (): void => {
+        permitRequest = this.#permits.request(admit, permitQueue);
+      };
       const latches = this.#latches.acquire(names, onLatched);
       if (latches.missingKeys === 0) onLatched();
       if (isAdmitted) return;
 
       leave = this.#joinLane(busyKey, txn.timeoutMs * TIMEOUT_SHARE, (outcome) => {
         leave!(outcome);
-        this.#permits.cancel(admit, permitQueue);
+        this.#permits.cancel(permitRequest, permitQueue);
         this.#latches.release(latches);
         resolve(tooManyTxns(busyKey, outcome === 'timeout' ? txn.timeoutMs * WAIT_SHARE : 0));
       });

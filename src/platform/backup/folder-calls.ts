@@ -39,7 +39,7 @@ export class FolderCalls {
         timer?.cancel();
         timer = this.#clock.setTimer(LIMIT_MS, () => {
           this.#waiting.delete(setLimit);
-          this.#permits.cancel(start);
+          this.#permits.cancel(request);
           const found = `no answer for ${LIMIT_MS / 1000} s; if it is mounted, its server may be down`;
           reject(new CairnError('unavailable', `folder ${this.#folder}: ${found}`));
         });
@@ -60,7 +60,7 @@ export class FolderCalls {
       };
       setLimit();
       this.#waiting.add(setLimit);
-      this.#permits.request(start);
+      const request = this.#permits.request(start);
     });
   }
 }

@@ -1,4 +1,5 @@
 import { AssertionFailure } from '../../../base/assert.js';
+import { LinkedList } from '../../../base/linked-list.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
 import type { EngineOptions } from '../engine-options.js';
@@ -17,7 +18,7 @@ const READER_TIMEOUT_MS = 3_000;
 export interface RevisionPin {
   readonly revision: Revision;
   /** Idempotent. */
-  release(): void;
+  readonly release: () => void;
 }
 
 /**
@@ -30,7 +31,7 @@ export class History {
   readonly #windowUnits: number;
   readonly #nowRevision: () => Revision;
   readonly #clock: Clock;
-  readonly #pins = new Set<RevisionPin>();
+  readonly #pins = new LinkedList<RevisionPin>();
   /** Called when a pin is released. */
   #waiters: (() => void)[] = [];
   #announced: Revision;
@@ -62,14 +63,14 @@ export class History {
   pin(revision: Revision): RevisionPin {
     if (!(revision >= this.#announced))
       throw new AssertionFailure(`pinning ${revision}, below the history floor ${this.#announced}`);
-    const pin = {
+    const pin: RevisionPin = {
       revision,
       release: () => {
-        this.#pins.delete(pin);
-        this.#wakeWaiters();
+        this.#pins.remove(entry);
+        if (this.#waiters.length > 0) this.#wakeWaiters();
       },
     };
-    this.#pins.add(pin);
+    const entry = this.#pins.push(pin);
     return pin;
   }
 
@@ -81,7 +82,7 @@ export class History {
   /** The same, if the revision clock showed `now`. */
   attainableAt(now: Revision): Revision {
     let target = Math.min(Math.max(this.#announced, now - this.#windowUnits), this.keepFrom());
-    for (const pin of this.#pins) target = Math.min(target, pin.revision);
+    for (const pin of this.#pins.toArray()) target = Math.min(target, pin.revision);
     return Math.max(this.#versions.current.version.historyFloor, Math.floor(target));
   }
 
@@ -91,7 +92,7 @@ export class History {
    */
   async raise(floor: Revision): Promise<void> {
     this.#announced = Math.max(this.#announced, floor);
-    const below = (): RevisionPin[] => [...this.#pins].filter(({ revision }) => revision < floor);
+    const below = (): RevisionPin[] => this.#pins.toArray().filter(({ revision }) => revision < floor);
     if (below().length === 0) return;
     let mayWait = true;
     const timeout = this.#clock.setTimer(READER_TIMEOUT_MS, () => {
