@@ -50,6 +50,10 @@ function generateEtcdSchema() {
   writeFileSync(join(generated, 'etcd-schema.cjs'), `module.exports = ${schema};\n`);
 }
 
+function endAtFirstMember(encoder) {
+  return encoder.replaceAll(/\$root\.[\w.]+\.encode\(/g, 'return $&');
+}
+
 async function generateOwn(name) {
   const script = join(generated, `${name}.js`);
   const types = join(generated, `${name}.d.ts`);
@@ -61,6 +65,10 @@ async function generateOwn(name) {
   // decoding. It is needed only if the message may have another member already.
   edit(script, 'let end, message', 'let hasMember = _target != null, end, message');
   edit(script, /message\.\w+ = "\w+";/g, 'if (hasMember) $& hasMember = true;');
+  // The prototype of a message has only default values, which the other conditions of an encoder exclude.
+  edit(script, / && \$Object\.hasOwnProperty\.call\(message, "[\w$]+"\)/g, '');
+  // The members of a oneof exclude each other, so an encoder need not look for the others after the first.
+  if (name === 'client') edit(script, /(?<=\n +Response\.encode = )[^]*?return writer;/g, endAtFirstMember);
   edit(types, 'import Long = require("long");\n', '');
 }
 

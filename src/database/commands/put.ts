@@ -46,10 +46,16 @@ export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
   },
 };
 
-/** A put of JSON without conditions or expiry, which nearly all writes are. */
-export function plainPut(key: Key, value: Uint8Array, retry: Retry | null = null): Put & { readonly condition: null } {
-  if (retry === null) return { kind: 'put', key, value, contentType: '', expiry: NEVER, condition: null };
-  return { kind: 'put', key, value, contentType: '', expiry: NEVER, condition: null, retry };
+/** A put of JSON without conditions, which nearly all writes are. */
+export function plainPut(
+  key: Key,
+  value: Uint8Array,
+  retry: Retry | null = null,
+  ttlSeconds = 0,
+): Put & { readonly condition: null } {
+  const expiry = ttlSeconds === 0 ? NEVER : { ttlSeconds, expiresAtMs: 0 };
+  if (retry === null) return { kind: 'put', key, value, contentType: '', expiry, condition: null };
+  return { kind: 'put', key, value, contentType: '', expiry, condition: null, retry };
 }
 
 export function isPlainPut({ contentType, expiry, condition }: Put): boolean {

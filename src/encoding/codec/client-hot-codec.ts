@@ -33,6 +33,7 @@ const TAG_GET_CONSISTENCY = 0x18;
 const STALE = 1;
 const TAG_GET_MIN_REVISION = 0x29;
 const TAG_PUT_VALUE = 0x12;
+const TAG_PUT_FRACTIONAL_TTL = 0x41;
 const TAG_BATCH_OPERATION = 0x0a;
 const TAG_OPERATION_PUT = 0x0a;
 const TAG_ANSWER_VALUE = 0x0a;
@@ -59,6 +60,7 @@ const UINT64_FIELD_BYTES = 9;
 /** Length prefix, id, and the tag and length of the body. */
 const MAX_ENVELOPE_BYTES = FRAME_HEADER_BYTES + 6 + 6;
 const SHORT_COPY_BYTES = 48;
+const DOUBLE = new DataView(new ArrayBuffer(8));
 
 export const MAX_PUT_ANSWER_FRAME_BYTES = MAX_ENVELOPE_BYTES + UINT64_FIELD_BYTES;
 export const MAX_PROGRESS_FRAME_BYTES = MAX_PUT_ANSWER_FRAME_BYTES;
@@ -456,7 +458,7 @@ class HotReader {
   }
 }
 
-/** Reads plain Gets and Puts in place. */
+/** Reads plain Gets, and Puts of JSON without conditions, in place. */
 export class HotRequestReader extends HotReader {
   keyStart = 0;
   keyLength = 0;
@@ -465,6 +467,8 @@ export class HotRequestReader extends HotReader {
   /** These two belong to a Get. */
   isStale = false;
   minRevision = 0;
+  /** The field `fractional_ttl_seconds` of a Put. */
+  ttlSeconds = 0;
   /** The offset of the client's id in a Put; -1 without a session. */
   clientStart = -1;
   slot = 0;
@@ -489,8 +493,17 @@ export class HotRequestReader extends HotReader {
     if (this.valueLength < 0) return 'other';
     this.valueStart = this.at;
     this.at += this.valueLength;
-    if (this.at !== bodyEnd) return 'other';
+    this.ttlSeconds = 0;
+    if (this.at !== bodyEnd && !this.#ttl()) return 'other';
     return bodyEnd === end || this.#session(end) ? 'put' : 'other';
+  }
+
+  /** Reads the ttl that fills the rest of a Put. */
+  #ttl(): boolean {
+    if (this.end - this.at !== UINT64_FIELD_BYTES || this.bytes[this.at++] !== TAG_PUT_FRACTIONAL_TTL) return false;
+    for (let i = 0; i < 8; i++) DOUBLE.setUint8(i, this.bytes[this.at++]!);
+    this.ttlSeconds = DOUBLE.getFloat64(0, true);
+    return true;
   }
 
   /** Reads the rest of a Get with the consistency STALE. */

@@ -89,6 +89,13 @@ class Uint53Reader extends protobuf.Reader {
 /** Limits the fields of a request. Each costs time and memory before the request can be checked. */
 class RequestReader extends Uint53Reader {
   #fields = 0;
+  readonly #buffer = this.buf.buffer;
+  readonly #offset = this.buf.byteOffset;
+
+  /** A new view of a known buffer costs less than `subarray`. */
+  override raw(start: number, end: number): Uint8Array {
+    return new Uint8Array(this.#buffer, this.#offset + start, end - start);
+  }
 
   override tag(): number {
     if (++this.#fields > MAX_REQUEST_FIELDS)
@@ -106,7 +113,10 @@ export function decode<T>(
   Reader: new (bytes: Uint8Array) => protobuf.Reader = Uint53Reader,
 ): T {
   try {
-    return type.decode(new Reader(bytes.subarray(start, end)));
+    const reader = new Reader(bytes);
+    reader.pos = start;
+    reader.len = end;
+    return type.decode(reader);
   } catch (error) {
     throw new CairnError('protocol_error', `the frame is not a valid protobuf message: ${(error as Error).message}`, {
       cause: error,
@@ -116,8 +126,7 @@ export function decode<T>(
 
 /** Throws `protocol_error`. Byte fields are views of `bytes`. */
 export function decodeRequest(bytes: Uint8Array, start: number, end: number): Request {
-  // Each field has at least one byte, so short messages need no counting.
-  return decode(wire.Request, bytes, start, end, end - start > MAX_REQUEST_FIELDS ? RequestReader : Uint53Reader);
+  return decode(wire.Request, bytes, start, end, RequestReader);
 }
 
 /** Throws `protocol_error`. Byte fields are views of `bytes`. */

@@ -1,4 +1,5 @@
 import { parseJsonString } from '../../base/chosen-names.js';
+import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 
 const SPACE = 0x20;
@@ -23,7 +24,12 @@ const START = 0;
 const END = 1;
 const LINK = 2;
 const FIELDS = 3;
-const MAX_POOLED_NUMBERS = 256;
+const SLAB_NUMBERS = 2048;
+const MAX_SHARED_NUMBERS = SLAB_NUMBERS / 2;
+
+/** The outlines of short texts share a slab, because an allocation costs more than indexing a request. */
+let slab = new Uint32Array(0);
+let slabUsed = 0;
 
 /**
  * Valid JSON text and the position of every value in it, found in one pass. The values are numbered
@@ -35,15 +41,19 @@ const MAX_POOLED_NUMBERS = 256;
 export class JsonText {
   readonly bytes: Buffer;
   readonly #outline: Uint32Array;
+  /** Where the outline of this text begins in `#outline`. */
+  readonly #base: number;
 
   /** The text must have passed `validateJson`. This only checks its brackets again. */
   constructor(text: Uint8Array) {
-    const bytes = Buffer.from(text.buffer, text.byteOffset, text.length);
+    const bytes = text instanceof Buffer ? text : Buffer.from(text.buffer, text.byteOffset, text.length);
     this.bytes = bytes;
     // Room for as many values as a text can have. Unused pages are never touched and take no
     // memory.
-    const outline = zeros(FIELDS * ((bytes.length >> 1) + 1));
+    const outline = roomFor(FIELDS * ((bytes.length >> 1) + 1));
+    const base = outline === slab ? slabUsed : 0;
     this.#outline = outline;
+    this.#base = base;
     const open: number[] = [];
     let count = 0;
     let at = 0;
@@ -57,12 +67,13 @@ export class JsonText {
         const container = open.pop();
         if (container === undefined) throw notJson();
         at++;
-        outline[container * FIELDS + END] = at;
-        outline[container * FIELDS + LINK] = count;
+        outline[base + container * FIELDS + END] = at;
+        outline[base + container * FIELDS + LINK] = count;
         continue;
       }
-      const entry = count * FIELDS;
+      const entry = base + count * FIELDS;
       outline[entry + START] = at;
+      outline[entry + LINK] = 0;
       if (byte === OPEN_BRACE || byte === OPEN_BRACKET) {
         open.push(count);
         at++;
@@ -85,20 +96,21 @@ export class JsonText {
       count++;
     }
     if (count === 0 || open.length > 0) throw notJson();
+    if (outline === slab) slabUsed += count * FIELDS;
   }
 
   start(value: number): number {
-    return this.#outline[value * FIELDS + START]!;
+    return this.#outline[this.#base + value * FIELDS + START]!;
   }
 
   /** The offset of the byte after the value. */
   end(value: number): number {
-    return this.#outline[value * FIELDS + END]!;
+    return this.#outline[this.#base + value * FIELDS + END]!;
   }
 
   /** The next value after this one and everything inside it. */
   next(value: number): number {
-    return this.isArray(value) || this.isObject(value) ? this.#outline[value * FIELDS + LINK]! : value + 1;
+    return this.isArray(value) || this.isObject(value) ? this.#outline[this.#base + value * FIELDS + LINK]! : value + 1;
   }
 
   isArray(value: number): boolean {
@@ -128,7 +140,7 @@ export class JsonText {
   }
 
   hasEscapes(string: number): boolean {
-    return this.#outline[string * FIELDS + LINK] === 1;
+    return this.#outline[this.#base + string * FIELDS + LINK] === 1;
   }
 
   /** The elements of an array, or the names of an object's members. */
@@ -147,7 +159,7 @@ export class JsonText {
   string(value: number): string {
     const [start, end] = [this.start(value), this.end(value)];
     if (this.hasEscapes(value)) return parseJsonString(this.bytes.toString('utf8', start, end));
-    return this.bytes.toString('utf8', start + 1, end - 1);
+    return decodeText(this.bytes, 'utf8', start + 1, end - 1);
   }
 
   /** Whether a string equals this ASCII text. Without escapes it makes no JavaScript string. */
@@ -161,7 +173,7 @@ export class JsonText {
 
   /** The unchanged text of a value. */
   source(value: number): string {
-    return this.bytes.toString('utf8', this.start(value), this.end(value));
+    return decodeText(this.bytes, 'utf8', this.start(value), this.end(value));
   }
 
   /** The offset at which the white space before `offset` begins. */
@@ -172,11 +184,14 @@ export class JsonText {
   }
 }
 
-/** Short arrays come from the `Buffer` pool, because a separate allocation costs more than indexing a request. */
-function zeros(length: number): Uint32Array {
-  if (length > MAX_POOLED_NUMBERS) return new Uint32Array(length);
-  const { buffer, byteOffset } = Buffer.allocUnsafe(length * Uint32Array.BYTES_PER_ELEMENT);
-  return new Uint32Array(buffer, byteOffset, length).fill(0);
+/** Returns the slab if `length` numbers fit behind `slabUsed`, or else a separate array. */
+function roomFor(length: number): Uint32Array {
+  if (length > MAX_SHARED_NUMBERS) return new Uint32Array(length);
+  if (slabUsed + length > slab.length) {
+    slab = new Uint32Array(SLAB_NUMBERS);
+    slabUsed = 0;
+  }
+  return slab;
 }
 
 function endsWord(byte: number): boolean {

@@ -155,6 +155,23 @@ test('a Put with a session is written as by the generated code, in the size fore
   );
 });
 
+test('the ttl of a Put is read in place, and does not reach the next Put', () => {
+  const reader = new HotRequestReader();
+  const sessions = fc.constantFrom(null, { client: new Uint8Array(16), slot: 3, sequence: 9 });
+  fc.assert(
+    fc.property(ids, keys, values, fc.double(), sessions, (id, key, value, ttlSeconds, session) => {
+      for (const fractionalTtlSeconds of [ttlSeconds, 0]) {
+        const frame = encodeRequestFrame({ id, session, put: { key, value, fractionalTtlSeconds } });
+        assert.equal(reader.read(frame, FRAME_HEADER_BYTES, frame.length), 'put');
+        assert.equal(reader.ttlSeconds, fractionalTtlSeconds);
+        assert.equal(reader.clientStart >= 0, session !== null);
+      }
+      const frame = encodeRequestFrame({ id, put: { key, value, fractionalTtlSeconds: ttlSeconds, expiresAtMs: 1 } });
+      assert.equal(reader.read(frame, FRAME_HEADER_BYTES, frame.length), 'other');
+    }),
+  );
+});
+
 test('a Batch of plain Puts is written as by the generated code', () => {
   const session = { client: new Uint8Array(16).fill(7), slot: 3, sequence: 9, repeated: true };
   const puts = fc.array(fc.record({ key: keys, value: values }), { maxLength: 4 });
@@ -300,6 +317,7 @@ test('whatever the hot reader accepts as a request is what the generated code re
           { id, get: { key } },
           { id, put: { key, value } },
           { id, put: { key, value, ttlSeconds: 5 } },
+          { id, put: { key, value, fractionalTtlSeconds: 2.5 } },
           { id, get: { key, at: 7 } },
         ];
         for (const request of requests) {

@@ -7,6 +7,9 @@ const MAX_WORD_COPY_BYTES = 320;
 const MAX_BYTE_COPY_BYTES = 128;
 /** A page may alternate between a memtable and a span of the tables, or between the pages of several nodes. */
 const CACHED_SOURCES = 6;
+/** Such a source is a memtable or an arena of the block cache. It serves many requests, which share its view. */
+const MIN_ARENA_BYTES = 1 << 20;
+const arenaViews = new WeakMap<Uint8Array, DataView>();
 
 /**
  * Copies the values of a page eight bytes at a time, which is several times as fast as a loop over bytes. That needs a
@@ -47,9 +50,9 @@ export class WordCopier {
     const slot = this.#slotOf(source);
     if (slot >= 0) return (this.#views[slot] ??= dataViewOf(source));
     this.#sources[this.#nextSlot] = source;
-    this.#views[this.#nextSlot] = null;
+    const view = (this.#views[this.#nextSlot] = source.length < MIN_ARENA_BYTES ? null : arenaViewOf(source));
     this.#nextSlot = (this.#nextSlot + 1) % CACHED_SOURCES;
-    return null;
+    return view;
   }
 
   /** V8 inlines this loop, but not `indexOf`. */
@@ -57,6 +60,12 @@ export class WordCopier {
     for (let slot = 0; slot < this.#sources.length; slot++) if (this.#sources[slot] === source) return slot;
     return -1;
   }
+}
+
+function arenaViewOf(arena: Uint8Array): DataView {
+  let view = arenaViews.get(arena);
+  if (view === undefined) arenaViews.set(arena, (view = dataViewOf(arena)));
+  return view;
 }
 
 /** Only a float has eight bytes without an allocation. A NaN may lose its bits, so it is copied as two integers. */

@@ -110,7 +110,8 @@ export function idempotent(
   if (idempotencyKey && session) {
     throw invalidRequest('a request cannot have both an idempotency key and a session');
   }
-  if (session) return { retry: sessionCallOf(session), ...command };
+  // The command was just decoded, so nothing else refers to it. A copy would cost more than its decoding.
+  if (session) return Object.assign(command, { retry: sessionCallOf(session) });
   return idempotencyKey ? withRetry(command, idempotencyKey, fingerprint ?? '', user) : command;
 }
 

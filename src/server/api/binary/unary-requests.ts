@@ -21,6 +21,7 @@ import {
   idempotent,
   slotProblem,
   stalenessField,
+  ttlProblem,
   versionFields,
   type CheckedCommand,
   type CommandChecks,
@@ -72,9 +73,10 @@ export class UnaryRequests {
 
   /** Executes the put that the reader has just found in `bytes`. */
   plainPut(sink: AnswerSink, bytes: Uint8Array, reader: HotRequestReader): void {
-    const { id, keyStart, keyLength, valueStart, valueLength } = reader;
+    const { id, keyStart, keyLength, valueStart, valueLength, ttlSeconds } = reader;
     const problem =
       keyLengthProblem(keyLength) ??
+      ttlProblem(ttlSeconds, 'fractional_ttl_seconds') ??
       valueProblem(valueLength, this.checks.limits.maxValueBytes) ??
       this.checks.checkJson(bytes, valueStart, valueLength) ??
       (reader.clientStart < 0 ? null : slotProblem(reader.slot));
@@ -88,7 +90,7 @@ export class UnaryRequests {
     const value = bytes.subarray(valueStart, valueStart + valueLength);
     const key = hashKey(bytes.subarray(keyStart, keyStart + keyLength), this.checks.partitionCount);
     sink.began('write', key.partition);
-    this.service.write(plainPut(key, value, retry), (outcome) => {
+    this.service.write(plainPut(key, value, retry, ttlSeconds), (outcome) => {
       sink.ended('write');
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
       else sink.answerPut(id, outcome.revision);
@@ -106,6 +108,7 @@ export class UnaryRequests {
     this.service.write(command, (outcome) => {
       sink.ended(call);
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
+      else if (kind === 'put' || kind === 'patch') sink.answerPut(id, outcome.revision);
       else sink.answer(answerFields(kind, withRefused(outcome, refused), id));
     });
   }
