@@ -33,7 +33,7 @@ export function rawRangePage(
   options: RangePageOptions,
   keysOnly: boolean,
 ): Promise<Page<RawRangeItem>> {
-  return rangePage(CALLS_OF.get(client)!, options, keysOnly);
+  return rangePage(CALLS_OF.get(client)!, options, rangeItem, keysOnly);
 }
 
 /** Works like `queryPage`, but returns the stored bytes. */

@@ -27,6 +27,7 @@ import {
   namedItem,
   parsed,
   parsedEntry,
+  parsedItem,
   patchFields,
   rawEntry,
   wanted,
@@ -406,8 +407,7 @@ export class BinaryClient {
    * const { items, cursor } = await cairn.rangePage({ prefix: 'user:', limit: 20, after: url.searchParams.get('after') });
    */
   async rangePage<T = unknown>(options: RangePageOptions = NO_OPTIONS): Promise<Page<RangeItem<T>>> {
-    const page = await rangePage(this.#calls, options);
-    return { ...page, items: page.items.map(namedItem<T>) };
+    return await rangePage(this.#calls, options, parsedItem<T>);
   }
 
   /**

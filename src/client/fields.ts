@@ -1,3 +1,4 @@
+import { decodeText } from '../base/decode-text.js';
 import { isAnyArrayBuffer, isUint8Array } from 'node:util/types';
 import { CairnError } from '../base/errors.js';
 import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
@@ -194,9 +195,17 @@ export function rangeItem(item: WireItem): RawRangeItem {
   return { keyBytes: copied(item.key), ...rawEntry({ ...item, revision: item.revision ?? 0 })! };
 }
 
+/** Like `namedItem(rangeItem(item))`, but without a copy of the JSON text. */
+export function parsedItem<T>(item: WireItem): RangeItem<T> {
+  const keyBytes = copied(item.key);
+  const entry = parsedEntry<T>(item)!;
+  const { value, revision } = entry;
+  return keyedResult(withTimesOf(entry, { key: decodeText(keyBytes, 'utf8'), keyBytes, value, revision }));
+}
+
 export function namedItem<T>(raw: RawRangeItem): RangeItem<T> {
   const { keyBytes, revision } = raw;
-  const key = Buffer.from(keyBytes.buffer, keyBytes.byteOffset, keyBytes.length).toString('utf8');
+  const key = decodeText(keyBytes, 'utf8');
   return keyedResult(withTimesOf(raw, { key, keyBytes, value: valueOf(raw) as T, revision }));
 }
 
@@ -209,7 +218,7 @@ function valueOf({ bytes, contentType }: RawEntry): unknown {
 }
 
 /** Adds the optional members one by one, which is much cheaper than a rest pattern and a spread. */
-function withTimesOf<T extends object>({ expiresAt, stalenessMs }: RawEntry, entry: T): T {
+function withTimesOf<T extends object>({ expiresAt, stalenessMs }: RawEntry | Entry<unknown>, entry: T): T {
   if (expiresAt !== undefined) Object.assign(entry, { expiresAt });
   if (stalenessMs !== undefined) Object.assign(entry, { stalenessMs });
   return entry;

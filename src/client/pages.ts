@@ -9,7 +9,7 @@ import { decodeAfter, encodeAfter } from '../encoding/codec/range-cursor.js';
 import type { Calls } from './calls.js';
 import { checkMembers, OPTIONS } from './check-options.js';
 import { clientError } from './errors.js';
-import { rangeItem } from './fields.js';
+import type { WireItem } from './fields.js';
 import type { CountOptions, RangePageOptions } from './options.js';
 import type { QueryPageOptions } from './query-types.js';
 import { ask, givenMembers, queryMembers, readQueryPage } from './query.js';
@@ -19,22 +19,23 @@ import type { Page, RawRangeItem } from './results.js';
 
 const DEFAULT_PAGE_ITEMS = 100;
 
-export async function rangePage(
+export async function rangePage<Item extends { readonly keyBytes: Uint8Array }>(
   calls: Calls,
   options: RangePageOptions,
+  itemOf: (item: WireItem) => Item,
   keysOnly = false,
-): Promise<Page<RawRangeItem>> {
+): Promise<Page<Item>> {
   checkMembers(options, OPTIONS.rangePage, 'options');
   const { limit = DEFAULT_PAGE_ITEMS } = options;
   // The further item tells whether another page follows.
   const range = { ...options, ...remainingKeys(calls, options), limit: limit + 1 };
-  const found: RawRangeItem[] = [];
+  const found: WireItem[] = [];
   let [revision, stalenessMs] = [0, 0];
   for await (const part of pagesOf(calls, range, { keysOnly })) {
     ({ revision, stalenessMs } = part);
-    found.push(...part.items.map(rangeItem));
+    found.push(...part.items);
   }
-  const items = found.slice(0, limit);
+  const items = found.slice(0, limit).map(itemOf);
   const cursor = found.length > limit ? encodeAfter({ revision, lastKey: items.at(-1)!.keyBytes }, '') : null;
   return { items, revision, cursor, ...(stalenessMs > 0 && { stalenessMs }) };
 }
