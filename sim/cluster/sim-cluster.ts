@@ -473,6 +473,7 @@ export class SimCluster {
         peers: this.network.peerLimits,
         formerPeersMs: 0,
         replicaReads: { pageBytes },
+        minCleanedTtlMs: 1,
         // Watches that are far behind spill to scratch files.
         watches: { indexBytes: limits.memtableSizeBytes / 2 },
         ...(this.exportsWithWorkers && { pool: TINY_MORSELS }),

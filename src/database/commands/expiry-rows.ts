@@ -14,8 +14,8 @@ import type { Key } from './key.js';
 //   key          u64   two hashes, to tell apart the rows of one entry
 //
 // A write that replaces a value deletes its row (apply-change.ts): otherwise each renewal of a
-// session with a ttl of a month would leave a row for a month. A put does so only if the value is
-// in memory, as it reads nothing from disk.
+// session with a ttl of a month would leave a row for a month. A put reads nothing from disk, so
+// it leaves the row of a value that is not in memory to writes/expiry-cleanup.ts.
 
 export const EXPIRY_KEY_BYTES = 28;
 export const EXPIRY_PARTITION_AT = 16;

@@ -37,6 +37,7 @@ import { SLICE_MS } from '../../ports/slice.js';
 import type { QueuePool } from '../../ports/queue-pool.js';
 import { CheckLatches, type WriteLatches } from './check-latches.js';
 import { EvaluationState } from './evaluation-state.js';
+import { ExpiryCleanup, type ExpiryCleanupOptions } from './expiry-cleanup.js';
 import { FetchedRanges } from './fetched-ranges.js';
 import { FetchedRows } from './fetched-rows.js';
 import { Fetched, neededRecord } from './fetched.js';
@@ -65,7 +66,7 @@ export interface WriteGuard {
   refusal(group: Group, work: Work, state: State): CairnError | NeedsFetch | null;
 }
 
-export interface WriterOptions extends WriteLimits {
+export interface WriterOptions extends WriteLimits, Pick<ExpiryCleanupOptions, 'tuning'> {
   readonly host: GroupHost;
   readonly engine: Engine;
   readonly clock: Clock;
@@ -95,26 +96,16 @@ export class Writer {
   readonly #state: EvaluationState;
   readonly #patches: PatchAdmission;
   readonly #checkLatches: CheckLatches;
+  readonly #expiryCleanup: ExpiryCleanup;
   readonly #locks: LockTable;
   readonly #validator: ValueValidator;
   readonly #seals: WriteGuard;
   readonly #memory: WriterOptions['memory'];
   readonly #maxFetchedBytes: number;
 
-  constructor({
-    host,
-    engine,
-    clock,
-    features,
-    locks,
-    memory,
-    validator,
-    queuePool,
-    seals,
-    foundingPartitions,
-    maxValueBytes,
-    maxEntryBytes,
-  }: WriterOptions) {
+  constructor(options: WriterOptions) {
+    const { host, engine, clock, features, locks, memory, validator, queuePool, seals } = options;
+    const { foundingPartitions, maxValueBytes, maxEntryBytes } = options;
     this.idempotency = new Idempotency({ partitionCount: host.groups.length, foundingPartitions }, features);
     this.limits = { maxValueBytes, maxEntryBytes };
     this.#host = host;
@@ -124,6 +115,7 @@ export class Writer {
     this.#rangeSlice = new SliceScheduler(clock, { budgetMs: SLICE_MS, accounting: 'elapsed' });
     this.#patches = new PatchAdmission(clock, queuePool);
     this.#checkLatches = new CheckLatches(clock, locks.maxWaitMs, queuePool);
+    this.#expiryCleanup = new ExpiryCleanup(options, (partition, step) => this.execute(partition, step));
     this.#locks = locks;
     this.#validator = validator;
     this.#seals = seals;
@@ -229,6 +221,8 @@ export class Writer {
       this.#answerFromState(group, revision, state.isUnapplied, outcome, done);
       return null;
     }
+    const unread = work.kind === 'step' ? null : state.unreadUserKeys();
+    const answer = unread === null ? done : this.#expiryCleanup.after(unread, revision, done);
     const { resolves } = this.#locks;
     const joined = resolves.isWaiting(group.partition)
       ? resolves.join(work, { group, state, limits: this.limits, revision, rows })
@@ -238,8 +232,8 @@ export class Writer {
     const mayWait = work.kind !== 'step';
     const refusal =
       joined === null
-        ? proposing.append<Outcome>(group, revision, outcome, done, mayWait)
-        : proposing.append(group, revision, null, answerBoth(done, outcome, joined, revision), mayWait);
+        ? proposing.append<Outcome>(group, revision, outcome, answer, mayWait)
+        : proposing.append(group, revision, null, answerBoth(answer, outcome, joined, revision), mayWait);
     if (refusal === null) {
       this.#validator.appended(group, adopts);
       state.indexes.appended();

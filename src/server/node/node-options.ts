@@ -85,6 +85,7 @@ export interface NodeOptions
     readonly replicaReads?: Pick<ReplicaReadsOptions, 'pageBytes'>;
     readonly pool?: Partial<ScanPoolLimits>;
     readonly queries?: Partial<StepLimits>;
+    readonly minCleanedTtlMs?: number;
     readonly watches?: Pick<WatchesOptions, 'indexBytes'>;
     readonly indexes?: IndexTuning;
     readonly backups?: Partial<BackupTuning>;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
 import { EXPIRIES, LATEST, spaceOf } from '../../../src/storage/lsm/row-key.js';
+import type { TxnOperation } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { answered, TxnWorld } from '../transactions/txn-world.js';
@@ -53,7 +54,34 @@ test('a value that is replaced leaves no row of its expiry, however often it is 
   world.cluster.stopAll();
 });
 
-test('the same for values that transactions over several partitions renew', async () => {
+test('live-values-keep-expiry-rows: the row of a value on disk goes after its renewal, and only then', async () => {
+  const world = new StagedCluster(1, { nodes: 1, groups: 1 });
+  await world.start();
+  const [host] = world.cluster.hosts;
+  const { service, engine } = host!.running!.node;
+  const setOf = (key: string) => ({ ...putOf(1, key, '1', { ttlSeconds: 86_400 }), condition: null });
+  const txn = (success: TxnOperation[], failure: TxnOperation[]) =>
+    write(service, { kind: 'txn', compares: [], success, failure });
+  await world.run(batch(service, ['a', 'b', 'c', 'untouched'].map(setOf)));
+  await world.run(engine.flush());
+  await world.run(
+    Promise.all([
+      put(service, 'a', '2', { ttlSeconds: 86_400 }),
+      batch(service, [setOf('b')]),
+      txn([setOf('c')], [setOf('untouched')]),
+    ]),
+  );
+  assert.equal(await world.run(expiryRows(host!)), 7);
+  const { lastIndex } = world.group(host!, 0).raft;
+  await world.until('the cleanup is applied', () => world.group(host!, 0).appliedIndex > lastIndex);
+  assert.equal(await world.run(expiryRows(host!)), 4);
+  // A delete removes the row of the live value, so none remains only if the cleanup has chosen the other rows.
+  for (const key of ['a', 'b', 'c', 'untouched']) await world.run(remove(service, key));
+  assert.equal(await world.run(expiryRows(host!)), 0);
+  world.cluster.stopAll();
+});
+
+test('values that transactions over several partitions renew leave no rows either', async () => {
   const world = new TxnWorld(1);
   await world.start();
   const [node] = world.nodes;

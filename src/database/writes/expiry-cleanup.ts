@@ -1,0 +1,146 @@
+// A write deletes the expiry row of the value that it replaces. But a put never waits for the disk, so it cannot know
+// the row of a value that is not in memory. If sessions last for a month, such rows would pile up for a month.
+//
+// So after such a *blind renewal*, the leader reads the replaced version in the background, and deletes the rows of many
+// renewals in one entry. Only disk space depends on this: a row that is missed reports no expiry, and expires by itself.
+
+import { errorOrThrow } from '../../base/errors.js';
+import { groupBy } from '../../base/group-by.js';
+import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
+import { sleep } from '../../ports/backoff.js';
+import type { Clock } from '../../ports/clock.js';
+import { DiskError } from '../../ports/disk.js';
+import { nextTurn } from '../../ports/slice.js';
+import type { GroupHost } from '../../replication/groups/group-host.js';
+import { FOUND, type Engine } from '../../storage/engine/engine.js';
+import { recordExpiresAt } from '../../storage/lsm/record.js';
+import { EXPIRIES, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { Done, Outcome } from '../commands/command.js';
+import { EXPIRY_KEY_BYTES, readExpiryKey, writeExpiryKey } from '../commands/expiry-rows.js';
+import { copyKey, keyName, systemKey, type Key } from '../commands/key.js';
+import { Step, type Evaluation } from './step.js';
+
+/** The rows of shorter ttls take less space than the history of their values, so they are not worth a disk read. */
+const MIN_TTL_MS = 3_600_000;
+/** Beside a larger value, a row is not worth reading that value again. */
+const MAX_RECORD_BYTES = 16 << 10;
+/** Further renewals keep their rows. */
+const MAX_QUEUED_BYTES = 4 << 20;
+const RENEWAL_OVERHEAD_BYTES = 256;
+const GATHER_MS = 100;
+const CONCURRENT_READS = 64;
+const MAX_ROWS_PER_ENTRY = 1024;
+
+export interface ExpiryCleanupOptions {
+  readonly host: Pick<GroupHost, 'groups' | 'refusalFor'>;
+  readonly engine: Engine;
+  readonly clock: Clock;
+  readonly tuning?: { readonly minCleanedTtlMs?: number };
+}
+
+type Execute = (partition: number, step: Step) => Promise<Outcome>;
+
+interface Renewal {
+  readonly key: Key;
+  readonly revision: Revision;
+}
+
+export class ExpiryCleanup {
+  readonly #options: ExpiryCleanupOptions;
+  readonly #execute: Execute;
+  readonly #minTtl: Revision;
+  readonly #queue: Renewal[] = [];
+  #queuedBytes = 0;
+  #isRunning = false;
+
+  constructor(options: ExpiryCleanupOptions, execute: Execute) {
+    this.#options = options;
+    this.#execute = execute;
+    this.#minTtl = (options.tuning?.minCleanedTtlMs ?? MIN_TTL_MS) * REVISIONS_PER_MS;
+  }
+
+  /** Wraps the callback of a write at `revision`, which has not found these keys in memory. */
+  after(keys: readonly Key[], revision: Revision, done: Done): Done {
+    const renewals = keys.map((key) => ({ key: copyKey(key), revision }));
+    return (outcome) => {
+      for (const renewal of renewals) {
+        if (this.#queuedBytes >= MAX_QUEUED_BYTES) break;
+        this.#queuedBytes += bytesOf(renewal);
+        this.#queue.push(renewal);
+      }
+      if (!this.#isRunning) void this.#run();
+      done(outcome);
+    };
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    while (this.#queue.length > 0) {
+      if (this.#queue.length < MAX_ROWS_PER_ENTRY) await sleep(this.#options.clock, GATHER_MS);
+      else await nextTurn(this.#options.clock);
+      const renewals = this.#queue.splice(0, MAX_ROWS_PER_ENTRY);
+      for (const renewal of renewals) this.#queuedBytes -= bytesOf(renewal);
+      const byPartition = groupBy(await this.#staleRowsOf(renewals), (row) => readExpiryKey(row, 0).partition);
+      // A step that is rejected leaves its rows behind. A partition that cannot commit must not delay the others.
+      for (const [partition, rows] of byPartition) void this.#execute(partition, new DeleteExpiryRows(rows));
+    }
+    this.#isRunning = false;
+  }
+
+  /** Empties `renewals`. A transaction may name a key twice, but the result has each row once. */
+  async #staleRowsOf(renewals: Renewal[]): Promise<Uint8Array[]> {
+    const rows = new Map<string, Uint8Array>();
+    const readOn = async (): Promise<void> => {
+      while (renewals.length > 0) {
+        const row = await this.#staleRowOf(renewals.pop()!).catch(unreadable);
+        if (row !== null) rows.set(keyName(row), row);
+      }
+    };
+    await Promise.all(Array.from({ length: Math.min(CONCURRENT_READS, renewals.length) }, readOn));
+    return [...rows.values()];
+  }
+
+  /** The write may have failed, so this relies only on applied versions (rule live-values-keep-expiry-rows). */
+  async #staleRowOf({ key, revision }: Renewal): Promise<Uint8Array | null> {
+    const { host, engine } = this.#options;
+    const group = host.groups[key.partition]!;
+    if (host.refusalFor(group) !== null) return null;
+    const space = spaceOf(group.replicaId, USER_DATA);
+    if (engine.lookup(space, key.bytes, 0, key.bytes.length, key.hash, revision) !== FOUND) return null;
+    const { hit } = engine;
+    const ttl = recordExpiresAt(hit.bytes, hit.start) - revision;
+    if (hit.revision !== revision || hit.length > MAX_RECORD_BYTES || ttl < this.#minTtl) return null;
+    const replaced = await engine.read(space, key.bytes, key.hash, revision - 1);
+    const expiresAt = replaced === null ? 0 : recordExpiresAt(replaced.record, 0);
+    if (expiresAt <= revision) return null;
+    const row = new Uint8Array(EXPIRY_KEY_BYTES);
+    writeExpiryKey(row, key, expiresAt, replaced!.revision);
+    return row;
+  }
+}
+
+class DeleteExpiryRows extends Step {
+  readonly #expiryKeys: readonly Uint8Array[];
+
+  constructor(expiryKeys: readonly Uint8Array[]) {
+    super();
+    this.#expiryKeys = expiryKeys;
+  }
+
+  evaluate({ rows, revision }: Evaluation): Outcome {
+    for (const key of this.#expiryKeys) {
+      if (readExpiryKey(key, 0).expiry > revision) rows.delete(EXPIRIES, systemKey(key));
+    }
+    return { revision };
+  }
+}
+
+function bytesOf({ key }: Renewal): number {
+  return RENEWAL_OVERHEAD_BYTES + key.bytes.length;
+}
+
+/** The engine reports a damaged table by itself. */
+function unreadable(error: unknown): null {
+  if (!(error instanceof DiskError)) errorOrThrow(error);
+  return null;
+}
