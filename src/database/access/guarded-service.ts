@@ -166,10 +166,9 @@ export class GuardedScan implements Scan {
     return this.#scan.done;
   }
 
-  async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
+  read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     const refusal = this.#refusal();
-    if (refusal !== null) throw refusal;
-    return this.#scan.read(limit, maxBytes, take);
+    return refusal === null ? this.#scan.read(limit, maxBytes, take) : Promise.reject(refusal);
   }
 
   close(): void {

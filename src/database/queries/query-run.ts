@@ -16,7 +16,7 @@ import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { readAt, type TimestampPins } from '../reads/timestamp-pins.js';
 import type { PinnedTimestamp } from '../reads/timestamps/read-timestamps.js';
 import type { BestItems } from './best-items.js';
-import { GroupCollector } from './collector.js';
+import { GroupCollector, type PageCollector } from './collector.js';
 import { PointQuery, type PointQueryOptions } from './index-reads/point-query.js';
 import { PageRead, type RunningQuery, type PageReadOptions } from './page-read.js';
 import { indexNamesOf, type Plan, type Planning } from './plan.js';
@@ -77,7 +77,9 @@ export class QueryRun implements RunningQuery {
       this.#reject = reject;
       readAt(this.#options, at, this.#partitions, async (timestamp) => {
         if (admitted !== null) await admitted;
-        const answer = (await this.#answerPointQuery(timestamp)) ?? (await this.#answerAt(timestamp));
+        const pointQuery = (this.#pointQuery = this.#pointQueryAt(timestamp));
+        const page = pointQuery === null ? null : await pointQuery.read();
+        const answer = page === null ? await this.#answerAt(timestamp) : this.#pointAnswer(page, timestamp.revision);
         timestamp.release();
         return answer;
       }).then(resolve, (error: Error) => {
@@ -144,20 +146,21 @@ export class QueryRun implements RunningQuery {
     }
   }
 
-  /** Resolves with null if the request needs the planner. */
-  async #answerPointQuery(timestamp: PinnedTimestamp): Promise<Uint8Array | null> {
-    const { indexes, stats } = this.#options;
+  /** Returns null if the request needs the planner. */
+  #pointQueryAt(timestamp: PinnedTimestamp): PointQuery | null {
+    const { indexes } = this.#options;
     const plan = this.#request.kind === 'query' ? pointPlanOf(this.#request, this.#range, indexes.known) : null;
     if (plan === null || this.#client.keyOrder !== undefined) return null;
     this.check();
-    this.#pointQuery = new PointQuery(this.#options, plan, this, timestamp, this.#partitions);
-    const page = await this.#pointQuery.read();
-    if (page === null) return null;
+    return new PointQuery(this.#options, plan, this, timestamp, this.#partitions);
+  }
+
+  #pointAnswer({ items, examined }: PageCollector, revision: Revision): Uint8Array {
+    const { stats } = this.#options;
     this.check();
-    const { items, examined } = page;
     stats.byIndex++;
     stats.examined += examined;
-    return this.#pageJson(items, [], timestamp.revision, { index: plan.index.name, sortsInMemory: false, examined });
+    return this.#pageJson(items, [], revision, { index: this.#pointQuery!.indexName, sortsInMemory: false, examined });
   }
 
   async #answerAt(timestamp: PinnedTimestamp): Promise<Uint8Array> {

@@ -1,13 +1,13 @@
-// The whole way of a point read in this node's replicas.
+// Reads one key from this node's replicas.
 //
-// In the *common case* a get needs only a *basis*, which says how current the replica is, and one lookup:
+// Most gets need one lookup, and a *basis*, which is the evidence that the replica is current enough:
 // - A single node is always current.
 // - A stale get relies on the last ReadIndex round.
 // - A linearizable get in a cluster first waits for a confirmation, which it shares with the other gets of its round.
-// `tryGet` serves this case without allocating, and `get` continues it after a cache miss.
+// This is the *common case*. `tryGet` serves it without a promise or a copy, and `get` continues after a cache miss.
 //
-// The *general path*, `readNewest`, serves the rest with a ReadIndex round of its own: a locked key, a key that has only
-// just expired, and each attempt of the router after an error.
+// The *general path*, `readNewest`, runs a ReadIndex round of its own. It serves a locked key, a key that has only just
+// expired, and each attempt of the router after an error.
 
 import { compareBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -173,8 +173,8 @@ export class LocalGets {
   }
 
   /**
-   * Whether no later read can show the version that has expired. For that, no clock may fall below the expiry again, and
-   * no write from before the expiry may still renew the key.
+   * Whether no later read can show the version that has expired. For that, no clock may fall below the expiry again,
+   * and no write from before the expiry may still renew the key.
    */
   #staysExpired(basis: Basis, key: Key, expiry: Revision): boolean {
     // This source has just been fenced, and the key may still be alive by the clock of the new source.

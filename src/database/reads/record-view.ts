@@ -1,6 +1,7 @@
+import { copyBytes } from '../../base/bytes.js';
 import { expiryMsOf, NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
-import { PayloadSlabs } from '../../base/payload-slabs.js';
 import type { Revision } from '../../base/times.js';
+import { WordCopier } from '../../encoding/codec/items/word-copier.js';
 import type { ItemView, StoredVersion, VersionView } from '../../encoding/codec/versions.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
 import { recordContentType, recordExpiresAt, recordPayloadStart } from '../../storage/lsm/record.js';
@@ -54,18 +55,34 @@ export function storedVersion(
   };
 }
 
-const SLAB_BYTES = 16 << 10;
+const SLAB_BYTES = 32 << 10;
+const MAX_SHARED_BYTES = 2 << 10;
 
 /** Makes short-lived copies of versions. Small copies share a slab, because an allocation costs more than a lookup. */
 export class VersionCopies {
-  readonly #slabs = new PayloadSlabs(SLAB_BYTES);
+  readonly #copier = new WordCopier();
+  #buffer = new ArrayBuffer(0);
+  #slab = new Uint8Array(this.#buffer);
+  #words = new DataView(this.#buffer);
+  #usedBytes = 0;
 
   of({ bytes, start, length, revision, expiresAtMs, contentType }: VersionView): StoredVersion {
-    const value = this.#slabs.view(this.#slabs.reserve(length), length);
-    this.#slabs.take(length);
-    this.#slabs.forgetLarge();
-    value.set(bytes.subarray(start, start + length));
+    const value = length > MAX_SHARED_BYTES ? copyBytes(bytes, start, length) : this.#copyToSlab(bytes, start, length);
     return { value, revision, expiresAtMs, contentType };
+  }
+
+  #copyToSlab(bytes: Uint8Array, start: number, length: number): Uint8Array {
+    if (this.#usedBytes + length > this.#slab.length) {
+      this.#buffer = new ArrayBuffer(SLAB_BYTES);
+      this.#slab = new Uint8Array(this.#buffer);
+      this.#words = new DataView(this.#buffer);
+      this.#usedBytes = 0;
+    }
+    const at = this.#usedBytes;
+    this.#usedBytes += length;
+    this.#copier.copy(this.#slab, this.#words, at, bytes, start, length);
+    this.#copier.clear();
+    return new Uint8Array(this.#buffer, at, length);
   }
 }
 

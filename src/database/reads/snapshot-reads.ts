@@ -42,6 +42,7 @@ export interface SnapshotReadsOptions extends Pick<TableReadsOptions, 'readChunk
 }
 
 type HashedWantedKey = WantedKey & Pick<Key, 'hash'>;
+type GetOptions = Pick<ReadOptions, 'everywhere' | 'user' | 'memory'>;
 
 /** Larger values are read with a promise, because the reads of a turn then share their copies. */
 const MAX_SMALL_RECORD_BYTES = 2 << 10;
@@ -64,36 +65,48 @@ export class SnapshotReads {
    * Reads keys at `at`, or at a read timestamp during this call if that is 0. The keys must not
    * change. `everywhere` takes the timestamp of all partitions.
    */
-  get(
-    wanted: readonly HashedWantedKey[],
-    at: Revision,
-    { everywhere = false, user, memory }: Omit<ReadOptions, 'at'> = {},
-  ): Promise<MultiGetResult> {
+  get(wanted: readonly HashedWantedKey[], at: Revision, options: GetOptions = {}): Promise<MultiGetResult> {
     const partitions = this.#partitionsOf(wanted);
-    const pinned = everywhere && at === 0 ? this.#allPartitions : partitions;
-    return readAt(this.#options, at, pinned, async (timestamp) => {
-      const { revision } = timestamp;
-      const ownPartitions = partitions.filter((partition) => this.#isHere(timestamp, partition));
-      const passing = this.#passLocks(timestamp, ownPartitions, wanted);
-      if (passing !== null) await passing;
+    const pinned = options.everywhere === true && at === 0 ? this.#allPartitions : partitions;
+    return readAt(this.#options, at, pinned, (timestamp) => {
+      const here = this.#partitionsHere(timestamp, partitions);
+      const passing = this.#passLocks(timestamp, here, wanted);
+      if (passing === null) return this.#getAt(timestamp, wanted, here, options);
       // A replica may have left meanwhile. A replica that has just caught up was not checked for intents.
-      const here = passing === null ? ownPartitions : ownPartitions.filter((each) => this.#isHere(timestamp, each));
-      if (here.length > 0) mustBeKept(this.#options.engine, revision);
-      const elsewhere: WantedKey[] = [];
-      const damaged: WantedKey[] = [];
-      const reads: Promise<void>[] = [];
-      for (const each of wanted) {
-        if (!here.includes(each.partition)) elsewhere.push(each);
-        else if (!this.#tryHere(each, revision, memory)) reads.push(this.#readHere(each, revision, damaged, memory));
-      }
-      const { replicaReads } = this.#options;
-      if (elsewhere.length > 0) reads.push(replicaReads.get(timestamp, elsewhere, user, memory));
-      if (reads.length > 0) await Promise.all(reads);
-      memory?.check();
-      if (damaged.length > 0) await replicaReads.get(timestamp, damaged, user);
-      timestamp.release();
-      return { revision, versions: wanted.map(({ found }) => found) };
+      return passing.then(() => this.#getAt(timestamp, wanted, this.#partitionsHere(timestamp, here), options));
     });
+  }
+
+  /** Reads the keys of the partitions in `here` on this node. Needs no promise if all keys are in memory. */
+  #getAt(
+    timestamp: PinnedTimestamp,
+    wanted: readonly HashedWantedKey[],
+    here: readonly number[],
+    { user, memory }: GetOptions,
+  ): MultiGetResult | Promise<MultiGetResult> {
+    const { engine, replicaReads } = this.#options;
+    const { revision } = timestamp;
+    if (here.length > 0) mustBeKept(engine, revision);
+    const hasAll = here === this.#allPartitions;
+    const elsewhere: WantedKey[] = [];
+    const damaged: WantedKey[] = [];
+    const reads: Promise<void>[] = [];
+    for (const each of wanted) {
+      if (!hasAll && !here.includes(each.partition)) elsewhere.push(each);
+      else if (!this.#tryHere(each, revision, memory)) reads.push(this.#readHere(each, revision, damaged, memory));
+    }
+    if (elsewhere.length > 0) reads.push(replicaReads.get(timestamp, elsewhere, user, memory));
+    if (reads.length === 0) return resultOf(timestamp, wanted, memory);
+    return Promise.all(reads).then(async () => {
+      if (damaged.length > 0 && memory?.isRefused !== true) await replicaReads.get(timestamp, damaged, user);
+      return resultOf(timestamp, wanted, memory);
+    });
+  }
+
+  /** Returns the same array if all these partitions can be read on this node. */
+  #partitionsHere(timestamp: PinnedTimestamp, partitions: readonly number[]): readonly number[] {
+    const isHere = (partition: number): boolean => this.#isHere(timestamp, partition);
+    return partitions.every(isHere) ? partitions : partitions.filter(isHere);
   }
 
   #partitionsOf(wanted: readonly WantedKey[]): readonly number[] {
@@ -148,14 +161,13 @@ export class SnapshotReads {
     const only = partitionOfRange(startKey, endKey, this.#allPartitions.length);
     const partitions = only < 0 ? this.#allPartitions : [only];
     const isWide = options.everywhere === true && options.at === 0;
-    return readAt(this.#options, options.at, isWide ? this.#allPartitions : partitions, async (timestamp) => {
+    return readAt(this.#options, options.at, isWide ? this.#allPartitions : partitions, (timestamp) => {
       const scan = new ReplicaScan(
         timestamp,
         new ReplicaSource(replicaReads, timestamp, partitions, range, options.lines),
       );
-      if (!partitions.every((partition) => this.#isHere(timestamp, partition)))
-        await scan.begin(countOnly ? 1 : expectedItems);
-      return scan;
+      if (this.#partitionsHere(timestamp, partitions) === partitions) return scan;
+      return scan.begin(countOnly ? 1 : expectedItems).then(() => scan);
     });
   }
 
@@ -191,6 +203,13 @@ export class SnapshotReads {
     const { appliedIndex, awaitsRepair } = this.#options.groups[partition]!;
     return appliedIndex >= indexes.get(partition)! && !awaitsRepair;
   }
+}
+
+/** Releases the timestamp. Throws instead if some values have found no memory. */
+function resultOf(timestamp: PinnedTimestamp, wanted: readonly WantedKey[], memory?: ResponseMemory): MultiGetResult {
+  memory?.check();
+  timestamp.release();
+  return { revision: timestamp.revision, versions: wanted.map(({ found }) => found) };
 }
 
 function keepWithin(memory: ResponseMemory | undefined, wanted: WantedKey, found: StoredVersion | null): void {

@@ -53,6 +53,17 @@ export class TimestampPins {
     return this.#mirrorView?.position.isOn === true ? this.#mirrorView.revision : this.#host.now();
   }
 
+  /** Does the same as `pin` of 0 if that needs no wait, as on a single node between writes. Returns null otherwise. */
+  tryPinNow(partitions: readonly number[]): PinnedTimestamp | null {
+    const host = this.#host;
+    if (host.unappliedEntries > 0 || !this.#leadsAlone(partitions) || this.#mirrorView?.position.isOn === true) {
+      return null;
+    }
+    const revision = host.now();
+    if (!host.tryRaiseClockDurably(revision)) return null;
+    return { revision, release: pinHistory(this.#engine, revision).release, indexes: this.#appliedIndexes() };
+  }
+
   /**
    * Pins the timestamp `at`, or one during this call if `at` is 0. When it resolves, nothing new
    * can commit at or below the timestamp in these partitions. The caller releases the pin. Rejects
@@ -142,6 +153,10 @@ export class TimestampPins {
     const bound = this.#host.raiseClockDurably(revision);
     if (bound !== null) await bound;
     if (this.#host.unappliedEntries > 0) await this.#host.barrier();
+    return this.#appliedIndexes();
+  }
+
+  #appliedIndexes(): CompleteIndexes {
     // By partition. An array, as a map would cost each scan of a few items microseconds.
     const indexes = this.#host.groups.map(({ appliedIndex }) => appliedIndex);
     return { get: (partition) => indexes[partition] };
@@ -163,13 +178,15 @@ export async function readAt<T>(
   { clock, timestamps, replicaReads }: ReadAtOptions,
   at: Revision,
   partitions: readonly number[],
-  read: (timestamp: PinnedTimestamp) => Promise<T>,
+  read: (timestamp: PinnedTimestamp) => T | Promise<T>,
 ): Promise<T> {
   const deadlineMs = replicaReads.deadlineMs();
   for (;;) {
-    const timestamp = await timestamps.pin(at, partitions);
+    // Each `await` costs about as much as the lookup of a key, so a read that need not wait has none.
+    const timestamp = (at === 0 ? timestamps.tryPinNow(partitions) : null) ?? (await timestamps.pin(at, partitions));
     try {
-      return await read(timestamp);
+      const result = read(timestamp);
+      return result instanceof Promise ? await result : result;
     } catch (error) {
       timestamp.release();
       if (at !== 0 || !(error instanceof CairnError) || error.code !== 'history_gone') throw error;

@@ -1,4 +1,3 @@
-import { copyBytes } from '../../base/bytes.js';
 import type { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
@@ -150,14 +149,14 @@ export class NodeService implements LocalService {
   }
 
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
-    const wanted = keys.map((view) => {
-      const { bytes: key, hash, partition } = hashKey(copyBytes(view), this.partitionCount);
+    const wanted = keys.map((key) => {
+      const { hash, partition } = hashKey(key, this.partitionCount);
       return { key, hash, partition, found: null };
     });
     return this.#snapshotReads.get(wanted, options.at, options);
   }
 
-  async openScan(options: ScanOptions): Promise<Scan> {
+  openScan(options: ScanOptions): Promise<Scan> {
     return this.#snapshotReads.openScan(options);
   }
 

@@ -69,7 +69,7 @@ export interface Service {
 
   /** Executes a command; a batch is answered with a result for each operation. */
   write(command: Command, done: Done): void;
-  /** Reads all keys at one read timestamp. An absent key gives null. */
+  /** Reads all keys at one read timestamp. An absent key gives null. The keys must not change until the result. */
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult>;
 
   /**

@@ -409,6 +409,11 @@ export class GroupHost {
     return this.#loop.bounds.raiseClockDurably(timestamp);
   }
 
+  /** Returns false if `raiseClockDurably` would have to wait for the log. */
+  tryRaiseClockDurably(timestamp: Revision): boolean {
+    return this.#loop.bounds.tryRaiseClockDurably(timestamp);
+  }
+
   // --- Members.
 
   /** Begins to change the configuration that is in force now. This node must lead the group. */

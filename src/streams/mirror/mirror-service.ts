@@ -177,14 +177,12 @@ export class MirrorService implements Service {
 
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
     if (this.#role.isSource && !isStaleAt(options.at, options)) return this.#routed.multiGet(keys, atSource(options));
-    // The keys are views that last only for this call.
-    const own = keys.map((key) => Uint8Array.from(key));
     return this.#read(
-      () => this.#keyRefusal(own),
+      () => this.#keyRefusal(keys),
       options.at,
       options,
       async (at, stale) => ({
-        ...(await this.#routed.multiGet(own, { ...options, at })),
+        ...(await this.#routed.multiGet(keys, { ...options, at })),
         ...stale,
       }),
     );

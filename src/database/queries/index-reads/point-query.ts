@@ -73,6 +73,10 @@ export class PointQuery {
     this.#spaces = this.#groups.map(({ replicaId }) => spaceOf(replicaId, INDEXES));
   }
 
+  get indexName(): string {
+    return this.#plan.index.name;
+  }
+
   /** Resolves with the complete page, or with null if the query needs the planner. */
   async read(): Promise<PageCollector | null> {
     const { gate, indexes } = this.#options;
@@ -81,7 +85,8 @@ export class PointQuery {
     try {
       if (!this.#hasReplicas()) return null;
       if (!gate.isClear(this.#groups, revision, (key) => startsWith(key, range.startKey))) return null;
-      if (!(await indexes.isWhole(this.#groups, index.id, revision))) return null;
+      const isWhole = indexes.isWhole(this.#groups, index.id, revision);
+      if (isWhole !== true && !(await isWhole)) return null;
       if ((await this.#rowsUnder(index.irregularStart, 0)) === null) return null;
       const rows = await this.#rowsUnder(head, FEW_ROWS);
       const page = rows === null ? null : await this.#collect(rows);

@@ -110,7 +110,7 @@ export class ReplicaReads {
   ): Promise<PartitionsByNode> {
     const { nodeId: self, directory, clock } = this.options;
     for (;;) {
-      const choice = this.#chooseNodes(timestamp, partitions, failures, assignment);
+      const choice = this.tryChooseNodes(timestamp, partitions, failures, assignment);
       if (typeof choice !== 'number') return choice;
       const errors = [self, ...directory.holdersOf(choice)].flatMap((nodeId) => failures.get(nodeId) ?? []);
       const final = errors.find(({ code }) => FINAL.has(code));
@@ -139,12 +139,12 @@ export class ReplicaReads {
     return directory.holdersOf(partition).length === 0 && host.groups[partition]!.raft.configuration.voters.length > 1;
   }
 
-  /** Returns the partitions by node, or a partition for which no node is left. */
-  #chooseNodes(
+  /** One attempt of `chooseNodes`. Returns the partitions by node, or a partition for which no node is left. */
+  tryChooseNodes(
     { indexes }: ReplicaTimestamp,
     partitions: readonly number[],
     failures: Failures,
-    assignment: Assignment,
+    assignment: Assignment = 'cover',
   ): PartitionsByNode | number {
     const { nodeId: self, host } = this.options;
     const here: number[] = [];
@@ -158,7 +158,7 @@ export class ReplicaReads {
     if (typeof others === 'number') return others;
     const byNode = new Map<string, readonly number[]>(others);
     // The leader cache may name this node, on the hint of another node.
-    if (here.length > 0) byNode.set(self, here.concat(byNode.get(self) ?? []));
+    if (here.length > 0) byNode.set(self, byNode.has(self) ? here.concat(byNode.get(self)!) : here);
     return byNode;
   }
 

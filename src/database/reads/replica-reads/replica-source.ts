@@ -70,7 +70,8 @@ export class ReplicaSource implements EncodedSource {
       take(item);
     };
     while (isEmpty && !this.done && !this.#isClosed) {
-      const source = (this.#source ??= await this.#open(deadlineMs));
+      const opened = this.#source ?? this.#open(deadlineMs);
+      const source = (this.#source = opened instanceof Promise ? await opened : opened);
       if (this.#isClosed) return;
       try {
         await source.read(limit, maxBytes, takeItem, takePage);
@@ -93,13 +94,18 @@ export class ReplicaSource implements EncodedSource {
     this.#source?.close();
   }
 
-  async #open(deadlineMs: number): Promise<NodeSource | MergedSource> {
+  #open(deadlineMs: number): NodeSource | MergedSource | Promise<NodeSource | MergedSource> {
     if (this.#failures.size > 0 && bugPlanted('server-part-at-another-instant')) {
       this.#timestamp = { ...this.#timestamp, revision: this.#timestamp.revision + 2 ** 32 };
     }
-    const byNode = await this.#reads.chooseNodes(this.#timestamp, this.#partitions, this.#failures, deadlineMs);
-    const [first] = byNode.keys();
-    return byNode.size === 1 ? this.#openOn(first!) : this.#merge(byNode);
+    const choice = this.#reads.tryChooseNodes(this.#timestamp, this.#partitions, this.#failures);
+    if (typeof choice !== 'number') return this.#openOnAll(choice);
+    const choosing = this.#reads.chooseNodes(this.#timestamp, this.#partitions, this.#failures, deadlineMs);
+    return choosing.then((byNode) => this.#openOnAll(byNode));
+  }
+
+  #openOnAll(byNode: PartitionsByNode): NodeSource | MergedSource {
+    return byNode.size === 1 ? this.#openOn(byNode.keys().next().value!) : this.#merge(byNode);
   }
 
   #merge(byNode: PartitionsByNode): MergedSource {

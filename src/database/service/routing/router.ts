@@ -105,11 +105,11 @@ export class Router {
   async bounded<T>(bytes: number, run: () => Promise<T>): Promise<T> {
     const refusal = this.quota.refusal(bytes);
     if (refusal !== null) throw refusal;
-    const giveBack = this.#take(bytes);
+    this.quota.add(bytes);
     try {
       return await run();
     } finally {
-      giveBack();
+      this.quota.remove(bytes);
     }
   }
 

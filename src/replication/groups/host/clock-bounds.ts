@@ -54,13 +54,17 @@ export class ClockBounds {
    * also survive a restart, or returns null if it already would. Rejects after the request timeout.
    */
   raiseClockDurably(timestamp: Revision): Promise<void> | null {
-    this.#revisionClock.raise(timestamp);
-    if (timestamp <= this.#revisionClock.durableBound) return null;
+    if (this.tryRaiseClockDurably(timestamp)) return null;
     this.mustReach(timestamp);
     return new Promise((resolve, reject) => {
       this.#waiters.add(timestamp, this.#clock.monotonicMs(), settling(resolve, reject));
       this.#turns.requestSeal();
     });
+  }
+
+  tryRaiseClockDurably(timestamp: Revision): boolean {
+    this.#revisionClock.raise(timestamp);
+    return timestamp <= this.#revisionClock.durableBound;
   }
 
   /** The bound that the next log record must carry, or 0 if it needs none. */

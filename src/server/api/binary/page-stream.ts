@@ -79,14 +79,11 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
   protected abstract close(): void;
 
   /** `open` prepares the first page. */
-  protected begin(open: () => Promise<void>): void {
-    // Called here, so that the stream does not keep `open` with the request.
-    const opening = this.#withPermit(open);
-    void this.#guarded(async () => {
-      await opening;
-      this.#isOpen = true;
-      await this.#sendPages();
-    });
+  protected begin(open?: () => Promise<void>): void {
+    const acquired = this.#acquirePermit();
+    // `open` is called here, so that the stream does not keep it with the request.
+    if (open === undefined) void this.#sendPages(acquired ?? Promise.resolve());
+    else void this.#sendPages(acquired?.then(() => (this.isStopped ? undefined : open())) ?? open());
   }
 
   /** Whether an extra message may be sent now. One credit is reserved for the page that is being read. */
@@ -107,7 +104,7 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
   resume(): void {
     if (this.#running || this.isStopped || !this.#isOpen || !this.#mayRead()) return;
     this.#running = true;
-    void this.#guarded(() => this.#withPermit(() => this.#sendPages()));
+    void this.#sendPages(this.#acquirePermit());
   }
 
   /** Whether the stream ends when the client closes its sending side, after which no credits can arrive. */
@@ -133,13 +130,12 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
     return nowMs - this.#waitingSinceMs > timeoutMs;
   }
 
-  /** Runs `work` once the stream has the permit that it needs, unless the stream has stopped by then. */
-  #withPermit(work: () => Promise<void>): Promise<void> {
+  /** Returns null if the stream need not wait for its permit. */
+  #acquirePermit(): Promise<void> | null {
     const { workload } = this;
-    if (workload === null || this.#permit !== null) return work();
+    if (workload === null || this.#permit !== null) return null;
     this.#permit = workload;
-    const acquired = this.#scheduler?.acquire(this, workload, this.#bytes) ?? null;
-    return acquired === null ? work() : acquired.then(() => (this.isStopped ? undefined : work()));
+    return this.#scheduler?.acquire(this, workload, this.#bytes) ?? null;
   }
 
   #releasePermit(): void {
@@ -162,21 +158,19 @@ export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
     return this.#credits > 0 && this.owner.acceptsPages;
   }
 
-  async #sendPages(): Promise<void> {
-    while (!this.isStopped && this.#mayRead()) {
-      this.#waitingSinceMs = 0;
-      const isLast = await this.sendPage();
-      this.#hasSentPage = true;
-      this.#credits--;
-      if (this.workload === null) this.#releasePermit();
-      if (isLast && !this.isStopped) this.end(null);
-    }
-  }
-
-  /** Runs `work` and ends the stream when it fails. */
-  async #guarded(work: () => Promise<void>): Promise<void> {
+  /** Sends pages after `ready`, as long as the client accepts them. An error ends the stream. */
+  async #sendPages(ready: Promise<void> | null): Promise<void> {
     try {
-      await work();
+      if (ready !== null) await ready;
+      this.#isOpen = true;
+      while (!this.isStopped && this.#mayRead()) {
+        this.#waitingSinceMs = 0;
+        const isLast = await this.sendPage();
+        this.#hasSentPage = true;
+        this.#credits--;
+        if (this.workload === null) this.#releasePermit();
+        if (isLast && !this.isStopped) this.end(null);
+      }
     } catch (error) {
       if (!this.isStopped) this.end(error instanceof CairnError ? error : this.owner.unexpected(error, this.id));
     } finally {

@@ -96,7 +96,12 @@ export class RangeStream extends PageStream<RangeOwner> {
       if (expectedBytes > SMALL_MESSAGE_BYTES) await reserve(owner, memory.share, expectedBytes, MAX_PAGE_WAIT_MS);
       if (this.isStopped) return false;
       this.#scan ??= await this.#openScan();
-      return owner.writers.use((writer) => this.#sendWith(writer, memory));
+      const writer = owner.writers.take();
+      try {
+        return await this.#sendWith(writer, memory);
+      } finally {
+        owner.writers.giveBack(writer);
+      }
     });
   }
 

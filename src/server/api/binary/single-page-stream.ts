@@ -44,7 +44,7 @@ export class SinglePageStream extends PageStream<Owner> implements Caller {
 
   start(): void {
     // There is no scan to open: all work happens in `sendPage`.
-    this.begin(() => Promise.resolve());
+    this.begin();
   }
 
   override stop(): void {

@@ -73,11 +73,11 @@ export const MULTI_GET: Operation<'multiGet'> = {
       const keys = fields.keys ?? [];
       const options = readOptionsOf(fields);
       for (const key of keys) throwIf(keyLengthProblem(key.length));
-      const { maxBatchKeys } = session.host.limits;
+      const { maxBatchKeys, maxFrameBytes } = session.host.limits;
       if (keys.length > maxBatchKeys) throw tooManyKeys(keys.length, maxBatchKeys);
-      const answered = withResponseMemory(session, session.host.limits.maxFrameBytes, async (memory) => {
-        session.answerWithin({ id, multiGet: await readMany(session, keys, { memory, ...options }) }, memory.share);
-      });
+      const answered = withResponseMemory(session, maxFrameBytes, (memory) =>
+        sendMany(session, id, keys, options, memory),
+      );
       trackRead(session, id, -1, answered);
     },
   },
@@ -123,7 +123,7 @@ async function read(
       continue;
     }
     if (next === versions.length) {
-      const result = await readChunk(exchange.service, keys, start, { ...consistency, at: timestamp, memory });
+      const result = await readChunk(exchange.service, keys, start, consistency, timestamp, memory);
       if (!exchange.isOpen) return;
       if (start === 0) stalenessMs = result.stalenessMs;
       start += READ_CHUNK_KEYS;
@@ -159,25 +159,32 @@ async function read(
   exchange.answer(failed ? 207 : 200, headers, writer.view());
 }
 
-async function readMany(
-  { service, host: { limits } }: Session,
+/** Answers a request of the binary protocol. */
+async function sendMany(
+  session: Session,
+  id: number,
   keys: readonly Uint8Array[],
   options: ReadOptions,
-): Promise<NonNullable<ResponseFields['multiGet']>> {
+  memory: ResponseMemory,
+): Promise<void> {
+  const { service, host } = session;
+  const { maxFrameBytes } = host.limits;
   let revision = options.at;
   let stalenessMs = 0;
   let valueBytes = 0;
-  const versions: (StoredVersion | null)[] = [];
+  const versions: NonNullable<ResponseFields['get']>[] = [];
   do {
-    const result = await readChunk(service, keys, versions.length, { ...options, at: revision });
+    const result = await readChunk(service, keys, versions.length, options, revision, memory);
     if (versions.length === 0) stalenessMs = stalenessField(result.stalenessMs);
     revision = result.revision;
-    for (const version of result.versions) valueBytes += version?.value.length ?? 0;
-    if (valueBytes > limits.maxFrameBytes) throw answerTooLarge(limits.maxFrameBytes);
-    options.memory?.growTo(valueBytes);
-    versions.push(...result.versions);
+    for (const version of result.versions) {
+      valueBytes += version?.value.length ?? 0;
+      versions.push(versionFields(version));
+    }
+    if (valueBytes > maxFrameBytes) throw answerTooLarge(maxFrameBytes);
+    memory.growTo(valueBytes);
   } while (versions.length < keys.length);
-  return { revision, versions: versions.map(versionFields), stalenessMs };
+  session.answerWithin({ id, multiGet: { revision, versions, stalenessMs } }, memory.share);
 }
 
 /** The first chunk chooses the read timestamp, also for the partitions of the other chunks. */
@@ -185,8 +192,12 @@ function readChunk(
   service: Service,
   keys: readonly Uint8Array[],
   start: number,
-  options: ReadOptions,
+  options: Omit<ReadOptions, 'at'>,
+  at: number,
+  memory: ResponseMemory,
 ): Promise<MultiGetResult> {
-  const everywhere = options.everywhere === true || keys.length > READ_CHUNK_KEYS;
-  return service.multiGet(keys.slice(start, start + READ_CHUNK_KEYS), { ...options, everywhere });
+  const isWhole = keys.length <= READ_CHUNK_KEYS;
+  const chunk = isWhole ? keys : keys.slice(start, start + READ_CHUNK_KEYS);
+  const read = { at, everywhere: options.everywhere === true || !isWhole, memory };
+  return service.multiGet(chunk, options.consistency === undefined ? read : { ...options, ...read });
 }
