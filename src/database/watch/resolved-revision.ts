@@ -138,10 +138,19 @@ export class Resolver {
   async #resolveHere(part: readonly Followed[], closed: Revision): Promise<void> {
     const advances = part.map((followed) => {
       const { partition, appliedIndex: index, replicaId } = followed.group;
-      return { followed, to: Math.min(closed, this.belowIntents(partition)), index, replicaId };
+      return {
+        followed,
+        to: Math.min(closed, this.belowIntents(partition)),
+        index,
+        replicaId,
+        isFirst: followed.resolved === 0,
+      };
     });
     const scanning = reportExpiries(this.#options, advances);
     if (scanning !== null) await scanning;
+    // A first round reports no expiries below its revision, although watches may have been waiting since long before.
+    const firstUpTo = Math.max(0, ...advances.map(({ to, isFirst }) => (isFirst ? to : 0)));
+    if (firstUpTo > 0) this.#options.onUnknown(firstUpTo);
     for (const { followed, to, index, replicaId } of advances) {
       // The replica was removed or replaced during the scan, so the scan may have missed expiries.
       if (followed.group.replicaId !== replicaId) this.#options.onUnknown(to);

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
+import { CairnError } from '../../../src/base/errors.js';
 import { plantMutations } from '../../../src/base/mutations.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { StagedWatch } from '../../sim/cluster/staged-watch.js';
@@ -27,6 +28,32 @@ test('Rule watches-miss-nothing: a watch delivers what has expired, and only tha
   assert.deepEqual(await watchExpiries(), written);
   plantMutations(['watch-replaced-value-expires']);
   assert.deepEqual(await watchExpiries(), [...written, 'a!', 'b!']);
+});
+
+test('Rule watches-miss-nothing: a key that expires before the first round of its partition is delivered', async (t) => {
+  const world = new StagedCluster(1, { nodes: 3, groups: 2 });
+  await world.start();
+  await world.untilLevelled();
+  const host = world.cluster.hosts[0]!;
+  const { timestamps } = host.running!.node;
+  const [key] = world.keysOf(1, 1);
+  await world.run(world.put(host, key!, 'short', 2));
+  let leaderless = [1];
+  const close = timestamps.closeTimestamp.bind(timestamps);
+  t.mock.method(timestamps, 'closeTimestamp', (revision: number, partitions: readonly number[]) =>
+    partitions.some((each) => leaderless.includes(each))
+      ? Promise.reject(new CairnError('unavailable', ''))
+      : close(revision, partitions),
+  );
+  const watch = await world.run(StagedWatch.open(host));
+  await world.scheduler.runFor(1_000);
+  // Partition 0 stays behind the expiry, while the first round of partition 1 passes it.
+  for (const partitions of [[0, 1], [0], []]) {
+    leaderless = partitions;
+    await world.scheduler.runFor(2_000);
+  }
+  world.cluster.stopAll();
+  assert.deepEqual(watch.story, [`${key}!`]);
 });
 
 test('Rule watches-in-order: thousands of keys that expire at the same revision are delivered once each, also where replicas are missing', async () => {
