@@ -197,6 +197,7 @@ export function rangeItem(item: WireItem): RawRangeItem {
 
 /** Like `namedItem(rangeItem(item))`, but without a copy of the JSON text. */
 export function parsedItem<T>(item: WireItem): RangeItem<T> {
+  if (item.contentType) return namedItem(rangeItem(item));
   const keyBytes = copied(item.key);
   const entry = parsedEntry<T>(item)!;
   const { value, revision } = entry;
