@@ -4,7 +4,7 @@
 // So after such a *blind renewal*, the leader reads the replaced version in the background, and deletes the rows of many
 // renewals in one entry. Only disk space depends on this: a row that is missed reports no expiry, and expires by itself.
 
-import { errorOrThrow } from '../../base/errors.js';
+import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { groupBy } from '../../base/group-by.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
 import { sleep } from '../../ports/backoff.js';
@@ -12,7 +12,7 @@ import type { Clock } from '../../ports/clock.js';
 import { DiskError } from '../../ports/disk.js';
 import { nextTurn } from '../../ports/slice.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
-import { FOUND, type Engine } from '../../storage/engine/engine.js';
+import type { Engine } from '../../storage/engine/engine.js';
 import { recordExpiresAt } from '../../storage/lsm/record.js';
 import { EXPIRIES, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Done, Outcome } from '../commands/command.js';
@@ -32,7 +32,7 @@ const CONCURRENT_READS = 64;
 const MAX_ROWS_PER_ENTRY = 1024;
 
 export interface ExpiryCleanupOptions {
-  readonly host: Pick<GroupHost, 'groups' | 'refusalFor'>;
+  readonly host: Pick<GroupHost, 'groups' | 'proposing' | 'refusalFor'>;
   readonly engine: Engine;
   readonly clock: Clock;
   readonly tuning?: { readonly minCleanedTtlMs?: number };
@@ -61,25 +61,39 @@ export class ExpiryCleanup {
 
   /** Wraps the callback of a write at `revision`, which has not found these keys in memory. */
   after(keys: readonly Key[], revision: Revision, done: Done): Done {
-    const renewals = keys.map((key) => ({ key: copyKey(key), revision }));
+    const ownKeys = keys.map(copyKey);
     return (outcome) => {
-      for (const renewal of renewals) {
-        if (this.#queuedBytes >= MAX_QUEUED_BYTES) break;
-        this.#queuedBytes += bytesOf(renewal);
-        this.#queue.push(renewal);
+      for (const key of outcome instanceof CairnError ? [] : ownKeys) {
+        if (this.#queuedBytes >= MAX_QUEUED_BYTES || !this.#isWorthReading(key, revision)) continue;
+        this.#queuedBytes += bytesOf(key);
+        this.#queue.push({ key, revision });
       }
       if (!this.#isRunning) void this.#run();
       done(outcome);
     };
   }
 
+  /**
+   * The write may have skipped the key, so only its applied version counts (rule
+   * live-values-keep-expiry-rows). The ttl and the size of that version are estimates for the replaced version.
+   */
+  #isWorthReading({ bytes, hash, partition }: Key, revision: Revision): boolean {
+    const { host, engine } = this.#options;
+    const space = spaceOf(host.groups[partition]!.replicaId, USER_DATA);
+    if (!engine.lookupMemtables(space, bytes, 0, bytes.length, hash, revision)) return false;
+    const { hit } = engine;
+    const ttl = recordExpiresAt(hit.bytes, hit.start) - revision;
+    return hit.revision === revision && hit.length <= MAX_RECORD_BYTES && ttl >= this.#minTtl;
+  }
+
   async #run(): Promise<void> {
+    const { clock, host } = this.#options;
     this.#isRunning = true;
     while (this.#queue.length > 0) {
-      if (this.#queue.length < MAX_ROWS_PER_ENTRY) await sleep(this.#options.clock, GATHER_MS);
-      else await nextTurn(this.#options.clock);
+      await (this.#queue.length < MAX_ROWS_PER_ENTRY ? sleep(clock, GATHER_MS) : nextTurn(clock));
+      while (host.proposing.refusal()?.code === 'overloaded') await sleep(clock, GATHER_MS);
       const renewals = this.#queue.splice(0, MAX_ROWS_PER_ENTRY);
-      for (const renewal of renewals) this.#queuedBytes -= bytesOf(renewal);
+      for (const { key } of renewals) this.#queuedBytes -= bytesOf(key);
       const byPartition = groupBy(await this.#staleRowsOf(renewals), (row) => readExpiryKey(row, 0).partition);
       // A step that is rejected leaves its rows behind. A partition that cannot commit must not delay the others.
       for (const [partition, rows] of byPartition) void this.#execute(partition, new DeleteExpiryRows(rows));
@@ -100,16 +114,11 @@ export class ExpiryCleanup {
     return [...rows.values()];
   }
 
-  /** The write may have failed, so this relies only on applied versions (rule live-values-keep-expiry-rows). */
   async #staleRowOf({ key, revision }: Renewal): Promise<Uint8Array | null> {
     const { host, engine } = this.#options;
     const group = host.groups[key.partition]!;
     if (host.refusalFor(group) !== null) return null;
     const space = spaceOf(group.replicaId, USER_DATA);
-    if (engine.lookup(space, key.bytes, 0, key.bytes.length, key.hash, revision) !== FOUND) return null;
-    const { hit } = engine;
-    const ttl = recordExpiresAt(hit.bytes, hit.start) - revision;
-    if (hit.revision !== revision || hit.length > MAX_RECORD_BYTES || ttl < this.#minTtl) return null;
     const replaced = await engine.read(space, key.bytes, key.hash, revision - 1);
     const expiresAt = replaced === null ? 0 : recordExpiresAt(replaced.record, 0);
     if (expiresAt <= revision) return null;
@@ -120,6 +129,8 @@ export class ExpiryCleanup {
 }
 
 class DeleteExpiryRows extends Step {
+  /** The rows belong to users' keys, so a source that has become a mirror rejects the step. */
+  override readonly changesUserKeys = true;
   readonly #expiryKeys: readonly Uint8Array[];
 
   constructor(expiryKeys: readonly Uint8Array[]) {
@@ -135,7 +146,7 @@ class DeleteExpiryRows extends Step {
   }
 }
 
-function bytesOf({ key }: Renewal): number {
+function bytesOf(key: Key): number {
   return RENEWAL_OVERHEAD_BYTES + key.bytes.length;
 }
 

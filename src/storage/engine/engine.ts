@@ -253,7 +253,7 @@ export class Engine {
    */
   lookup(space: number, key: Uint8Array, keyStart: number, keyLength: number, hash: number, at: Revision): FindResult {
     this.#blockedAt = -1;
-    if (this.#lookupMemtables(space, key, keyStart, keyLength, hash, at)) return FOUND;
+    if (this.lookupMemtables(space, key, keyStart, keyLength, hash, at)) return FOUND;
     if (isShortLived(space) && this.#shortLived.lookup(space, key, keyStart, keyLength, hash, at, this.hit))
       return FOUND;
     const row = this.#row;
@@ -277,7 +277,7 @@ export class Engine {
   lookupRecent(space: number, key: Uint8Array, hash: number): boolean {
     this.#blockedAt = -1;
     const flushed = this.#memtables.wantFlushed();
-    if (this.#lookupMemtables(space, key, 0, key.length, hash, LATEST)) return true;
+    if (this.lookupMemtables(space, key, 0, key.length, hash, LATEST)) return true;
     return flushed !== null && this.#takeHit(flushed, flushed.find(space, key, 0, key.length, hash, LATEST));
   }
 
@@ -484,7 +484,8 @@ export class Engine {
     );
   }
 
-  #lookupMemtables(
+  /** The first part of `lookup`, which touches no table. */
+  lookupMemtables(
     space: number,
     key: Uint8Array,
     keyStart: number,
