@@ -109,7 +109,8 @@ async function filledCairn(name: Store['name'], nodes: readonly CairnNode[]): Pr
 async function filledRedis(folder: string): Promise<Store> {
   const { child, port } = await startRedis(folder, 'synced');
   const { Redis } = await import('ioredis6');
-  const client = new Redis({ host: '127.0.0.1', port });
+  // Like Cairn's client, ioredis then sends the calls of one turn together.
+  const client = new Redis({ host: '127.0.0.1', port, enableAutoPipelining: true });
   await client.mset(new Map(Array.from({ length: KEYS }, (_, i) => [`user:${idOf(i)}`, VALUE_TEXT])));
   const callOf: Store['callOf'] = ({ redis }) => (redis === undefined ? null : () => redis(client));
   return { name: 'redis', processes: [child], callOf, close: () => client.quit() };
