@@ -319,7 +319,7 @@ async function openClientPorts(
     cluster: [...config.cluster, ...config.discover],
     network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
     dataHttp: httpServer.make(httpOptions),
-    managementHttp: new NodeHttp(httpOptions),
+    managementHttp: new NodeHttp({ ...httpOptions, isUrgent: true }),
     etcd: await etcdPortOf(config, tls, descriptors),
     passwords: new Argon2Passwords(),
     metrics,

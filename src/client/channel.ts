@@ -65,6 +65,7 @@ const HELLO_ID = 1;
 const MIN_SENDS_PER_RENEWAL = 1024;
 /** An HTTP port does not answer a hello: it waits for the rest of the request. */
 const ASK_FOR_PORT = 'is this the client port of a node, 9090 by default, and do both sides agree on using TLS?';
+const IF_NOT_BUSY = `the node may be overloaded or paused; if not, ${ASK_FOR_PORT}`;
 const reader = new HotResponseReader();
 
 /** One connection to one endpoint: many calls at a time, answered in any order. */
@@ -155,7 +156,7 @@ export class Channel {
       cancel = fail;
       const timer = clock.setTimer(connectTimeoutMs, () =>
         fail(
-          new CairnError('unavailable', `the handshake did not finish within ${connectTimeoutMs} ms; ${ASK_FOR_PORT}`),
+          new CairnError('unavailable', `the handshake did not finish within ${connectTimeoutMs} ms; ${IF_NOT_BUSY}`),
         ),
       );
       const greet = (connected: Connection): void => {

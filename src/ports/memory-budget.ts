@@ -15,6 +15,7 @@
 import { CairnError } from '../base/errors.js';
 import { AdmissionQueue, type Caller, type QueuedRequest } from './admission-queue.js';
 import type { Clock, Timer } from './clock.js';
+import type { Connection } from './network.js';
 import { MAX_QUEUED_BYTES, QueuePool } from './queue-pool.js';
 
 /** A message up to this size that is handled at once needs no share. An eighth of the budget is for small shares. */
@@ -48,6 +49,8 @@ const MAX_QUEUED_REQUEST_BYTES = 256 << 20;
 /** Bounds the search for a waiter that fits, which follows each release. */
 const MAX_OVERTAKEN = 32;
 const EVICTION_INTERVAL_MS = 250;
+/** Send queues are sampled only while memory is scarce, and their samples must span `STALLED_AFTER_MS`. */
+const MIN_SAMPLED_CHECKS = STALLED_AFTER_MS / EVICTION_INTERVAL_MS + 2;
 
 /**
  * In order. A watch holds a list of `changes` while it turns a part of that list into `events`. `peer` is a response to
@@ -75,6 +78,8 @@ interface Transfer {
   /** How many checks have found no progress since then. */
   checks: number;
   bytes: number;
+  /** The send queue of the share's socket at the last check; 0 if it is unknown. */
+  queuedBytes: number;
 }
 
 /** The memory of one request or response. After `release`, the share can be used again. All sizes are totals. */
@@ -82,6 +87,8 @@ export class MemoryShare {
   /** Only the budget changes `bytes` and `hasOverdraft`. */
   bytes = 0;
   hasOverdraft = false;
+  /** The socket that sends the share's bytes. Its send queue shows a client's progress sooner than its writes do. */
+  socket: Pick<Connection, 'sendQueueBytes'> | null = null;
   readonly stage: MemoryStage;
   readonly #budget: MemoryBudget;
 
@@ -269,7 +276,7 @@ export class MemoryBudget {
     if (evict === null) this.#transfers.delete(share);
     else if (!this.#transfers.has(share)) {
       const sinceMs = this.#clock.monotonicMs();
-      this.#transfers.set(share, { evict, shrink, sinceMs, sinceTurn: this.#turn, checks: 0, bytes: 0 });
+      this.#transfers.set(share, { evict, shrink, sinceMs, sinceTurn: this.#turn, checks: 0, bytes: 0, queuedBytes: 0 });
     }
   }
 
@@ -363,9 +370,9 @@ export class MemoryBudget {
 
   #evictStalled(): void {
     const stalledSinceMs = this.#clock.monotonicMs() - STALLED_AFTER_MS;
-    for (const transfer of this.#transfers.values()) transfer.checks++;
-    const isStalled = ([share, { sinceMs, checks }]: [MemoryShare, Transfer]): boolean =>
-      checks >= MIN_STALLED_CHECKS && sinceMs <= stalledSinceMs && share.bytes > 0 && !this.#waiters.has(share);
+    for (const [share, transfer] of this.#transfers) this.#check(share, transfer);
+    const isStalled = ([share, { sinceMs, checks, queuedBytes }]: [MemoryShare, Transfer]): boolean =>
+      checks >= (queuedBytes > 0 ? MIN_SAMPLED_CHECKS : MIN_STALLED_CHECKS) && sinceMs <= stalledSinceMs && share.bytes > 0 && !this.#waiters.has(share);
     const stalled = [...this.#transfers].filter(isStalled);
     const stalledBytes = stalled.reduce((sum, [share]) => sum + (share.hasOverdraft ? 0 : share.bytes), 0);
     for (const [share, { evict, shrink }] of stalled) {
@@ -384,6 +391,15 @@ export class MemoryBudget {
         ),
       );
     }
+  }
+
+  #check(share: MemoryShare, transfer: Transfer): void {
+    transfer.checks++;
+    void share.socket?.sendQueueBytes?.().then((queuedBytes) => {
+      // A full queue also grows only after the client has read.
+      if (transfer.queuedBytes > 0 && queuedBytes > 0) this.progressed(share, Math.abs(queuedBytes - transfer.queuedBytes));
+      if (queuedBytes > 0) transfer.queuedBytes = queuedBytes;
+    });
   }
 
   #delaysOthers(share: MemoryShare, stalledBytes: number): boolean {

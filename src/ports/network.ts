@@ -55,6 +55,13 @@ export interface Connection extends Certified {
    * follows then.
    */
   write(bytes: Uint8Array, isComplete?: boolean): void;
+  /** The bytes that the system has taken, and that the other end has not acknowledged. 0 if the system does not tell. */
+  sendQueueBytes?(): Promise<number>;
+  /**
+   * Counts `bytes` of a client's requests. Returns true if clients have used up their time in this loop turn. The owner
+   * then executes no further request until `proceed` is called.
+   */
+  tryHold?(bytes: number, proceed: () => void): boolean;
   pause(): void;
   resume(): void;
   /** Sends what is buffered, then closes. */

@@ -10,6 +10,7 @@ import type { MemoryShare } from '../../ports/memory-budget.js';
 import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
 import { portTaken } from '../http/port-taken.js';
 import { certified } from '../network/certificates.js';
+import { clientInput } from '../network/input-scheduler.js';
 import { secureServer, type NetworkTls } from '../network/secure-sockets.js';
 import { CallWindows, maxWideConnections, type WindowHost } from './call-windows.js';
 import { Http1Connection } from './http1-connection.js';
@@ -91,6 +92,7 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
     const admits = descriptors?.gate();
     this.#acceptor = net.createServer(SOCKET_OPTIONS, (socket) => {
       if (admits?.(socket) === false) return;
+      clientInput.accepted();
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
       accept(socket);
@@ -173,9 +175,8 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
     });
     socket.once('finish', () => setTimeout(() => socket.destroy(), LINGER_MS).unref());
     session.on('error', ignore).setLocalWindowSize(this.limits.connectionWindowBytes);
-    session.on('stream', (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders) => {
-      countCancellation(stream);
-      if (stream.on('error', ignore).closed) return;
+    const startCall = (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders): void => {
+      if (stream.closed || stream.destroyed) return;
       if (headers[':method'] === 'POST' && GRPC_TYPE.test(headers['content-type'] ?? '')) {
         const call = new Http2Call(this, stream, headers, windows);
         call.start(receiverOf(call));
@@ -183,6 +184,11 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
         const call = new NodeJsonCall(this, stream, headers, windows);
         call.start(jsonReceiverOf(call));
       }
+    };
+    session.on('stream', (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders) => {
+      countCancellation(stream.on('error', ignore));
+      if (clientInput.mustHold(0)) clientInput.hold(() => startCall(stream, headers));
+      else startCall(stream, headers);
     });
   }
 

@@ -3,6 +3,8 @@ import type { DescriptorReserve } from '../disk/descriptor-reserve.js';
 
 /** What both servers are made with. */
 export interface HttpOptions {
+  /** The requests of this port, such as health checks, do not wait behind those of clients. */
+  readonly isUrgent?: boolean;
   /** Default: plain HTTP. */
   readonly certificate?: ServerCertificate | null;
   /** Default: every connection is accepted. */

@@ -6,7 +6,8 @@
  */
 import type { Socket } from 'node:net';
 import { HTTP_TIMEOUT_MS, IDLE_TIMEOUT_MS, MIN_BODY_PROGRESS_BYTES, READER_TIMEOUT_MS } from '../../ports/http.js';
-import type { AcceptBurst } from './accept-burst.js';
+import { clientInput, type InputScheduler } from '../network/input-scheduler.js';
+import { sendQueueBytes } from '../network/send-queues.js';
 import { STATUS_CODES } from './node-http-library.js';
 import { NodeRequest } from './node-request.js';
 import { NodeResponse, type ResponseConnection } from './node-response.js';
@@ -26,7 +27,8 @@ export class NodeHttpConnection implements ResponseConnection {
   readonly address: string;
   readonly #socket: Socket;
   readonly #router: Router;
-  readonly #burst: AcceptBurst;
+  /** Null if a request is never held. */
+  readonly #input: InputScheduler | null;
   readonly #parser = new RequestParser();
   /** The current response, from the start of its handler until the output has its last byte. */
   #response: NodeResponse | null = null;
@@ -41,8 +43,8 @@ export class NodeHttpConnection implements ResponseConnection {
   #bodyBytes = 0;
 
   /** A socket with the option `onread` emits no data. Its owner calls `receive` instead. */
-  constructor(socket: Socket, router: Router, burst: AcceptBurst) {
-    this.#burst = burst;
+  constructor(socket: Socket, router: Router, input: InputScheduler | null) {
+    this.#input = input;
     this.#socket = socket;
     this.#router = router;
     this.output = new SocketOutput(socket, () => this.restartTimeout());
@@ -61,7 +63,7 @@ export class NodeHttpConnection implements ResponseConnection {
     if (this.#isClosing) return;
     const wasIdle = this.#isIdle;
     if (this.#parser.isInBody) this.#countBody(length);
-    if (wasIdle && this.#burst.isHolding && !this.#isDeferred) this.#burst.hold(this.#defer());
+    if (wasIdle && !this.#isDeferred && this.#input?.mustHold(length) === true) this.#input.hold(this.#defer());
     this.#parser.feed(bytes, length);
     this.output.cork();
     this.#advance();
@@ -90,6 +92,10 @@ export class NodeHttpConnection implements ResponseConnection {
 
   restartTimeout(): void {
     this.#stalledMs = 0;
+  }
+
+  sendQueueBytes(): Promise<number> {
+    return sendQueueBytes(this.#socket);
   }
 
   responseEnded(keepsAlive: boolean): void {
@@ -131,7 +137,7 @@ export class NodeHttpConnection implements ResponseConnection {
     if (response !== null && this.#parser.isInBody) return HTTP_TIMEOUT_MS;
     // A handler restarts the timeout while it writes, but cannot do so for a response that it has ended.
     if (this.output.isSending) return response?.hasBegun === true ? HTTP_TIMEOUT_MS : READER_TIMEOUT_MS;
-    if (response !== null) return Infinity;
+    if (response !== null || this.#isDeferred) return Infinity;
     return this.#isIdle && !this.#isClosing ? IDLE_TIMEOUT_MS : HTTP_TIMEOUT_MS;
   }
 
@@ -172,7 +178,7 @@ export class NodeHttpConnection implements ResponseConnection {
       if (parser.isFinished) return this.#close();
       if (!parser.hasUnreadBytes) return;
       if (this.output.isSending) return this.output.whenSent(this.#defer());
-      if (count === MAX_REQUESTS_AT_ONCE) return void setImmediate(this.#defer());
+      if (count === MAX_REQUESTS_AT_ONCE) return clientInput.hold(this.#defer());
       const head = parser.readHead();
       if (head === null) return;
       this.#serve(head);

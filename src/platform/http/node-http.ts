@@ -1,9 +1,9 @@
 import net from 'node:net';
 import type { Http, HttpListener, HttpRoute } from '../../ports/http.js';
 import type { ConnectionGate } from '../disk/descriptor-reserve.js';
+import { clientInput, type InputScheduler } from '../network/input-scheduler.js';
 import { probeHandles, withReader } from '../network/plain-sockets.js';
 import { secureServer } from '../network/secure-sockets.js';
-import { AcceptBurst } from './accept-burst.js';
 import type { HttpOptions } from './http-options.js';
 import { NodeHttpConnection } from './node-http-connection.js';
 import { portTaken } from './port-taken.js';
@@ -41,12 +41,13 @@ class NodeHttpListener implements HttpListener {
   /** All sockets, including those in their TLS handshake. */
   readonly #sockets = new Set<net.Socket>();
   readonly #connections = new Set<NodeHttpConnection>();
-  readonly #burst = new AcceptBurst();
+  readonly #input: InputScheduler | null;
   readonly #router: Router;
   readonly #admits: ConnectionGate | undefined;
   #sweeper: NodeJS.Timeout | undefined;
 
-  constructor({ certificate = null, descriptors }: HttpOptions, router: Router) {
+  constructor({ certificate = null, descriptors, isUrgent = false }: HttpOptions, router: Router) {
+    this.#input = isUrgent ? null : clientInput;
     this.#router = router;
     this.#admits = descriptors?.gate();
     if (certificate === null) {
@@ -105,14 +106,14 @@ class NodeHttpListener implements HttpListener {
   /** Returns false if the socket was closed for lack of descriptors. */
   #admit(socket: net.Socket): boolean {
     if (this.#admits?.(socket) === false) return false;
-    this.#burst.accepted();
+    clientInput.accepted();
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
     return true;
   }
 
   #serve(socket: net.Socket): NodeHttpConnection {
-    const connection = new NodeHttpConnection(socket, this.#router, this.#burst);
+    const connection = new NodeHttpConnection(socket, this.#router, this.#input);
     this.#connections.add(connection);
     socket.once('close', () => this.#connections.delete(connection));
     return connection;

@@ -1,5 +1,6 @@
 import { isIPv4, isIPv6 } from 'node:net';
 import type { BodyHandler, HttpResponse } from '../../ports/http.js';
+import { continueOutput } from '../network/output-budget.js';
 import type { RequestHead } from './request-head.js';
 import { endOfHead, headLines } from './response-head.js';
 import { MAX_PIECE_BYTES, type SocketOutput } from './socket-output.js';
@@ -15,6 +16,7 @@ export interface ResponseConnection {
   readonly output: SocketOutput;
   readonly address: string;
   restartTimeout(): void;
+  sendQueueBytes(): Promise<number>;
   /** Pauses or resumes the socket, as the state of the request requires. */
   throttle(): void;
   /** The output has the last byte of the response. */
@@ -118,6 +120,10 @@ export class NodeResponse implements HttpResponse {
     return this.#offset;
   }
 
+  sendQueueBytes(): Promise<number> {
+    return this.#connection.sendQueueBytes();
+  }
+
   endWithoutBody(): this {
     if (this.#isOpen) this.#endHead('no body');
     return this.end();
@@ -217,9 +223,15 @@ export class NodeResponse implements HttpResponse {
       this.#bufferedBytes = 0;
       if (!this.#isFull) return;
       this.#isFull = false;
-      // The system may take bytes as fast as they come. Other connections must get their turn.
-      setImmediate(() => this.#isOpen && !this.#isFull && this.#onWritable?.(this.#offset));
+      continueOutput(() => this.#writeNextPiece());
     });
+  }
+
+  #writeNextPiece(): void {
+    if (!this.#isOpen || this.#isFull) return;
+    this.#onWritable?.(this.#offset);
+    // A TLS socket completes a write in the same turn only if that write begins within the callback of the last write.
+    this.#output.flushUnlessCorked();
   }
 
   /** The timeout sees progress only when a whole write is taken, so a large body must not be one write. */

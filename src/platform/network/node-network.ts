@@ -5,6 +5,9 @@
 import net from 'node:net';
 import { certified } from './certificates.js';
 import type { DescriptorReserve, PortUsers } from '../disk/descriptor-reserve.js';
+import { clientInput } from './input-scheduler.js';
+import { continueOutput } from './output-budget.js';
+import { sendQueueBytes } from './send-queues.js';
 import { ChunkReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
 import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.js';
@@ -78,6 +81,7 @@ export class NodeNetwork implements Network {
       const reader = new ChunkReader();
       const socket = secure === null ? withReader(accepted, reader) : accepted;
       if (admits?.(socket) === false) return;
+      clientInput.accepted();
       if (secure === null) accept(socket, reader);
       else secure(socket);
     };
@@ -268,6 +272,16 @@ class NodeConnection implements Connection {
     if (this.#chunks.push(bytes) === 1) this.#writes.add(this);
   }
 
+  sendQueueBytes(): Promise<number> {
+    return sendQueueBytes(this.#socket);
+  }
+
+  tryHold(bytes: number, proceed: () => void): boolean {
+    if (!clientInput.mustHold(bytes)) return false;
+    clientInput.hold(proceed);
+    return true;
+  }
+
   pause(): void {
     this.#isPaused = true;
     if (this.#isReading) this.#socket.pause();
@@ -348,7 +362,10 @@ class NodeConnection implements Connection {
   }
 
   readonly #onTaken = (): void => {
-    if (!this.#socket.destroyed && this.bufferedBytes === 0) this.onDrain();
+    if (this.#socket.destroyed || this.bufferedBytes > 0) return;
+    this.onDrain();
+    // A TLS socket completes a write in the same turn only if that write begins within this callback.
+    if (this.#chunkBytes > 0 && this.isEncrypted) continueOutput(() => void this.flush());
   };
 
   #dropChunks(): void {

@@ -4,7 +4,7 @@ import { Duplex } from 'node:stream';
 import test from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { Prng } from '../../../sim/prng.js';
-import { AcceptBurst } from '../../../src/platform/http/accept-burst.js';
+import { InputScheduler } from '../../../src/platform/network/input-scheduler.js';
 import { NodeHttpConnection } from '../../../src/platform/http/node-http-connection.js';
 import { Router } from '../../../src/platform/http/router.js';
 import type { RouteHandler } from '../../../src/ports/http.js';
@@ -22,9 +22,9 @@ function connect(handler: RouteHandler = echo, isRead = true) {
       if (isRead) done();
     },
   });
-  const burst = new AcceptBurst();
+  const input = new InputScheduler(() => 0);
   const router = new Router([{ method: 'any', pattern: '/*', handler }]);
-  const connection = new NodeHttpConnection(socket as Socket, router, burst);
+  const connection = new NodeHttpConnection(socket as Socket, router, input);
   function send(text: string, flushes = true): void {
     connection.receive(Buffer.from(text), text.length);
     if (flushes) connection.output.flush();
@@ -38,7 +38,7 @@ function connect(handler: RouteHandler = echo, isRead = true) {
     return seconds;
   }
   const statuses = (): number[] => (writes.join('').match(/(?<=HTTP\/1\.1 )\d+/g) ?? []).map(Number);
-  return { burst, connection, socket, writes, send, secondsSurvived, statuses };
+  return { input, connection, socket, writes, send, secondsSurvived, statuses };
 }
 
 test('an idle connection stays for 75 seconds after a response, and empty lines do not prolong that', () => {
@@ -144,8 +144,8 @@ test('connections that share the slab each get their own bytes in order, wheneve
 });
 
 test('while each turn accepts a connection, a request is held, but not until the connections stop', async () => {
-  const { burst, send, statuses } = connect();
-  const acceptForOneTurn = (): Promise<void> => setImmediate(burst.accepted());
+  const { input, send, statuses } = connect();
+  const acceptForOneTurn = (): Promise<void> => setImmediate(input.accepted());
   send(get('/'));
   await acceptForOneTurn();
   send(get('/'));

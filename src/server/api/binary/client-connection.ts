@@ -36,7 +36,7 @@ import { FrameSplitter } from '../../../encoding/codec/frame.js';
 import { keyLengthProblem } from '../../../database/commands/write-limits.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Connection } from '../../../ports/network.js';
-import type { MemoryShare } from '../../../ports/memory-budget.js';
+import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import type { Service } from '../../../database/service/service.js';
 import { FOR_KEYS, type AuditedCall } from '../admission.js';
@@ -106,6 +106,8 @@ export class ClientConnection implements Session {
   readonly #streams: ConnectionStreams;
   #reading = false;
   #paused = false;
+  /** The requests that have arrived wait until the node has served those of other connections. */
+  #awaitsTurn = false;
   #peerEnded = false;
   #awake = false;
   /** Input has arrived since the last sweep. */
@@ -154,8 +156,17 @@ export class ClientConnection implements Session {
     this.#active = true;
     if (this.#splitter.inFrame) this.#share.memory.progressed(chunk.length);
     this.#splitter.push(chunk);
-    this.#readRequests();
+    // A large frame occupies memory until its last chunk is read, so its chunks do not wait.
+    const mayWait = this.#state === 'open' && !this.#awaitsTurn && this.#share.memory.bytes <= SMALL_MESSAGE_BYTES;
+    if (!mayWait || this.#stream.tryHold?.(chunk.length, this.#takeTurn) !== true) return this.#readRequests();
+    this.#awaitsTurn = true;
+    this.#share.memory.awaitClient(null);
   }
+
+  readonly #takeTurn = (): void => {
+    this.#awaitsTurn = false;
+    if (this.#state !== 'closed') this.#readRequests();
+  };
 
   /** Reads requests until the input ends or a limit is reached, then writes the answers so far. */
   #readRequests(): void {
@@ -191,7 +202,7 @@ export class ClientConnection implements Session {
   }
 
   #mustWait(): boolean {
-    if (this.#share.isWaiting || (this.host.gate.isHolding && this.#state === 'open')) return true;
+    if (this.#awaitsTurn || this.#share.isWaiting || (this.host.gate.isHolding && this.#state === 'open')) return true;
     const limits = this.host.limits;
     const held = this.#heldGets;
     if (this.#inFlight + held.length >= limits.maxInFlight || held.keyBytes >= limits.maxHeldKeyBytes) return true;
@@ -654,7 +665,7 @@ export class ClientConnection implements Session {
   }
 
   #endWhenDone(): void {
-    if (!this.#peerEnded || this.#paused) return;
+    if (!this.#peerEnded || this.#paused || this.#awaitsTurn) return;
     for (const stream of this.#streams.values()) if (stream.endsWithInput) this.#streams.remove(stream.id);
     if (this.#isIdle) this.#close();
   }

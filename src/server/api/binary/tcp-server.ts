@@ -83,6 +83,8 @@ export class TcpServer implements ConnectionHost, GatedPort {
   #awake: ClientConnection[] = [];
   #listener: Listener | null = null;
   #sweepTimer: Timer | null = null;
+  #sweeps = 0;
+  #sweptAtMs = 0;
   #onEmpty: (() => void) | null = null;
 
   private constructor(options: TcpServerOptions) {
@@ -105,7 +107,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
   static async listen(options: TcpServerOptions): Promise<TcpServer> {
     const server = new TcpServer(options);
     server.#listener = await options.network.listen(options.host, options.port, (stream) => {
-      const connection = new ClientConnection(stream, server, server.clock.monotonicMs());
+      const connection = new ClientConnection(stream, server, server.#servedMs);
       server.#connections.add(connection);
       if (server.#connections.size > server.limits.maxConnections) {
         const problem =
@@ -181,10 +183,17 @@ export class TcpServer implements ConnectionHost, GatedPort {
     if (this.#connections.size === 0) this.#onEmpty?.();
   }
 
+  /** The clock of the connections' timeouts. It stands still while a sweep is late, which is not a client's fault. */
+  get #servedMs(): number {
+    const { sweepMs } = this.limits;
+    return this.#sweeps * sweepMs + Math.min(sweepMs, this.clock.monotonicMs() - this.#sweptAtMs);
+  }
+
   #sweepLater(): void {
+    this.#sweptAtMs = this.clock.monotonicMs();
     this.#sweepTimer = this.clock.setTimer(this.limits.sweepMs, () => {
-      const nowMs = this.clock.monotonicMs();
-      for (const connection of this.#connections) connection.sweep(nowMs);
+      const servedMs = ++this.#sweeps * this.limits.sweepMs;
+      for (const connection of this.#connections) connection.sweep(servedMs);
       this.#sweepLater();
     });
   }

@@ -21,6 +21,7 @@ export class UnsentBytes {
   constructor(stream: Connection, share: MemoryShare) {
     this.#stream = stream;
     this.#share = share;
+    share.socket = stream;
     this.#sizes = stream.isEncrypted === true ? ENCRYPTED : PLAIN;
   }
 

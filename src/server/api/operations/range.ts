@@ -269,6 +269,7 @@ function streamRange(
   const staleness = stalenessHeader(range.isStale, scan.stalenessMs);
   const disposition = range.isDownload ? '\r\nContent-Disposition: attachment' : '';
   const { share } = memory;
+  share.socket = exchange.response;
   const write = async (flush: () => Promise<boolean>): Promise<void> => {
     await scan.read(Math.min(CHUNK_ITEMS, limit), CHUNK_BYTES, takeWithin(memory, take));
     memory.check();

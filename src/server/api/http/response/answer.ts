@@ -144,6 +144,7 @@ function sendRest(target: AnswerTarget, body: string | Uint8Array, sizeBytes: nu
   const share = context.memory.share('response');
   if (target.share) share.absorb(target.share);
   share.resize(rest.length);
+  share.socket = response;
   share.awaitClient(() => response.close());
   const timeout = new ReaderTimeout(context.clock, response, () => true);
   let isOpen = true;
