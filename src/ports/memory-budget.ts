@@ -276,7 +276,15 @@ export class MemoryBudget {
     if (evict === null) this.#transfers.delete(share);
     else if (!this.#transfers.has(share)) {
       const sinceMs = this.#clock.monotonicMs();
-      this.#transfers.set(share, { evict, shrink, sinceMs, sinceTurn: this.#turn, checks: 0, bytes: 0, queuedBytes: 0 });
+      this.#transfers.set(share, {
+        evict,
+        shrink,
+        sinceMs,
+        sinceTurn: this.#turn,
+        checks: 0,
+        bytes: 0,
+        queuedBytes: 0,
+      });
     }
   }
 
@@ -372,7 +380,10 @@ export class MemoryBudget {
     const stalledSinceMs = this.#clock.monotonicMs() - STALLED_AFTER_MS;
     for (const [share, transfer] of this.#transfers) this.#check(share, transfer);
     const isStalled = ([share, { sinceMs, checks, queuedBytes }]: [MemoryShare, Transfer]): boolean =>
-      checks >= (queuedBytes > 0 ? MIN_SAMPLED_CHECKS : MIN_STALLED_CHECKS) && sinceMs <= stalledSinceMs && share.bytes > 0 && !this.#waiters.has(share);
+      checks >= (queuedBytes > 0 ? MIN_SAMPLED_CHECKS : MIN_STALLED_CHECKS) &&
+      sinceMs <= stalledSinceMs &&
+      share.bytes > 0 &&
+      !this.#waiters.has(share);
     const stalled = [...this.#transfers].filter(isStalled);
     const stalledBytes = stalled.reduce((sum, [share]) => sum + (share.hasOverdraft ? 0 : share.bytes), 0);
     for (const [share, { evict, shrink }] of stalled) {
@@ -397,7 +408,8 @@ export class MemoryBudget {
     transfer.checks++;
     void share.socket?.sendQueueBytes?.().then((queuedBytes) => {
       // A full queue also grows only after the client has read.
-      if (transfer.queuedBytes > 0 && queuedBytes > 0) this.progressed(share, Math.abs(queuedBytes - transfer.queuedBytes));
+      if (transfer.queuedBytes > 0 && queuedBytes > 0)
+        this.progressed(share, Math.abs(queuedBytes - transfer.queuedBytes));
       if (queuedBytes > 0) transfer.queuedBytes = queuedBytes;
     });
   }

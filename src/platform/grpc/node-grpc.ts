@@ -79,6 +79,7 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
   readonly #sessions = new Set<http2.Http2Session>();
   readonly #http1Connections = new Set<Http1Connection>();
   #sweeper: NodeJS.Timeout | undefined;
+  #sweeps = 0;
 
   constructor(options: NodeGrpcOptions, service: GrpcService) {
     const { tls, descriptors, limits } = options;
@@ -192,8 +193,9 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
     });
   }
 
+  /** Counts sweeps instead of reading a clock, so that a delay of the node does not count against its clients. */
   #sweep(): void {
-    const nowMs = performance.now();
+    const nowMs = ++this.#sweeps * this.limits.sweepMs;
     for (const call of this.calls) call.sweep(nowMs);
   }
 

@@ -12,13 +12,15 @@ import { nextTick, setImmediate } from '../real-timers.js';
 export const MIN_BUDGET_MS = 10;
 const MAX_BUDGET_MS = 100;
 /** If other work makes the turns long, the budget grows to this share of that work, so that clients do not starve. */
-const SHARE_OF_OTHER_WORK = 1 / 4;
+const SHARE_OF_OTHER_WORK = 1 / 8;
 /** Timing a turn would slow down a single client. So the budget begins only after this much input. */
 const UNTIMED_BYTES = 4 << 10;
 const BYTES_PER_READ = 256;
 const MAX_ACCEPTING_TURNS = 16;
 /** Other work, such as replication, may keep the turns long. */
 const MAX_ACCEPTING_MS = 25;
+/** A whole budget of requests causes work for several turns, so the turns become short only after a longer hold. */
+const MAX_SATURATED_ACCEPTING_MS = 200;
 const RESOLVED = Promise.resolve();
 
 export class InputScheduler {
@@ -29,6 +31,8 @@ export class InputScheduler {
   #untimedBytes = 0;
   #isTimed = false;
   #budgetEndMs = 0;
+  /** The last budget did not suffice for the held requests. */
+  #isSaturated = false;
   /** The number of consecutive turns that have accepted a connection. */
   #acceptingTurns = 0;
   #hasAccepted = false;
@@ -71,15 +75,20 @@ export class InputScheduler {
     this.#hasAccepted = false;
     const nowMs = this.#nowMs();
     const heldMs = nowMs - this.#heldSinceMs;
-    const isAccepting = this.#acceptingTurns % MAX_ACCEPTING_TURNS > 0 && heldMs < MAX_ACCEPTING_MS;
-    if (isAccepting || this.#held.length === 0) return this.#yield();
+    if (this.#keepsAccepting(heldMs) || this.#held.length === 0) return this.#yield();
     this.#budgetEndMs = nowMs + Math.min(Math.max(MIN_BUDGET_MS, SHARE_OF_OTHER_WORK * heldMs), MAX_BUDGET_MS);
     this.#serveHeld();
   };
 
+  #keepsAccepting(heldMs: number): boolean {
+    if (this.#isSaturated) return this.#acceptingTurns > 0 && heldMs < MAX_SATURATED_ACCEPTING_MS;
+    return this.#acceptingTurns % MAX_ACCEPTING_TURNS > 0 && heldMs < MAX_ACCEPTING_MS;
+  }
+
   readonly #serveHeld = (): void => {
     this.#heldSinceMs = this.#nowMs();
-    if (this.#held.length === 0 || this.#heldSinceMs > this.#budgetEndMs) return this.#yield();
+    this.#isSaturated = this.#held.length > 0;
+    if (!this.#isSaturated || this.#heldSinceMs > this.#budgetEndMs) return this.#yield();
     // A tick that a microtask schedules runs after all microtasks, so the promises of a request count as its time.
     void RESOLVED.then(this.#afterMicrotasks);
     this.#held.shift()!();

@@ -134,6 +134,16 @@ test('a connection without a hello is refused in time', async (t) => {
   assert.equal(await refusal(client), 'protocol_error');
 });
 
+test('a pause of the node does not count against a client that has yet to send its hello', async (t) => {
+  const clock = new ManualClock();
+  const { server } = await startServer(t, { helloTimeoutMs: 5000 }, clock);
+  const client = await RawClient.connect(t, server.port);
+  await until('one connection remains', () => server.connectionCount === 1);
+  clock.advance(60_000, 60_000);
+  client.send({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: 1 } });
+  assert.equal((await client.next())?.body, 'hello');
+});
+
 test('a frame that never ends is refused in time, however its bytes trickle', async (t) => {
   const clock = new ManualClock();
   const { server } = await startServer(t, { frameTimeoutMs: 10_000, idleTimeoutMs: 1_000_000 }, clock);
