@@ -14,7 +14,11 @@ import {
 } from '../../src/encoding/codec/client-protocol.js';
 import { FrameSplitter } from '../../src/encoding/codec/frame.js';
 
-export type Ports = Readonly<Record<'http' | 'management' | 'client' | 'etcd', number>>;
+export type Ports = Readonly<Record<'http' | 'management' | 'client' | 'peer' | 'etcd', number>>;
+
+export function portsFrom(first: number): Ports {
+  return { http: first, management: first + 1, client: first + 2, peer: first + 3, etcd: first + 4 };
+}
 
 export class Clients {
   readonly ports: Ports;
@@ -27,7 +31,7 @@ export class Clients {
     this.#ca = ca;
   }
 
-  #connect(port: keyof Ports, protocols: string[] = []): net.Socket {
+  connect(port: keyof Ports, protocols: string[] = []): net.Socket {
     const address = { host: '127.0.0.1', port: this.ports[port] };
     const socket =
       this.#ca === null ? net.connect(address) : tls.connect({ ...address, ca: this.#ca, ALPNProtocols: protocols });
@@ -43,7 +47,7 @@ export class Clients {
     port: keyof Ports = 'http',
   ): Promise<http.IncomingMessage> {
     const headers = { 'content-type': 'application/json', connection: 'keep-alive' };
-    const request = http.request({ path, method, headers, createConnection: () => this.#connect(port) });
+    const request = http.request({ path, method, headers, createConnection: () => this.connect(port) });
     const [response] = (await once(request.on('error', () => undefined).end(body), 'response')) as [
       http.IncomingMessage,
     ];
@@ -60,7 +64,7 @@ export class Clients {
 
   /** Opens a connection of the binary protocol, and sends the frames. */
   send(frames: readonly Uint8Array[]): net.Socket {
-    const socket = this.#connect('client');
+    const socket = this.connect('client');
     socket.write(encodeRequestFrame({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: 1 } }));
     for (const frame of frames) socket.write(frame);
     return socket;
@@ -84,7 +88,7 @@ export class Clients {
 
   grpcSession(): http2.ClientHttp2Session {
     const url = `${this.#ca === null ? 'http' : 'https'}://127.0.0.1`;
-    return http2.connect(url, { createConnection: () => this.#connect('etcd', ['h2']) }).on('error', () => undefined);
+    return http2.connect(url, { createConnection: () => this.connect('etcd', ['h2']) }).on('error', () => undefined);
   }
 
   disconnectAll(): void {

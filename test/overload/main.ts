@@ -1,4 +1,5 @@
 // Runs each load against a node under a real memory limit, and fails if the node dies. The node may reject requests.
+// The last scenario, `busy-cluster`, has no memory limit, and fails if busy clients starve anybody.
 
 import fs from 'node:fs';
 import os from 'node:os';
@@ -10,7 +11,8 @@ import { localPort } from '../../bench/runner/loopback.js';
 import { errorMessage } from '../../src/base/error-message.js';
 import { loadedAllocator } from '../../src/platform/process/allocator.js';
 import { allocatorVariables } from '../deploy/image-allocator.js';
-import { Clients } from './clients.js';
+import { runBusyCluster } from './busy-cluster.js';
+import { Clients, portsFrom } from './clients.js';
 import { fill, LOADS } from './loads.js';
 import { MemoryGroup, systemdLauncher } from './memory-group.js';
 
@@ -30,11 +32,12 @@ const { values: flags } = parseArgs({
   },
 });
 const limitBytes = Number(flags['memory-mb']) * 2 ** 20;
-const group = flags.systemd ? null : new MemoryGroup(limitBytes);
+const isWanted = (name: string): boolean => new RegExp(flags.only).test(name);
+const names = Object.keys(LOADS).filter(isWanted);
+const group = flags.systemd || names.length === 0 ? null : new MemoryGroup(limitBytes);
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'cairn-overload-'));
 const [certificate, key] = [path.join(folder, 'cert.pem'), path.join(folder, 'key.pem')];
-const port = await localPort(5);
-const ports = { http: port, management: port + 1, client: port + 2, peer: port + 3, etcd: port + 4 };
+const ports = portsFrom(await localPort(5));
 
 let isStopping = false;
 
@@ -110,12 +113,11 @@ async function cleanUp(): Promise<void> {
   fs.rmSync(folder, { recursive: true });
 }
 
-async function runAll(): Promise<void> {
+async function runLoads(): Promise<void> {
   const clients = new Clients(ports, flags.tls ? await createCertificate() : null);
   let node = await startNode();
   const allocator = loadedAllocator(node.pid) ?? 'glibc, unlike the image, which has libjemalloc2';
   console.log(`Node.js ${process.version}, ${flags['memory-mb']} MiB, allocator: ${allocator}`);
-  const names = Object.keys(LOADS).filter((each) => new RegExp(flags.only).test(each));
   await fill(clients, names);
   for (const name of names) {
     if (await run(name, node, clients)) continue;
@@ -130,6 +132,12 @@ async function runAll(): Promise<void> {
     );
     node = await startNode();
   }
+  await node.stop('SIGKILL');
+}
+
+async function runAll(): Promise<void> {
+  if (names.length > 0) await runLoads();
+  if (isWanted('busy-cluster') && !(await runBusyCluster(folder, flags.tls))) process.exitCode = 1;
 }
 
 const interrupted = new Promise((_, reject) => {
