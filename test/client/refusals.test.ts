@@ -84,7 +84,7 @@ test('a port that is no client port of a node is asked about', async (t) => {
     [
       'says nothing',
       () => undefined,
-      /can't be reached: the handshake did not finish within 200 ms; is this the client port/,
+      /can't be reached: the handshake did not finish within 200 ms; .*overloaded.*is this the client port/,
     ],
     [
       'closes',

@@ -6,8 +6,7 @@
 // at the end of this turn and of the next turns. Peers and the management port are never held. While every turn brings a
 // new connection, all requests are held for several turns. These turns are short, and empty the queue of connections.
 
-import { Fifo } from '../../base/fifo.js';
-import { nextTick, setImmediate } from '../real-timers.js';
+import { LinkedList } from '../../base/linked-list.js';
 
 export const MIN_BUDGET_MS = 10;
 const MAX_BUDGET_MS = 100;
@@ -25,7 +24,7 @@ const RESOLVED = Promise.resolve();
 
 export class InputScheduler {
   readonly #nowMs: () => number;
-  readonly #held = new Fifo<() => void>();
+  readonly #held = new LinkedList<() => void>();
   /** When the first request was held, or when held requests were last served. */
   #heldSinceMs = 0;
   #untimedBytes = 0;
@@ -91,10 +90,12 @@ export class InputScheduler {
     if (!this.#isSaturated || this.#heldSinceMs > this.#budgetEndMs) return this.#yield();
     // A tick that a microtask schedules runs after all microtasks, so the promises of a request count as its time.
     void RESOLVED.then(this.#afterMicrotasks);
-    this.#held.shift()!();
+    const next = this.#held.first!;
+    this.#held.remove(next);
+    next.item();
   };
 
-  readonly #afterMicrotasks = (): void => nextTick(this.#serveHeld);
+  readonly #afterMicrotasks = (): void => process.nextTick(this.#serveHeld);
 
   #yield(): void {
     this.#isTimed = false;

@@ -2,17 +2,20 @@
 // as the turns get longer. Without any limit, a fast reader would block the loop. So beyond their first piece of a turn,
 // all responses share a time budget that equals the budget of the input (rule busy-nodes-starve-nobody).
 
-import { SliceScheduler } from '../../ports/slice-scheduler.js';
-import { NodeClock } from '../node-clock.js';
+import { setImmediate } from 'node:timers';
 import { MIN_BUDGET_MS } from './input-scheduler.js';
 
-const clock = new NodeClock();
-const scheduler = new SliceScheduler(clock, { budgetMs: MIN_BUDGET_MS, accounting: 'charged' });
+/** Null until a response continues in this turn. */
+let spentMs: number | null = null;
 
 /** Calls `write` at once, or else at the end of the turn if the budget is spent. */
 export function continueOutput(write: () => void): void {
-  if (scheduler.isOver) return clock.defer(write);
-  const startedMs = clock.monotonicMs();
+  if (spentMs === null) {
+    spentMs = 0;
+    setImmediate(() => (spentMs = null));
+  }
+  if (spentMs >= MIN_BUDGET_MS) return void setImmediate(write);
+  const startedMs = performance.now();
   write();
-  scheduler.charge(clock.monotonicMs() - startedMs);
+  spentMs += performance.now() - startedMs;
 }

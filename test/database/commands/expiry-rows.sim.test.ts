@@ -54,7 +54,7 @@ test('a value that is replaced leaves no row of its expiry, however often it is 
   world.cluster.stopAll();
 });
 
-test('live-values-keep-expiry-rows: the row of a value on disk goes after its renewal, and only then', async () => {
+test('Rule live-values-keep-expiry-rows: the row of a value on disk goes after its renewal, and only then', async () => {
   const world = new StagedCluster(1, { nodes: 1, groups: 1 });
   await world.start();
   const [host] = world.cluster.hosts;

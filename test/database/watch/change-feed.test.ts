@@ -188,7 +188,7 @@ test('Rule watches-miss-nothing: a replica that leaves while its expiries are lo
   };
   world.feed.follow([0]);
   await world.scheduler.runFor(1_000);
-  assert.ok(world.unknown[0]! >= expiry);
+  assert.ok(world.unknown.at(-1)! >= expiry);
   world.feed.close();
 });
 
