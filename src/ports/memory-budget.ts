@@ -405,13 +405,13 @@ export class MemoryBudget {
   }
 
   #check(share: MemoryShare, transfer: Transfer): void {
-    transfer.checks++;
-    void share.socket?.sendQueueBytes?.().then((queuedBytes) => {
-      // A full queue also grows only after the client has read.
-      if (transfer.queuedBytes > 0 && queuedBytes > 0)
-        this.progressed(share, Math.abs(queuedBytes - transfer.queuedBytes));
-      if (queuedBytes > 0) transfer.queuedBytes = queuedBytes;
-    });
+    // A client whose writes complete between two checks needs no sample.
+    if (transfer.checks++ === 0 && transfer.queuedBytes === 0) return;
+    const queuedBytes = share.socket?.sendQueueBytes?.() ?? 0;
+    if (queuedBytes === 0) return;
+    // A full queue also grows only after the client has read.
+    if (transfer.queuedBytes > 0) this.progressed(share, Math.abs(queuedBytes - transfer.queuedBytes));
+    transfer.queuedBytes = queuedBytes;
   }
 
   #delaysOthers(share: MemoryShare, stalledBytes: number): boolean {

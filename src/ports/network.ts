@@ -56,7 +56,7 @@ export interface Connection extends Certified {
    */
   write(bytes: Uint8Array, isComplete?: boolean): void;
   /** The bytes that the system has taken, and that the other end has not acknowledged. 0 if the system does not tell. */
-  sendQueueBytes?(): Promise<number>;
+  sendQueueBytes?(): number;
   /**
    * Counts `bytes` of a client's requests. Returns true if clients have used up their time in this loop turn. The owner
    * then executes no further request until `proceed` is called.

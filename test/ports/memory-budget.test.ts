@@ -114,22 +114,21 @@ test('a client is evicted only if it stalls while other work waits', async () =>
   assert.deepEqual(evicted, ['trickling']);
 });
 
-test('a client that empties the send queue of its socket is not evicted, although no write completes', async () => {
-  const isEvicted = async (bytesPerSecond: number): Promise<boolean> => {
+test('a client that empties the send queue of its socket is not evicted, although no write completes', () => {
+  const isEvicted = (bytesPerSecond: number): boolean => {
     const { clock, budget, inside } = exhausted();
     let queuedBytes = 100 * MIB;
-    inside.socket = { sendQueueBytes: () => Promise.resolve(queuedBytes) };
+    inside.socket = { sendQueueBytes: () => queuedBytes };
     inside.awaitClient(() => undefined);
     clock.advance(5 * STALLED_AFTER_MS);
     inside.resize(16 * MIB);
     for (let elapsedMs = 0; elapsedMs < 3 * STALLED_AFTER_MS; elapsedMs += 50) {
       queuedBytes -= bytesPerSecond / 20;
       clock.advance(50, 2);
-      await nextTurn();
     }
     return budget.evictions > 0;
   };
-  assert.deepEqual([await isEvicted(1.05 * MIB), await isEvicted(0.8 * MIB), await isEvicted(0)], [false, true, true]);
+  assert.deepEqual([1.05 * MIB, 0.8 * MIB, 0].map(isEvicted), [false, true, true]);
 });
 
 test('a long pause of the node evicts no client', () => {

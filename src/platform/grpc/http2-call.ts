@@ -326,10 +326,10 @@ export class Http2Call implements GrpcCall {
     this.stream.close(constants.NGHTTP2_INTERNAL_ERROR);
   }
 
-  /** Checks all timeouts. */
-  sweep(nowMs: number): void {
+  /** Checks all timeouts. `servedMs` stands still while a sweep is late, which is not the fault of a client. */
+  sweep(nowMs: number, servedMs: number): void {
     const { stream } = this;
-    if (this.#isStalled(nowMs) && this.#host.service.memory.isScarce) {
+    if (this.#isStalled(servedMs) && this.#host.service.memory.isScarce) {
       this.#host.service.memory.evictions++;
       this.reset();
     }
@@ -340,7 +340,7 @@ export class Http2Call implements GrpcCall {
       if (stream.state.localClose === 1) stream.close();
     } else if (nowMs >= (this.#deadlineMs ??= nowMs + timeoutMsOf(this.header('grpc-timeout')))) {
       this.#abort(DEADLINE_EXCEEDED);
-    } else this.#requests.checkTimeout(nowMs);
+    } else this.#requests.checkTimeout(servedMs);
   }
 }
 

@@ -30,6 +30,8 @@ export interface NodeGrpcOptions {
 }
 
 const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
+/** No quota counts a call that waits for its turn, so a connection starts its further calls at once. */
+const MAX_HELD_CALLS = 8;
 const BACKLOG = 1024;
 /** After its last byte, the server waits this long for the client to close the connection. */
 const LINGER_MS = 1000;
@@ -177,7 +179,7 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
     socket.once('finish', () => setTimeout(() => socket.destroy(), LINGER_MS).unref());
     session.on('error', ignore).setLocalWindowSize(this.limits.connectionWindowBytes);
     const startCall = (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders): void => {
-      if (stream.closed || stream.destroyed) return;
+      if (stream.closed || stream.destroyed) return void stream.destroy();
       if (headers[':method'] === 'POST' && GRPC_TYPE.test(headers['content-type'] ?? '')) {
         const call = new Http2Call(this, stream, headers, windows);
         call.start(receiverOf(call));
@@ -186,17 +188,23 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
         call.start(jsonReceiverOf(call));
       }
     };
+    let heldCalls = 0;
     session.on('stream', (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders) => {
       countCancellation(stream.on('error', ignore));
-      if (clientInput.mustHold(0)) clientInput.hold(() => startCall(stream, headers));
-      else startCall(stream, headers);
+      if (stream.closed) return;
+      if (heldCalls === MAX_HELD_CALLS || !clientInput.mustHold(0)) return startCall(stream, headers);
+      heldCalls++;
+      clientInput.hold(() => {
+        heldCalls--;
+        startCall(stream, headers);
+      });
     });
   }
 
-  /** Counts sweeps instead of reading a clock, so that a delay of the node does not count against its clients. */
   #sweep(): void {
-    const nowMs = ++this.#sweeps * this.limits.sweepMs;
-    for (const call of this.calls) call.sweep(nowMs);
+    const nowMs = performance.now();
+    const servedMs = ++this.#sweeps * this.limits.sweepMs;
+    for (const call of this.calls) call.sweep(nowMs, servedMs);
   }
 
   async drain(): Promise<void> {

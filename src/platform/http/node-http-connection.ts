@@ -94,7 +94,7 @@ export class NodeHttpConnection implements ResponseConnection {
     this.#stalledMs = 0;
   }
 
-  sendQueueBytes(): Promise<number> {
+  sendQueueBytes(): number {
     return sendQueueBytes(this.#socket);
   }
 

@@ -16,7 +16,7 @@ export interface ResponseConnection {
   readonly output: SocketOutput;
   readonly address: string;
   restartTimeout(): void;
-  sendQueueBytes(): Promise<number>;
+  sendQueueBytes(): number;
   /** Pauses or resumes the socket, as the state of the request requires. */
   throttle(): void;
   /** The output has the last byte of the response. */
@@ -120,7 +120,7 @@ export class NodeResponse implements HttpResponse {
     return this.#offset;
   }
 
-  sendQueueBytes(): Promise<number> {
+  sendQueueBytes(): number {
     return this.#connection.sendQueueBytes();
   }
 

@@ -272,7 +272,7 @@ class NodeConnection implements Connection {
     if (this.#chunks.push(bytes) === 1) this.#writes.add(this);
   }
 
-  sendQueueBytes(): Promise<number> {
+  sendQueueBytes(): number {
     return sendQueueBytes(this.#socket);
   }
 

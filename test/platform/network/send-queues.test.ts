@@ -4,8 +4,9 @@ import { existsSync } from 'node:fs';
 import net from 'node:net';
 import { test } from 'node:test';
 import { sendQueueBytes } from '../../../src/platform/network/send-queues.js';
+import { until } from '../../integration/data-directory.js';
 
-const skip = !existsSync('/proc/net/tcp') && 'this system does not list its sockets';
+const skip = !existsSync('/proc/self/net/tcp') && 'this system does not list its sockets';
 
 test('the send queue of a socket has bytes until the other end reads them', { skip }, async (t) => {
   const server = net.createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
@@ -14,11 +15,9 @@ test('the send queue of a socket has bytes until the other end reads them', { sk
   const [[reader]] = (await Promise.all([once(server, 'connection'), once(sender, 'connect')])) as [[net.Socket], []];
   t.after(() => [sender.destroy(), reader.destroy(), server.close()]);
   sender.write(Buffer.alloc(32 << 20));
-  // A read of the table can miss a socket while other sockets close.
-  const samples = [await sendQueueBytes(sender), await sendQueueBytes(sender), await sendQueueBytes(sender)];
-  assert.ok(Math.max(...samples) > 0);
-  assert.equal(await sendQueueBytes(reader), 0);
+  await until('the queue has bytes', () => sendQueueBytes(sender) > 0);
+  assert.equal(sendQueueBytes(reader), 0);
   reader.resume();
   await once(sender, 'drain');
-  while ((await sendQueueBytes(sender)) > 0);
+  await until('the queue is empty', () => sendQueueBytes(sender) === 0);
 });

@@ -709,7 +709,7 @@ export class ClientConnection implements Session {
     const timeouts = this.#timeouts;
     const { peer } = this.#stream;
     const { bufferedBytes } = this.#output.unsent;
-    const isStalled = timeouts.isOutputStalled(nowMs, bufferedBytes, this.#output.writtenBytes);
+    const isStalled = timeouts.isOutputStalled(nowMs, bufferedBytes, this.#output.writtenBytes, this.#stream);
     if (this.#state === 'closing') {
       if (timeouts.hasLingered(nowMs, bufferedBytes > 0 && !isStalled)) this.#stream.destroy();
     } else if (this.#state === 'hello' && timeouts.isHelloLate(nowMs)) {

@@ -1,6 +1,7 @@
 // A timer for each request or connection would cost more than a GET. So a connection only counts
 // what it does, and one periodic sweep finds out for how long a counter has stood still.
 
+import type { Connection } from '../../../ports/network.js';
 import type { TcpLimits } from './limits.js';
 
 /** Measures how long something has waited without progress, to the precision of a sweep. */
@@ -28,6 +29,7 @@ export class ConnectionTimeouts {
   readonly #limits: TcpLimits;
   readonly #openedMs: number;
   readonly #output: Stall;
+  readonly #sendQueue: Stall;
   readonly #frame: Stall;
   readonly #idle: Stall;
   #linger: Stall | null = null;
@@ -36,6 +38,7 @@ export class ConnectionTimeouts {
     this.#limits = limits;
     this.#openedMs = nowMs;
     this.#output = new Stall(nowMs);
+    this.#sendQueue = new Stall(nowMs);
     this.#frame = new Stall(nowMs);
     this.#idle = new Stall(nowMs);
   }
@@ -44,9 +47,18 @@ export class ConnectionTimeouts {
     return nowMs - this.#openedMs >= this.#limits.helloTimeoutMs;
   }
 
-  isOutputStalled(nowMs: number, bufferedBytes: number, writtenBytes: number): boolean {
+  isOutputStalled(
+    nowMs: number,
+    bufferedBytes: number,
+    writtenBytes: number,
+    socket: Pick<Connection, 'sendQueueBytes'>,
+  ): boolean {
     const timeoutMs = this.isLinkSlow ? this.#limits.mirrorWriteTimeoutMs : this.#limits.writeTimeoutMs;
-    return this.#output.durationMs(nowMs, bufferedBytes > 0, writtenBytes - bufferedBytes) >= timeoutMs;
+    const stalledMs = this.#output.durationMs(nowMs, bufferedBytes > 0, writtenBytes - bufferedBytes);
+    // A slow reader completes no write for long. Its send queue shows its progress, but is expensive to read.
+    const isSuspect = stalledMs >= timeoutMs / 2;
+    const unreadMs = this.#sendQueue.durationMs(nowMs, isSuspect, isSuspect ? (socket.sendQueueBytes?.() ?? 0) : 0);
+    return stalledMs >= timeoutMs && unreadMs >= timeoutMs / 2;
   }
 
   /** How long a stream may wait for credits. A client on a slow link sends no credits until its pages have arrived. */
