@@ -25,8 +25,11 @@ export function gzipNow(bytes: Uint8Array): Uint8Array {
 
 /** Works on the threads of libuv's pool. */
 export class GzipCompressor implements Compressor {
-  gzip(bytes: Uint8Array): Promise<Uint8Array> {
-    return gzip(bytes, { level: 1, chunkSize: CHUNK_BYTES });
+  async gzip(bytes: Uint8Array): Promise<Uint8Array> {
+    // The result fits into one chunk. Otherwise a busy node, whose turns are long, would write faster than its backup.
+    const packed = await gzip(bytes, { level: 1, chunkSize: bytes.length + CHUNK_BYTES });
+    // A small result must not keep the large chunk in memory while it waits for the target.
+    return packed.length < bytes.length / 2 ? Buffer.from(packed) : packed;
   }
 
   async gunzip(bytes: Uint8Array): Promise<Uint8Array> {

@@ -227,7 +227,8 @@ async function readWhole(file: string, progress: () => void): Promise<Uint8Array
 async function writeWhole(file: string, bytes: Uint8Array, progress: () => void): Promise<number> {
   const handle = await fs.open(file, 'wx', FILE_MODE);
   try {
-    await handle.writeFile(bytes);
+    // `writeFile` would write only 512 KiB in each turn of the event loop.
+    for (let at = 0; at < bytes.length;) at += (await handle.write(bytes, at)).bytesWritten;
     progress();
     await handle.sync();
     progress();

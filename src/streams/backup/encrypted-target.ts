@@ -1,8 +1,8 @@
 // A stolen bucket must reveal no key, value or password hash. So an encrypted backup is written and read through this
 // wrapper, and the code that copies, merges and restores knows nothing of encryption (FORMAT.md).
 //
-// Encrypting a file of 32 MiB at once would block the main thread for too long. So a file is encrypted in pieces, one
-// per loop turn. The derived key binds a piece to its file, and the associated data binds the piece to its position.
+// Encrypting a file of 32 MiB at once would block the main thread for too long. So a file is encrypted in pieces, in
+// time slices. The derived key binds a piece to its file, and the associated data binds the piece to its position.
 // Decryption therefore detects truncated, reordered and exchanged pieces.
 import { CorruptionError } from '../../base/errors.js';
 import { keyName } from '../../base/key-id.js';
@@ -14,7 +14,7 @@ import type { Random } from '../../ports/random.js';
 import { excerpt } from './format/file-reader.js';
 import { LEASE, MARKER } from './format/names.js';
 import { markerAtHead, markerOf, type Owner } from './ownership.js';
-import { nextTurn } from '../../ports/slice.js';
+import { Slice } from '../../ports/slice.js';
 
 export const PIECE_BYTES = 256 << 10;
 const STORED_PIECE_BYTES = PIECE_BYTES + ENVELOPE_BYTES;
@@ -23,7 +23,7 @@ export interface EncryptedTargetOptions {
   readonly owner: Owner;
   readonly key: MasterKey;
   readonly random: Random;
-  readonly clock: Pick<Clock, 'defer'>;
+  readonly clock: Clock;
 }
 
 /** Encrypts all files but the marker and the lease. `list` reports the sizes as they are stored. */
@@ -71,8 +71,9 @@ export class EncryptedTarget implements BackupTarget {
     const count = Math.max(1, Math.ceil(plain.length / PIECE_BYTES));
     const stored = Buffer.allocUnsafeSlow(head.length + plain.length + count * ENVELOPE_BYTES);
     stored.set(head);
+    const slice = new Slice(this.#options.clock);
     for (let i = 0; i < count; i++) {
-      if (i > 0) await nextTurn(this.#options.clock);
+      if (i > 0 && slice.isOver) await slice.turn();
       const piece = plain.subarray(i * PIECE_BYTES, (i + 1) * PIECE_BYTES);
       cipher.encrypt(piece, positionOf(i, count), this.#options.random, stored, head.length + i * STORED_PIECE_BYTES);
     }
@@ -90,8 +91,9 @@ export class EncryptedTarget implements BackupTarget {
     const pieces = stored.subarray(this.#head.length);
     const count = Math.max(1, Math.ceil(pieces.length / STORED_PIECE_BYTES));
     const plain = Buffer.allocUnsafeSlow(pieces.length);
+    const slice = new Slice(this.#options.clock);
     for (let i = 0; i < count; i++) {
-      if (i > 0) await nextTurn(this.#options.clock);
+      if (i > 0 && slice.isOver) await slice.turn();
       const envelope = pieces.subarray(i * STORED_PIECE_BYTES, (i + 1) * STORED_PIECE_BYTES);
       plain.set(cipher.decrypt(envelope, positionOf(i, count), name), i * PIECE_BYTES);
     }

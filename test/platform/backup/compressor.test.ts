@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { gunzipSync } from 'node:zlib';
+import { createGzip, gunzipSync, type Gzip } from 'node:zlib';
 import { GzipCompressor } from '../../../src/platform/backup/compressor.js';
 
 const compressor = new GzipCompressor();
@@ -21,4 +21,11 @@ test('bytes that are damaged, cut off or no gzip at all are corruption', async (
   damaged[5000]! ^= 1;
   const wrong = [Buffer.alloc(0), packed.subarray(0, 5), packed.subarray(0, -1), damaged, Buffer.from('{"key":1}')];
   for (const bytes of wrong) await assert.rejects(compressor.gunzip(bytes), { code: 'corruption' });
+});
+
+test('a large file is compressed in one chunk, because each chunk waits for the event loop', async (t) => {
+  const push = t.mock.method(Object.getPrototypeOf(createGzip().destroy()) as Gzip, 'push');
+  await compressor.gzip(randomBytes(2 << 20));
+  // The end of the stream may add a second chunk.
+  assert.ok(push.mock.calls.filter((call) => call.arguments[0] !== null).length <= 2);
 });

@@ -8,6 +8,7 @@ import { SettingsCopier } from '../../../src/streams/backup/write/settings-copie
 import { keyName, PLAIN } from '../../../src/base/key-id.js';
 import { ENVELOPE_BYTES } from '../../../src/encoding/codec/cipher.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
+import type { Clock } from '../../../src/ports/clock.js';
 import { testKey } from '../../encoding/codec/test-keys.js';
 import { MemoryTarget } from '../../../sim/ports/memory-target.js';
 
@@ -18,13 +19,14 @@ const NAME = 'settings/0000000000000001.json';
 const STORED_PIECE_BYTES = PIECE_BYTES + ENVELOPE_BYTES;
 
 function open(stored = new MemoryTarget(), key = KEY, id = OWNER.id) {
-  const turns = { count: 0 };
+  const turns = { count: 0, nowMs: 0, stepMs: 5 };
+  const monotonicMs = (): number => (turns.nowMs += turns.stepMs);
   const defer = (next: () => void): void => void setImmediate(() => (turns.count++, next()));
-  const options = { owner: { ...OWNER, id }, key, random: new NodeRandom(), clock: { defer } };
+  const options = { owner: { ...OWNER, id }, key, random: new NodeRandom(), clock: { defer, monotonicMs } as Clock };
   return { target: new EncryptedTarget(stored, options), stored, files: stored.files, turns };
 }
 
-test('a file of any length is read as it was written, one piece in each turn of the loop', async () => {
+test('a file of any length is read as it was written, and a slow piece ends the time slice', async () => {
   for (const length of [0, 1, PIECE_BYTES - 1, PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES]) {
     const { target, files, turns } = open();
     const plain = randomBytes(length);
@@ -34,6 +36,14 @@ test('a file of any length is read as it was written, one piece in each turn of 
     assert.ok(plain.equals((await target.read(NAME))!));
     assert.equal(turns.count, 2 * (pieces - 1));
   }
+});
+
+test('fast pieces share one turn of the loop', async () => {
+  const { target, turns } = open();
+  turns.stepMs = 0.1;
+  await target.write(NAME, randomBytes(8 * PIECE_BYTES));
+  await target.read(NAME);
+  assert.equal(turns.count, 0);
 });
 
 test('a file is what FORMAT.md says, and the marker and the lease stay plain', async () => {
