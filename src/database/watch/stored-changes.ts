@@ -18,7 +18,8 @@ import { bugPlanted } from '../../base/mutations.js';
 import { PayloadSlabs } from '../../base/payload-slabs.js';
 import { Semaphore } from '../../base/semaphore.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
-import { FOUND, type Engine } from '../../storage/engine/engine.js';
+import { BLOCKED, FOUND, type Engine } from '../../storage/engine/engine.js';
+import type { FoundRecord, Hit } from '../../storage/engine/point-read.js';
 import type { RevisionPin } from '../../storage/engine/tree/history.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
@@ -40,6 +41,9 @@ import type { SpillOptions } from './version-spills.js';
 const BYTES_OF_CHANGE = 256;
 /** This many records are read at the same time, as each may need a block from the disk. */
 const READ_AT_ONCE = 64;
+/** The limits of one batch of lookups whose records have unknown sizes. */
+const MAX_BATCH_READS = 128;
+const MAX_BATCH_BYTES = 512 << 10;
 const SLAB_BYTES = 128 << 10;
 const MAX_EXPIRIES = 2_000;
 const MAX_PARTITION_SCANS = 8;
@@ -267,7 +271,7 @@ export class StoredChanges {
         let lastExpiry = after;
         while (!cursor.seekToFirst()) await cursor.load();
         for (let count = 0; cursor.valid; count++) {
-          const { expiry, written, partition } = readExpiryKey(cursor.key, cursor.keyStart);
+          const { expiry, partition } = readExpiryKey(cursor.key, cursor.keyStart);
           if (expiry > upTo) return;
           if (count >= MAX_EXPIRIES || bytes >= maxBytes) {
             list = { changes, to: lastExpiry, within: expiry === lastExpiry ? last : null };
@@ -277,8 +281,7 @@ export class StoredChanges {
           last = copyBytes(cursor.key, cursor.keyStart, cursor.keyLength);
           lastExpiry = expiry;
           const key = expiringKey(cursor);
-          const isWanted = isInRanges(ranges, key, 0, key.length);
-          if (isWanted && (await this.#expires(partition, key, written, expiry))) {
+          if (isInRanges(ranges, key, 0, key.length)) {
             changes.push(changeOfExpiry(key, expiry, partition, last));
             bytes += key.length;
           }
@@ -293,7 +296,12 @@ export class StoredChanges {
       }
     };
     // Resuming among the expiries at `after` needs the history just before `after`, where those values still exist.
-    await this.#pinning(within === null ? after : after - 1, (pin) => this.#withCursor('expiries', () => scan(pin)));
+    await this.#pinning(within === null ? after : after - 1, (pin) =>
+      this.#withCursor('expiries', async () => {
+        await scan(pin);
+        list = { ...list, changes: await this.#withoutReplaced(changes, slice) };
+      }),
+    );
     return list;
   }
 
@@ -371,11 +379,14 @@ export class StoredChanges {
     let bytes = 0;
     const slice = this.#slice();
     await this.#pinning(first.revision - 1, async () => {
+      let batch: (FoundRecord | null)[] = [];
       for (const change of list.changes) {
         const last = changes.at(-1);
         if (bytes >= maxBytes && (change.revision > last!.revision || last!.position !== null)) return;
         const isLeftOut = inParts && bytes >= maxBytes && change.position === null;
-        changes.push(isLeftOut ? change : await this.#addPrevious(change, asRecords));
+        if (!isLeftOut && batch.length === 0) batch = await this.#readBatch(list.changes, changes.length, -1);
+        const found = batch.shift() ?? null;
+        changes.push(isLeftOut ? change : this.#addPrevious(change, found, asRecords));
         bytes += bytesOf(changes.at(-1)!);
         if (slice.step()) await slice.turn();
       }
@@ -388,18 +399,48 @@ export class StoredChanges {
       : { changes, to: revision, within: position };
   }
 
-  async #addPrevious(change: Change, asRecord: boolean): Promise<Change> {
+  #addPrevious(change: Change, found: FoundRecord | null, asRecord: boolean): Change {
     const before = change.revision - 1;
-    const found = await this.#read(change.partition, keyOf(change), before);
     if (found === null || isAbsentAt(found.record, 0, before)) return { ...change, previous: null };
     const previous = storedVersion(found.record, found.revision, this.#engine.clockSteps);
     return { ...change, previous: asRecord ? { ...previous, value: found.record } : previous };
   }
 
-  /** Whether the value from revision `written` was still the key's newest version at its expiry. */
-  async #expires(partition: number, key: Uint8Array, written: Revision, expiry: Revision): Promise<boolean> {
-    const found = await this.#read(partition, key, expiry);
-    return found?.revision === written || bugPlanted('watch-replaced-value-expires');
+  /** Keeps the expiries whose value was still the key's newest version when it expired. */
+  async #withoutReplaced(expiries: readonly Change[], slice: Slice): Promise<Change[]> {
+    const kept: Change[] = [];
+    let batch: (FoundRecord | null)[] = [];
+    for (const [i, expiry] of expiries.entries()) {
+      if (batch.length === 0) batch = await this.#readBatch(expiries, i, 0);
+      const { written } = readExpiryKey(expiry.position!, 0);
+      if (batch.shift()?.revision === written || bugPlanted('watch-replaced-value-expires')) kept.push(expiry);
+      if (slice.step()) await slice.turn();
+    }
+    return kept;
+  }
+
+  /**
+   * Reads the keys of one or more changes from the index `from` on, each at its revision plus `offset`. A read from the
+   * disk takes a whole loop turn, so consecutive reads could not keep up with the writes of a busy node.
+   */
+  #readBatch(changes: readonly Change[], from: number, offset: number): Promise<(FoundRecord | null)[]> {
+    const engine = this.#engine;
+    const reads: Promise<FoundRecord | null>[] = [];
+    const end = Math.min(changes.length, from + MAX_BATCH_READS);
+    for (let i = from, bytes = 0; i < end && bytes < MAX_BATCH_BYTES; i++) {
+      const { partition, revision } = changes[i]!;
+      const key = keyOf(changes[i]!);
+      const space = spaceOf(this.#groups[partition]!.replicaId, USER_DATA);
+      const hash = xxHash32(key, 0, key.length);
+      const found = engine.lookup(space, key, 0, key.length, hash, revision + offset);
+      if (found === FOUND) bytes += engine.hit.length;
+      else if (found === BLOCKED) bytes += missingBlockBytes(engine.hit);
+      const read = engine.read(space, key, hash, revision + offset);
+      // If a later lookup throws, nobody waits for this read. Its failure must not end the process.
+      if (found === BLOCKED) read.catch(() => undefined);
+      reads.push(read);
+    }
+    return Promise.all(reads);
   }
 
   #read(partition: number, key: Uint8Array, at: Revision): ReturnType<Engine['read']> {
@@ -472,6 +513,13 @@ function moveTo(memory: PayloadSlabs, version: IndexedVersion, record: Uint8Arra
 }
 
 /** The user's key in an expiry row. */
+/** Estimates the uncompressed size of the block that a lookup needs. */
+function missingBlockBytes({ blockedTable, blockedOn }: Hit): number {
+  const { index, properties } = blockedTable!.meta;
+  const { offsets } = index.arrays;
+  return ((offsets[blockedOn + 1]! - offsets[blockedOn]!) * properties.rawBytes) / index.dataBytes;
+}
+
 function expiringKey({ value, valueStart, valueLength }: Cursor): Uint8Array {
   const start = recordPayloadStart(value, valueStart, valueLength);
   return copyBytes(value, start, valueStart + valueLength - start);

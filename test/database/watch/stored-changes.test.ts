@@ -103,3 +103,31 @@ test('a period without expiries is scanned once, and a longer period is scanned 
   }
   assert.deepEqual(counts, [1, 1, 1, 2]);
 });
+
+for (const [size, valueBytes, isExpected] of [
+  ['small', 10, (most: number) => most === 40],
+  ['large', 100_000, (most: number) => most <= 6],
+] as const) {
+  test(`${size} previous values are read from the disk in batches of limited bytes`, async (t) => {
+    const { engine, stored } = await openHistory(t);
+    const values = Array.from({ length: 40 }, (_, i) => String(i).padEnd(valueBytes));
+    for (const [i, value] of values.entries()) {
+      write(engine, 1, bytesOf(`new${i}`), 2000 + i, putRecord(value));
+      if (i % 5 === 4) await engine.compact();
+    }
+    for (const i of values.keys()) write(engine, 1, bytesOf(`new${i}`), 3000 + i, putRecord('2'));
+    const list = await stored.versions([0], { ...REQUEST, after: 2999, upTo: 4000 });
+    const read = engine.read.bind(engine);
+    let [running, most] = [0, 0];
+    engine.read = (...args) => {
+      most = Math.max(most, ++running);
+      return read(...args).finally(() => running--);
+    };
+    const { changes } = await stored.withPrevious(list, Infinity, true);
+    assert.deepEqual(
+      changes.map(({ previous }) => previous?.revision),
+      values.map((_, i) => 2000 + i),
+    );
+    assert.ok(isExpected(most), `${most} reads at once`);
+  });
+}
