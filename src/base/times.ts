@@ -82,3 +82,6 @@ export function durationToMs(text: string): number {
 export function isoTime(milliseconds: number): string {
   return new Date(milliseconds).toISOString();
 }
+
+/** The longest interval between progress events that a watch may request. */
+export const MAX_PROGRESS_SECONDS = 60;

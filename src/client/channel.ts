@@ -88,6 +88,8 @@ export class Channel {
   readonly #splitter: FrameSplitter;
   #calls = new Map<number, Receiver>();
   #pingCount = 0;
+  /** The ids of the calls that expect long silences and have their own timeout. They cause no pings. */
+  readonly #quietCalls = new Set<number>();
   #sendsSinceRenewal = 0;
   readonly #maxFrameBytes: number;
   #nextId = HELLO_ID + 1;
@@ -105,7 +107,7 @@ export class Channel {
   ) {
     this.openedMs = options.clock.monotonicMs();
     this.#silence = new SilenceWatch(options, {
-      hasCalls: () => this.hasCalls,
+      hasCalls: () => this.#calls.size > this.#quietCalls.size,
       ping: () => this.#ping(),
       giveUp: () => options.onUnresponsive(this),
     });
@@ -271,9 +273,14 @@ export class Channel {
     this.#calls.set(id, receiver);
   }
 
+  expectSilence(id: number): void {
+    this.#quietCalls.add(id);
+  }
+
   /** Ends a call on this channel: ignores an answer that is still to come. */
   forget(id: number): void {
     this.#calls.delete(id);
+    if (this.#quietCalls.size > 0) this.#quietCalls.delete(id);
     if (this.#ending && this.#calls.size === 0) this.#stream.destroy();
   }
 

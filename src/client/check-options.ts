@@ -1,4 +1,5 @@
 import { isDate, isUint8Array } from 'node:util/types';
+import { MAX_PROGRESS_SECONDS } from '../base/times.js';
 import { invalid } from './errors.js';
 import { found, kindOf } from './found.js';
 import type {
@@ -270,6 +271,7 @@ export const OPTIONS = {
     previous: FLAG,
     keysOnly: FLAG,
     progress: FLAG,
+    progressSeconds: wholeNumber(1, MAX_PROGRESS_SECONDS),
     onOutage: FUNCTION,
     filter: FILTER,
   } satisfies Rules<FilteredWatchOptions>,

@@ -693,6 +693,7 @@ export class BinaryClient {
       previous,
       keysOnly,
       progress,
+      progressSeconds: options.progressSeconds ?? 1,
       consistency,
       onOutage: options.onOutage,
     };

@@ -303,8 +303,13 @@ export interface WatchOptions extends CallOptions {
   /** Adds the key's previous value to each change. */
   readonly previous?: boolean;
   readonly keysOnly?: boolean;
-  /** Delivers a `progress` event at least every second. All changes up to its revision have been delivered. */
+  /** Delivers a `progress` event every `progressSeconds`. All changes up to its revision have been delivered. */
   readonly progress?: boolean;
+  /**
+   * The longest time between a node's progress reports, from 1 (the default) to 60. A higher value makes an idle watch
+   * cheaper, but the watch notices a hung node later. Changes are not delayed.
+   */
+  readonly progressSeconds?: number;
   /**
    * Called once for each outage that lasts for `deadlineMs`: no node answers, or a partition has no leader. The watch
    * keeps trying, unless this function throws. By default the client emits the warning `CAIRN_WATCH_OUTAGE`.

@@ -102,7 +102,7 @@ export interface RawTxnResult {
 
 /**
  * An event of a watch. With `initial`, the watch begins with one `state` event for each key, and then one `live` event.
- * With `progress`, an event arrives at least every second. `live` and `progress` events have an empty key.
+ * With `progress`, an event arrives every `progressSeconds`. `live` and `progress` events have an empty key.
  */
 export interface WatchEvent<T = unknown> {
   readonly type: 'put' | 'delete' | 'expire' | 'state' | 'live' | 'progress';

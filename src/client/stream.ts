@@ -22,6 +22,8 @@ export class PageLimit {
   startedMs = 0;
   /** If set, the time counts from the last part that any watch has received on this channel. */
   sharedChannel: Channel | null = null;
+  /** Extends the limit while a watch has asked its node for rare progress events. */
+  quietMs = 0;
 
   constructor(limits: CallLimits, clock: Clock) {
     this.#limits = limits;
@@ -61,12 +63,12 @@ export class PageLimit {
 
   get #endMs(): number {
     const heardMs = Math.min(this.sharedChannel?.lastWatchPartMs ?? -Infinity, this.startedMs + MAX_BACKLOG_MS);
-    return Math.max(this.startedMs, heardMs) + this.#limits.deadlineMs;
+    return Math.max(this.startedMs, heardMs) + this.#limits.deadlineMs + this.quietMs;
   }
 
   #late(): ClientError {
     this.hasPassed = true;
-    const passed = `the deadline of ${this.#limits.deadlineMs} ms passed without a page of results`;
+    const passed = `the deadline of ${this.#limits.deadlineMs + this.quietMs} ms passed without a page of results`;
     const cause = this.lastError;
     if (cause === null) return new DeadlineError('deadline_exceeded', passed, 'not_executed');
     return unavailable(`${passed}: ${cause.message}`, cause);
@@ -139,6 +141,10 @@ export class PageStream<Page> implements Call {
     if (this.#ended || ++this.#consumed < atOnce) return;
     this.#consumed = 0;
     this.#channel?.tell(encodeRequestFrame({ id: this.#id, rangeMore: { rangeId: this.#id, credits: atOnce } }));
+  }
+
+  expectSilence(): void {
+    this.#channel?.expectSilence(this.#id);
   }
 
   stop(): void {

@@ -32,6 +32,7 @@ export interface WatchRequest {
   readonly keysOnly: boolean;
   /** Also yields `progress` events. */
   readonly progress: boolean;
+  readonly progressSeconds: number;
   /** The consistency of the initial state. A mirror that can't reach its source has only a stale state. */
   readonly consistency: ConsistencyFields;
   readonly onOutage: WatchOptions['onOutage'];
@@ -48,7 +49,7 @@ interface Received {
 
 /** Parts that the server may send ahead of the reader. */
 const PARTS_AHEAD = 8;
-/** A node sends something every second. */
+/** By default, a node sends something every second. */
 const SILENCE_MS = 5000;
 const TYPES: readonly RawFilteredWatchEvent['type'][] = ['put', 'delete', 'expire', 'leave', 'state'];
 
@@ -177,6 +178,8 @@ async function* watchParts(
         if (stateFrom === null && !request.progress) stream.absorb = absorbHeartbeat;
         // A node that serves other watches is busy, not silent. Resuming this watch would only add to its load.
         limit.sharedChannel = channel;
+        if (stateFrom === null) limit.quietMs = 1000 * (request.progressSeconds - 1);
+        if (limit.quietMs > 0) stream.expectSilence();
         yield part;
         stream.consumed(PARTS_AHEAD / 2);
         limit.startAgain();
@@ -194,6 +197,7 @@ async function* watchParts(
       await unlessAborted(pool.pause(++failures, retryAfterMs(error)), limits.signal);
     } finally {
       limit.sharedChannel = null;
+      limit.quietMs = 0;
       stream.stop();
     }
   }
@@ -234,7 +238,7 @@ async function unlessAborted(work: Promise<void>, signal: AbortSignal | undefine
 }
 
 function pagedWatch(
-  { ranges, since, filter, previous, keysOnly }: WatchRequest,
+  { ranges, since, filter, previous, keysOnly, progressSeconds }: WatchRequest,
   stateFrom: Uint8Array | null,
   { timeline, lastChange }: Received,
 ): PagedRequest<Part> {
@@ -245,6 +249,7 @@ function pagedWatch(
     previous,
     keysOnly,
     credits: PARTS_AHEAD,
+    ...(progressSeconds > 1 && { progressSeconds }),
     ...(timeline !== '' && { timeline, lastChange }),
     ...(filter !== null && { filter }),
     ...(stateFrom !== null && { state: true, stateFrom }),

@@ -153,7 +153,7 @@ test('the signal also ends the pause before the client connects again', async (t
   const { server, service } = await startServer(t);
   const news = [{ kind: 'progress', revision: 5 }];
   const next = (): Promise<unknown> => (news.length > 0 ? Promise.resolve(news.pop()) : new Promise(() => undefined));
-  const watch = { deliveredRevision: 5, next, close: () => undefined };
+  const watch = { deliveredRevision: 5, takeReport: () => true, next, close: () => undefined };
   service.openWatch = () => Promise.resolve(watch as never);
   const way = await proxy(t, () => server.port);
   let pauses = (): void => undefined;

@@ -58,6 +58,18 @@ test('the examples of the docs work in pages of other origins', { skip: missing(
   await page.locator('pre').getByText('"name": "Ann"').waitFor();
   assert.ok('expiresAt' in ((await (await fetch(`${api}/api/v1/kv/user:1`)).json()) as object));
 
+  // The page gets a snapshot that the node does not have. It keeps that snapshot unless its watch cannot resume.
+  for (const status of [503, 410]) {
+    const { revision } = (await (await fetch(`${api}/api/v1/kv/user:1`)).json()) as { revision: number };
+    const body = `retry: 1\nevent: state\ndata: {"key":"kept"}\n\nid: ${revision - 1}\nevent: live\ndata: {}\n\n`;
+    const headers = { 'Access-Control-Allow-Origin': otherSite, 'Access-Control-Allow-Credentials': 'true' };
+    const responses = [{ body, contentType: 'text/event-stream' }, { status }, { status }];
+    await page.route(/watch/, (route) => route.fulfill({ headers, ...responses.shift() }), { times: responses.length });
+    await page.reload();
+    await page.locator('pre').getByText('"name": "Ann"').waitFor();
+    assert.equal((await page.locator('pre').innerText()).includes('kept'), status === 503);
+  }
+
   const ann = { user: 'ann', password: 'battery staple' };
   await send(fs.readFileSync(path.join(directory, 'admin-token'), 'utf8').trim(), 'POST', '/auth/init', ann);
   const { token } = JSON.parse(await send('', 'POST', '/auth/login', ann)) as { token: string };

@@ -79,6 +79,11 @@ export class Watch implements Waiting {
   timeline: (() => string) | null = null;
   /** On a single node, no write up to `from` has a higher revision. */
   lastChangeBefore: Revision = 0;
+  /** The longest time that the client accepts between progress events, or 0 if it wants all of them. */
+  reportIntervalMs = 0;
+  #reportedMs = -Infinity;
+  /** After a stall or a part of a revision, the client gets all progress events until one exceeds this revision. */
+  #heldAt: Revision = 0;
   readonly #host: WatchHost;
   readonly #topic: Topic;
   readonly #filter: WatchFilter | null;
@@ -213,6 +218,7 @@ export class Watch implements Waiting {
       const stalled = this.#isStalled ? [] : this.#host.stalled(topic);
       if (stalled.length > 0) {
         this.#isStalled = true;
+        this.#heldAt = this.#delivered;
         return { kind: 'stalled', partitions: stalled };
       }
       const next = this.#seen === topic.published - 1 ? topic.last : null;
@@ -224,6 +230,18 @@ export class Watch implements Waiting {
     }
     if (this.#refusal !== null) throw this.#refusal;
     return null;
+  }
+
+  /**
+   * Returns whether the latest progress event must be sent, and if so starts the next interval. A stream still gets
+   * every event, so that it notices a shutdown. Only the write to its socket is expensive.
+   */
+  takeReport(): boolean {
+    const nowMs = this.#host.clock.monotonicMs();
+    if (this.#heldAt === 0 && nowMs + PROGRESS_MS < this.#reportedMs + this.reportIntervalMs) return false;
+    if (this.#delivered > this.#heldAt) this.#heldAt = 0;
+    this.#reportedMs = nowMs;
+    return true;
   }
 
   /** Asks for a progress event as soon as everything up to this revision is delivered. */
@@ -464,6 +482,7 @@ export class Watch implements Waiting {
     }
     const last = changes.at(-1)!.revision;
     this.#partialRevision = next > last ? 0 : last;
+    if (this.#partialRevision > 0) this.#heldAt = this.#delivered;
     return { kind: 'changes', changes: withClockSteps(changes, this.#host.clockSteps), isWhole: next > last };
   }
 }

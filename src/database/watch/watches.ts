@@ -56,6 +56,8 @@ export interface WatchOptions {
   readonly withPrevious: boolean;
   /** The JSON text of a filter. The watch then follows the values that match it. */
   readonly filter?: string;
+  /** The longest time between the progress events that are sent to the client. The default is 1. */
+  readonly progressSeconds?: number;
   /**
    * The name of the consumer that owns the watch. Such a watch reads old changes in long lists, so it uses more memory
    * and catches up faster. New changes are delayed by up to half a second.
@@ -85,6 +87,7 @@ export interface WatchesOptions extends ClusterContext, TimestampPinsOptions, Om
   readonly openScan: (options: ScanOptions) => Promise<Scan>;
   /** The factor by which the recent changes and the version indexes shrink in a small container. */
   readonly memoryShare: number;
+  readonly historyWindowMs: number;
 }
 
 const MAX_WATCHES = 100_000;
@@ -218,7 +221,7 @@ export class Watches implements WatchHost {
    * `unavailable`, or with the errors of a filter. The caller closes the watch.
    */
   async open(options: WatchOptions): Promise<Watch> {
-    const { ranges, since, withPrevious } = options;
+    const { ranges, since, withPrevious, progressSeconds = 1 } = options;
     if (this.#count >= MAX_WATCHES)
       throw new CairnError('overloaded', `this node has reached its limit of ${MAX_WATCHES} watches; use another node`);
     const own = disjoint(ranges);
@@ -237,7 +240,11 @@ export class Watches implements WatchHost {
       if (unread.length > 0) state = await StateScan.open(unread, openScan, since, filter);
       const from = state?.revision ?? (since > 0 ? await this.#past(since, topic) : await this.#now(topic));
       const after = bugPlanted('watch-gap-behind-state') ? await this.#now(topic) : from;
-      return new Watch(this, topic, after, state, filter);
+      const watch = new Watch(this, topic, after, state, filter);
+      // A client resumes from its last progress event, which must therefore stay well within the history.
+      if (progressSeconds > 1)
+        watch.reportIntervalMs = Math.min(1000 * progressSeconds, this.#options.historyWindowMs / 4);
+      return watch;
     } catch (error) {
       state?.close();
       filter?.leave();

@@ -119,3 +119,37 @@ for (const [name, clientMs, readMs] of [
     }
   });
 }
+
+test('a watch with a long interval reports at once only its start, a completed revision and a stall', async () => {
+  const scheduler = new Scheduler(new Prng(1));
+  const clock = new SimClock(scheduler);
+  const topic = new Topic(clock, 'all', NOTHING);
+  // There is one tick each second, and the revision is the number of the last tick outside the stall.
+  let [tick, revision] = [1, 1];
+  const isStalled = (): boolean => tick === 50 || tick === 51;
+  const advance = (): void => {
+    tick++;
+    if (!isStalled()) revision = tick;
+    topic.tick();
+    const changes = [put(1, 40), ...Array.from({ length: 1500 }, () => put(0, 40))];
+    if (tick === 39) topic.publish({ changes, to: 40, within: null });
+    clock.setTimer(1000, advance);
+  };
+  clock.setTimer(1000, advance);
+  const host: WatchHost = {
+    ...hostWith(clock),
+    resolvedRevision: () => revision,
+    stalled: () => (isStalled() ? [0] : []),
+    read: () => assert.fail('the watch misses no list'),
+  };
+  const watch = new Watch(host, topic, 1, null, new WatchFilters(clock).join('{"":1}', true));
+  watch.reportIntervalMs = 30_000;
+  const sent = [];
+  while (tick < 90) {
+    const event = (await scheduler.run(watch.next()))!;
+    if (event.kind !== 'progress') sent.push(event.kind);
+    else if (watch.takeReport()) sent.push(event.revision);
+  }
+  assert.deepEqual(sent, [1, 31, 'changes', 40, 'stalled', 49, 52, 82]);
+  watch.close();
+});

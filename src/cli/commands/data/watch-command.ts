@@ -1,5 +1,6 @@
 import { Option, type Command } from 'commander';
 import { wallMsAt } from '../../../base/clock-steps.js';
+import { MAX_PROGRESS_SECONDS } from '../../../base/times.js';
 import { clusterClockSteps } from '../../terminal/cluster-times.js';
 import {
   HistoryGoneError,
@@ -42,6 +43,7 @@ type Options = PrintedKeyOptions & {
   readonly previous?: true;
   readonly keysOnly?: true;
   readonly limit?: number;
+  readonly progressSeconds?: number;
 };
 
 const COLOURS = {
@@ -56,8 +58,8 @@ const TYPE_WIDTH = 'delete'.length;
 const NO_VALUE = Buffer.alloc(0);
 const LINE_FEED = Buffer.from('\n');
 
-/** A node tells its progress every second, and a lost connection is replaced within two. */
-const STALL_MS = 4000;
+/** How long a progress event may be overdue. A lost connection is replaced within two seconds. */
+const STALL_MS = 3000;
 const POLL_INTERVAL_MS = 1000;
 
 export function defineWatch(watch: Command, terminal: Terminal): void {
@@ -78,6 +80,11 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
     .addOption(new Option('--prev, --previous', 'also print the previous value of each key').conflicts('keysOnly'))
     .option('--keys-only', 'print only the keys, without their values')
     .option('--limit <count>', 'exit after printing this many events', wholeNumber(1))
+    .addOption(
+      new Option('--progress-seconds <seconds>', 'how long the node may stay silent while nothing changes (default: 1)')
+        .argParser(wholeNumber(1, MAX_PROGRESS_SECONDS))
+        .conflicts('until'),
+    )
     .addHelpText(
       'after',
       `
@@ -110,7 +117,7 @@ function requireStart({ since, initial }: Options, untilMs: number): void {
 }
 
 async function runWatch(terminal: Terminal, prefixes: readonly string[], options: Options): Promise<void> {
-  const { key, limit = Infinity } = options;
+  const { key, limit = Infinity, progressSeconds = 1 } = options;
   if (key !== undefined && prefixes.length > 0) throw new UsageError('pass either a prefix or --key, not both');
   if (options.until !== undefined && 'timeMs' in options.until) requireStart(options, options.until.timeMs);
   const prefix = prefixes.length === 0 ? '' : prefixes.map((each) => keyOf(each, options));
@@ -120,7 +127,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
     () => ended.abort(),
     () => process.exit(EXIT_CODES.error),
   );
-  const stall = new StallNotice(terminal);
+  const stall = new StallNotice(terminal, 1000 * progressSeconds + STALL_MS);
   const filter = options.filter === undefined ? undefined : filterArgument(options.filter);
   if (filter !== undefined) warnOfFilter(terminal, filter.toString());
   const request: FilteredWatchOptions = {
@@ -130,6 +137,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
     previous: options.previous ?? false,
     keysOnly: options.keysOnly ?? false,
     progress: true,
+    progressSeconds,
     signal: ended.signal,
     // `StallNotice` reports each outage, so the client's warning would be a duplicate.
     onOutage: () => undefined,
@@ -226,9 +234,9 @@ class StallNotice {
   #advancedMs = performance.now();
   #isTold = false;
 
-  constructor(terminal: Terminal) {
+  constructor(terminal: Terminal, limitMs: number) {
     this.#terminal = terminal;
-    this.#timer = setInterval(() => this.#check(), POLL_INTERVAL_MS);
+    this.#timer = setInterval(() => this.#check(limitMs), POLL_INTERVAL_MS);
   }
 
   advanced(): void {
@@ -241,8 +249,8 @@ class StallNotice {
     clearInterval(this.#timer);
   }
 
-  #check(): void {
-    if (this.isPrinting || this.#isTold || performance.now() - this.#advancedMs < STALL_MS) return;
+  #check(limitMs: number): void {
+    if (this.isPrinting || this.#isTold || performance.now() - this.#advancedMs < limitMs) return;
     this.#isTold = true;
     warn(this.#terminal, 'the watch is stalled: no node answers, or a partition has no leader; still trying');
   }

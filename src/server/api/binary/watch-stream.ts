@@ -1,6 +1,7 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { cached } from '../../../base/cached.js';
 import { invalidRequest, CairnError } from '../../../base/errors.js';
+import { MAX_PROGRESS_SECONDS } from '../../../base/times.js';
 import { wire, type Request, type ResponseFields } from '../../../encoding/codec/client-protocol.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { RecordView } from '../../../database/reads/record-view.js';
@@ -85,6 +86,7 @@ export class WatchStream extends PageStream<WatchOwner> {
         ...(timeline && { resumed: { timeline, lastChange: lastChange ?? 0 } }),
         withState: !this.#isLive,
         withPrevious: previous ?? false,
+        progressSeconds: Math.min(fields.progressSeconds || 1, MAX_PROGRESS_SECONDS),
         ...(stateFrom?.length && { stateFrom: copyBytes(stateFrom) }),
         ...(typeof filter === 'string' && { filter }),
       });
@@ -102,11 +104,11 @@ export class WatchStream extends PageStream<WatchOwner> {
   protected override async sendPage(): Promise<boolean> {
     const watch = this.#watch!;
     if (!this.#isLive) return this.#sendState(watch);
-    const before = watch.deliveredRevision;
-    const event = await watch.next();
+    let event = await watch.next();
+    while (event?.kind === 'progress' && !this.owner.isDraining && !this.#takeReport()) event = await watch.next();
     if (event === null || this.isStopped) return false;
     if (this.owner.isDraining) throw shuttingDown();
-    if (event.kind === 'stalled') this.#sendPart({ revision: before, stalled: [...event.partitions] });
+    if (event.kind === 'stalled') this.#sendPart({ revision: watch.deliveredRevision, stalled: [...event.partitions] });
     else if (event.kind === 'progress') this.#sendProgress(event.revision);
     else {
       const { deliveredRevision } = watch;
@@ -151,9 +153,14 @@ export class WatchStream extends PageStream<WatchOwner> {
 
   #tellProgress(revision: number): boolean {
     if (!this.mayAdd || this.owner.isDraining) return false;
+    if (!this.#takeReport()) return true;
     this.takeCredit();
     this.#sendProgress(revision);
     return true;
+  }
+
+  #takeReport(): boolean {
+    return this.#watch!.takeReport() || this.#changedTimeline() !== null;
   }
 
   #sendChanges(changes: readonly Change[], deliveredRevision: number): void {

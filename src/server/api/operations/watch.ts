@@ -1,5 +1,6 @@
 import { copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
+import { MAX_PROGRESS_SECONDS } from '../../../base/times.js';
 import { writeChange } from '../../../database/watch/change-json.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeListItem } from '../../../encoding/codec/items/list-item.js';
@@ -54,6 +55,12 @@ export const WATCH: Operation<'watch'> = {
         parameter('initial', 'send the current values of the keys before their changes', boolean),
         parameter('prev', 'with each change, include the value that the key had before', boolean),
         parameter('keysOnly', 'send the events without their values', boolean),
+        parameter('progressSeconds', 'the longest time between progress events; changes are sent at once', {
+          type: 'integer',
+          minimum: 1,
+          maximum: MAX_PROGRESS_SECONDS,
+          default: 1,
+        }),
         header('Last-Event-ID', 'the id of the last event received; overrides since and initial'),
       ],
       responses: {
@@ -62,7 +69,7 @@ export const WATCH: Operation<'watch'> = {
             'A stream of "put", "delete" and "expire" events. With `filter`, ' +
             '"leave" reports a value that stops matching. With `initial`, ' +
             'the stream begins with a "state" event for each existing key, followed by one "live" event. ' +
-            '"progress" is sent every second. ' +
+            '"progress" is sent at least every `progressSeconds`. ' +
             '"stalled" means that changes are delayed until a partition has a leader again. ' +
             '"lagging" ends the stream of a client that has fallen too far behind.',
           content: { 'text/event-stream': {} },
@@ -153,6 +160,8 @@ class EventStream {
       while (this.#exchange.isOpen && !this.#mustEnd) {
         let event = await this.#watch.next();
         if (event === null) break;
+        // The last progress event before a shutdown gives the client a recent id to resume from.
+        if (event.kind === 'progress' && !this.#mustEnd && !this.#watch.takeReport()) continue;
         const bytes = this.#bytesOf(event);
         // The changes are views of much larger slabs, which must not stay in memory while a slow client reads.
         event = null;
@@ -241,7 +250,7 @@ class EventStream {
   /** Reports progress while nothing changes. A client that does not read gets no report. */
   #sendProgress(revision: number): boolean {
     if (!this.#exchange.isOpen || this.#mustEnd) return false;
-    if (!this.#stream.isBusy) void this.#send(progressBytes(revision));
+    if (!this.#stream.isBusy && this.#watch.takeReport()) void this.#send(progressBytes(revision));
     return true;
   }
 

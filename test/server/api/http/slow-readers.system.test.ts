@@ -38,6 +38,7 @@ function tell(fixture: Fixture, news: readonly WatchEvent[], last: Promise<null>
     from: 5,
     memory,
     deliveredRevision: 5,
+    takeReport: () => true,
     next: async () => rest.shift() ?? last,
     close() {},
   };

@@ -14,7 +14,15 @@ async function eventsOf(t: TestContext, news: readonly WatchEvent[], error: Erro
     if (first === undefined) throw error;
     return first;
   };
-  const watch = { state: null, from: 5, deliveredRevision: 7, onProgress: null, next, close: () => undefined };
+  const watch = {
+    state: null,
+    from: 5,
+    deliveredRevision: 7,
+    onProgress: null,
+    takeReport: () => true,
+    next,
+    close: () => undefined,
+  };
   fixture.service.openWatch = () => Promise.resolve(watch as unknown as Watch) as Promise<never>;
   const reader = await EventReader.open(t, fixture.port, 'prefix=');
   const events: SentEvent[] = [];

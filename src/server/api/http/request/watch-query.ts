@@ -1,5 +1,6 @@
 import { invalidRequest } from '../../../../base/errors.js';
 import { successorOfPrefix, type KeyRange } from '../../../../base/key-ranges.js';
+import { MAX_PROGRESS_SECONDS } from '../../../../base/times.js';
 import { keyAfter } from '../../../../database/reads/user-keys.js';
 import type { WatchOptions } from '../../../../database/watch/watches.js';
 import { checkedKeyLength, keyBytes } from './key.js';
@@ -42,8 +43,15 @@ export function readWatchQuery(
     withState: initial && !isResumed,
     withPrevious,
     keysOnly,
+    progressSeconds: readProgressSeconds(query.get('progressSeconds') ?? '1'),
     ...(filter !== undefined && { filter }),
   };
+}
+
+function readProgressSeconds(text: string): number {
+  const seconds = /^\d+$/.test(text) ? Number(text) : 0;
+  if (seconds >= 1 && seconds <= MAX_PROGRESS_SECONDS) return seconds;
+  throw invalidRequest(`progressSeconds: expected a whole number from 1 to ${MAX_PROGRESS_SECONDS}, found "${text}"`);
 }
 
 function readRanges(query: Query, prefixes: readonly string[]): readonly KeyRange[] {
