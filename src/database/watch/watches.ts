@@ -127,6 +127,7 @@ export class Watches implements WatchHost {
   readonly #watchReads: SharedReads;
   readonly #allPartitions: readonly number[];
   readonly #topics = new Map<string, Topic>();
+  readonly #topicsBySweep = Array.from({ length: SWEEPS }, () => new Set<Topic>());
   readonly #consumerTopics = new Set<Topic>();
   readonly #keys = new WatchedKeys<Topic>();
   readonly #filters: WatchFilters;
@@ -278,6 +279,7 @@ export class Watches implements WatchHost {
       topic = new Topic(this.clock, name, { ranges, partitions, withPrevious, isConsumer });
       // Blocks of 64 topics share a sweep. Neighbours often share a connection, which sends their events in one write.
       topic.sweep = (this.#createdTopics++ >>> 6) % SWEEPS;
+      this.#topicsBySweep[topic.sweep]!.add(topic);
       this.#keys.add(topic);
       this.#topics.set(name, topic);
       if (isConsumer) this.#consumerTopics.add(topic);
@@ -304,6 +306,7 @@ export class Watches implements WatchHost {
     this.feed.unfollow(topic.partitions, topic.demand === null);
     this.#topics.delete(topic.name);
     this.#consumerTopics.delete(topic);
+    this.#topicsBySweep[topic.sweep]!.delete(topic);
     this.#keys.remove(topic);
     this.#marked.delete(topic);
   }
@@ -476,7 +479,7 @@ export class Watches implements WatchHost {
   #sweep(dueMs: number): void {
     this.#timer = this.#isClosed || this.#topics.size === 0 ? null : this.#scheduleSweep(dueMs);
     this.#sweeps = (this.#sweeps + 1) % SWEEPS;
-    for (const topic of this.#topics.values()) if (topic.sweep === this.#sweeps) topic.tick();
+    for (const topic of this.#topicsBySweep[this.#sweeps]!) topic.tick();
   }
 }
 
