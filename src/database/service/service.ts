@@ -29,6 +29,7 @@ import type {
 import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
 import type { IntegrityJson } from '../../base/integrity-json.js';
+import type { RecentRefusals } from './routing/recent-refusals.js';
 
 /**
  * All that the protocols offer. HTTP and TCP adapters decode requests, call the service and encode
@@ -69,6 +70,8 @@ export interface Service {
 
   /** Executes a command; a batch is answered with a result for each operation. */
   write(command: Command, done: Done): void;
+  /** Lets an adapter reject a transaction for a full queue before it decodes the transaction. */
+  readonly recentRefusals?: Pick<RecentRefusals, 'isEmpty' | 'predict'> | undefined;
   /** Reads all keys at one read timestamp. An absent key gives null. The keys must not change until the result. */
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult>;
 

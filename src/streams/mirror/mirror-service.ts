@@ -71,6 +71,10 @@ export class MirrorService implements Service {
     return this.#routed.routing;
   }
 
+  get recentRefusals(): Service['recentRefusals'] {
+    return this.#role.isSource ? this.#routed.recentRefusals : undefined;
+  }
+
   get partitionCount(): number {
     return this.#routed.partitionCount;
   }

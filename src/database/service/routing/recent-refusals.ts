@@ -4,9 +4,10 @@
 // repeats the refusal to the others.
 
 import { CairnError } from '../../../base/errors.js';
+import { xxHash32 } from '../../../base/hash.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Done, Txn } from '../../commands/command.js';
-import { keyName } from '../../commands/key.js';
+import { KEY_BYTES, type Key } from '../../commands/key.js';
 import { keysOf } from '../../commands/txn.js';
 import { isQueueRefusal } from '../../transactions/txn-queue.js';
 
@@ -17,18 +18,33 @@ const CREDITS_PER_RESPONSE = 1.1;
 
 interface FullQueue {
   readonly refusal: CairnError;
+  readonly busyKey: Uint8Array | null;
   readonly expiry: Timer;
   /** How many transactions may be sent to the queue. */
   credits: number;
 }
 
+/** The id is negative, unlike a partition. A look-up by the hash avoids a string for each key of each request. */
+const busyKeyId = (hash: number): number => ~(hash >>> 2);
+
 export class RecentRefusals {
   readonly #clock: Clock;
-  /** By the name of the busy key or, without such a key, by the partition that the transaction was sent to. */
-  readonly #queues = new Map<string | number, FullQueue>();
+  /** By `busyKeyId` or, without a busy key, by the partition that the transaction was sent to. */
+  readonly #queues = new Map<number, FullQueue>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  get isEmpty(): boolean {
+    return this.#queues.size === 0;
+  }
+
+  /** The refusal that `admit` would give to a new transaction that writes, with these keys in the order of `keysOf`. */
+  predict(keys: readonly Key[]): CairnError | null {
+    if (keys.every(({ partition }) => partition === keys[0]!.partition)) return null;
+    const queue = this.#queueOf(keys, keys[0]!.partition);
+    return queue !== undefined && queue.credits < 1 ? queue.refusal : null;
   }
 
   /** Returns null if the transaction across partitions may be sent, and otherwise the refusal that it would get. */
@@ -54,20 +70,27 @@ export class RecentRefusals {
 
   #fullQueueOf(txn: Txn, partition: number): FullQueue | undefined {
     // A possible retry is always sent, because the coordinator may have the recorded response of an earlier request.
-    if (this.#queues.size === 0 || txn.retry?.by === 'key' || txn.retry?.isRepeated === true) return undefined;
-    let queue: FullQueue | undefined;
-    for (const { bytes } of keysOf(txn)) queue ??= this.#queues.get(keyName(bytes));
-    return queue ?? this.#queues.get(partition);
+    if (this.isEmpty || txn.retry?.by === 'key' || txn.retry?.isRepeated === true) return undefined;
+    return this.#queueOf(keysOf(txn), partition);
+  }
+
+  #queueOf(keys: readonly Key[], partition: number): FullQueue | undefined {
+    for (const { bytes, hash } of keys) {
+      const queue = this.#queues.get(busyKeyId(hash));
+      if (queue !== undefined && KEY_BYTES.isSame(queue.busyKey!, bytes)) return queue;
+    }
+    return this.#queues.get(partition);
   }
 
   #remember(partition: number, refusal: CairnError): void {
     const { busyKey, expectedWaitMs } = refusal.extra!;
     // A split has emptied the queue.
     if (expectedWaitMs === 0) return;
-    const cause = typeof busyKey === 'string' ? keyName(Buffer.from(busyKey)) : partition;
+    const key = typeof busyKey === 'string' ? Buffer.from(busyKey) : null;
+    const cause = key === null ? partition : busyKeyId(xxHash32(key, 0, key.length));
     const earlier = this.#queues.get(cause);
     earlier?.expiry.cancel();
     const expiry = this.#clock.setTimer(Number(expectedWaitMs) * REMEMBERED_SHARE, () => this.#queues.delete(cause));
-    this.#queues.set(cause, { refusal, expiry, credits: earlier?.credits ?? 0 });
+    this.#queues.set(cause, { refusal, busyKey: key, expiry, credits: earlier?.credits ?? 0 });
   }
 }

@@ -67,6 +67,7 @@ export interface StreamGuard {
  */
 export class RoutedService implements Service {
   readonly nodeId: string;
+  readonly recentRefusals: RecentRefusals;
   readonly #options: RoutedServiceOptions;
   readonly #local: LocalService;
   readonly #map: PartitionMap;
@@ -75,7 +76,6 @@ export class RoutedService implements Service {
   readonly #splitting: BatchSplitting;
   readonly #sharedEntries: SharedEntries;
   readonly #batchForwarding: BatchForwarding;
-  readonly #recentRefusals: RecentRefusals;
   readonly #route: CommandRoute = {
     write: (partition, command, done) => {
       if (command.kind === 'txn' && !isWithin(command, partition)) return this.#writeAcross(partition, command, done);
@@ -96,7 +96,7 @@ export class RoutedService implements Service {
     this.#map = options.map;
     this.#etcdPartition = etcdPartition(options.local.partitionCount);
     this.#router = new Router(options);
-    this.#recentRefusals = new RecentRefusals(options.clock);
+    this.recentRefusals = new RecentRefusals(options.clock);
     this.#splitting = new BatchSplitting(this.#router, options.clock, options.onWrite);
     this.#batchForwarding = new BatchForwarding({
       ...options,
@@ -206,10 +206,10 @@ export class RoutedService implements Service {
   }
 
   #writeAcross(partition: number, txn: Txn, done: Done): void {
-    const refusal = this.#recentRefusals.admit(txn, partition);
+    const refusal = this.recentRefusals.admit(txn, partition);
     if (refusal !== null) return queueMicrotask(() => done(refusal));
     const own = TXN.own(txn);
-    this.#writePart(partition, own, this.#recentRefusals.observing(own, partition, done));
+    this.#writePart(partition, own, this.recentRefusals.observing(own, partition, done));
   }
 
   /** Passes the command to the leader of `partition`. */

@@ -10,7 +10,7 @@ import { isGet, isReadOnly, keysOf, lengthProblem } from '../../../database/comm
 import type { CheckedCommand, CommandChecks, FieldsOf } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
-import { parseTxn } from '../http/request/txn-json.js';
+import { parseTxn, skimWritingTxn } from '../http/request/txn-json.js';
 import { throwIf } from '../problem.js';
 import { commandRequest, NO_NAMES } from './binary-request.js';
 import {
@@ -156,6 +156,8 @@ export const TXN: Operation<'txn'> = {
       },
       handle: (target) =>
         receiveJson(target, (exchange, body) => {
+          const refusal = earlyRefusal(exchange, body);
+          if (refusal !== null) return exchange.fail(refusal);
           const { scanner, partitionCount } = exchange.context;
           const txn = parseTxn(scanner, body, partitionCount);
           exchange.partition = onlyPartitionOf(txn);
@@ -174,6 +176,18 @@ export const TXN: Operation<'txn'> = {
     decode: decodeTxn,
   }),
 };
+
+/** Under overload, most transactions meet a full queue. Parsing them would take the time of those that commit. */
+function earlyRefusal({ context, idempotencyKey, identity, allowance }: Exchange, body: Uint8Array): CairnError | null {
+  const { recentRefusals } = context.serviceFor(null);
+  if (recentRefusals?.isEmpty !== false || idempotencyKey !== '') return null;
+  const keys = skimWritingTxn(context.scanner, body, context.partitionCount);
+  // A user must not learn that the key of another user is busy.
+  if (identity !== null && keys.some(({ bytes }) => identity.keyRefusal('write', bytes) !== null)) return null;
+  const refusal = recentRefusals.predict(keys);
+  if (refusal !== null) allowance?.charge(keys.length);
+  return refusal;
+}
 
 /** The partition that has all keys, or -1. */
 function onlyPartitionOf(txn: Txn): number {

@@ -20,6 +20,9 @@ const EXPECTED = 'expected {"compare": [...], "success": [...], "failure": [...]
 const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '<=', '>', '>='];
 const OPEN_BRACKET = 0x5b;
 const OPEN_BRACE = 0x7b;
+const BACKSLASH = 0x5c;
+/** A transaction that is not rejected is scanned twice, and the scan does not limit the length of the lists. */
+const MAX_SKIMMED_BYTES = 16 << 10;
 const NO_PATCH = Buffer.from('{}');
 
 /**
@@ -51,6 +54,39 @@ export function parseTxn(scanner: JsonScanner, body: Uint8Array, partitionCount:
   scanner.release();
   throwIf(lengthProblem(compares.length, success.length, failure.length));
   return { kind: 'txn', compares, success, failure };
+}
+
+/**
+ * Finds the keys of a transaction, in the order of `keysOf`, at a fraction of the cost of `parseTxn`. Returns no keys if
+ * the transaction only reads, or if it needs the parser. In a valid transaction without escapes, the first letter
+ * identifies each list, the members "key" and "op", and the operation "get".
+ */
+export function skimWritingTxn(scanner: JsonScanner, body: Uint8Array, partitionCount: number): Key[] {
+  if (body.length > MAX_SKIMMED_BYTES || body.includes(BACKSLASH)) return [];
+  const letterAt = (at: number): string => String.fromCharCode(body[at]!);
+  const [compare, success, failure]: [Key[], Key[], Key[]] = [[], [], []];
+  let writes = false;
+  scanner.reset(body, 0, body.length);
+  try {
+    for (scanner.enterObject(); scanner.nextMember();) {
+      const list = letterAt(scanner.nameStart);
+      const keys = list === 'c' ? compare : list === 's' ? success : failure;
+      for (scanner.enterArray(); scanner.nextElement();) {
+        for (scanner.enterObject(); scanner.nextMember();) {
+          const member = letterAt(scanner.nameStart);
+          scanner.value();
+          const start = scanner.valueStart + 1;
+          if (member === 'k') keys.push(hashKey(body.subarray(start, scanner.valueEnd - 1), partitionCount));
+          else if (member === 'o' && keys !== compare) writes ||= letterAt(start) !== 'g';
+        }
+      }
+    }
+  } catch {
+    // The parser reports the error with its position.
+    writes = false;
+  }
+  scanner.release();
+  return writes ? [...compare, ...success, ...failure] : [];
 }
 
 /** Adds the expected form of the whole to an error. */

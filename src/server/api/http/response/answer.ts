@@ -181,13 +181,23 @@ export function writeProblem(target: AnswerTarget, error: unknown): void {
   }
   reportUnexpected(target, error);
   const known = asCairnError(error);
-  const repeated = target.series.label === PLUGIN_LABEL ? { error: known.message } : null;
+  const repeated = target.series.label === PLUGIN_LABEL ? `,"error":${JSON.stringify(known.message)}` : '';
   writeAnswer(
     target,
     statusOf(known.code),
     `application/problem+json${target.context.dataHeaders(target.partition)}${problemHeaders(known)}`,
-    JSON.stringify({ ...problemObject(known), ...repeated, requestId: target.requestId }),
+    `${unclosedProblem(known)}${repeated},"requestId":${JSON.stringify(target.requestId)}}`,
   );
+}
+
+/** An overloaded node repeats one error to thousands of requests, so the text of that error is cached. */
+const OVERLOAD_TEXTS = new WeakMap<CairnError, string>();
+
+/** The JSON of a problem without its closing brace. */
+function unclosedProblem(error: CairnError): string {
+  const text = OVERLOAD_TEXTS.get(error) ?? JSON.stringify(problemObject(error)).slice(0, -1);
+  if (error.code === 'overloaded') OVERLOAD_TEXTS.set(error, text);
+  return text;
 }
 
 /** Logs an error that is answered with 500. A broken invariant also ends the process. */
