@@ -100,6 +100,11 @@ export interface HttpRequest {
  */
 export interface HttpResponse {
   /**
+   * True during the route's handler if the client waits for `100 Continue`. A handler that rejects the request sets this
+   * to false, and must close the connection. uWebSockets.js sends `100 Continue` before it calls the handler.
+   */
+  owesContinue?: boolean;
+  /**
    * Takes a text such as "404 Not Found", and must come before the headers. Default: 200. As UTF-8
    * bytes, header lines may follow the status, each after CRLF. Bytes are sent unchecked, and must
    * describe a response that has a body and keeps the connection.
@@ -134,6 +139,8 @@ export interface HttpResponse {
   onWritable(handler: (offset: number) => boolean): HttpResponse;
   /** The connection was closed before the response has ended. */
   onAborted(handler: () => void): HttpResponse;
+  /** The handler runs at intervals once the client has closed its half. uWebSockets.js aborts the response instead. */
+  onHalfClosed?(handler: () => void): void;
   /** Must be called inside the route's handler. */
   onData(handler: BodyHandler): HttpResponse;
   /** Drops the connection with its unsent bytes. The handler of `onAborted` runs, perhaps within this call. */

@@ -61,7 +61,7 @@ test('Rule requests-wait-for-a-reopening: three nodes split behind their ports',
   await t.test('a hold answers probes, executes nothing, and drops the request of a client that has left', async () => {
     const hold = first.holdRequests();
     const left = await rawConnection(t, host, first.httpPort);
-    left.socket.end(`${head(cluster, 'PUT /api/v1/kv/left', 11)}{"value":1}`);
+    left.socket.end(`${head(cluster, 'PUT /api/v1/kv/left', 11)}{"value":1}`, () => left.socket.destroy());
     const writes = Promise.all([
       cluster.ok(first.httpPort, 'PUT', '/api/v1/kv/held-http', { value: 1 }),
       cluster.binaryClient(first).put('held-binary', 1),

@@ -223,7 +223,7 @@ export function httpConformance(server: TestedServer): void {
       response.onAborted(() => tell('aborted'));
       tell('began');
     });
-    for (const how of ['end', 'destroy', 'close'] as const) {
+    for (const how of [...(server.kind === 'node' ? [] : (['end'] as const)), 'destroy', 'close'] as const) {
       const socket = await server.connect(listener.port);
       socket.resume().write(get('/'));
       assert.equal(await next(), 'began');
@@ -334,8 +334,35 @@ export function httpConformance(server: TestedServer): void {
     it('a request is aborted when its client leaves, also with a pipelined request behind it', async (t) => {
       const events = new EventEmitter();
       const { port } = await listen(t, (response) => response.onAborted(() => events.emit('aborted')));
-      (await server.connect(port)).end(get('/') + get('/'));
+      const socket = await server.connect(port);
+      socket.end(get('/') + get('/'), () => socket.destroy());
       await once(events, 'aborted');
+    });
+
+    it('a request is aborted when its client leaves after a half-close, or half-closes within the body', async (t) => {
+      const events = new EventEmitter();
+      const { port } = await listen(t, (response) => response.onAborted(() => events.emit('aborted')));
+      const socket = (await server.connect(port)).end(get('/'));
+      await once(socket, 'data');
+      socket.destroy();
+      await once(events, 'aborted');
+      (await server.connect(port)).end(get('/', 'Content-Length: 1\r\n'));
+      await once(events, 'aborted');
+    });
+
+    it('a client that closes its half gets late and large responses whole, and then the end', async (t) => {
+      let late!: HttpResponse;
+      const { port } = await listen(t, (response, request) => {
+        if (request.getUrl() === '/late') late = response;
+        else sendLarge(response);
+      });
+      const socket = (await server.connect(port)).end(get('/late') + get('/large'));
+      const chunks: Buffer[] = [];
+      socket.on('data', (chunk: Buffer) => chunks.push(chunk)).once('data', () => late.cork(() => late.end('late')));
+      await once(socket, 'close');
+      const all = Buffer.concat(chunks);
+      assert.match(all.toString('latin1', 0, 200), /^HTTP\/1\.1 200 OK(\r\n.+)+\r\n\r\nlateHTTP\/1\.1 200 OK\r\n/);
+      assert.ok(all.subarray(-LARGE.length).equals(LARGE));
     });
 
     it('a client that closes its half behind a long pipeline gets all responses', async (t) => {

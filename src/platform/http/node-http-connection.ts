@@ -3,6 +3,8 @@
  * - Pipelined requests are served one after the other, and the socket is not read while many wait. So responses do not
  *   pile up, and nothing is executed behind a response that closes the connection.
  * - Timeouts count progress, so a slow client may take as long as it needs, and a silent client may not.
+ * - A client that closes its half still gets its responses (RFC 9112, section 9.6). A client that has disconnected looks
+ *   the same until it answers a write with a reset. So a half-closed connection is probed with writes.
  */
 import type { Socket } from 'node:net';
 import { HTTP_TIMEOUT_MS, IDLE_TIMEOUT_MS, MIN_BODY_PROGRESS_BYTES, READER_TIMEOUT_MS } from '../../ports/http.js';
@@ -20,6 +22,8 @@ import { SocketOutput } from './socket-output.js';
 const MAX_REQUESTS_AT_ONCE = 128;
 /** A paused socket does not notice a disconnect, so it is read until this much input waits. */
 const MAX_WAITING_BYTES = 16 << 10;
+/** Most responses are complete before the first probe. */
+const PROBE_INTERVAL_MS = 100;
 
 export class NodeHttpConnection implements ResponseConnection {
   readonly output: SocketOutput;
@@ -41,6 +45,8 @@ export class NodeHttpConnection implements ResponseConnection {
   /** How long the connection has waited for the client without progress. */
   #stalledMs = 0;
   #bodyBytes = 0;
+  /** Undefined until the client has closed its half during a request. */
+  #prober: NodeJS.Timeout | undefined;
 
   /** A socket with the option `onread` emits no data. Its owner calls `receive` instead. */
   constructor(socket: Socket, router: Router, input: InputScheduler | null) {
@@ -105,6 +111,7 @@ export class NodeHttpConnection implements ResponseConnection {
     if (this.#isAdvancing) return;
     // The caller may still use the scratch objects that all handlers share.
     if (this.#parser.hasUnreadBytes && !this.#parser.isInBody) this.output.whenSent(this.#defer());
+    else if (this.#prober !== undefined) this.#close();
     this.throttle();
   }
 
@@ -119,6 +126,7 @@ export class NodeHttpConnection implements ResponseConnection {
   }
 
   destroy(): void {
+    clearInterval(this.#prober);
     this.#isClosing = true;
     this.#parser.finish();
     // The responses to earlier pipelined requests may still be in the slab.
@@ -195,10 +203,17 @@ export class NodeHttpConnection implements ResponseConnection {
     };
   }
 
-  /** As in uWebSockets.js, a client that closes its half gets only the responses that are ready at once. */
   #endOfInput(): void {
-    if (this.#response !== null) this.destroy();
-    else if (!this.#isDeferred) this.#close();
+    if (this.#isDeferred) return;
+    if (this.#response === null) return this.#close();
+    if (this.#parser.isInBody) return this.destroy();
+    this.#prober ??= setInterval(() => this.#probe(), PROBE_INTERVAL_MS).unref();
+  }
+
+  #probe(): void {
+    this.#response?.probe();
+    // The socket is no longer read, so only a write reports a reset. An empty write is enough for that.
+    if (this.#socket.writable && !this.output.isSending) this.#socket.write('');
   }
 
   #serve(head: RequestHead): void {
@@ -207,10 +222,10 @@ export class NodeHttpConnection implements ResponseConnection {
     const request = new NodeRequest(head);
     const route = this.#router.find(head.method, request.getUrl());
     if (route === null) return this.#closeWith(404, 'there is no such route');
-    if (head.expectsContinue) this.output.appendLatin1('HTTP/1.1 100 Continue\r\n\r\n');
     request.parameters = route.parameters;
-    this.#response = new NodeResponse(head, this);
-    route.handler(this.#response, request);
+    const response = (this.#response = new NodeResponse(head, this));
+    route.handler(response, request);
+    response.sendContinue();
   }
 
   /** A request whose body is malformed may have a response already. A request never gets a second response. */

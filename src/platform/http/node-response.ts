@@ -29,6 +29,7 @@ export class NodeResponse implements HttpResponse {
   /** True once the status line is written. */
   hasBegun = false;
   isBodyPaused = false;
+  owesContinue: boolean;
   /** Called when the output has the last byte, or after the abort. */
   onEnded: (() => void) | null = null;
   readonly #request: RequestHead;
@@ -46,6 +47,10 @@ export class NodeResponse implements HttpResponse {
   #isFull = false;
   /** False after the end or the abort. The output may then belong to the next response. */
   #isOpen = true;
+  #probes = 0;
+  /** How much of `VERSION` the probes have sent. */
+  #probeBytes = 0;
+  #onHalfClosed: (() => void) | null = null;
   #onData: BodyHandler | null = null;
   #onWritable: ((offset: number) => boolean) | null = null;
   #onAborted: (() => void) | null = null;
@@ -55,13 +60,15 @@ export class NodeResponse implements HttpResponse {
     this.#connection = connection;
     this.#output = connection.output;
     this.#keepsAlive = request.keepsAlive;
+    this.owesContinue = request.expectsContinue;
     this.#mayHaveBody = request.method !== 'head';
   }
 
   writeStatus(status: string | Uint8Array): this {
     if (this.hasBegun || !this.#isOpen) return this;
     this.hasBegun = true;
-    this.#output.append(VERSION);
+    this.sendContinue();
+    this.#output.append(this.#probeBytes === 0 ? VERSION : VERSION.subarray(this.#probeBytes));
     if (typeof status === 'string') {
       if (status.startsWith('204') || status.startsWith('304')) this.#mayHaveBody = false;
       this.#output.appendLatin1(headLines(status));
@@ -143,6 +150,10 @@ export class NodeResponse implements HttpResponse {
     return this;
   }
 
+  onHalfClosed(handler: () => void): void {
+    this.#onHalfClosed = handler;
+  }
+
   onData(handler: BodyHandler): this {
     this.#onData = handler;
     return this;
@@ -171,6 +182,22 @@ export class NodeResponse implements HttpResponse {
       this.#output.uncorkAtEndOfTurn();
     }
     return this;
+  }
+
+  sendContinue(): void {
+    if (this.owesContinue) this.#output.appendLatin1('HTTP/1.1 100 Continue\r\n\r\n');
+    this.owesContinue = false;
+  }
+
+  /**
+   * Called at intervals while the client's half is closed. Every response begins with `VERSION`, so these bytes can
+   * leave before the status is known. They leave one by one and ever more rarely, to last for the longest query.
+   */
+  probe(): void {
+    if (this.#isOpen) this.#onHalfClosed?.();
+    if (this.hasBegun || ++this.#probes < 3 ** this.#probeBytes) return;
+    this.#output.append(VERSION.subarray(this.#probeBytes, ++this.#probeBytes));
+    this.#output.flush();
   }
 
   /** Passes a piece of the request's body to the handler. */

@@ -30,6 +30,8 @@ export interface RequestHead {
 
 export const TOKEN = /[\w!#$%&'*+.^`|~-]/.source;
 const REQUEST_LINE = /^([A-Z-]+) +([!-~\x80-\xff]+) +HTTP\/(\d\.\d)\r\n/;
+/** The host must not be empty or follow a user name (RFC 9110, section 4.2). */
+const ABSOLUTE_FORM = /^https?:\/\/((?:[\w.~-]+|\[[\da-f:.]+\])(?::\d*)?)(?:\/|(?=\?)|$)/i;
 const HEADER_LINE = new RegExp(String.raw`${TOKEN}+:[\t -~\x80-\xff]*\r\n`, 'y');
 const BEYOND_ASCII = /[\x80-\xff]/;
 const CONTENT_LENGTH = /^0*\d{1,15}$/;
@@ -49,14 +51,13 @@ const DEFAULT_HOST = 'localhost';
 export function parseHead(text: string): RequestHead {
   const line = matchRequestLine(text);
   const method = LOWER_CASE_METHODS.get(line[1]!);
-  const target = line[2]!;
+  let target = line[2]!;
   const version = line[3]!;
   const isHttp10 = version === '1.0';
   if (!isHttp10 && version !== '1.1') {
     throw new MalformedRequest(`expected HTTP/1.1 or HTTP/1.0, found HTTP/${version}`, 505);
   }
   if (method === undefined) throw new MalformedRequest('the method is not supported');
-  if (target[0] !== '/') throw new MalformedRequest('the path must begin with "/"');
 
   const headers = parseHeaders(text, line[0].length, MAX_HEAD_BYTES - target.length);
   if (headers.length > 2 * MAX_HEADERS) {
@@ -66,6 +67,7 @@ export function parseHead(text: string): RequestHead {
     if (!isHttp10) throw new MalformedRequest('the Host header is missing');
     headers.push('host', DEFAULT_HOST);
   }
+  if (target[0] !== '/') target = toOriginForm(target, headers);
   const bodyLength = bodyLengthOf(headers, text);
   return {
     method,
@@ -77,6 +79,14 @@ export function parseHead(text: string): RequestHead {
     // HTTP/1.0 has no chunks, so a proxy may see another end of such a body (RFC 9112, section 6.1).
     keepsAlive: isHttp10 ? hasOption(headers, KEEP_ALIVE) && bodyLength !== 'chunked' : !hasOption(headers, CLOSE),
   };
+}
+
+/** The host of a target in absolute form replaces the Host header (RFC 9112, section 3.2.2), and is checked like it. */
+function toOriginForm(target: string, headers: string[]): string {
+  const start = ABSOLUTE_FORM.exec(target);
+  if (start === null) throw new MalformedRequest('the target must look like "/path" or "http://host/path"');
+  for (let i = 0; i < headers.length; i += 2) if (headers[i] === 'host') headers[i + 1] = start[1]!;
+  return `/${target.slice(start[0].length)}`;
 }
 
 /** Returns the line, the method, the target and the version. Throws `MalformedRequest`. */

@@ -66,7 +66,9 @@ function withEncodedLine(text: string): string {
 function contentOf({ method, url, httpVersion, rawHeaders, headers, body }: ReferenceRequest): unknown[] {
   const lowerCase = rawHeaders.map((text, i) => (i % 2 === 0 ? text.toLowerCase() : text));
   if (headers.host === undefined) lowerCase.push('host', 'localhost');
-  return [method!.toLowerCase(), url, httpVersion === '1.0', lowerCase, body];
+  const [, host, path] = /^(?:https?:\/\/([^/?]+))?\/?(.*)/i.exec(url!)!;
+  const withHost = lowerCase.map((text, i) => (i % 2 === 1 && lowerCase[i - 1] === 'host' ? (host ?? text) : text));
+  return [method!.toLowerCase(), `/${path}`, httpVersion === '1.0', withHost, body];
 }
 
 /** `node:http` parses these requests, but they are not HTTP/1 for an origin server, or their framing is ambiguous. */

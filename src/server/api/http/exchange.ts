@@ -5,9 +5,10 @@
 
 import type { Identity } from '../../../database/access/identity.js';
 import type { Allowance } from '../../../database/access/rate-limits.js';
-import type { CairnError } from '../../../base/errors.js';
+import { CairnError } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
 import type { Command, Done } from '../../../database/commands/command.js';
+import type { needsWrite } from '../../../database/commands/command-spec.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
 import type { RequestSeries } from '../../observability/request-metrics.js';
 import type { BodyHandler, HttpResponse } from '../../../ports/http.js';
@@ -15,11 +16,14 @@ import type { MemoryShare } from '../../../ports/memory-budget.js';
 import type { Service } from '../../../database/service/service.js';
 import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
 import type { AuditedCall, Right } from '../admission.js';
+import { throwIf } from '../problem.js';
 import { interrupted } from '../request-gate.js';
 import type { HttpContext, RequestStage } from './context.js';
 import type { BodyState } from './request/discard-body.js';
 import type { RequestId } from './request/request-id.js';
 import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type AnswerTarget } from './response/answer.js';
+
+const HALF_CLOSED = new CairnError('unavailable', 'the client has closed its half of the connection; keep it open');
 
 /**
  * One request that is answered after its handler has returned. `isOpen` says whether the response
@@ -41,7 +45,7 @@ export class Exchange implements AnswerTarget {
   partition: number;
   readonly headOnly: boolean;
   readonly cors: string;
-  readonly isLast: boolean;
+  isLast: boolean;
   bodyState: BodyState;
   onDiscardedChunk: BodyHandler | null = null;
   /** A copy, because the context has the headers of another request by the time the body arrives. */
@@ -111,6 +115,11 @@ export class Exchange implements AnswerTarget {
     return rehashed;
   }
 
+  /** The service checks the rights of a write, but a client that waits for `100 Continue` can be spared its upload. */
+  checkBeforeContinue(rights: typeof needsWrite, key: Key): void {
+    if (this.identity !== null && this.response.owesContinue === true) throwIf(rights({ key }, this.identity));
+  }
+
   /** Executes a command. With an Idempotency-Key it takes effect once. */
   write(command: Command, done: Done): void {
     this.service.write(withRetry(command, this.idempotencyKey, '', this.identity?.user), done);
@@ -162,6 +171,8 @@ export class Exchange implements AnswerTarget {
   streamBegins(status: number): void {
     this.#isCounted = true;
     requestEnded(this, status);
+    // Such a stream has no end that a half-closed client could wait for.
+    this.response.onHalfClosed?.(() => this.endStream(HALF_CLOSED));
   }
 
   /** Ends the exchange of a streamed answer. The caller ends the response itself. */

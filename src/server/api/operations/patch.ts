@@ -4,6 +4,7 @@ import { wire } from '../../../encoding/codec/client-protocol.js';
 import { skipSpace } from '../../../encoding/json/filter/skip.js';
 import { mergePatchHint } from '../../../encoding/json/update-syntax.js';
 import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry, type Patch } from '../../../database/commands/command.js';
+import { needsReadAndWrite } from '../../../database/commands/command-spec.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { patchOf } from '../../../database/commands/patch.js';
 import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
@@ -107,6 +108,7 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
     const format = formatOf(headers.contentType);
     const condition = writeCondition(target);
     const expiry = expiryParameter(query);
+    exchange.checkBeforeContinue(needsReadAndWrite, early);
     readBody(exchange, limits.maxValueBytes, (patch) => {
       const hashed = exchange.placed(early, partitionCount);
       const hint = format === 'merge' ? hintOf(patch) : null;

@@ -2,6 +2,7 @@ import { invalidRequest, errorOrThrow, type CairnError } from '../../../base/err
 import type { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { NEVER, type Put } from '../../../database/commands/command.js';
 import type { Condition } from '../../../database/commands/condition.js';
+import { needsWrite } from '../../../database/commands/command-spec.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { putOf, storedType } from '../../../database/commands/put.js';
 import { contentTypeProblem, keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
@@ -101,6 +102,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
     if (!isJson) checkRawContentType(contentType);
     const condition = writeCondition(target);
     const { maxValueBytes } = limits;
+    exchange.checkBeforeContinue(needsWrite, early);
     readBody(
       exchange,
       isJson ? maxValueBytes + ENVELOPE_BYTES : maxValueBytes,

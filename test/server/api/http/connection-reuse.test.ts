@@ -27,10 +27,11 @@ for (const server of SERVERS) {
 
   test(`${name}: a client that leaves before its response is not reported as pipelining`, async (t) => {
     const logger = new LogLines();
-    const { port, service } = await startFixture(t, { http, logger });
+    const { port, service, metrics } = await startFixture(t, { http, logger });
     const socket = await server.connect(port);
-    service.write = () => void socket.end();
-    assert.equal(await converse(socket, [PUT]), '');
+    service.write = () => void socket.destroy();
+    socket.write(PUT);
+    while (!(await metrics.text()).includes('cairn_http_aborted_total 1')) await new Promise(setImmediate);
     assert.deepEqual(warningsOf(logger), []);
   });
 

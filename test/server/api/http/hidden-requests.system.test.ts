@@ -91,7 +91,7 @@ const MALFORMED_HEADS = [
   'X: a\0b\r\nContent-Length: N\r\n',
   `${'X: y\r\n'.repeat(200)}Content-Length: N\r\n`,
 ];
-const MALFORMED_LINES = ['GET / HTTP/1.0', 'GET /', 'GET http://localhost/ HTTP/1.1', 'get / HTTP/1.1'];
+const MALFORMED_LINES = ['GET / HTTP/1.0', 'GET /', 'GET localhost/ HTTP/1.1', 'get / HTTP/1.1'];
 
 test('what hides behind a malformed head is not carried out', async (t) => {
   const api = await startApi(t);

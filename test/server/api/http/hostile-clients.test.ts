@@ -146,7 +146,7 @@ test('clients that leave before the answer, in the middle of a body or of a head
   assert.equal((await fixture.fetch('/api/v1/kv/%zz')).status, 400);
   for (const [i, socket] of sockets.entries()) {
     if (i % 2 === 0) socket.resetAndDestroy();
-    else socket.end();
+    else socket.destroy();
   }
   await Promise.all(sockets.map(async (socket) => (socket.closed ? [] : once(socket.resume(), 'close'))));
   assert.equal((await fixture.fetch('/api/v1/kv/%zz')).status, 400);

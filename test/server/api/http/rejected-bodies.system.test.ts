@@ -25,6 +25,7 @@ for (const server of SERVERS) {
       [403, head('/api/v1/kv/a', 'Origin: http://other.example\r\n')],
       [404, head('/nowhere')],
       [413, head('/api/v1/kv/a')],
+      ...(server.kind === 'node' ? [[404, head('/nowhere', 'Expect: 100-continue\r\n')]] : []),
       ...(server.kind === 'node' ? [[431, head('/', 'X: y\r\n'.repeat(100))]] : []),
     ]) {
       for (const framing of CLOSING_FRAMINGS) {
@@ -38,8 +39,12 @@ for (const server of SERVERS) {
   test(`${name}: an error has its own status line after 100 Continue`, async (t) => {
     const { port } = await startFixture(t, { http });
     const socket = await server.connect(port);
-    await converse(socket, [head('/nowhere', 'Expect: 100-Continue\r\nContent-Length: 1\r\n\r\n')], /Continue\r\n\r\n/);
-    assert.match(await converse(socket, ['1'], /route_not_found/), /^HTTP\/1.1 404 Not Found\r\n/);
+    await converse(
+      socket,
+      [head('/api/v1/kv/a', 'Expect: 100-Continue\r\nContent-Length: 1\r\n\r\n')],
+      /Continue\r\n\r\n/,
+    );
+    assert.match(await converse(socket, ['{'], /invalid_json/), /^HTTP\/1.1 400 Bad Request\r\n/);
   });
 }
 

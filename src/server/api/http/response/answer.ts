@@ -34,7 +34,7 @@ export interface AnswerTarget extends AdmittedRequest, HeadFields, IncomingBody 
    * True when the end of this request is in doubt, so that nobody can tell where the next one
    * begins. The answer then closes the connection.
    */
-  readonly isLast: boolean;
+  isLast: boolean;
   /** True during the route's handler, unless the request has waited at the gate. */
   readonly isArriving?: boolean;
   /** The memory that was reserved for the response. */
@@ -173,6 +173,12 @@ function sendRest(target: AnswerTarget, body: string | Uint8Array, sizeBytes: nu
 }
 
 export function writeProblem(target: AnswerTarget, error: unknown): void {
+  if (target.response.owesContinue === true) {
+    // Without `100 Continue`, the client may send its body or omit it, so no request can follow.
+    target.response.owesContinue = false;
+    target.isLast = true;
+    target.bodyState = 'complete';
+  }
   if (target.bodyState !== 'complete') {
     const write = (): void => writeProblem(target, error);
     const respond = target.isLast ? write : (): void => void target.response.cork(write);
