@@ -12,7 +12,7 @@ import {
   RECORD_ALIGNMENT_BYTES,
   RECORD_HEADER_BYTES,
 } from './format.js';
-import type { ReplicaRange } from './segment.js';
+import type { LogEnd, ReplicaRange } from './segment.js';
 import type { DiskSpace } from '../space/disk-space.js';
 
 export interface LogOptions {
@@ -31,6 +31,8 @@ export interface LogOptions {
    * start until `Log.bytesByKey` has reported only PLAIN.
    */
   readonly keys?: DirectoryKeys;
+  /** `Log.end` of the log that this process has just closed in the same directory. It shortens the start. */
+  readonly closedLogEnd?: LogEnd | undefined;
   /** Largest payload of an entry. */
   readonly maxEntryBytes?: number;
   readonly segmentBytes?: number;

@@ -33,7 +33,7 @@ import { recordOverheadBytes } from './record-cipher.js';
 import { RecordContents } from './record-contents.js';
 import type { LogRecoverySink } from './recovery.js';
 import { LogRing } from './ring.js';
-import { type HardState, isSameVote, type ReplicaRange, type Segment } from './segment.js';
+import { type HardState, isSameVote, type LogEnd, type ReplicaRange, type Segment } from './segment.js';
 import { Segments, type FlushedIndexOf } from './segments.js';
 import {
   CONTROL_BYTES,
@@ -132,7 +132,8 @@ export class Log {
     const sizes = logSizes(options);
     const { disk, directory, random, expectedLogId = null, space = new DiskSpace({ disk, directory }) } = options;
     const keyring = new Keyring(options.keys);
-    const started = startLog({ ...sizes, disk: disk.blocking, space, directory, random, keyring, expectedLogId }, sink);
+    const known = { expectedLogId, closedLogEnd: options.closedLogEnd };
+    const started = startLog({ ...sizes, ...known, disk: disk.blocking, space, directory, random, keyring }, sink);
     return new Log(options, sizes, space, keyring, started);
   }
 
@@ -414,6 +415,19 @@ export class Log {
   /** The number of the segment that is being written. */
   get newestSegment(): number {
     return this.#segments.current.number;
+  }
+
+  get end(): LogEnd {
+    const { number, end } = this.#segments.current;
+    return { number, end };
+  }
+
+  /** Begins the next segment early, so that a flush can release the current segment. Does nothing without room. */
+  endSegment(): void {
+    if (this.admission !== 'open' || this.#segments.spares.nextBytes < this.#sizes.segmentBytes) return;
+    this.#closeRecord();
+    if (this.#ring.find(FIRST_RECORD_OFFSET, false) >= 0) this.#rotate(false);
+    this.seal();
   }
 
   /** Unpins the replica's entries before this segment. Call it once copies of those entries are durable. */

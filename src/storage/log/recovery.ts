@@ -59,7 +59,7 @@ import {
 } from './format.js';
 import { recordItems, segmentCipher } from './record-cipher.js';
 import { readContents, type RecordContent, RecordContents } from './record-contents.js';
-import { type HardState, isSameVote, Segment } from './segment.js';
+import { type HardState, isSameVote, type LogEnd, Segment } from './segment.js';
 
 /**
  * Receives the contents of the log, in the order in which they were written. An entry replaces all
@@ -129,6 +129,8 @@ export interface RecoveryOptions {
   readonly isRepairable?: boolean;
   readonly maxContentsBytes?: number;
   readonly keyring?: Keyring;
+  /** No record was written after this point, so the rest of its segment is not read. */
+  readonly closedLogEnd?: LogEnd | undefined;
   /** Default: any format that this release reads. The upgrade passes 1, whose records cannot be repaired. */
   readonly formatVersion?: number;
 }
@@ -155,7 +157,8 @@ export function recoverSegments(
   }
   for (let i = 0; i < numbers.length; i++) {
     const next = i + 1 < numbers.length ? recovery.readHeader(numbers[i + 1]!) : null;
-    recovery.readSegment(numbers[i]!, next);
+    const { closedLogEnd } = options;
+    recovery.readSegment(numbers[i]!, next, closedLogEnd?.number === numbers[i]! ? closedLogEnd.end : Infinity);
   }
   return recovery.result();
 }
@@ -245,7 +248,7 @@ class Recovery {
   /**
    * `next`: the following segment's header, which states where this one ends; null for the last.
    */
-  readSegment(number: number, next: SegmentHeader | null): void {
+  readSegment(number: number, next: SegmentHeader | null, maxBytes: number): void {
     const path = segmentPath(this.#directory, number);
     // The last writes of a killed process may be only in the page cache. After this start has
     // served them, a power failure must not lose them.
@@ -253,9 +256,10 @@ class Recovery {
     try {
       if (next === null) file.sync();
       const size = file.size();
-      if (this.#buffer.length < size) this.#buffer = new Uint8Array(size);
+      const wantedBytes = Math.min(size, maxBytes);
+      if (this.#buffer.length < wantedBytes) this.#buffer = new Uint8Array(wantedBytes);
       const bytes = this.#buffer;
-      const { length, failure } = readSectorsSync(file, bytes.subarray(0, size));
+      const { length, failure } = readSectorsSync(file, bytes.subarray(0, wantedBytes));
       // Unreadable sectors count as damage, which only other nodes can repair.
       if (failure !== null && !this.#isRepairable) throw failure.error;
       const header = this.#checkHeader(path, number, bytes, length);

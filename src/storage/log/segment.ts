@@ -9,6 +9,9 @@ export interface ReplicaRange {
   maxIndex: number;
 }
 
+/** A segment's number, and the offset at which its last record ends. */
+export type LogEnd = Pick<Segment, 'number' | 'end'>;
+
 /** What the log must know about a segment to release it. */
 export class Segment {
   readonly number: number;

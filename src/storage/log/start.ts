@@ -16,7 +16,7 @@ import {
   writeSegmentHeader,
 } from './format.js';
 import { type LogRecoverySink, type RecoveredLog, recoverSegments } from './recovery.js';
-import { Segment } from './segment.js';
+import { type LogEnd, Segment } from './segment.js';
 import { hasOnlyKey } from './spare-keys.js';
 import { affordableBytes, fittingBytes, type SegmentSizing } from './segment-size.js';
 
@@ -39,7 +39,7 @@ export interface StartedLog extends Omit<
 }
 
 /** A number that grows with the log, also across starts. Other nodes recognize an outdated copy of the log by it. */
-export function endPosition({ number, end }: Pick<Segment, 'number' | 'end'>): number {
+export function endPosition({ number, end }: LogEnd): number {
   return number * POSITIONS_PER_SEGMENT + Math.min(Math.floor(end / RECORD_ALIGNMENT_BYTES), POSITIONS_PER_SEGMENT - 1);
 }
 
@@ -57,6 +57,7 @@ export interface StartOptions extends SegmentSizing {
   readonly random: Random;
   readonly keyring: Keyring;
   readonly expectedLogId: Uint8Array | null;
+  readonly closedLogEnd: LogEnd | undefined;
   readonly isRepairable: boolean;
   readonly maxContentsBytes: number;
 }
@@ -89,7 +90,9 @@ export function startLog(options: StartOptions, sink: LogRecoverySink): StartedL
   const { path, isShortOfSpace } = takeFile(options, files, recovered.segments, leftover);
   const current = beginSegment(options, path, recovered, logId);
   const previous = recovered.segments.at(-1) ?? null;
-  const isWorthReusing = isExhausted && (previous?.fileBytes ?? 0) >= options.smallSegmentBytes;
+  // Clients wait for a reopening. A truncation would delay them, and so would filling a spare in place of this file.
+  const isReopening = options.closedLogEnd !== undefined;
+  const isWorthReusing = (isExhausted || isReopening) && (previous?.fileBytes ?? 0) >= options.smallSegmentBytes;
   if (previous !== null && previous.fileBytes > previous.end && !isWorthReusing) cutFile(disk, directory, previous);
   return {
     logId,
