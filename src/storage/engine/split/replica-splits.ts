@@ -64,6 +64,13 @@ export class ReplicaSplits {
     return { tables, firstReplicaId };
   }
 
+  /** See `Compactor.defer`. Resolves when no compaction or removal runs, which a closing engine would wait for. */
+  async deferCompactions(durationMs: number): Promise<void> {
+    this.#context.compactor.defer(durationMs);
+    await this.#context.compactor.idle();
+    await this.#versions.whenRemoved();
+  }
+
   /** The replicas that no group uses: the children of a split that has not committed. */
   unusedReplicas(): number[] {
     return unusedReplicas(this.#versions.current.version);

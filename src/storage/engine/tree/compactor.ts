@@ -40,6 +40,9 @@ const SPACE_CHECK_MS = 1000;
 /** The pause after a compaction failed with `corruption`. The verification of the damaged table usually ends it. */
 const CORRUPTION_PAUSE_MS = 10_000;
 
+/** Ends a merge because of `Compactor.defer`. */
+class CompactionDeferred extends Error {}
+
 /** What one compaction has cost. */
 export interface CompactionWork {
   readonly readBytes: number;
@@ -122,6 +125,9 @@ export class Compactor {
   /** The free space that was insufficient for the most urgent compaction, or -1. */
   #tooFewBytes = -1;
   #isWaiting = false;
+  #deferrals = 0;
+  /** The latest compaction that no caller waits for. */
+  #automatic: Compaction | null = null;
   /** True if the last automatic compaction failed with `corruption`. */
   #hasMetCorruption = false;
   /** Urgent jobs have only one worker, so the slices of other subcompactions stay in the background. */
@@ -182,6 +188,20 @@ export class Compactor {
     if (this.#failure !== null) return;
     this.#wanted = true;
     this.#start();
+  }
+
+  /**
+   * Stops automatic compactions for this long, unless writes or the disk space depend on them. A running compaction
+   * is given up after its current slice.
+   */
+  defer(durationMs: number): void {
+    this.#deferrals++;
+    void this.#context.retry.sleep(durationMs).then(() => this.#deferrals--);
+  }
+
+  get #isDeferred(): boolean {
+    const { space, retry } = this.#context;
+    return this.#deferrals > 0 && !this.#isUrgent && !space.isInReserve && !retry.needsSpace;
   }
 
   /** No compaction begins or commits until `work` has settled. A merge that has begun continues. */
@@ -341,6 +361,7 @@ export class Compactor {
     const { retry, space, logger } = this.#context;
     while (!retry.closing && this.#fullWanted.length === 0) {
       await this.#letOthers();
+      if (this.#isDeferred) return this.#lookAgain();
       await this.#dropDeadTables();
       const needed = await this.#pick();
       const compaction = needed ?? this.#pickGarbage();
@@ -348,12 +369,14 @@ export class Compactor {
         this.#hasMetCorruption = false;
         return;
       }
+      this.#automatic = compaction;
       try {
         const work = await this.#compact(compaction);
         if (needed === null) this.#garbageWork = work;
         this.#tooFewBytesForGarbage = -1;
         this.#hasMetCorruption = false;
       } catch (error) {
+        if (error instanceof CompactionDeferred) continue;
         if (isCorruption(error)) {
           if (!this.#hasMetCorruption)
             logger.warn({ error: error.message }, 'a compaction could not read a damaged table, and will be retried');
@@ -529,6 +552,7 @@ export class Compactor {
       const ballastBytes = compaction.isPurge ? Math.min(base.targetBytes, mostOutputBytes(part)) : 0;
       let resumeAfter = part.after;
       do {
+        if (compaction === this.#automatic && this.#isDeferred) throw new CompactionDeferred();
         const output: CompactionSliceOutput = await this.#runSlice(base, resumeAfter, ballastBytes).finally(() =>
           damage.takeNote(note),
         );
@@ -540,7 +564,7 @@ export class Compactor {
     const { threads, hasLittleMemory } = this.#context;
     const parts = splitCompaction(compaction, threads + (this.#isUrgent && !hasLittleMemory ? 1 : 0));
     await Promise.all(parts.map((part) => mergePart(part).catch((error: unknown) => void failures.push(error))));
-    if (failures.length > 0) throw failures[0];
+    if (failures.length > 0) throw failures.find((error) => !(error instanceof CompactionDeferred)) ?? failures[0];
     written.sort((a, b) => compareBytes(a.smallestRow, b.smallestRow));
   }
 
