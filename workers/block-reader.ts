@@ -1,4 +1,4 @@
-import { parentPort, workerData } from 'node:worker_threads';
+import { parentPort } from 'node:worker_threads';
 import { assert } from '../src/base/assert.js';
 import { ReadLoop, type ReadLoopJob } from '../src/storage/engine/block-reader/read-loop.js';
 import { SharedSlots, WORD_ASLEEP, WORD_REQUESTS, WORD_STOP } from '../src/storage/engine/block-reader/shared-slots.js';
@@ -21,4 +21,4 @@ function run(job: ReadLoopJob, tell: () => void): void {
 
 const port = parentPort;
 assert(port !== null, 'workers/block-reader.ts runs in a worker thread');
-run(workerData as ReadLoopJob, () => port.postMessage(null));
+port.once('message', (job: ReadLoopJob) => run(job, () => port.postMessage(null)));

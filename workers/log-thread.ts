@@ -1,4 +1,4 @@
-import { parentPort, workerData } from 'node:worker_threads';
+import { parentPort } from 'node:worker_threads';
 import { assert } from '../src/base/assert.js';
 import { ControlArea, WORD_CALLS, WORD_STOP } from '../src/storage/log/shared-area.js';
 import { WriteLoop } from '../src/storage/log/write-loop.js';
@@ -32,13 +32,15 @@ function run(job: LogWriterJob, post: (message: LogThreadMessage) => void): void
 
 const port = parentPort;
 assert(port !== null, 'workers/log-thread.ts runs in a worker thread');
-try {
-  run(workerData as LogWriterJob, (message) => port.postMessage(message));
-  port.postMessage({ type: 'stopped' } satisfies LogThreadMessage);
-} catch (error) {
-  // A structured clone of an error loses its code.
-  const code = error instanceof DiskError ? error.code : '';
-  const path = error instanceof DiskError ? error.path : '';
-  const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  port.postMessage({ type: 'failed', code, path, text } satisfies LogThreadMessage);
-}
+port.once('message', (job: LogWriterJob) => {
+  try {
+    run(job, (message) => port.postMessage(message));
+    port.postMessage({ type: 'stopped' } satisfies LogThreadMessage);
+  } catch (error) {
+    // A structured clone of an error loses its code.
+    const code = error instanceof DiskError ? error.code : '';
+    const path = error instanceof DiskError ? error.path : '';
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    port.postMessage({ type: 'failed', code, path, text } satisfies LogThreadMessage);
+  }
+});

@@ -1,11 +1,12 @@
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { assert } from '../../base/assert.js';
 import { WORD_REQUESTS, WORD_STOP } from '../../storage/engine/block-reader/shared-slots.js';
 import type { BlockReaderJob, BlockReaderThread } from '../../ports/block-reader-thread.js';
 import { descriptorLimit } from '../disk/descriptor-reserve.js';
-import { SMALL_HEAP } from './worker-heap.js';
+import { ThreadStarter } from './thread-starter.js';
 
 const ENTRY = new URL('../../../bundle/workers/block-reader.js', import.meta.url);
+export const BLOCK_READER_THREADS: ThreadStarter = new ThreadStarter(ENTRY, 'cairn-block-reader');
 /** Under a low limit, the thread's open files would otherwise cause a shortage of descriptors that never ends. */
 const DESCRIPTOR_SHARE = 1 / 64;
 
@@ -20,8 +21,10 @@ export class NodeBlockReaderThread implements BlockReaderThread {
   start(job: BlockReaderJob): void {
     assert(this.#worker === null, 'a block reader is started once');
     this.#words = new Int32Array(job.slots);
-    const workerData = { ...job, maxOpenFiles: Math.ceil(DESCRIPTOR_SHARE * descriptorLimit()) };
-    const worker = new Worker(ENTRY, { workerData, name: 'cairn-block-reader', resourceLimits: SMALL_HEAP });
+    const worker = BLOCK_READER_THREADS.start({
+      ...job,
+      maxOpenFiles: Math.ceil(DESCRIPTOR_SHARE * descriptorLimit()),
+    });
     this.#worker = worker;
     worker.on('message', () => this.onProgress());
     // The `exit` event follows. The main thread then reads blocks through `Disk`.

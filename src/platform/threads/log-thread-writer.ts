@@ -1,11 +1,12 @@
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { assert } from '../../base/assert.js';
 import { WORD_CALLS, WORD_STOP } from '../../storage/log/shared-area.js';
 import { DiskError } from '../../ports/disk.js';
 import type { LogThreadMessage, LogWriter, LogWriterJob } from '../../ports/log-writer.js';
-import { SMALL_HEAP } from './worker-heap.js';
+import { ThreadStarter } from './thread-starter.js';
 
 const ENTRY = new URL('../../../bundle/workers/log-thread.js', import.meta.url);
+export const LOG_THREADS: ThreadStarter = new ThreadStarter(ENTRY, 'cairn-log');
 
 /**
  * The log's writer on a thread of its own. The thread sleeps in `Atomics.wait`. It reports progress
@@ -24,7 +25,7 @@ export class LogThreadWriter implements LogWriter {
   start(job: LogWriterJob): void {
     assert(this.#worker === null, 'a log writer is started once');
     this.#words = new Int32Array(job.control);
-    const worker = new Worker(ENTRY, { workerData: job, name: 'cairn-log', resourceLimits: SMALL_HEAP });
+    const worker = LOG_THREADS.start(job);
     this.#worker = worker;
     worker.on('message', (message: LogThreadMessage) => this.#receive(message));
     worker.on('error', (error: Error) => this.#fail(error));
