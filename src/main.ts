@@ -33,13 +33,13 @@ import { openTarget } from './platform/backup/open-target.js';
 import { AdminToken } from './platform/secrets/admin-token.js';
 import { Argon2Passwords } from './platform/secrets/argon2-passwords.js';
 import { NodeAppendFile } from './platform/disk/node-append-file.js';
-import { NodeBlockReaderThread } from './platform/threads/block-reader-thread.js';
+import { BLOCK_READER_THREADS, NodeBlockReaderThread } from './platform/threads/block-reader-thread.js';
 import { readConsole } from './platform/http/console-folder.js';
 import { DataDirectoryLock } from './platform/disk/data-directory-lock.js';
 import { DescriptorReserve } from './platform/disk/descriptor-reserve.js';
 import { chooseServer } from './platform/http/choose-server.js';
 import { NodeHttp } from './platform/http/node-http.js';
-import { LogThreadWriter } from './platform/threads/log-thread-writer.js';
+import { LOG_THREADS, LogThreadWriter } from './platform/threads/log-thread-writer.js';
 import { ExpiryMonitor } from './platform/network/certificate-expiry.js';
 import { MirrorCaExpiries, openSourceAccess } from './platform/network/mirror-source.js';
 import { collectWhenIdle } from './platform/process/idle-collection.js';
@@ -256,6 +256,10 @@ async function openReopeningNode(
     memoryShare: isSmall ? MIN_MEMORY_SHARE : defaultSizes(machine).memoryShare,
     memory,
     tableMetas: new Map(),
+    onReopenSoon() {
+      LOG_THREADS.preload();
+      if (!isSmall) BLOCK_READER_THREADS.preload();
+    },
     isHolding: () => gate.isHolding,
     ...(!isSmall && { pageThreads: { start: startPageReaderThread, maxThreads: config.scanWorkers } }),
     // The process can't end while its threads are loading, so the node connects to others only
@@ -276,6 +280,7 @@ async function openReopeningNode(
         // The other nodes know the port that was picked for 0.
         peerPort: previous?.peers.port ?? config.peerPort,
         isStartStored: previous?.timelines.isStored === true,
+        closedLogEnd: previous?.log.end,
         logWriter: new LogThreadWriter(),
         ...(!isSmall && { blockReaderThread: new NodeBlockReaderThread() }),
       }),

@@ -718,6 +718,7 @@ export class SimCluster {
     await this.#run(host, machine, {
       ...options,
       isStartStored: running.node.timelines.isStored,
+      closedLogEnd: running.node.log.end,
       logWriter: logWriterOf(host),
       ...(blockReaderThread && { blockReaderThread: blockReaderOf(machine) }),
       tuning: { ...tuning, ...(this.splitTuning && { splits: this.splitTuning() }) },

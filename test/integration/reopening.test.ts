@@ -160,6 +160,16 @@ test('a single node that reopens', async (t) => {
     assert.equal(await relay, 200);
   });
 
+  await t.test('reads none of the earlier writes from its log after a split', async () => {
+    await node.current.engine.flush();
+    await until('the log has a spare', () => node.current.log.statistics.spareCount > 0);
+    const body = JSON.stringify({ value: 'x'.repeat(20_000) });
+    for (let i = 0; i < 100; i++) assert.equal(await status('PUT', `kv/large${i}`, body), 200);
+    await split([node], 2);
+    assert.ok(node.current.log.recovered.entryCount < 100);
+    for (let i = 0; i < 100; i++) assert.equal(await status('GET', `kv/large${i}`), 200);
+  });
+
   await t.test('answers the held requests when it stops during a reopening', async () => {
     node.holdRequests();
     const held = await rawConnection(t, '127.0.0.1', node.httpPort);

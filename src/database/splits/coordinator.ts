@@ -20,6 +20,7 @@ export const MIRROR_PROBLEM = 'a mirror cannot split; a standby can split after 
 const MOVING_PROBLEM = 'replicas are moving between nodes';
 const REPORT_MS = 2000;
 const FLUSH_MS = 10_000;
+const LONG_FLUSH_MS = 500;
 /** After this many aborted attempts, the next attempts no longer wait for long requests. */
 const DRAINING_ATTEMPTS = 3;
 /** After this many aborted attempts, the copies are dropped, so that replicas can move. */
@@ -155,7 +156,7 @@ export class Coordinator {
 
   async #switch(map: ClusterMap, split: SplitState): Promise<void> {
     const { clusterMap, settings } = this.#options;
-    const flushed = await askNodes(this.#options, map, { kind: 'flush' }, FLUSH_MS).catch(errorOrThrow);
+    const flushed = await this.#flushAll(map).catch(errorOrThrow);
     if (flushed instanceof CairnError) return this.#abort(split, flushed.message);
     const sealing = await clusterMap.compareAndSwap(map.epoch, () => ({
       ...map,
@@ -175,6 +176,15 @@ export class Coordinator {
     } catch (error) {
       await this.#abort(sealing!.split!, errorOrThrow(error).message);
     }
+  }
+
+  /** A long flush is repeated, because the writes that arrived meanwhile would be flushed while clients wait. */
+  async #flushAll(map: ClusterMap): Promise<void> {
+    const { clock } = this.#options;
+    const startedMs = clock.monotonicMs();
+    const flush = (): Promise<unknown> => askNodes(this.#options, map, { kind: 'flush' }, FLUSH_MS);
+    await flush();
+    if (clock.monotonicMs() - startedMs > LONG_FLUSH_MS) await flush();
   }
 
   /** Writes resume, and the nodes keep their copies for the next attempt. Does nothing if the attempt has committed. */

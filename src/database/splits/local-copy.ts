@@ -17,7 +17,7 @@ import type { SplitJobs } from './split-job.js';
 const CATCH_UP_BYTES = 4 << 20;
 
 export interface LocalCopyOptions extends Pick<ClusterContext, 'host' | 'engine' | 'clock'> {
-  readonly log: Pick<Log, 'readEntries'>;
+  readonly log: Pick<Log, 'readEntries' | 'end' | 'endSegment'>;
   readonly executor: Pick<Executor<SplitJobs>, 'run'>;
 }
 

@@ -27,6 +27,11 @@ import type { LocalCopy } from './local-copy.js';
 import type { StepRequest, StepResponse } from './requests.js';
 import { SealStep, type Seals } from './seals.js';
 
+/** A reopening reads this much of the log in a few milliseconds. */
+const SHORT_SEGMENT_BYTES = 1 << 20;
+/** Compactions are deferred for this many times `attemptMs`: for the flushes of all nodes, and for the attempt. */
+const DEFERRAL_FACTOR = 4;
+
 /** New requests of clients wait at the ports until `release`. */
 export interface RequestHold {
   /** Resolves when the requests that were in progress are answered. Streams don't count. */
@@ -47,6 +52,8 @@ export interface ParticipantOptions extends ClusterContext, Omit<ChildrenOptions
   readonly partitions: number;
   /** Makes new client requests wait at the ports. */
   readonly holdRequests?: (() => RequestHold) | undefined;
+  /** An attempt to switch is about to begin. */
+  readonly onReopenSoon?: (() => void) | undefined;
   /** The node must be closed and opened again, and will then have another partition count. */
   readonly onReopen: () => void;
 }
@@ -121,18 +128,36 @@ export class Participant {
   }
 
   async handle(request: StepRequest): Promise<StepResponse> {
-    const { nodeId, engine, clusterMap } = this.#options;
+    const { nodeId, clusterMap } = this.#options;
     if (request.kind === 'report') {
       const { hasFixedCount, largePartitions } = this;
       return { report: { id: nodeId, hasFixedCount, largePartitions, ...(await this.#children.report(request.to)) } };
     }
-    if (request.kind === 'flush') return engine.flush().then(() => ({}));
+    if (request.kind === 'flush') return this.#flushBeforeHold().then(() => ({}));
     if ((clusterMap.current?.epoch ?? 0) < request.attempt) await clusterMap.latest();
     this.#requireCurrent(request.attempt);
     if (request.kind === 'hold') return { isDrained: await this.#holdRequests(request.attempt) };
     if (request.kind === 'seal') return { seals: await this.#sealAll(request.attempt, request.partitions) };
     await this.#prepare(request.attempt, request.seals);
     return {};
+  }
+
+  /**
+   * Clients wait while the node flushes, closes and reads its log again. This step leaves little of that work: a small
+   * memtable, no compaction to clean up, and a short log. Safety does not depend on it.
+   */
+  async #flushBeforeHold(): Promise<void> {
+    const { engine, log, host, clock } = this.#options;
+    const { attemptMs, drainMs } = this.#options.splitTuning;
+    this.#options.onReopenSoon?.();
+    const compactions = succeedsWithin(clock, engine.splits.deferCompactions(DEFERRAL_FACTOR * attemptMs), attemptMs);
+    if (log.end.end > SHORT_SEGMENT_BYTES) {
+      log.endSegment();
+      // The flush releases the ended segment only if all its entries are applied.
+      const applied = host.allGroups.map(async (group) => host.whenReached(group, group.raft.lastIndex));
+      await succeedsWithin(clock, Promise.all(applied), drainMs);
+    }
+    await Promise.all([engine.flush(), compactions]);
   }
 
   #requireCurrent(attempt: number): void {

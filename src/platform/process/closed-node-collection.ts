@@ -4,7 +4,7 @@
 import { garbageCollector } from './garbage-collector.js';
 
 /** The first collection follows the requests that have waited. The second follows the timeouts of the closed node. */
-const DELAYS_MS = [1000, 15_000];
+const DELAYS_MS = [5000, 15_000];
 
 export function collectClosedNode(): void {
   for (const delayMs of DELAYS_MS) setTimeout(() => garbageCollector()(), delayMs).unref();

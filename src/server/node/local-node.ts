@@ -77,6 +77,8 @@ const REPAIR_CHECK_MS = 1000;
 /** The `memoryShare` of a node with about 660 MiB. */
 const LITTLE_MEMORY_SHARE = 1 / 4;
 const START_REVIEW_MS = 1000;
+/** The time for a reopening, and for the requests that have waited for it. */
+const REOPENING_MS = 4000;
 const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
 /** A batch's part for one partition: an HTTP body of 16 MiB and what the operations add. */
 export const MAX_ENTRY_BYTES: number = 17 << 20;
@@ -109,6 +111,7 @@ export interface LocalNodeOptions {
   readonly blockReaderThread?: BlockReaderThread;
   readonly pageThreads?: PageThreads;
   readonly tableMetas?: EngineOptions['tableMetas'];
+  readonly closedLogEnd?: LogOptions['closedLogEnd'];
   readonly logger: Logger;
   readonly transport: RaftTransport;
   readonly roundTrips: RoundTrips;
@@ -177,6 +180,7 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
   let isRepairable = true;
   try {
     const split = committedSplit(options.identity);
+    if (options.closedLogEnd !== undefined) void engine.splits.deferCompactions(REOPENING_MS);
     const identity = split === null ? options.identity : await finishSplit(engine, disk.blocking, dataDir, split);
     const states = await groupStates(engine, identity);
     const firstReplicas = initialReplicas(identity);
@@ -341,6 +345,7 @@ function openLog(
       random: options.random,
       ...(options.keys && { keys: options.keys }),
       writer: options.logWriter,
+      closedLogEnd: options.closedLogEnd,
       expectedLogId: identity.logId === '' ? null : Buffer.from(identity.logId, 'hex'),
       maxEntryBytes: options.maxEntryBytes ?? MAX_ENTRY_BYTES,
       segmentBytes: logSegmentSizeBytes,

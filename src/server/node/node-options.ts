@@ -65,6 +65,8 @@ export interface NodeOptions
   readonly onRemoved: () => void;
   /** Makes new client requests wait at the ports. `drained` resolves when the requests in progress are answered. */
   readonly holdRequests?: () => RequestHold;
+  /** A split is about to attempt its switch, so `onReopen` will probably follow. */
+  readonly onReopenSoon?: () => void;
   /** The node must be closed and opened again, and will then have another partition count. */
   readonly onReopen: () => void;
   /**
