@@ -8,7 +8,7 @@
  */
 import type { Socket } from 'node:net';
 import { HTTP_TIMEOUT_MS, IDLE_TIMEOUT_MS, MIN_BODY_PROGRESS_BYTES, READER_TIMEOUT_MS } from '../../ports/http.js';
-import { clientInput, type InputScheduler } from '../network/input-scheduler.js';
+import type { InputScheduler } from '../network/input-scheduler.js';
 import { sendQueueBytes } from '../network/send-queues.js';
 import { STATUS_CODES } from './node-http-library.js';
 import { NodeRequest } from './node-request.js';
@@ -38,6 +38,7 @@ export class NodeHttpConnection implements ResponseConnection {
   #response: NodeResponse | null = null;
   /** The next request is served in a later callback, which is already scheduled. */
   #isDeferred = false;
+  #onResumed: (() => void) | null = null;
   #isAdvancing = false;
   #isSocketPaused = false;
   #isClosing = false;
@@ -69,7 +70,8 @@ export class NodeHttpConnection implements ResponseConnection {
     if (this.#isClosing) return;
     const wasIdle = this.#isIdle;
     if (this.#parser.isInBody) this.#countBody(length);
-    if (wasIdle && !this.#isDeferred && this.#input?.mustHold(length) === true) this.#input.hold(this.#defer());
+    if (this.#awaitsRequest && !this.#isDeferred && this.#input?.mustHold(length) === true)
+      this.#input.hold(this.#defer());
     this.#parser.feed(bytes, length);
     this.output.cork();
     this.#advance();
@@ -78,14 +80,18 @@ export class NodeHttpConnection implements ResponseConnection {
     if (wasIdle && !this.#isIdle) this.restartTimeout();
   }
 
-  /** Resolves when the current response has left, if there is one, or the connection has closed. */
+  /** Resolves when the response to the current or held request has left, or the connection has closed. */
   flushed(): Promise<void> {
     if (this.#socket.destroyed) return Promise.resolve();
     return new Promise((resolve) => {
       const awaitOutput = (): void => this.output.whenSent(resolve);
       this.#socket.once('close', () => resolve());
-      if (this.#response === null) awaitOutput();
-      else this.#response.onEnded = awaitOutput;
+      const awaitResponse = (): void => {
+        if (this.#response === null) awaitOutput();
+        else this.#response.onEnded = awaitOutput;
+      };
+      if (this.#isDeferred) this.#onResumed = awaitResponse;
+      else awaitResponse();
     });
   }
 
@@ -137,7 +143,11 @@ export class NodeHttpConnection implements ResponseConnection {
 
   /** True between a response and the first byte of the next request. */
   get #isIdle(): boolean {
-    return this.#hasResponded && this.#response === null && !this.#parser.isInBody && !this.#parser.hasUnreadBytes;
+    return this.#hasResponded && this.#awaitsRequest;
+  }
+
+  get #awaitsRequest(): boolean {
+    return this.#response === null && !this.#parser.isInBody && !this.#parser.hasUnreadBytes;
   }
 
   #timeoutMs(): number {
@@ -186,11 +196,16 @@ export class NodeHttpConnection implements ResponseConnection {
       if (parser.isFinished) return this.#close();
       if (!parser.hasUnreadBytes) return;
       if (this.output.isSending) return this.output.whenSent(this.#defer());
-      if (count === MAX_REQUESTS_AT_ONCE) return clientInput.hold(this.#defer());
+      if (count === MAX_REQUESTS_AT_ONCE) return this.#yieldTurn();
       const head = parser.readHead();
       if (head === null) return;
       this.#serve(head);
     }
+  }
+
+  #yieldTurn(): void {
+    if (this.#input === null) setImmediate(this.#defer());
+    else this.#input.hold(this.#defer());
   }
 
   /** No further request is served until the returned function is called. */
@@ -200,6 +215,7 @@ export class NodeHttpConnection implements ResponseConnection {
       this.#isDeferred = false;
       this.#advance();
       if (this.#socket.readableEnded) this.#endOfInput();
+      this.#onResumed?.();
     };
   }
 

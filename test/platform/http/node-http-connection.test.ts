@@ -157,3 +157,12 @@ test('while each turn accepts a connection, a request is held, but not until the
   send(get('/'));
   assert.equal(statuses().length, 4);
 });
+
+test('the first request of a connection waits behind held requests, and a drain waits for its response', async () => {
+  const { input, connection, send, statuses } = connect();
+  input.hold(() => undefined);
+  send(get('/'));
+  assert.deepEqual(statuses(), []);
+  await connection.flushed();
+  assert.deepEqual(statuses(), [200]);
+});
