@@ -42,6 +42,7 @@ const BYTES_OF_CHANGE = 256;
 /** This many records are read at the same time, as each may need a block from the disk. */
 const READ_AT_ONCE = 64;
 /** The limits of one batch of lookups whose records have unknown sizes. */
+const FIRST_BATCH_READS = 8;
 const MAX_BATCH_READS = 128;
 const MAX_BATCH_BYTES = 512 << 10;
 const SLAB_BYTES = 128 << 10;
@@ -426,7 +427,8 @@ export class StoredChanges {
   #readBatch(changes: readonly Change[], from: number, offset: number): Promise<(FoundRecord | null)[]> {
     const engine = this.#engine;
     const reads: Promise<FoundRecord | null>[] = [];
-    const end = Math.min(changes.length, from + MAX_BATCH_READS);
+    // The estimate misses a large value behind a small newer version. So batches start small, and grow fourfold.
+    const end = Math.min(changes.length, from + MAX_BATCH_READS, FIRST_BATCH_READS + 4 * from);
     for (let i = from, bytes = 0; i < end && bytes < MAX_BATCH_BYTES; i++) {
       const { partition, revision } = changes[i]!;
       const key = keyOf(changes[i]!);
@@ -512,7 +514,6 @@ function moveTo(memory: PayloadSlabs, version: IndexedVersion, record: Uint8Arra
   version.kind = kindOfRecord(bytes, recordStart, version.revision);
 }
 
-/** The user's key in an expiry row. */
 /** Estimates the uncompressed size of the block that a lookup needs. */
 function missingBlockBytes({ blockedTable, blockedOn }: Hit): number {
   const { index, properties } = blockedTable!.meta;
@@ -520,6 +521,7 @@ function missingBlockBytes({ blockedTable, blockedOn }: Hit): number {
   return ((offsets[blockedOn + 1]! - offsets[blockedOn]!) * properties.rawBytes) / index.dataBytes;
 }
 
+/** The user's key in an expiry row. */
 function expiringKey({ value, valueStart, valueLength }: Cursor): Uint8Array {
   const start = recordPayloadStart(value, valueStart, valueLength);
   return copyBytes(value, start, valueStart + valueLength - start);

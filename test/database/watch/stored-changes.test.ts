@@ -105,7 +105,7 @@ test('a period without expiries is scanned once, and a longer period is scanned 
 });
 
 for (const [size, valueBytes, isExpected] of [
-  ['small', 10, (most: number) => most === 40],
+  ['small', 10, (most: number) => most === 32],
   ['large', 100_000, (most: number) => most <= 6],
 ] as const) {
   test(`${size} previous values are read from the disk in batches of limited bytes`, async (t) => {
