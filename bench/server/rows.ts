@@ -37,7 +37,6 @@ import { infer, predict } from './plugins/models.js';
 import { pluginRoute } from './plugins/plugin-route.js';
 import { againstMongo } from './queries/against-mongodb.js';
 import { besideScan } from './queries/beside-scan.js';
-import { findCost } from './queries/find-cost.js';
 import { indexedPut } from './queries/indexed-put.js';
 import { queryMemory } from './queries/query-memory.js';
 import { busyTransactions } from './busy-transactions.js';
@@ -74,7 +73,6 @@ export const rows: readonly Row[] = [
   importExport,
   longScans,
   againstMongo,
-  findCost,
   indexedPut,
   besideScan,
   queryMemory,
