@@ -81,7 +81,10 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
     .option('--keys-only', 'print only the keys, without their values')
     .option('--limit <count>', 'exit after printing this many events', wholeNumber(1))
     .addOption(
-      new Option('--progress-seconds <seconds>', 'how long the node may stay silent while nothing changes (default: 1)')
+      new Option(
+        '--progress-seconds <seconds>',
+        'the time between the heartbeats of an idle watch, 1 to 60; not with --until (default: 1)',
+      )
         .argParser(wholeNumber(1, MAX_PROGRESS_SECONDS))
         .conflicts('until'),
     )
