@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
+import type { Clock } from '../../../src/ports/clock.js';
 import { BYTES_PER_SYNC } from '../../../src/storage/engine/jobs/table-writer.js';
 import { bytesOf, newDisk, openHarness, StandingClock, write, type Harness } from './engine-harness.js';
 
@@ -66,4 +67,27 @@ test('the removal of a table pauses, but does not delay closing the engine', asy
   assert.equal(endedPauses, 0);
   await harness.engine.close();
   assert.equal(endedPauses, 2);
+});
+
+test('the tables of a dropped replica are removed with long pauses, which do not delay closing either', async (t) => {
+  const clock: Clock = new StandingClock();
+  const harness = await openHarness(newDisk(), { ...LARGE, clock });
+  await flushTwoTables(harness);
+  const timers = t.mock.method(clock, 'setTimer').mock;
+  const pauseMs = new Promise((resolve) => {
+    harness.disk.remove = async (path: string, pause?: () => Promise<void>) => {
+      const pausing = pause?.();
+      resolve(timers.calls.at(-1)?.arguments[0]);
+      await pausing;
+      harness.disk.blocking.remove(path);
+    };
+  });
+  const { replicas } = harness.engine;
+  await replicas.replace(
+    (replicaId) => ({ ...replicas.groupStates().get(1)!, replicaId }),
+    () => {},
+  );
+  assert.equal(await pauseMs, 100);
+  await harness.engine.close();
+  assert.ok(![...harness.disk.paths()].some((path) => path.endsWith('.sst')));
 });

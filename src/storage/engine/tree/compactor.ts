@@ -483,8 +483,10 @@ export class Compactor {
   }
 
   async #dropDeadTables(): Promise<void> {
-    const { versions } = this.#context;
-    if (deadTables(versions.current.version).length === 0) return;
+    const { versions, space } = this.#context;
+    const dead = deadTables(versions.current.version);
+    if (dead.length === 0) return;
+    for (const { table } of dead) versions.removeSlowly(table.fileNumber, () => space.isInReserve);
     await versions.commit((version) => ({
       removed: deadTables(version).map(({ level, table }) => ({ level, fileNumber: table.fileNumber })),
     }));

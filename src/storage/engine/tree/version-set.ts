@@ -17,6 +17,8 @@ const RESERVED_FILE_NUMBERS = 1000;
 const REMOVAL_PAUSE_MS = 5;
 /** If more tables wait for their removal, the pauses end, so that removals keep up with compactions. */
 const MAX_PACED_REMOVALS = 64;
+/** A dropped replica, such as the parent of a split, frees gigabytes at once. Its removal has longer pauses. */
+const SLOW_REMOVAL_PAUSE_MS = 100;
 const MANIFEST_APPEND = 'manifest append';
 
 /** A version with its open tables, level by level in the version's order. */
@@ -50,6 +52,12 @@ export class VersionSet {
   /** Removing a large file takes long. Concurrent removals would occupy libuv's pool, which reads need too. */
   readonly #removalPermit = new Semaphore(1);
   readonly #removals = new Set<Promise<void>>();
+  /** Slow removals have their own permit, so that they do not delay the removals after compactions. */
+  readonly #slowRemovalPermit = new Semaphore(1);
+  /** By file number: tells whether the slow removal of that table must hurry. */
+  readonly #slowTables = new Map<number, () => boolean>();
+  #slowRemovals = 0;
+  #removalWaiters = 0;
 
   /** `tables`: the open tables of `version`. */
   constructor(
@@ -174,7 +182,14 @@ export class VersionSet {
 
   /** Resolves when the tables that no reader pins have released their disk space. */
   async whenRemoved(): Promise<void> {
+    this.#removalWaiters++;
     while (this.#removals.size > 0) await Promise.all(this.#removals);
+    this.#removalWaiters--;
+  }
+
+  /** Call this before the commit that removes the table. */
+  removeSlowly(fileNumber: number, mustHurry: () => boolean): void {
+    this.#slowTables.set(fileNumber, mustHurry);
   }
 
   #withReservation(version: Version, edit: VersionEdit): VersionEdit {
@@ -223,14 +238,26 @@ export class VersionSet {
     if (this.#store.isClosed) return;
     const removal = this.#store
       .close(fileNumber)
-      .then(() => this.#removalPermit.run(() => this.#store.remove(fileNumber, () => this.#pauseRemoval())))
+      .then(() => this.#removeFile(fileNumber))
       .catch((error: unknown) => this.#onError(error))
       .finally(() => void this.#removals.delete(removal));
     this.#removals.add(removal);
   }
 
-  async #pauseRemoval(): Promise<void> {
-    const isUrgent = this.#retry.needsSpace || this.#removals.size > MAX_PACED_REMOVALS;
-    if (!isUrgent) await this.#retry.sleep(REMOVAL_PAUSE_MS);
+  #removeFile(fileNumber: number): Promise<void> {
+    const mustHurry = this.#slowTables.get(fileNumber);
+    this.#slowTables.delete(fileNumber);
+    const remove = (): Promise<void> => this.#store.remove(fileNumber, () => this.#pauseRemoval(mustHurry));
+    if (mustHurry === undefined) return this.#removalPermit.run(remove);
+    this.#slowRemovals++;
+    return this.#slowRemovalPermit.run(remove).finally(() => this.#slowRemovals--);
+  }
+
+  /** Only a slow removal has `mustHurry`. */
+  async #pauseRemoval(mustHurry?: () => boolean): Promise<void> {
+    if (this.#retry.needsSpace) return;
+    if (mustHurry === undefined) {
+      if (this.#removals.size - this.#slowRemovals <= MAX_PACED_REMOVALS) await this.#retry.sleep(REMOVAL_PAUSE_MS);
+    } else if (this.#removalWaiters === 0 && !mustHurry()) await this.#retry.sleep(SLOW_REMOVAL_PAUSE_MS);
   }
 }
