@@ -16,7 +16,7 @@ import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { momentOption, pastMoment, revisionOf, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { wholeNumber } from '../../input/numbers.js';
+import { seconds, wholeNumber } from '../../input/numbers.js';
 import {
   cell,
   colour,
@@ -82,10 +82,10 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
     .option('--limit <count>', 'exit after printing this many events', wholeNumber(1))
     .addOption(
       new Option(
-        '--progress-seconds <seconds>',
-        'the time between the heartbeats of an idle watch, 1 to 60; not with --until (default: 1)',
+        '--progress-seconds <duration>',
+        'the time between the heartbeats of an idle watch, kept within 1s to 1m; not with --until (default: 1s)',
       )
-        .argParser(wholeNumber(1, MAX_PROGRESS_SECONDS))
+        .argParser(seconds)
         .conflicts('until'),
     )
     .addHelpText(
@@ -120,7 +120,8 @@ function requireStart({ since, initial }: Options, untilMs: number): void {
 }
 
 async function runWatch(terminal: Terminal, prefixes: readonly string[], options: Options): Promise<void> {
-  const { key, limit = Infinity, progressSeconds = 1 } = options;
+  const { key, limit = Infinity } = options;
+  const progressSeconds = Math.min(Math.floor(options.progressSeconds ?? 1) || 1, MAX_PROGRESS_SECONDS);
   if (key !== undefined && prefixes.length > 0) throw new UsageError('pass either a prefix or --key, not both');
   if (options.until !== undefined && 'timeMs' in options.until) requireStart(options, options.until.timeMs);
   const prefix = prefixes.length === 0 ? '' : prefixes.map((each) => keyOf(each, options));
