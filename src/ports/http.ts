@@ -100,8 +100,8 @@ export interface HttpRequest {
  */
 export interface HttpResponse {
   /**
-   * True during the route's handler if the client waits for `100 Continue`. A handler that rejects the request sets this
-   * to false, and must close the connection. uWebSockets.js sends `100 Continue` before it calls the handler.
+   * True during the route's handler if the client waits for `100 Continue`. A handler that rejects the request sets
+   * this to false, and must close the connection. uWebSockets.js sends `100 Continue` before it calls the handler.
    */
   owesContinue?: boolean;
   /**

@@ -55,7 +55,9 @@ export interface Connection extends Certified {
    * follows then.
    */
   write(bytes: Uint8Array, isComplete?: boolean): void;
-  /** The bytes that the system has taken, and that the other end has not acknowledged. 0 if the system does not tell. */
+  /**
+   * The bytes that the system has taken, and that the other end has not acknowledged. 0 if the system does not tell.
+   */
   sendQueueBytes?(): number;
   /**
    * Counts `bytes` of a client's requests. Returns true if clients have used up their time in this loop turn. The owner

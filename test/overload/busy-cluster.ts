@@ -1,4 +1,5 @@
-// Clients saturate both ports of one of three nodes. Everybody else must still be served (rule busy-nodes-starve-nobody).
+// Clients saturate both ports of one of three nodes. Everybody else must still be served (rule
+// busy-nodes-starve-nobody).
 
 import fs from 'node:fs';
 import path from 'node:path';

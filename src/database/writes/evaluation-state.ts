@@ -85,7 +85,9 @@ export class EvaluationState implements State {
     return this.#missing.splice(0);
   }
 
-  /** The users' keys that an evaluation has not found in memory, and has done without. Null if it has missed nothing. */
+  /**
+   * The users' keys that an evaluation has not found in memory, and has done without. Null if it has missed nothing.
+   */
   unreadUserKeys(): Key[] | null {
     if (this.#missing.length === 0) return null;
     return this.#missing.filter(({ namespace }) => namespace === USER_DATA).map(({ key }) => key);

@@ -1,8 +1,9 @@
 // A write deletes the expiry row of the value that it replaces. But a put never waits for the disk, so it cannot know
 // the row of a value that is not in memory. If sessions last for a month, such rows would pile up for a month.
 //
-// So after such a *blind renewal*, the leader reads the replaced version in the background, and deletes the rows of many
-// renewals in one entry. Only disk space depends on this: a row that is missed reports no expiry, and expires by itself.
+// So after such a *blind renewal*, the leader reads the replaced version in the background, and deletes the rows of
+// many renewals in one entry. Only disk space depends on this: a row that is missed reports no expiry, and expires by
+// itself.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { groupBy } from '../../base/group-by.js';

@@ -3,8 +3,8 @@
  * - Pipelined requests are served one after the other, and the socket is not read while many wait. So responses do not
  *   pile up, and nothing is executed behind a response that closes the connection.
  * - Timeouts count progress, so a slow client may take as long as it needs, and a silent client may not.
- * - A client that closes its half still gets its responses (RFC 9112, section 9.6). A client that has disconnected looks
- *   the same until it answers a write with a reset. So a half-closed connection is probed with writes.
+ * - A client that closes its half still gets its responses (RFC 9112, section 9.6). A client that has disconnected
+ *   looks the same until it answers a write with a reset. So a half-closed connection is probed with writes.
  */
 import type { Socket } from 'node:net';
 import { HTTP_TIMEOUT_MS, IDLE_TIMEOUT_MS, MIN_BODY_PROGRESS_BYTES, READER_TIMEOUT_MS } from '../../ports/http.js';

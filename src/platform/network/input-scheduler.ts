@@ -2,9 +2,10 @@
 // With 1,000 busy clients, a turn would take seconds. Peers, health checks, new clients and all work that proceeds once
 // in each turn would then starve (rule busy-nodes-starve-nobody).
 //
-// So the requests of clients get a time budget in each turn. Further requests are *held*, and served in order of arrival
-// at the end of this turn and of the next turns. Peers and the management port are never held. While every turn brings a
-// new connection, all requests are held for several turns. These turns are short, and empty the queue of connections.
+// So the requests of clients get a time budget in each turn. Further requests are *held*, and served in order of
+// arrival at the end of this turn and of the next turns. Peers and the management port are never held. While every turn
+// brings a new connection, all requests are held for several turns. These turns are short, and empty the queue of
+// connections.
 
 import { LinkedList } from '../../base/linked-list.js';
 

@@ -1,6 +1,6 @@
-// A long response leaves in pieces. With one piece in each turn of the event loop, a watch would fall behind its writers
-// as the turns get longer. Without any limit, a fast reader would block the loop. So beyond their first piece of a turn,
-// all responses share a time budget that equals the budget of the input (rule busy-nodes-starve-nobody).
+// A long response leaves in pieces. With one piece in each turn of the event loop, a watch would fall behind its
+// writers as the turns get longer. Without any limit, a fast reader would block the loop. So beyond their first piece
+// of a turn, all responses share a time budget that equals the budget of the input (rule busy-nodes-starve-nobody).
 
 import { setImmediate } from 'node:timers';
 import { MIN_BUDGET_MS } from './input-scheduler.js';

@@ -2,8 +2,8 @@
 // client that reads steadily looks like a client that has stopped. The length of the socket's send queue shows the
 // difference. Node.js has no call for that length, so it is read from the kernel's tables of sockets.
 //
-// Such a table comes in reads of 4 KiB, and each asynchronous read would wait for a turn of a busy event loop. The reads
-// are therefore synchronous. They need no disk, and happen only before a client may be disconnected.
+// Such a table comes in reads of 4 KiB, and each asynchronous read would wait for a turn of a busy event loop. The
+// reads are therefore synchronous. They need no disk, and happen only before a client may be disconnected.
 
 import { readFileSync } from 'node:fs';
 import { isIPv4, type Socket } from 'node:net';

@@ -57,8 +57,8 @@ export function parseTxn(scanner: JsonScanner, body: Uint8Array, partitionCount:
 }
 
 /**
- * Finds the keys of a transaction, in the order of `keysOf`, at a fraction of the cost of `parseTxn`. Returns no keys if
- * the transaction only reads, or if it needs the parser. In a valid transaction without escapes, the first letter
+ * Finds the keys of a transaction, in the order of `keysOf`, at a fraction of the cost of `parseTxn`. Returns no keys
+ * if the transaction only reads, or if it needs the parser. In a valid transaction without escapes, the first letter
  * identifies each list, the members "key" and "op", and the operation "get".
  */
 export function skimWritingTxn(scanner: JsonScanner, body: Uint8Array, partitionCount: number): Key[] {
