@@ -27,7 +27,7 @@ const CALLS = [
   'persisted',
   'ready',
   'transferLeadership',
-  'holdCommit',
+  'setCommitFence',
   'entriesLoaded',
   'compact',
 ] as const;

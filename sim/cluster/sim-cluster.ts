@@ -775,7 +775,7 @@ export class SimCluster {
       'parts taken over': replicaReads.failures,
       'keys read by workers': scanPool.keys.worker,
       'steps of index builds and removals': indexes.stats.stepsAppended,
-      'index builds that met an older lock': indexes.stats.waitsForOlderLocks,
+      'index builds that met an older lock': indexes.stats.waitsForOlderIntents,
       'queries planned again': queries.stats.replans,
     };
     for (const [what, count] of Object.entries(done)) this.#reached.count(what, count);

@@ -36,7 +36,7 @@ const LOGGED_FAILURE = 8;
 export class IndexBuilder {
   readonly #options: IndexBuilderOptions;
   readonly #pacer: Pacer;
-  readonly #counts: WorkCounts = { stepsAppended: 0, waitsForOlderLocks: 0, buildsResumed: 0 };
+  readonly #counts: WorkCounts = { stepsAppended: 0, waitsForOlderIntents: 0, buildsResumed: 0 };
   /** The work that is in progress, by partition. */
   readonly #running = new Map<number, PartitionWork>();
   #isWatching = false;

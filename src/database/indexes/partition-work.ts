@@ -44,7 +44,7 @@ const MAX_LOCK_WAIT_MS = 1000;
 export interface WorkCounts {
   stepsAppended: number;
   /** Builds that found an intent from before their index. */
-  waitsForOlderLocks: number;
+  waitsForOlderIntents: number;
   /** Builds that resumed from a progress row. */
   buildsResumed: number;
 }
@@ -180,7 +180,7 @@ export class PartitionWork implements StepOwner {
     if (!records.isRead(partition)) return false;
     const hasOlder = records.of(partition).intents.values.some(({ revision }) => revision < task.revision);
     if (!hasOlder) return true;
-    if (!task.hasWaited) counts.waitsForOlderLocks++;
+    if (!task.hasWaited) counts.waitsForOlderIntents++;
     task.hasWaited = true;
     return false;
   }

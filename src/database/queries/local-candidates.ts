@@ -1,7 +1,7 @@
 import { prefixRange } from '../../base/key-ranges.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import type { RequestedReplicas, ReplicaReadServerOptions } from '../reads/replica-reads/replica-read-server.js';
-import type { Gate } from '../transactions/lock-gate.js';
+import type { Gate } from '../transactions/intent-gate.js';
 import type { Collector, Task } from './collector.js';
 import type { Candidates, Planner } from './plan.js';
 import { ScanCandidates, type ScanCandidatesOptions } from './scan-candidates.js';

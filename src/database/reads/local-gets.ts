@@ -54,12 +54,12 @@ type Basis = 'alone' | Confirmed | ReadConfirmation;
 type Verdict = 'found' | 'absent' | 'expired' | 'blocked';
 
 /** Most transactions end much sooner. It takes three round trips more to ask, resolve and commit. */
-const LOCK_TIMEOUT_MS = 250;
+const INTENT_TIMEOUT_MS = 250;
 
 type Since = Pick<OpenIntent, 'revision' | 'sinceMs'>;
 
-/** Stands for a key that may have been locked at any time. */
-const NOT_KNOWN: Since = { revision: 1, sinceMs: 0 };
+/** Until a partition has loaded its intents, a stale read assumes that its key has the oldest possible intent. */
+const OLDEST_INTENT: Since = { revision: 1, sinceMs: 0 };
 
 type ShowNewest<T> = (newest: FoundRecord | null, at: Revision) => T | Promise<T>;
 
@@ -208,13 +208,13 @@ export class LocalGets {
     const isStale = options.consistency === 'stale';
     const confirmed = alone ? null : isStale ? await this.#freshness.last(group) : await this.#freshness.pass(group);
     const now = confirmed === null ? this.#host.now() : confirmed.timestamp;
-    const passLocks = (): Promise<void> | null =>
+    const passIntents = (): Promise<void> | null =>
       isStale
         ? null
         : this.#transactions.gate.pass([group], now, (locked) => compareBytes(locked, bytes) === 0, LATEST);
-    const passing = passLocks();
+    const passing = passIntents();
     if (passing !== null) await passing;
-    const lock = isStale ? await this.#lockMet(group, bytes, now) : null;
+    const intent = isStale ? await this.#undecidedIntent(group, bytes, now) : null;
     const complete = isStale ? Infinity : this.#options.timestamps.completeUpTo(group.partition);
     let version = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
     const expiry = version === null ? 0 : recordExpiresAt(version.record, 0);
@@ -222,12 +222,12 @@ export class LocalGets {
       failpoint('server-expiry-met');
       await this.#options.timestamps.complete(group.partition, expiry, now);
       // A transaction that has found the value may have locked it just before.
-      const passingAgain = passLocks();
+      const passingAgain = passIntents();
       if (passingAgain !== null) await passingAgain;
       version = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
     }
     if (isStale) {
-      const states = [confirmed, lock === null ? null : this.#stateBefore(lock, alone)];
+      const states = [confirmed, intent === null ? null : this.#stateBefore(intent, alone)];
       const ages = states.map((state) => (state === null ? 0 : this.#freshness.stalenessMs(state)));
       options.onStaleness?.(Math.max(...ages));
     }
@@ -250,14 +250,14 @@ export class LocalGets {
    * Returns the intent on the key of a stale read, if the outcome of its transaction is not known
    * in time. The transaction may have committed.
    */
-  async #lockMet(group: Group, key: Uint8Array, now: Revision): Promise<Since | null> {
+  async #undecidedIntent(group: Group, key: Uint8Array, now: Revision): Promise<Since | null> {
     const { records, gate } = this.#transactions;
     const { partition } = group;
     const isKey = (locked: Uint8Array): boolean => compareBytes(locked, key) === 0;
-    const timeoutMs = LOCK_TIMEOUT_MS + 3 * this.#options.roundTrips.longestMs;
+    const timeoutMs = INTENT_TIMEOUT_MS + 3 * this.#options.roundTrips.longestMs;
     const passing = gate.pass([group], now, isKey, LATEST, timeoutMs);
     if (passing === null || (await succeedsWithin(this.#options.clock, passing, timeoutMs))) return null;
-    return records.isRead(partition) ? records.holderOf(partition, key) : NOT_KNOWN;
+    return records.isRead(partition) ? records.holderOf(partition, key) : OLDEST_INTENT;
   }
 
   /** What was read from a locked key was current when the intent was written. */

@@ -16,7 +16,7 @@ import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { MAX_MEMORY_WAIT_MS } from '../../ports/memory-budget.js';
 import { MAX_PAGE_WAIT_MS } from '../../ports/response-memory.js';
-import { passLocks, readableSpaces, type ReadReplicas } from './replica-checks.js';
+import { passIntents, readableSpaces, type ReadReplicas } from './replica-checks.js';
 import { CursorItem } from './record-view.js';
 import { InvisibleRun } from './invisible-run.js';
 import type { Scan, TakeItem } from './scan.js';
@@ -155,7 +155,7 @@ export class NodeScan implements Scan {
 
   /** Waits for intents, and only then for memory, because other scans must not wait for these intents. */
   #prepareCursor(): Promise<void> | null {
-    const passing = passLocks(this.#options, this.#range);
+    const passing = passIntents(this.#options, this.#range);
     if (this.#options.engine.seekMemory?.hasLargeBlocks !== true) return passing;
     return passing === null ? this.#reserveSeek() : passing.then(() => this.#reserveSeek() ?? undefined);
   }

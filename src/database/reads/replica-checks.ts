@@ -7,7 +7,7 @@ import type { Revision } from '../../base/times.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Gate } from '../transactions/lock-gate.js';
+import type { Gate } from '../transactions/intent-gate.js';
 import { mustBeKept } from './history-gone.js';
 
 export interface ReadReplicas {
@@ -22,7 +22,7 @@ export interface ReadReplicas {
 }
 
 /** Waits for the intents in the range. This is repeated for each cursor, as a replica may have been replaced. */
-export function passLocks({ gate, groups, revision }: ReadReplicas, range: KeyRange): Promise<void> | null {
+export function passIntents({ gate, groups, revision }: ReadReplicas, range: KeyRange): Promise<void> | null {
   if (gate === undefined) return null;
   const { startKey, endKey } = range;
   const isInRange = (key: Uint8Array): boolean =>

@@ -27,7 +27,7 @@ import { RecordView, VersionCopies } from './record-view.js';
 import { readVersion } from './read-version.js';
 import { TableReads, type TableReadsOptions } from './table-reads.js';
 import type { MultiGetResult, ReadOptions, Scan, ScanOptions } from './scan.js';
-import type { Gate } from '../transactions/lock-gate.js';
+import type { Gate } from '../transactions/intent-gate.js';
 import { keyName, type Key } from '../commands/key.js';
 
 export interface SnapshotReadsOptions extends Pick<TableReadsOptions, 'readChunk'> {
@@ -70,7 +70,7 @@ export class SnapshotReads {
     const pinned = options.everywhere === true && at === 0 ? this.#allPartitions : partitions;
     return readAt(this.#options, at, pinned, (timestamp) => {
       const here = this.#partitionsHere(timestamp, partitions);
-      const passing = this.#passLocks(timestamp, here, wanted);
+      const passing = this.#passIntents(timestamp, here, wanted);
       if (passing === null) return this.#getAt(timestamp, wanted, here, options);
       // A replica may have left meanwhile. A replica that has just caught up was not checked for intents.
       return passing.then(() => this.#getAt(timestamp, wanted, this.#partitionsHere(timestamp, here), options));
@@ -179,13 +179,13 @@ export class SnapshotReads {
   /**
    * Waits for the intents in the partitions that are read here. Other nodes do the same for theirs.
    */
-  #passLocks(
+  #passIntents(
     timestamp: PinnedTimestamp,
     partitions: readonly number[],
     wanted: readonly WantedKey[],
   ): Promise<void> | null {
     const { groups, gate } = this.#options;
-    // Most reads meet no lock and need no set.
+    // Most reads meet no intent and need no set.
     let names: ReadonlySet<string> | null = null;
     const isWanted = (key: Uint8Array): boolean => {
       names ??= new Set(wanted.map((each) => keyName(each.key)));

@@ -3,7 +3,7 @@ import type { Engine } from '../../storage/engine/engine.js';
 import type { SharedScan } from '../../storage/engine/shared-scan.js';
 import type { PinnedTimestamp } from './timestamps/read-timestamps.js';
 import { indexesOf, type ReplicaReads } from './replica-reads/replica-reads.js';
-import { passLocks, readableSpaces, type ReadReplicas } from './replica-checks.js';
+import { passIntents, readableSpaces, type ReadReplicas } from './replica-checks.js';
 import type { BackupChunk, ChunkRequest } from './backup-chunks/chunk-rpc.js';
 
 /** A job stops when it has enough lines. A larger morsel thus costs little, and saves the seeks of a second morsel. */
@@ -31,7 +31,7 @@ export async function readMorsel<T>(
   lineBytes: number,
   job: (scan: SharedScan) => Promise<T>,
 ): Promise<T> {
-  const passing = passLocks(replicas, { startKey, endKey: null });
+  const passing = passIntents(replicas, { startKey, endKey: null });
   if (passing !== null) await passing;
   const range = { spaces: readableSpaces(replicas), startKey, endKey: null, at: replicas.revision };
   const morsel = replicas.engine.shareMorsel(range, MORSEL_BYTES_PER_LINE_BYTE * lineBytes);

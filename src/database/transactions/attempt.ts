@@ -7,7 +7,7 @@ import type { Age } from '../writes/step.js';
  * have the same id, so a late message is never attributed to the wrong attempt.
  */
 export interface Attempt {
-  /** The primary partition. proto/peer.proto calls it `home`. */
+  /** The primary partition. */
   readonly primary: number;
   readonly term: number;
   readonly number: number;

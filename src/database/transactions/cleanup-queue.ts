@@ -58,5 +58,5 @@ export class CleanupStep extends Step {
 }
 
 export function deleteCommitRecords(attempts: readonly Attempt[], rows: RowWriter): void {
-  for (const attempt of attempts) rows.delete(TRANSACTIONS, recordKey('decision', attempt.primary, attempt));
+  for (const attempt of attempts) rows.delete(TRANSACTIONS, recordKey('commit-record', attempt.primary, attempt));
 }

@@ -138,7 +138,7 @@ export class CommitStep extends Step {
       writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
       const partitions = others.map(({ part }) => part.partition);
       const record = encodeCommitRecord({ succeeded, partitions });
-      rows.put(TRANSACTIONS, recordKey('decision', primary.partition, live.attempt), record, 0, '');
+      rows.put(TRANSACTIONS, recordKey('commit-record', primary.partition, live.attempt), record, 0, '');
       this.#succeeded = succeeded;
       return { revision, succeeded, results };
     } catch (error) {

@@ -184,7 +184,7 @@ export class Coordinator {
         return 'open';
       }
       // The client may have been told that the outcome is unknown, but the entry can still commit.
-      const isComing = group.findUnapplied(TRANSACTIONS, recordKey('decision', attempt.primary, attempt));
+      const isComing = group.findUnapplied(TRANSACTIONS, recordKey('commit-record', attempt.primary, attempt));
       if (!isComing || bugPlanted('txn-given-up-after-deciding')) return 'over';
       if (bugPlanted('txn-outcome-before-commit') && live?.commitRecord) return live.commitRecord;
       const isApplied = await this.#whenDecided(group, live).then(

@@ -1,7 +1,7 @@
 import type { Revision } from '../../base/times.js';
 import type { Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
-import { decodeCommitRecord, decodeLockClaim, type CommitRecord, type LockClaim } from './records.js';
+import { decodeCommitRecord, decodeIntentHeader, type CommitRecord, type IntentHeader } from './records.js';
 
 // Rows of the namespace TRANSACTIONS that are not deleted yet. Every replica has them in memory,
 // but only leaders and readers look into them, so they are decoded lazily.
@@ -22,7 +22,7 @@ export class OpenIntent {
   /** Its keys are in the index of `OpenRecords`. */
   isIndexed = false;
   readonly #row: Uint8Array;
-  #claim: LockClaim | null = null;
+  #header: IntentHeader | null = null;
 
   /** The bytes of `row` must not change. */
   constructor(attempt: Attempt, row: Uint8Array, revision: Revision, sinceMs: number) {
@@ -40,8 +40,8 @@ export class OpenIntent {
     return this.#read().keys;
   }
 
-  #read(): LockClaim {
-    return (this.#claim ??= decodeLockClaim(this.#row));
+  #read(): IntentHeader {
+    return (this.#header ??= decodeIntentHeader(this.#row));
   }
 }
 

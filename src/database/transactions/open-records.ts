@@ -195,7 +195,7 @@ export class OpenRecords {
     if (records.changed === null) this.unreadCount++;
     const changed = (records.changed = new Set<string>());
     const attempt = async (pauseMs: number): Promise<void> => {
-      // If another replica comes meanwhile, the rows are read by its own call.
+      // If the partition's replica is replaced during the scan, `#read` is called again, and this call stops.
       const isCurrent = (): boolean => records.changed === changed && !this.#isClosed;
       if (!isCurrent()) return;
       try {
@@ -239,9 +239,9 @@ export class OpenRecords {
 
   #add(records: Records, kind: RecordKind, attempt: Attempt, row: Uint8Array, revision: Revision): void {
     const { intents, commitRecords } = records;
-    if ((kind === 'lock' ? intents : commitRecords).has(attempt)) return;
+    if ((kind === 'intent' ? intents : commitRecords).has(attempt)) return;
     const sinceMs = this.#options.clock.monotonicMs();
-    if (kind === 'decision') {
+    if (kind === 'commit-record') {
       commitRecords.set(attempt, new OpenCommitRecord(attempt, row, revision, sinceMs));
       this.commitRecordCount++;
       return;
@@ -253,7 +253,7 @@ export class OpenRecords {
   }
 
   #remove(records: Records, kind: RecordKind, attempt: Attempt): void {
-    if (kind === 'decision') {
+    if (kind === 'commit-record') {
       if (records.commitRecords.delete(attempt) !== undefined) this.commitRecordCount--;
       return;
     }

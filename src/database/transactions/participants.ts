@@ -23,7 +23,7 @@ import { PrepareStep, type Vote } from './prepare-step.js';
 import type { OpenCommitRecord, OpenIntent } from './open-record.js';
 import type { OpenRecords } from './open-records.js';
 import type { Outcomes } from './outcomes.js';
-import { END_LOCK, LOCK, type ResolveRequest, type PrepareRequest } from './rpcs.js';
+import { RESOLVE, PREPARE, type ResolveRequest, type PrepareRequest } from './rpcs.js';
 import { txnFields, txnOf } from '../commands/txn-codec.js';
 import type { TxnPart } from '../commands/txn-parts.js';
 
@@ -108,7 +108,7 @@ export class Participants {
     return withAllowance(live, (allowance) => {
       const request = { partition, attempt, age, txn: txnFields(txn), retry, mayQueue, allowance };
       const prepareHere = (): Promise<Vote> => this.#prepareHere(request, txn, deadlineMs - clock.monotonicMs());
-      return calls.ask(partition, LOCK, request, prepareHere, deadlineMs);
+      return calls.ask(partition, PREPARE, request, prepareHere, deadlineMs);
     });
   }
 
@@ -134,7 +134,7 @@ export class Participants {
   resolve(request: ResolveRequest): Promise<boolean> {
     const { calls, clock, logger } = this.#options;
     return calls
-      .ask(request.partition, END_LOCK, request, this.answerEnd, clock.monotonicMs() + RESOLVE_TIMEOUT_MS)
+      .ask(request.partition, RESOLVE, request, this.answerResolve, clock.monotonicMs() + RESOLVE_TIMEOUT_MS)
       .then(
         () => true,
         (error: unknown) => {
@@ -150,7 +150,7 @@ export class Participants {
   // --- Requests from this node and from others.
 
   /** Fails with `key_locked`, or with what is wrong with this part of the transaction. */
-  answerLock(request: PrepareRequest, timeoutMs: number): Promise<Vote> {
+  answerPrepare(request: PrepareRequest, timeoutMs: number): Promise<Vote> {
     return this.#prepareHere(request, txnOf(request.txn, this.#options.host.groups.length), timeoutMs);
   }
 
@@ -186,7 +186,7 @@ export class Participants {
     });
   }
 
-  readonly answerEnd = (request: ResolveRequest): Promise<null> =>
+  readonly answerResolve = (request: ResolveRequest): Promise<null> =>
     new Promise((resolve, reject) => {
       const done: Done = (outcome) => (outcome instanceof CairnError ? reject(outcome) : resolve(null));
       const refusal = this.#beginResolve(request, done);
@@ -284,7 +284,12 @@ export class Participants {
         // A live coordinator sends the outcome by itself. If it is slow, polling only adds load.
         if (outcome === 'open') pauseMs = Math.min(LONGEST_ASK_PAUSE_MS, clock.monotonicMs() - intent.sinceMs);
         if (outcome === undefined || outcome === 'open' || outcome === 'not-known') return;
-        await this.answerEnd({ partition, attempt, committed: outcome === 'over' ? null : outcome, canWait: false });
+        await this.answerResolve({
+          partition,
+          attempt,
+          committed: outcome === 'over' ? null : outcome,
+          canWait: false,
+        });
       })
       .catch(errorOrThrow)
       .finally(() => (intent.askDueMs = clock.monotonicMs() + pauseMs));

@@ -170,7 +170,7 @@ export class PrepareStep extends Step {
       success: success.changes,
       failure: failure.changes,
     });
-    const key = recordKey('lock', group.partition, attempt);
+    const key = recordKey('intent', group.partition, attempt);
     // Both this entry and the one that resolves the intent must fit, or it would stay for ever.
     const own = ROW_OVERHEAD_BYTES + key.bytes.length;
     const needed = own + Math.max(record.length, ...sizes.map(({ bytes }) => bytes));
@@ -192,7 +192,7 @@ export class PrepareStep extends Step {
   #prepareRefusal(problem: CairnError, { state, revision, rows }: Evaluation): PreparedPart {
     const { group, attempt, age } = this.#options;
     const record = encodeIntent({ age, keys: [this.keys[0]!.bytes], success: [], failure: [], indexEpoch: 0 });
-    rows.put(TRANSACTIONS, recordKey('lock', group.partition, attempt), record, 0, '');
+    rows.put(TRANSACTIONS, recordKey('intent', group.partition, attempt), record, 0, '');
     const refused = { problem, results: [] };
     return { revision, holds: false, ends: LATEST, schemaEpoch: state.schemaEpoch, success: refused, failure: refused };
   }

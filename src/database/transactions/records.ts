@@ -22,15 +22,15 @@ import type { Change } from '../commands/txn-view.js';
  * An attempt is `<primary>.<term>.<number>`. The partition makes the keys of all partitions
  * different, so one scan can read them together.
  */
-export type RecordKind = 'lock' | 'decision';
+export type RecordKind = 'intent' | 'commit-record';
 
 /** The keys that an intent locks, and the age of its transaction. */
-export interface LockClaim {
+export interface IntentHeader {
   readonly age: Age;
   readonly keys: readonly Uint8Array[];
 }
 
-export interface Intent extends LockClaim {
+export interface Intent extends IntentHeader {
   readonly success: readonly Change[];
   readonly failure: readonly Change[];
   /**
@@ -53,8 +53,9 @@ const scratch = new Uint8Array(80);
 
 /** Writes the key digit by digit: through a string it takes several times as long. */
 export function recordKey(kind: RecordKind, partition: number, { primary, term, number }: Attempt): Key {
-  for (let i = 0; i < kind.length; i++) scratch[i] = kind.charCodeAt(i);
-  let at = writeDecimal(kind.length, SLASH, partition);
+  const prefix = kind === 'intent' ? 'lock' : 'decision';
+  for (let i = 0; i < prefix.length; i++) scratch[i] = prefix.charCodeAt(i);
+  let at = writeDecimal(prefix.length, SLASH, partition);
   at = writeDecimal(at, SLASH, primary);
   at = writeDecimal(at, DOT, term);
   at = writeDecimal(at, DOT, number);
@@ -74,7 +75,7 @@ function writeDecimal(at: number, separator: number, value: number): number {
 
 /** Returns the kind of the row whose key begins at `start`. */
 export function kindOfRecord(bytes: Uint8Array, start: number): RecordKind {
-  return bytes[start] === 'd'.charCodeAt(0) ? 'decision' : 'lock';
+  return bytes[start] === 'd'.charCodeAt(0) ? 'commit-record' : 'intent';
 }
 
 /** The attempt that the key of a row names. */
@@ -114,7 +115,7 @@ export function decodeIntent(bytes: Uint8Array, partitionCount: number): Intent 
 }
 
 /** Decodes an intent without the values that it will store. */
-export function decodeLockClaim(bytes: Uint8Array): LockClaim {
+export function decodeIntentHeader(bytes: Uint8Array): IntentHeader {
   const { age, keys } = decodePeerMessage(peerWire.LockRecord, bytes);
   return { age: ageOf(age), keys };
 }

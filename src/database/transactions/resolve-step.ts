@@ -43,7 +43,7 @@ export class ResolveStep extends Step {
     super();
     this.#options = options;
     this.attempt = options.attempt;
-    this.#key = recordKey('lock', options.group.partition, options.attempt);
+    this.#key = recordKey('intent', options.group.partition, options.attempt);
   }
 
   override get above(): Revision {

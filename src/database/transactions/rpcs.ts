@@ -26,8 +26,7 @@ import type { TxnAnswerFields, TxnFields } from '../commands/txn-codec.js';
 import { WRITTEN } from '../commands/txn-view.js';
 import type { OperationResult } from '../commands/content.js';
 
-// The RPCs of two-phase commit. They have the names of proto/peer.proto: LOCK prepares, END_LOCK
-// resolves.
+// The RPCs of two-phase commit. Their codecs translate the names that proto/peer.proto uses.
 
 export interface PrepareRequest extends Pick<
   PrepareStepOptions,
@@ -69,7 +68,7 @@ export interface ResolveRequest {
 }
 
 /** The results travel without the kinds of their operations, which the caller knows (`typed`). */
-export const LOCK: Rpc<PrepareRequest, Vote> = {
+export const PREPARE: Rpc<PrepareRequest, Vote> = {
   number: peerWire.Rpc.LOCK,
   request: {
     encode: ({ partition, attempt, age, txn, retry, mayQueue, allowance }) =>
@@ -191,7 +190,7 @@ const STATES = {
   over: peerWire.AttemptState.OVER,
 } as const;
 
-export const END_LOCK: Rpc<ResolveRequest, null> = {
+export const RESOLVE: Rpc<ResolveRequest, null> = {
   number: peerWire.Rpc.END_LOCK,
   request: {
     encode: ({ partition, attempt, committed, canWait }) =>

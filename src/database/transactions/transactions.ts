@@ -3,7 +3,7 @@ import { firstProblem } from '../commands/write-limits.js';
 import type { Group } from '../../replication/groups/group.js';
 import { Coordinator, type CoordinatorOptions } from './coordinator.js';
 import type { LeaderLocks } from './leader-locks.js';
-import { LockGate } from './lock-gate.js';
+import { IntentGate } from './intent-gate.js';
 import type { OpenRecords } from './open-records.js';
 import { Outcomes, type OutcomesOptions } from './outcomes.js';
 import { Participants } from './participants.js';
@@ -17,7 +17,7 @@ export class Transactions {
   readonly coordinator: Coordinator;
   readonly participants: Participants;
   readonly outcomes: Outcomes;
-  readonly gate: LockGate;
+  readonly gate: IntentGate;
 
   constructor(options: TransactionsOptions) {
     this.records = options.records;
@@ -29,7 +29,7 @@ export class Transactions {
     const parts = { ...options, outcomes: this.outcomes };
     this.participants = new Participants(parts);
     this.coordinator = new Coordinator({ ...parts, participants: this.participants });
-    this.gate = new LockGate({ ...parts, resolve: (request) => this.participants.resolve(request) });
+    this.gate = new IntentGate({ ...parts, resolve: (request) => this.participants.resolve(request) });
   }
 
   /** Whether the log of this leader may end with an unresolved intent. */

@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { decodePeerMessage, peerWire } from './peer-protocol.js';
 
-/** See TimestampStep in proto/peer.proto. */
+/** See InstantStep in proto/peer.proto. */
 export type TimestampStep = 'fence' | 'advance' | 'confirm' | 'release' | 'close' | 'now';
 
 /** A follower that was in `term` when its node set a commit fence. */
@@ -15,8 +15,8 @@ export interface Witness {
 export interface TimestampRequest {
   readonly step: TimestampStep;
   readonly revision: number;
-  readonly hold: number;
-  readonly holdMs: number;
+  readonly fenceId: number;
+  readonly durationMs: number;
   readonly partitions: readonly number[];
   readonly witnessedPartitions: readonly number[];
   readonly witnesses: readonly Witness[];
@@ -24,20 +24,20 @@ export interface TimestampRequest {
 }
 
 export interface TimestampResponse {
-  readonly hold: number;
+  readonly fenceId: number;
   readonly revision: number;
   readonly settled: boolean;
   readonly indexes: readonly number[];
-  readonly homes: readonly number[];
+  readonly primaries: readonly number[];
   readonly witnesses: readonly Witness[];
 }
 
 export const EMPTY_TIMESTAMP_RESPONSE: TimestampResponse = {
-  hold: 0,
+  fenceId: 0,
   revision: 0,
   settled: false,
   indexes: [],
-  homes: [],
+  primaries: [],
   witnesses: [],
 };
 
@@ -54,13 +54,13 @@ const NUMBER_OF = new Map(STEPS);
 const STEP_OF = new Map(STEPS.map(([step, number]) => [number, step]));
 
 export function encodeTimestampRequest(request: TimestampRequest): Uint8Array {
-  const { step, revision, hold, holdMs, partitions, witnessedPartitions, witnesses, separate } = request;
+  const { step, revision, fenceId, durationMs, partitions, witnessedPartitions, witnesses, separate } = request;
   const number = NUMBER_OF.get(step)!;
   return peerWire.InstantRequest.encode({
     step: number,
     revision,
-    hold,
-    holdMs,
+    hold: fenceId,
+    holdMs: durationMs,
     partitions: [...partitions],
     witnessedPartitions: [...witnessedPartitions],
     witnesses: encodeWitnesses(witnesses),
@@ -74,19 +74,19 @@ export function decodeTimestampRequest(bytes: Uint8Array): TimestampRequest {
   const step = STEP_OF.get(fields.step);
   if (step === undefined)
     throw new CairnError('protocol_error', `another node sent a scan request with the unknown step ${fields.step}`);
-  const { revision, hold, holdMs, partitions, witnessedPartitions, separate } = fields;
+  const { revision, hold: fenceId, holdMs: durationMs, partitions, witnessedPartitions, separate } = fields;
   const witnesses = decodeWitnesses(fields.witnesses);
-  return { step, revision, hold, holdMs, partitions, witnessedPartitions, witnesses, separate };
+  return { step, revision, fenceId, durationMs, partitions, witnessedPartitions, witnesses, separate };
 }
 
 export function encodeTimestampResponse(response: TimestampResponse): Uint8Array {
-  const { hold, revision, settled, indexes, homes, witnesses } = response;
+  const { fenceId, revision, settled, indexes, primaries, witnesses } = response;
   return peerWire.InstantAnswer.encode({
-    hold,
+    hold: fenceId,
     revision,
     settled,
     indexes: [...indexes],
-    homes: [...homes],
+    homes: [...primaries],
     witnesses: encodeWitnesses(witnesses),
   }).finish();
 }
@@ -94,7 +94,7 @@ export function encodeTimestampResponse(response: TimestampResponse): Uint8Array
 /** Throws `protocol_error`. */
 export function decodeTimestampResponse(bytes: Uint8Array): TimestampResponse {
   const { hold, revision, settled, indexes, homes, witnesses } = decodePeerMessage(peerWire.InstantAnswer, bytes);
-  return { hold, revision, settled, indexes, homes, witnesses: decodeWitnesses(witnesses) };
+  return { fenceId: hold, revision, settled, indexes, primaries: homes, witnesses: decodeWitnesses(witnesses) };
 }
 
 function encodeWitnesses(witnesses: readonly Witness[]): number[] {

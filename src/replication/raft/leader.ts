@@ -53,7 +53,7 @@ export class Leader implements Role {
   #transferTicks = 0;
   #transfereeTold = false;
   /** The commit fence: entries above this revision do not commit. Infinity if there is no commit fence. */
-  #heldAbove = Infinity;
+  #commitFence = Infinity;
   /** The highest timestamp that a read of this term was given. */
   #readClock = 0;
   /** Stored in a field, so that computing the commit index allocates no closure. */
@@ -146,8 +146,8 @@ export class Leader implements Role {
     // Rule commit-in-current-term: an entry of an earlier term may be replaced although a majority
     // has it (paper, figure 8).
     if (core.log.term(index) !== core.term && !bugPlanted('raft-commit-old-term')) return;
-    if (this.#heldAbove < Infinity) {
-      index = Math.min(index, this.lastIndexUpTo(this.#heldAbove));
+    if (this.#commitFence < Infinity) {
+      index = Math.min(index, this.lastIndexUpTo(this.#commitFence));
       if (index <= core.commit) return;
     }
     if (index === core.log.lastIndex) this.#addUncommitted(-this.#uncommittedBytes);
@@ -160,9 +160,9 @@ export class Leader implements Role {
     this.#finishChange();
   }
 
-  /** See `Raft.holdCommit`. Earlier terms are already committed, so the commit fence affects only this term. */
-  holdCommit(revision: number): void {
-    this.#heldAbove = bugPlanted('raft-hold-ignored') ? Infinity : revision;
+  /** See `Raft.setCommitFence`. Earlier terms are already committed, so the commit fence affects only this term. */
+  setCommitFence(revision: number): void {
+    this.#commitFence = bugPlanted('raft-hold-ignored') ? Infinity : revision;
     this.#maybeCommit();
   }
 
@@ -347,7 +347,7 @@ export class Leader implements Role {
     const index = committedInTerm || bugPlanted('raft-read-before-own-commit') ? commit : -1;
     // A read must not evaluate expiry above the commit fence. Otherwise it could report a key as expired that a
     // snapshot read at the fenced timestamp still returns.
-    const clock = Math.max(Math.min(environment.clock(), this.#heldAbove), this.#readClock, this.electionClock);
+    const clock = Math.max(Math.min(environment.clock(), this.#commitFence), this.#readClock, this.electionClock);
     if (clock > this.#readClock) this.#readClock = clock;
     environment.raiseClock(clock);
     let durableAt = 0;

@@ -145,11 +145,11 @@ export class Raft implements Transitions {
    * fence lasts until the next call or the end of the term; Infinity ends it. `revision` must be at least
    * `latestTimestamp`, or the revision of the current commit fence. False unless an entry of this term is committed.
    */
-  holdCommit(revision: number): boolean {
+  setCommitFence(revision: number): boolean {
     const core = this.#core;
     if (this.#role.name !== 'leader' || !core.committedInTerm) return false;
     const { commit } = core;
-    this.#role.holdCommit(revision);
+    this.#role.setCommitFence(revision);
     if (core.commit > commit) core.changed = true;
     return true;
   }

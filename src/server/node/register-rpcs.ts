@@ -17,7 +17,7 @@ import { CLAIM, FIND_RECORD, WRITE_CLAIM } from '../../database/writes/idempoten
 import type { IdempotencyReservations } from '../../database/writes/idempotency/reservations.js';
 import type { PartitionMap } from '../../replication/cluster/partition-map.js';
 import { CALL } from '../../database/service/routing/routed-call.js';
-import { COORDINATE, END_LOCK, LOCK, OUTCOMES } from '../../database/transactions/rpcs.js';
+import { COORDINATE, RESOLVE, PREPARE, OUTCOMES } from '../../database/transactions/rpcs.js';
 import type { Transactions } from '../../database/transactions/transactions.js';
 import type { Splits } from '../../database/splits/splits.js';
 import { CHANGES } from '../../database/watch/changes-rpc.js';
@@ -74,8 +74,8 @@ export function registerRpcs(handlers: RpcHandlers): void {
   serve(CHANGES, (request) => watches.elsewhere.handle(request));
   const { participants, coordinator } = transactions;
   serve(COORDINATE, (request, _from, timeoutMs) => coordinator.takeOver(request, timeoutMs));
-  serve(LOCK, (request, _from, timeoutMs) => participants.answerLock(request, timeoutMs));
-  serve(END_LOCK, (request) => participants.answerEnd(request));
+  serve(PREPARE, (request, _from, timeoutMs) => participants.answerPrepare(request, timeoutMs));
+  serve(RESOLVE, (request) => participants.answerResolve(request));
   serve(OUTCOMES, ({ attempts, readTimestamp }) =>
     Promise.all(attempts.map((attempt) => coordinator.outcomeOf(attempt, readTimestamp))),
   );

@@ -141,7 +141,7 @@ export function observeReadTimestamps(
 }
 
 /**
- * Adds what became of transactions over several partitions that this node led, and the locks here.
+ * Adds what became of transactions over several partitions that this node led, and the intents here.
  */
 export function observeTransactions(
   metrics: Metrics,

@@ -84,7 +84,7 @@ export class Transactions {
     for (const row of records.rows()) {
       if (row.mayBeOutdated === true || isTombstone(row.record, 0)) continue;
       const trace = this.#note(log.groupId, row);
-      if (kindOfRecord(row.key, 0) === 'lock') trace.openIntents.set(log.groupId, row);
+      if (kindOfRecord(row.key, 0) === 'intent') trace.openIntents.set(log.groupId, row);
     }
     if (records.lostRanges.length > 0 || log.gaps.length > 0) this.#damaged.add(log.groupId);
     if (records.lostRanges.length === 0) return;
@@ -98,7 +98,7 @@ export class Transactions {
     const trace = this.#traces.get(id) ?? newTrace(id, groupOfPartition(primary));
     this.#traces.set(id, trace);
     if (isTombstone(row.record, 0)) return trace;
-    if (kindOfRecord(row.key, 0) === 'lock') trace.intents.set(groupId, row);
+    if (kindOfRecord(row.key, 0) === 'intent') trace.intents.set(groupId, row);
     else [trace.commitRecord, trace.revision] = [row, row.revision];
     return trace;
   }

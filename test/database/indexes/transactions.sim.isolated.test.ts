@@ -84,7 +84,7 @@ test('a build waits for an intent from before its index, also in a partition wit
   await world.settle();
   await world.check();
   assert.deepEqual([readyBefore, await world.readyCount('n')], [1, 2]);
-  assert.equal(world.node.indexes.stats.waitsForOlderLocks, 1);
+  assert.equal(world.node.indexes.stats.waitsForOlderIntents, 1);
   world.cluster.stopAll();
 });
 

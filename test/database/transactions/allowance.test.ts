@@ -8,7 +8,7 @@ import {
   type Allowance,
 } from '../../../src/database/transactions/allowance.js';
 import { LiveAttempt } from '../../../src/database/transactions/attempt.js';
-import { LOCK } from '../../../src/database/transactions/rpcs.js';
+import { PREPARE } from '../../../src/database/transactions/rpcs.js';
 import { keyLocked } from '../../../src/database/writes/lock-table.js';
 import { peerWire } from '../../../src/encoding/codec/peer-protocol.js';
 
@@ -40,7 +40,7 @@ test('a prepare that fails for another reason is not repeated', async (t) => {
 
 test('each allowance reaches another node under its name in the protocol', () => {
   for (const allowance of ALLOWANCES) {
-    const bytes = LOCK.request.encode({
+    const bytes = PREPARE.request.encode({
       partition: 1,
       attempt,
       age,
@@ -49,7 +49,7 @@ test('each allowance reaches another node under its name in the protocol', () =>
       mayQueue: false,
       allowance,
     });
-    assert.equal(LOCK.request.decode(bytes).allowance, allowance);
+    assert.equal(PREPARE.request.decode(bytes).allowance, allowance);
     const name = peerWire.Allowance[peerWire.LockRequest.decode(bytes).allowance];
     assert.equal(name, allowance.toUpperCase().replace('-', '_'));
   }

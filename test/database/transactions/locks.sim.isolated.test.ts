@@ -214,7 +214,7 @@ test('an entry resolves an intent once, also if several nodes have asked for tha
     await world.until('the resolve is pending', () => !locks.resolves.isEmpty);
     const [{ attempt }] = [...records.of(partition).intents.values] as [OpenIntent];
     const committed = { revision: txn.revision, succeeded: true };
-    const again = participants.answerEnd({ partition, attempt, committed, canWait: true });
+    const again = participants.answerResolve({ partition, attempt, committed, canWait: true });
     if (next === 'put') await world.run(put(world.serviceOf(other), neighbour, '"put"'));
     else {
       // As one that had to wait for its turn.

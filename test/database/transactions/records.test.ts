@@ -4,13 +4,14 @@ import fc from 'fast-check';
 import { attemptOfRecord, kindOfRecord, recordKey } from '../../../src/database/transactions/records.js';
 
 test('the key of an intent or commit record is the text that releases write, and is read again', () => {
+  const prefixes = { intent: 'lock', 'commit-record': 'decision' };
   const whole = fc.oneof(fc.nat(1001), fc.maxSafeNat());
   const attempts = fc.record({ primary: fc.nat(1023), term: whole, number: whole });
   fc.assert(
-    fc.property(fc.constantFrom('lock', 'decision'), fc.nat(1023), attempts, (kind, partition, attempt) => {
+    fc.property(fc.constantFrom('intent', 'commit-record'), fc.nat(1023), attempts, (kind, partition, attempt) => {
       const { primary, term, number } = attempt;
       const text = Buffer.from(recordKey(kind, partition, attempt).bytes).toString('latin1');
-      assert.equal(text, `${kind}/${partition}/${primary}.${term}.${number}`);
+      assert.equal(text, `${prefixes[kind]}/${partition}/${primary}.${term}.${number}`);
       const row = Buffer.from(`7d${text}7`);
       assert.equal(kindOfRecord(row, 2), kind);
       assert.deepEqual(attemptOfRecord(row, 2, text.length), { primary, term, number });

@@ -37,8 +37,8 @@ test('Rule revisions-only-rise: a revision or clock near the last one is refused
   assert.throws(() => reader.read(body, PEER_HEADER_BYTES, body.length), { code: 'protocol_error' });
   const request = {
     step: 'close',
-    hold: 0,
-    holdMs: 0,
+    fenceId: 0,
+    durationMs: 0,
     partitions: [0],
     witnessedPartitions: [],
     witnesses: [],

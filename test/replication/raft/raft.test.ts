@@ -468,13 +468,13 @@ test('Rule scans-hold-later-commits: a read that comes while a leader holds is j
   const hosts = [hostOf(1, 3), hostOf(2, 3), hostOf(3, 3)];
   const { raft } = elect(hosts);
   const held = raft.latestTimestamp + 10;
-  assert.ok(raft.holdCommit(held));
+  assert.ok(raft.setCommitFence(held));
   hosts[0]!.clock = held + 500;
   const clocks: number[] = [];
   hosts[0]!.events.read = (_, { clock }) => void clocks.push(clock);
   raft.readIndex(1);
   settle(hosts);
-  assert.ok(raft.holdCommit(Infinity));
+  assert.ok(raft.setCommitFence(Infinity));
   raft.readIndex(2);
   settle(hosts);
   assert.deepEqual(clocks, [held, held + 500]);

@@ -342,13 +342,13 @@ export class RandomCluster {
     const held = this.#holds.get(id);
     if (held !== undefined && held.term === raft.term && raft.role === 'leader' && this.#prng.chance(0.5)) {
       this.#holds.delete(id);
-      raft.holdCommit(Infinity);
+      raft.setCommitFence(Infinity);
       this.#count('hold ended');
       return;
     }
     const least = held?.term === raft.term ? held.revision : raft.latestTimestamp;
     const revision = least + this.#prng.pick([0, 0, 3]);
-    if (!raft.holdCommit(revision)) return;
+    if (!raft.setCommitFence(revision)) return;
     this.#holds.set(id, { term: raft.term, revision });
     this.#count('hold');
   }
@@ -368,7 +368,7 @@ export class RandomCluster {
   #endHolds(): void {
     for (const [id, { term }] of this.#holds) {
       const { raft } = this.#hosts.get(id)!;
-      if (raft.role === 'leader' && raft.term === term) raft.holdCommit(Infinity);
+      if (raft.role === 'leader' && raft.term === term) raft.setCommitFence(Infinity);
     }
     this.#holds.clear();
   }

@@ -119,7 +119,7 @@ class ScriptRunner {
       case 'hold': {
         const { raft } = this.#host(first);
         const revision = second === undefined ? Infinity : raft.entry(Number(second)).revision;
-        this.#say(raft.holdCommit(revision) ? (second === undefined ? 'ends' : `behind ${second}`) : 'refused');
+        this.#say(raft.setCommitFence(revision) ? (second === undefined ? 'ends' : `behind ${second}`) : 'refused');
         break;
       }
       case 'transfer':

@@ -20,7 +20,7 @@ import { isAbsentAt } from '../../../storage/lsm/record.js';
 import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import { CursorItem } from '../../reads/record-view.js';
 import { InvisibleRun } from '../../reads/invisible-run.js';
-import { passLocks, readableSpaces } from '../../reads/replica-checks.js';
+import { passIntents, readableSpaces } from '../../reads/replica-checks.js';
 import { indexUnreadable, type Candidates, type IndexPlan, type PlanRead } from '../plan.js';
 import { AccessPath, joined, wantedOf } from '../planner/access-path.js';
 import { RowCursor } from './row-cursor.js';
@@ -122,14 +122,14 @@ export class IndexCandidates implements Candidates {
 
   /**
    * A transaction that is resolved after the index was removed writes no rows, at a revision below
-   * the read timestamp. So the index is checked after the locks (rule only-whole-indexes).
+   * the read timestamp. So the index is checked after the intents (rule only-whole-indexes).
    */
   async #begin(): Promise<void> {
     const read = this.#read;
     const { name } = this.#plan;
     const { request, revision } = read;
     this.#spaces = readableSpaces(read).map((space) => space - USER_DATA + INDEXES);
-    const passing = passLocks(read, read.range);
+    const passing = passIntents(read, read.range);
     if (passing !== null) await passing;
     let index = await this.#wholeIndex();
     if (index === null && request.index !== null) {

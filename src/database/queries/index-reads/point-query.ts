@@ -19,7 +19,7 @@ import type { Indexes } from '../../indexes/indexes.js';
 import { mustBeKept } from '../../reads/history-gone.js';
 import type { ReplicaTimestamp } from '../../reads/replica-reads/replica-reads.js';
 import { CursorItem } from '../../reads/record-view.js';
-import type { LockGate } from '../../transactions/lock-gate.js';
+import type { IntentGate } from '../../transactions/intent-gate.js';
 import { PageCollector } from '../collector.js';
 import type { RunningQuery } from '../page-read.js';
 import { withKey } from '../planner/access-path.js';
@@ -37,7 +37,7 @@ export interface PointQueryOptions {
   readonly engine: Engine;
   readonly host: { readonly groups: readonly Group[] };
   readonly indexes: Pick<Indexes, 'known' | 'isWhole'>;
-  readonly gate: Pick<LockGate, 'pass' | 'isClear'>;
+  readonly gate: Pick<IntentGate, 'pass' | 'isClear'>;
 }
 
 /** The user's key in an index row, and the revision of the row. */

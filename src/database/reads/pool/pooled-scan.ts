@@ -15,7 +15,7 @@ import type { Revision } from '../../../base/times.js';
 import type { PartRange } from '../../../encoding/codec/part-protocol.js';
 import { DiskError } from '../../../ports/disk.js';
 import { NodeScan, type NodeScanOptions } from '../node-scan.js';
-import { passLocks, readableSpaces } from '../replica-checks.js';
+import { passIntents, readableSpaces } from '../replica-checks.js';
 import { giveItem } from '../scan-items.js';
 import type { ItemSource, TakeItem } from '../scan.js';
 import { rangeAfter } from '../user-keys.js';
@@ -135,7 +135,7 @@ export class PooledScan implements ItemSource {
 
   /** Ends with a finished morsel that has keys, or with the main thread reading, or closed. */
   async #awaitMorsel(): Promise<void> {
-    const passing = bugPlanted('scan-piece-ignores-intents') ? null : passLocks(this.#options, this.#rest);
+    const passing = bugPlanted('scan-piece-ignores-intents') ? null : passIntents(this.#options, this.#rest);
     if (passing !== null) await passing;
     if (this.#isClosed) return;
     this.#beginMorsels();

@@ -22,7 +22,7 @@ import { scanReplicas } from '../pool/pooled-scan.js';
 import type { ScanPool } from '../pool/scan-pool.js';
 import { readVersion } from '../read-version.js';
 import { countItems } from '../scan-items.js';
-import type { Gate } from '../../transactions/lock-gate.js';
+import type { Gate } from '../../transactions/intent-gate.js';
 import { collectPage, pageOf } from './encoded-pages.js';
 import { PinCache } from './pin-cache.js';
 

@@ -110,11 +110,11 @@ export class CommitFences {
         return this.#close(groups, revision, request.witnesses);
       }
       case 'advance':
-        return this.#advance(this.#unbroken(request.hold), request.revision);
+        return this.#advance(this.#unbroken(request.fenceId), request.revision);
       case 'confirm':
-        return this.#confirm(this.#unbroken(request.hold), request.witnesses);
+        return this.#confirm(this.#unbroken(request.fenceId), request.witnesses);
       case 'release': {
-        const fence = this.#fences.get(request.hold);
+        const fence = this.#fences.get(request.fenceId);
         if (fence !== undefined) this.#end(fence);
         return EMPTY_TIMESTAMP_RESPONSE;
       }
@@ -145,7 +145,7 @@ export class CommitFences {
   }
 
   async #fence(groups: readonly Group[], lowest: Revision, request: TimestampRequest): Promise<TimestampResponse> {
-    const { revision, witnessedPartitions, holdMs } = request;
+    const { revision, witnessedPartitions, durationMs } = request;
     if (this.#fences.size >= MAX_FENCES) {
       throw new CairnError(
         'overloaded',
@@ -164,13 +164,13 @@ export class CommitFences {
       onEnd: null,
     };
     this.#fences.set(fence.id, fence);
-    fence.timer = this.#clock.setTimer(Math.min(holdMs, MAX_FENCE_MS), () => {
+    fence.timer = this.#clock.setTimer(Math.min(durationMs, MAX_FENCE_MS), () => {
       if (bugPlanted('cluster-instant-hold-broken')) this.#lift(fence);
       else this.#end(fence);
     });
     this.#apply(fence);
     failpoint('cluster-instant-held');
-    const response = { ...EMPTY_TIMESTAMP_RESPONSE, hold: fence.id, revision: lowest, witnesses: fence.witnesses };
+    const response = { ...EMPTY_TIMESTAMP_RESPONSE, fenceId: fence.id, revision: lowest, witnesses: fence.witnesses };
     if (lowest > revision) return response;
     await this.#settled(fence);
     return { ...response, settled: true };
@@ -190,12 +190,12 @@ export class CommitFences {
     const { groups, revision, bound } = fence;
     // Exactly the entries at or below the timestamp are committed.
     const indexes = groups.map(({ raft }) => raft.commitIndex);
-    const homes = bugPlanted('txn-home-not-held') ? [] : this.#intents.primariesOf(groups, revision);
+    const primaries = bugPlanted('txn-home-not-held') ? [] : this.#intents.primariesOf(groups, revision);
     failpoint('cluster-instant-confirmed');
     const rounds = this.#passAll(groups, revision, bound, witnesses);
     this.#end(fence);
     await Promise.all([bound, ...rounds]);
-    return { ...EMPTY_TIMESTAMP_RESPONSE, indexes, homes };
+    return { ...EMPTY_TIMESTAMP_RESPONSE, indexes, primaries };
   }
 
   /** Confirms that this node leads the groups: by witnesses if they suffice, otherwise by ReadIndex rounds. */

@@ -261,7 +261,7 @@ export class ReadTimestamps {
     if (restMs > 0) await sleep(this.#clock, restMs);
     const from = Math.max(host.now(), engine.history.floor);
     const fenceMs = this.#fenceMs;
-    const holdMs = fenceMs + this.#travelMs;
+    const durationMs = fenceMs + this.#travelMs;
     const pin = engine.history.pin(from);
     const startedMs = this.#clock.monotonicMs();
     this.rounds++;
@@ -272,7 +272,7 @@ export class ReadTimestamps {
         return new TimestampRound({
           leaders,
           from,
-          holdMs,
+          durationMs,
           timeoutMs: (mayClose && isRetry ? SETTLE_MS : fenceMs) + RESPONSE_MS,
           separate: mayClose ? { witnesses: isRetry ? [] : this.#ownWitnesses(partitions) } : undefined,
           call: (nodeId, request, timeoutMs) => this.#call(nodeId, request, timeoutMs),
@@ -293,7 +293,7 @@ export class ReadTimestamps {
         this.endedFences++;
         this.#lastLongRoundMs = this.#clock.monotonicMs();
         this.#fenceMs = Math.max(this.#fenceMs, Math.min(2 * fenceMs, MAX_FENCE_MS));
-        this.#restUntilMs = this.#clock.monotonicMs() + holdMs;
+        this.#restUntilMs = this.#clock.monotonicMs() + durationMs;
       }
       throw error;
     } finally {
@@ -325,7 +325,7 @@ export class ReadTimestamps {
     let fenced = partitions;
     for (;;) {
       const confirmed = await run(fenced);
-      const missing = [...confirmed.homes].filter((primary) => !confirmed.indexes.has(primary));
+      const missing = [...confirmed.primaries].filter((primary) => !confirmed.indexes.has(primary));
       if (missing.length === 0) return confirmed;
       this.repeatedRounds++;
       fenced = [...fenced, ...missing];
@@ -426,7 +426,7 @@ export class ReadTimestamps {
   async #ask(nodeId: string, request: TimestampRequest, timeoutMs: number): Promise<TimestampResponse> {
     const { ask, host } = this.#options;
     const response = await ask(nodeId, request, timeoutMs).catch(lost);
-    const hasUsedWitnesses = request.separate && response.hold === NO_FENCE && request.witnesses.length > 0;
+    const hasUsedWitnesses = request.separate && response.fenceId === NO_FENCE && request.witnesses.length > 0;
     if (hasUsedWitnesses) await bindWitnesses(host, request.witnesses, response.revision);
     return response;
   }

@@ -17,7 +17,7 @@ import type { Rpc } from '../../../replication/peers/rpc.js';
 /** The code of the error when a fence has ended by itself before it was confirmed. */
 export const FENCE_ENDED = 'deadline_exceeded';
 
-/** The `hold` of a response that has set no commit fence. */
+/** The `fenceId` of a response that has set no commit fence. */
 export const NO_FENCE = 0;
 
 export const TIMESTAMP: Rpc<TimestampRequest, TimestampResponse> = {
@@ -35,7 +35,7 @@ export interface TimestampRoundOptions {
   /** This node's clock. */
   readonly from: Revision;
   /** Fences end by themselves after this time. */
-  readonly holdMs: number;
+  readonly durationMs: number;
   /** Each response must arrive within this time. */
   readonly timeoutMs: number;
   readonly call: CallNode;
@@ -44,7 +44,10 @@ export interface TimestampRoundOptions {
    * timestamp without a commit fence. The witnesses are the reader's own followers.
    */
   readonly separate?: { readonly witnesses: readonly Witness[] } | undefined;
-  /** All leaders have a fence, or may respond without one. Later reads can't join, as they may have seen something newer. */
+  /**
+   * Called when the round stops accepting reads: once all leaders have a fence, or at the start if `separate` is set.
+   * A read that arrives later needs a new round, because its client may have seen a write above this round's timestamp.
+   */
   readonly onFenced: () => void;
 }
 
@@ -54,13 +57,13 @@ export interface Confirmed {
   /** By partition: the log index at which a replica has all these entries. */
   readonly indexes: ReadonlyMap<number, number>;
   /** The primary partitions of transactions with intents in these partitions. */
-  readonly homes: ReadonlySet<number>;
+  readonly primaries: ReadonlySet<number>;
 }
 
 interface FencedNode {
   readonly nodeId: string;
   readonly partitions: readonly number[];
-  readonly hold: number;
+  readonly fenceId: number;
   readonly revision: Revision;
   readonly settled: boolean;
 }
@@ -95,7 +98,7 @@ export class TimestampRound {
       onFenced();
       const indexes = new Map<number, number>();
       await Promise.all(this.#fenced.map((node) => this.#confirm(node, indexes)));
-      return { revision, indexes, homes: this.#primaries };
+      return { revision, indexes, primaries: this.#primaries };
     } catch (error) {
       this.#failed = true;
       for (const node of this.#fenced) this.#release(node);
@@ -104,21 +107,21 @@ export class TimestampRound {
   }
 
   async #fence(nodeId: string, partitions: readonly number[], witnessedPartitions: readonly number[]): Promise<void> {
-    const { from, holdMs, separate } = this.#options;
-    const request = { step: 'fence', revision: from, holdMs, partitions, witnessedPartitions } as const;
+    const { from, durationMs, separate } = this.#options;
+    const request = { step: 'fence', revision: from, durationMs, partitions, witnessedPartitions } as const;
     const response = await this.#call(
       nodeId,
       separate === undefined ? request : { ...request, separate: true, witnesses: separate.witnesses },
     );
-    const { hold, revision, settled, witnesses } = response;
-    if (separate !== undefined && hold === NO_FENCE) {
+    const { fenceId, revision, settled, witnesses } = response;
+    if (separate !== undefined && fenceId === NO_FENCE) {
       const indexes = new Map<number, number>();
       addIndexes(indexes, nodeId, partitions, response);
-      this.#closed = { revision, indexes, homes: this.#primaries };
+      this.#closed = { revision, indexes, primaries: this.#primaries };
       return;
     }
     for (const witness of witnesses) (this.#witnesses[witness.partition] ??= []).push(witness);
-    const node = { nodeId, partitions, hold, revision, settled };
+    const node = { nodeId, partitions, fenceId, revision, settled };
     if (this.#failed) this.#release(node);
     else this.#fenced.push(node);
   }
@@ -128,19 +131,19 @@ export class TimestampRound {
     return this.#fenced.reduce((highest, { revision }) => Math.max(highest, revision), 0);
   }
 
-  async #advance({ nodeId, hold, revision: fencedAt, settled }: FencedNode, revision: Revision): Promise<void> {
-    if (fencedAt < revision || !settled) await this.#call(nodeId, { step: 'advance', hold, revision });
+  async #advance({ nodeId, fenceId, revision: fencedAt, settled }: FencedNode, revision: Revision): Promise<void> {
+    if (fencedAt < revision || !settled) await this.#call(nodeId, { step: 'advance', fenceId, revision });
   }
 
-  async #confirm({ nodeId, partitions, hold }: FencedNode, indexes: Map<number, number>): Promise<void> {
+  async #confirm({ nodeId, partitions, fenceId }: FencedNode, indexes: Map<number, number>): Promise<void> {
     const witnesses = partitions.flatMap((partition) => this.#witnesses[partition] ?? []);
-    const response = await this.#call(nodeId, { step: 'confirm', hold, witnesses });
+    const response = await this.#call(nodeId, { step: 'confirm', fenceId, witnesses });
     addIndexes(indexes, nodeId, partitions, response);
-    for (const home of response.homes) this.#primaries.add(home);
+    for (const primary of response.primaries) this.#primaries.add(primary);
   }
 
-  #release({ nodeId, hold }: FencedNode): void {
-    this.#call(nodeId, { step: 'release', hold }).catch((error: unknown) => {
+  #release({ nodeId, fenceId }: FencedNode): void {
+    this.#call(nodeId, { step: 'release', fenceId }).catch((error: unknown) => {
       if (error instanceof AssertionFailure) throw error;
     });
   }
@@ -155,8 +158,8 @@ export class TimestampRound {
 
 export const NO_FIELDS = {
   revision: 0,
-  hold: 0,
-  holdMs: 0,
+  fenceId: 0,
+  durationMs: 0,
   partitions: [],
   witnessedPartitions: [],
   witnesses: [],

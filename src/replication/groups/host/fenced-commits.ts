@@ -32,7 +32,7 @@ export class FencedCommits {
       if (above < Infinity) this.#fences.set(group, { above, waiters: new Waiters() });
     } else if (above < Infinity) fence.above = above;
     else this.#fences.delete(group);
-    group.raft.holdCommit(above);
+    group.raft.setCommitFence(above);
     if (group.raft.hasReady) this.#turns.schedule(group);
     fence?.waiters.settleUpTo(above, null);
   }

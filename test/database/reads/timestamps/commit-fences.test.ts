@@ -10,7 +10,7 @@ import type { Clock } from '../../../../src/ports/clock.js';
 import type { Group } from '../../../../src/replication/groups/group.js';
 import { initialConfiguration } from '../../../../src/replication/raft/configuration.js';
 
-const HOLD_MS = 50;
+const FENCE_DURATION_MS = 50;
 const TRUSTED = 1_000_000;
 
 afterEach(() => plantMutations([]));
@@ -103,14 +103,14 @@ class World {
   }
 
   raise(revision: number, partitions = [0, 1]): Promise<TimestampResponse> {
-    return this.ask({ step: 'fence', revision, holdMs: HOLD_MS, partitions });
+    return this.ask({ step: 'fence', revision, durationMs: FENCE_DURATION_MS, partitions });
   }
 
   get held(): number[] {
     return this.groups.map(({ held }) => held);
   }
 
-  /** Commits all entries that no hold keeps back. */
+  /** Commits all entries that no fence keeps back. */
   commit(): void {
     for (const group of this.groups) {
       group.commitIndex = group.log.filter((revision) => revision <= group.held).length;
@@ -125,11 +125,11 @@ class World {
     for (const { callback, isCancelled } of this.timers.splice(0)) if (!isCancelled) callback();
   }
 
-  confirm(hold: number): Promise<TimestampResponse> {
+  confirm(fenceId: number): Promise<TimestampResponse> {
     setImmediate(() => {
       for (const { done } of this.rounds.splice(0)) done();
     });
-    return this.ask({ step: 'confirm', hold });
+    return this.ask({ step: 'confirm', fenceId });
   }
 }
 
@@ -144,16 +144,16 @@ test('Rule scans-hold-later-commits: a fence stops commits above its timestamp, 
   assert.equal(answer, null);
   world.commit();
   await new Promise(setImmediate);
-  assert.deepEqual(answer, { hold: 1, revision: 400, settled: true, indexes: [], homes: [], witnesses: [] });
+  assert.deepEqual(answer, { fenceId: 1, revision: 400, settled: true, indexes: [], primaries: [], witnesses: [] });
 });
 
 test('Rule scans-hold-later-commits: a fence below what was written or read is answered at once, with the timestamp that it fences', async () => {
   const world = new World();
   world.groups[0]!.log.push(500);
   world.groups[1]!.latestRead = 700;
-  const { hold, revision, settled } = await world.raise(400);
+  const { fenceId, revision, settled } = await world.raise(400);
   assert.deepEqual([revision, settled, world.held], [700, false, [700, 700]]);
-  const lifted = world.ask({ step: 'advance', hold, revision: 900 });
+  const lifted = world.ask({ step: 'advance', fenceId, revision: 900 });
   assert.deepEqual(world.held, [900, 900]);
   world.commit();
   assert.equal((await lifted).settled, true);
@@ -161,11 +161,11 @@ test('Rule scans-hold-later-commits: a fence below what was written or read is a
 
 test('a confirmed fence is let go, and tells where the timestamp lies in each log', async () => {
   const world = new World();
-  const { hold } = await world.raise(400);
+  const { fenceId } = await world.raise(400);
   world.groups[1]!.log.push(410);
   world.commit();
   world.elapsedMs += 3;
-  const { indexes } = await world.confirm(hold);
+  const { indexes } = await world.confirm(fenceId);
   assert.deepEqual(indexes, [2, 2]);
   assert.deepEqual(world.held, [Infinity, Infinity]);
   assert.equal(world.fences.count, 0);
@@ -174,11 +174,11 @@ test('a confirmed fence is let go, and tells where the timestamp lies in each lo
 
 test('Rule scans-hold-later-commits: a fence that has ended by itself is not confirmed', async () => {
   const world = new World();
-  const { hold } = await world.raise(400);
-  assert.equal(world.timers[0]!.atMs, HOLD_MS);
+  const { fenceId } = await world.raise(400);
+  assert.equal(world.timers[0]!.atMs, FENCE_DURATION_MS);
   world.timeIsOver();
   assert.deepEqual(world.held, [Infinity, Infinity]);
-  await assert.rejects(world.confirm(hold), { code: FENCE_ENDED });
+  await assert.rejects(world.confirm(fenceId), { code: FENCE_ENDED });
 });
 
 test('a request that waits for a commit which does not come ends with its fence', async () => {
@@ -192,19 +192,19 @@ test('a request that waits for a commit which does not come ends with its fence'
 
 test('Rule scans-hold-later-commits: a fence of an earlier term is not confirmed, and fences nothing in a later one', async () => {
   const world = new World();
-  const { hold } = await world.raise(400);
+  const { fenceId } = await world.raise(400);
   const other = await world.raise(450);
   world.groups[1]!.term = 4;
-  await assert.rejects(world.confirm(hold), { code: 'unavailable' });
+  await assert.rejects(world.confirm(fenceId), { code: 'unavailable' });
   assert.deepEqual(world.held, [450, Infinity]);
-  await assert.rejects(world.ask({ step: 'advance', hold: other.hold, revision: 500 }), { code: 'unavailable' });
+  await assert.rejects(world.ask({ step: 'advance', fenceId: other.fenceId, revision: 500 }), { code: 'unavailable' });
   assert.deepEqual(world.held, [Infinity, Infinity]);
 });
 
 test('Rule one-token-per-read-round: a confirmation waits for the round of every group', async () => {
   const world = new World();
-  const { hold } = await world.raise(400);
-  const answer = world.ask({ step: 'confirm', hold });
+  const { fenceId } = await world.raise(400);
+  const answer = world.ask({ step: 'confirm', fenceId });
   await new Promise(setImmediate);
   assert.deepEqual(
     world.rounds.map(({ group }) => group.partition),
@@ -220,10 +220,10 @@ test('several scans fence at a time: the lowest timestamp counts, whoever lets g
   const low = await world.raise(400);
   const high = await world.raise(600, [1]);
   assert.deepEqual(world.held, [400, 400]);
-  await world.ask({ step: 'release', hold: low.hold });
+  await world.ask({ step: 'release', fenceId: low.fenceId });
   assert.deepEqual(world.held, [Infinity, 600]);
-  await world.ask({ step: 'release', hold: high.hold });
-  await world.ask({ step: 'release', hold: high.hold });
+  await world.ask({ step: 'release', fenceId: high.fenceId });
+  await world.ask({ step: 'release', fenceId: high.fenceId });
   assert.deepEqual(world.held, [Infinity, Infinity]);
 });
 
@@ -255,19 +255,19 @@ test('Rule revisions-only-rise: a read timestamp far ahead of the clocks is refu
   const ahead = world.now + TRUSTED + 1;
   await assert.rejects(world.raise(ahead), { code: 'unavailable' });
   await assert.rejects(world.ask({ step: 'close', revision: ahead, partitions: [0] }), { code: 'unavailable' });
-  const { hold } = await world.raise(400);
-  await assert.rejects(world.ask({ step: 'advance', hold, revision: ahead }), { code: 'unavailable' });
+  const { fenceId } = await world.raise(400);
+  await assert.rejects(world.ask({ step: 'advance', fenceId, revision: ahead }), { code: 'unavailable' });
   assert.deepEqual([world.relied, world.held], [400, [400, 400]]);
 });
 
 test('Rule scans-hold-later-commits: what was meant for a fence of an earlier life of the node touches none of this one', async () => {
   const earlier = await new World(1000).raise(400);
   const world = new World(2000);
-  const { hold } = await world.raise(500);
-  await assert.rejects(world.confirm(earlier.hold), { code: FENCE_ENDED });
-  await world.ask({ step: 'release', hold: earlier.hold });
+  const { fenceId } = await world.raise(500);
+  await assert.rejects(world.confirm(earlier.fenceId), { code: FENCE_ENDED });
+  await world.ask({ step: 'release', fenceId: earlier.fenceId });
   assert.deepEqual(world.held, [500, 500]);
-  assert.notEqual(hold, earlier.hold);
+  assert.notEqual(fenceId, earlier.fenceId);
 });
 
 test('a scan through a node whose time is far behind is at the time of the leaders', async () => {
@@ -285,11 +285,11 @@ test('the planted bugs in what leaders do for a scan are seen', async () => {
   plantMutations(['cluster-instant-hold-broken', 'cluster-instant-without-round', 'cluster-instant-unsettled']);
   const world = new World();
   world.groups[0]!.log.push(300);
-  const { hold, settled } = await world.raise(400);
+  const { fenceId, settled } = await world.raise(400);
   assert.ok(settled, 'before everything below is committed');
   world.timeIsOver();
-  const { indexes } = await world.ask({ step: 'confirm', hold });
-  assert.deepEqual(indexes, [2, 2], 'after the end of the hold, and without a round');
+  const { indexes } = await world.ask({ step: 'confirm', fenceId });
+  assert.deepEqual(indexes, [2, 2], 'after the end of the fence, and without a round');
 });
 
 test('Rule witnesses-confirm-scans: a leader skips its round only if voters of its own term complete a quorum', async () => {
@@ -303,9 +303,9 @@ test('Rule witnesses-confirm-scans: a leader skips its round only if voters of i
   for (const { voters, term, members, rounds } of cases) {
     const world = new World();
     world.groups[0]!.configuration = initialConfiguration(Array.from({ length: voters }, (_, i) => `n${i + 1}`));
-    const { hold } = await world.raise(5000);
+    const { fenceId } = await world.raise(5000);
     const witnesses = members.map((member) => ({ partition: 0, term, member }));
-    const confirming = world.ask({ step: 'confirm', hold, witnesses });
+    const confirming = world.ask({ step: 'confirm', fenceId, witnesses });
     assert.deepEqual(
       world.rounds.map(({ group }) => group.partition),
       rounds,
@@ -318,7 +318,7 @@ test('Rule witnesses-confirm-scans: a leader skips its round only if voters of i
 const FENCE_WITH_WITNESS = {
   step: 'fence',
   revision: 5000,
-  holdMs: HOLD_MS,
+  durationMs: FENCE_DURATION_MS,
   partitions: [0],
   witnessedPartitions: [0, 1],
 } as const;
@@ -327,10 +327,10 @@ test('Rule witnesses-confirm-scans: a node does not confirm after its witness ha
   for (const field of ['term', 'id'] as const) {
     const world = new World();
     world.groups[1]!.role = 'follower';
-    const { hold, witnesses } = await world.ask(FENCE_WITH_WITNESS);
+    const { fenceId, witnesses } = await world.ask(FENCE_WITH_WITNESS);
     assert.deepEqual(witnesses, [{ partition: 1, term: 3, member: 1 }]);
     world.groups[1]![field]++;
-    await assert.rejects(world.ask({ step: 'confirm', hold }), { code: 'unavailable' });
+    await assert.rejects(world.ask({ step: 'confirm', fenceId }), { code: 'unavailable' });
     assert.deepEqual(world.held, [Infinity, Infinity]);
   }
 });

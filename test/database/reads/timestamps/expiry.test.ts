@@ -105,7 +105,7 @@ class World {
   }
 
   ask(fields: Partial<TimestampRequest> & Pick<TimestampRequest, 'step'>): Promise<TimestampResponse> {
-    return this.fences.handle({ ...NO_FIELDS, holdMs: 50, partitions: [0], ...fields });
+    return this.fences.handle({ ...NO_FIELDS, durationMs: 50, partitions: [0], ...fields });
   }
 
   async judged(): Promise<number> {
@@ -120,7 +120,7 @@ type Prepare = (world: World) => Promise<() => Promise<TimestampResponse>>;
 
 /**
  * Asks a question while another scan holds commits above 150. Returns at which instants later reads
- * judge expiry: during that hold (if the question was answered by then) and after it. All instants
+ * judge expiry: during that fence (if the question was answered by then) and after it. All instants
  * are relative to `world.start`.
  */
 async function judgedAfter(world: World, prepare: Prepare): Promise<number[]> {
@@ -131,7 +131,7 @@ async function judgedAfter(world: World, prepare: Prepare): Promise<number[]> {
   await world.run();
   const found: number[] = [];
   if (isAnswered) found.push(await world.judged());
-  await world.ask({ step: 'release', hold: lower.hold });
+  await world.ask({ step: 'release', fenceId: lower.fenceId });
   await world.run();
   await answer;
   found.push(await world.judged());
@@ -139,15 +139,15 @@ async function judgedAfter(world: World, prepare: Prepare): Promise<number[]> {
 }
 
 const scanAt200: Prepare = async (world) => {
-  const { hold, settled } = await world.ask({ step: 'fence', revision: world.start + 200 });
+  const { fenceId, settled } = await world.ask({ step: 'fence', revision: world.start + 200 });
   assert.ok(settled);
-  return () => world.ask({ step: 'confirm', hold });
+  return () => world.ask({ step: 'confirm', fenceId });
 };
 
 const witnessedScanAt200: Prepare = async (world) => {
-  const { hold } = await world.ask({ step: 'fence', revision: world.start + 200 });
+  const { fenceId } = await world.ask({ step: 'fence', revision: world.start + 200 });
   const witnesses = [{ partition: 0, term: world.group.raft.term, member: 2 }];
-  return () => world.ask({ step: 'confirm', hold, witnesses });
+  return () => world.ask({ step: 'confirm', fenceId, witnesses });
 };
 
 const separateAt200: Prepare = (world) => {
@@ -182,7 +182,7 @@ test('Rule scans-hold-later-commits: no scan fences below a read timestamp that 
   await world.run();
   const later = await world.ask({ step: 'fence', revision: world.start + 160 });
   assert.equal(later.revision - world.start, 200, 'so the one that waits need not wait for it');
-  await world.ask({ step: 'release', hold: lower.hold });
+  await world.ask({ step: 'release', fenceId: lower.fenceId });
   await world.run();
   await confirming;
 });

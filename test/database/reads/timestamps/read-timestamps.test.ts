@@ -40,7 +40,7 @@ class World {
   responseMs = ROUND_TRIP_MS;
   /** How long a healthy leader was held in all. */
   fencedMs = 0;
-  readonly #holds = new Map<number, Asked>();
+  readonly #fences = new Map<number, Asked>();
   readonly timestamps: ReadTimestamps;
   readonly groups = PARTITIONS.map((partition) => ({ partition, isCurrent: true, appliedIndex: 1 }));
 
@@ -91,16 +91,16 @@ class World {
   }
 
   #usual(asked: Asked): TimestampResponse {
-    const { step, nodeId, hold, revision } = asked;
+    const { step, nodeId, fenceId, revision } = asked;
     if (step === 'fence') {
       const id = this.asked.indexOf(asked) + 1;
-      this.#holds.set(id, asked);
-      return { ...EMPTY_TIMESTAMP_RESPONSE, hold: id, revision, settled: true };
+      this.#fences.set(id, asked);
+      return { ...EMPTY_TIMESTAMP_RESPONSE, fenceId: id, revision, settled: true };
     }
-    const fence = this.#holds.get(hold);
+    const fence = this.#fences.get(fenceId);
     if ((step === 'release' || step === 'confirm') && fence !== undefined) {
-      this.#holds.delete(hold);
-      if (nodeId === 'n1') this.fencedMs += Math.min(fence.holdMs, this.scheduler.nowMs - fence.atMs);
+      this.#fences.delete(fenceId);
+      if (nodeId === 'n1') this.fencedMs += Math.min(fence.durationMs, this.scheduler.nowMs - fence.atMs);
     }
     const { partitions } = fence ?? asked;
     return { ...EMPTY_TIMESTAMP_RESPONSE, settled: true, indexes: partitions.map(() => 1) };
@@ -116,7 +116,7 @@ class World {
   }
 }
 
-const TOO_SHORT = new CairnError(FENCE_ENDED, 'the hold has ended');
+const TOO_SHORT = new CairnError(FENCE_ENDED, 'the fence has ended');
 
 test('a partition without a leader keeps nobody from committing, and is no reason to fence the others longer later', async () => {
   const world = new World();
@@ -128,7 +128,7 @@ test('a partition without a leader keeps nobody from committing, and is no reaso
   world.leaderless.clear();
   await world.run(scan);
   assert.deepEqual(
-    world.fenceRequests().map(({ holdMs }) => holdMs),
+    world.fenceRequests().map(({ durationMs }) => durationMs),
     [50, 50],
   );
 });
@@ -151,24 +151,24 @@ test('a leader that says nothing fences the others once, and reads that do not n
   await world.run(world.timestamps.take([0, 2]));
   assert.equal(((await world.run(scan)) as CairnError).code, 'unavailable');
   assert.ok(world.fencedMs <= 60, `${world.fencedMs} ms`);
-  assert.ok(world.fenceRequests().every(({ holdMs }) => holdMs === 50));
+  assert.ok(world.fenceRequests().every(({ durationMs }) => durationMs === 50));
 });
 
 test('a fence that was too short is asked for twice as long, half as long after a calm time, and writes rest as long in between', async () => {
   const world = new World();
-  world.answer = ({ step, holdMs }) => (step === 'fence' && holdMs < 800 ? TOO_SHORT : undefined);
+  world.answer = ({ step, durationMs }) => (step === 'fence' && durationMs < 800 ? TOO_SHORT : undefined);
   await world.run(world.timestamps.take(PARTITIONS));
   await world.scheduler.runFor(500);
   await world.run(world.timestamps.take(PARTITIONS));
   await world.run(world.timestamps.take(PARTITIONS));
   const fenceRequests = world.fenceRequests();
   assert.deepEqual(
-    fenceRequests.map(({ holdMs }) => holdMs),
+    fenceRequests.map(({ durationMs }) => durationMs),
     [50, 100, 200, 400, 800, 800, 400, 800],
   );
   fenceRequests.slice(1).forEach(({ atMs }, i) => {
     const before = fenceRequests[i]!;
-    if (before.holdMs < 800) assert.ok(atMs - before.atMs >= before.holdMs, `${before.atMs} to ${atMs}`);
+    if (before.durationMs < 800) assert.ok(atMs - before.atMs >= before.durationMs, `${before.atMs} to ${atMs}`);
   });
   assert.equal(world.timestamps.endedFences, 5);
 });
@@ -176,7 +176,7 @@ test('a fence that was too short is asked for twice as long, half as long after 
 test('busy leaders keep their longer fences, and are checked without a fence only after a pause', async () => {
   const world = new World();
   world.responseMs = 30;
-  world.answer = ({ step, holdMs }) => (step === 'fence' && holdMs < 100 ? TOO_SHORT : undefined);
+  world.answer = ({ step, durationMs }) => (step === 'fence' && durationMs < 100 ? TOO_SHORT : undefined);
   const stepsOfRead = async (): Promise<string[]> => {
     const before = world.asked.length;
     await world.run(world.timestamps.take([1]));
@@ -195,7 +195,7 @@ test('attempts that fail side by side count once', async () => {
   await world.scheduler.runFor(12);
   world.answer = () => undefined;
   await world.run(Promise.all(reads));
-  assert.ok(Math.max(...world.asked.map(({ holdMs }) => holdMs)) <= 200);
+  assert.ok(Math.max(...world.asked.map(({ durationMs }) => durationMs)) <= 200);
 });
 
 test('an answer that makes no sense ends the read at once', async () => {

@@ -30,7 +30,7 @@ class World {
     const round = new TimestampRound({
       leaders: LEADERS,
       from: FROM,
-      holdMs: 50,
+      durationMs: 50,
       timeoutMs: 500,
       call: (node, request) =>
         new Promise((resolve, reject) => {
@@ -47,9 +47,9 @@ class World {
   async said(): Promise<string[]> {
     await new Promise(setImmediate);
     const { asked } = this;
-    const lines = asked.slice(this.#shown).map(({ node, request: { step, revision, hold, partitions } }) => {
+    const lines = asked.slice(this.#shown).map(({ node, request: { step, revision, fenceId, partitions } }) => {
       if (step === 'fence') return `${node}: raise to ${revision} in ${partitions.join(',')}`;
-      return `${node}: ${step} ${hold}${step === 'advance' ? ` to ${revision}` : ''}`;
+      return `${node}: ${step} ${fenceId}${step === 'advance' ? ` to ${revision}` : ''}`;
     });
     this.#shown = asked.length;
     return lines;
@@ -65,9 +65,9 @@ class World {
 test('leaders that agree at once set fences, then confirm', async () => {
   const world = new World();
   assert.deepEqual(await world.said(), ['a: raise to 1000 in 0,2', 'b: raise to 1000 in 1']);
-  world.answer('a', { hold: 7, revision: FROM, settled: true });
-  assert.deepEqual(await world.said(), [], 'nobody confirms before all hold');
-  world.answer('b', { hold: 9, revision: FROM, settled: true });
+  world.answer('a', { fenceId: 7, revision: FROM, settled: true });
+  assert.deepEqual(await world.said(), [], 'nobody confirms before all fenceId');
+  world.answer('b', { fenceId: 9, revision: FROM, settled: true });
   assert.deepEqual(await world.said(), ['a: confirm 7', 'b: confirm 9']);
   assert.equal(world.held, 1);
   world.answer('a', { indexes: [11, 13] });
@@ -79,15 +79,15 @@ test('leaders that agree at once set fences, then confirm', async () => {
       [2, 13],
       [1, 12],
     ]),
-    homes: new Set(),
+    primaries: new Set(),
   });
 });
 
 test('Rule scans-hold-later-commits: where a leader has given a later revision, all are advanced to it before any confirms', async () => {
   const world = new World();
   await world.said();
-  world.answer('a', { hold: 7, revision: FROM, settled: true });
-  world.answer('b', { hold: 9, revision: 1500, settled: false });
+  world.answer('a', { fenceId: 7, revision: FROM, settled: true });
+  world.answer('b', { fenceId: 9, revision: 1500, settled: false });
   assert.deepEqual(await world.said(), ['a: advance 7 to 1500', 'b: advance 9 to 1500']);
   world.answer('a', { settled: true });
   assert.deepEqual(await world.said(), []);
@@ -106,17 +106,17 @@ test('a leader that refuses ends the attempt, and the others let go, also those 
   world.answer('b', new CairnError('not_leader', 'another node leads'));
   assert.equal(((await world.outcome) as CairnError).code, 'not_leader');
   assert.deepEqual(await world.said(), []);
-  raised!.answer({ hold: 7, revision: FROM, settled: true });
+  raised!.answer({ fenceId: 7, revision: FROM, settled: true });
   assert.deepEqual(await world.said(), ['a: release 7']);
 });
 
 test('a fence that has ended before it was confirmed ends the attempt', async () => {
   const world = new World();
   await world.said();
-  world.answer('a', { hold: 7, revision: FROM, settled: true });
-  world.answer('b', { hold: 9, revision: FROM, settled: true });
+  world.answer('a', { fenceId: 7, revision: FROM, settled: true });
+  world.answer('b', { fenceId: 9, revision: FROM, settled: true });
   await world.said();
-  world.answer('a', new CairnError('unavailable', 'the hold has ended'));
+  world.answer('a', new CairnError('unavailable', 'the fence has ended'));
   assert.equal(((await world.outcome) as CairnError).code, 'unavailable');
   assert.deepEqual(await world.said(), ['a: release 7', 'b: release 9']);
 });
@@ -124,8 +124,8 @@ test('a fence that has ended before it was confirmed ends the attempt', async ()
 test('an answer for other partitions than were asked for is refused', async () => {
   const world = new World();
   await world.said();
-  world.answer('a', { hold: 7, revision: FROM, settled: true });
-  world.answer('b', { hold: 9, revision: FROM, settled: true });
+  world.answer('a', { fenceId: 7, revision: FROM, settled: true });
+  world.answer('b', { fenceId: 9, revision: FROM, settled: true });
   await world.said();
   world.answer('a', { indexes: [11] });
   assert.equal(((await world.outcome) as CairnError).code, 'protocol_error');
@@ -137,8 +137,8 @@ test('each leader gets the witnesses of its own partitions', async () => {
   assert.deepEqual(world.asked[0]!.request.witnessedPartitions, [0, 2, 1]);
   const onA = [{ partition: 1, term: 4, member: 1 }];
   const onB = [{ partition: 2, term: 6, member: 2 }];
-  world.answer('a', { hold: 7, revision: FROM, settled: true, witnesses: onA });
-  world.answer('b', { hold: 9, revision: FROM, settled: true, witnesses: onB });
+  world.answer('a', { fenceId: 7, revision: FROM, settled: true, witnesses: onA });
+  world.answer('b', { fenceId: 9, revision: FROM, settled: true, witnesses: onB });
   await world.said();
   assert.deepEqual(
     world.asked.slice(2).map(({ request }) => request.witnesses),

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Group } from '../../../src/replication/groups/group.js';
 import { SmallMap } from '../../../src/base/small-map.js';
 import { ATTEMPTS, type Attempt } from '../../../src/database/transactions/attempt.js';
-import { LockGate } from '../../../src/database/transactions/lock-gate.js';
+import { IntentGate } from '../../../src/database/transactions/intent-gate.js';
 import type { OpenRecords } from '../../../src/database/transactions/open-records.js';
 import type { Outcomes } from '../../../src/database/transactions/outcomes.js';
 import { Prng } from '../../../sim/prng.js';
@@ -22,7 +22,7 @@ test('Rule readers-ask-about-locks: a reader waits while a snapshot replaces the
     isRead: () => records.unreadCount === 0,
     onNextChange: () => ({ forget: () => undefined }),
   };
-  const gate = new LockGate({
+  const gate = new IntentGate({
     records: records as unknown as OpenRecords,
     outcomes: { of: () => Promise.resolve([{ revision: 7, succeeded: true }]) } as unknown as Outcomes,
     resolve: () => new Promise(() => undefined),

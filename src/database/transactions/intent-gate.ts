@@ -18,14 +18,14 @@ import type { OpenRecords } from './open-records.js';
 import type { Outcomes } from './outcomes.js';
 import type { AttemptOutcome, ResolveRequest } from './rpcs.js';
 
-export interface LockGateOptions extends Pick<ClusterContext, 'clock' | 'requestTimeoutMs'> {
+export interface IntentGateOptions extends Pick<ClusterContext, 'clock' | 'requestTimeoutMs'> {
   readonly records: OpenRecords;
   readonly outcomes: Outcomes;
   /** Has the leader of a partition resolve an intent. */
   readonly resolve: (request: ResolveRequest) => Promise<boolean>;
 }
 
-export type Gate = Pick<LockGate, 'pass'>;
+export type Gate = Pick<IntentGate, 'pass'>;
 
 const ASK_AGAIN_MS = 20;
 
@@ -35,10 +35,10 @@ interface MetIntent {
   readonly attempt: Attempt;
 }
 
-export class LockGate {
-  readonly #options: LockGateOptions;
+export class IntentGate {
+  readonly #options: IntentGateOptions;
 
-  constructor(options: LockGateOptions) {
+  constructor(options: IntentGateOptions) {
     this.#options = options;
   }
 
