@@ -1,14 +1,19 @@
 import { parentPort } from 'node:worker_threads';
 import { assert } from '../src/base/assert.js';
 import { ReadLoop, type ReadLoopJob } from '../src/storage/engine/block-reader/read-loop.js';
-import { SharedSlots, WORD_ASLEEP, WORD_REQUESTS, WORD_STOP } from '../src/storage/engine/block-reader/shared-slots.js';
+import {
+  SharedSlots,
+  WORD_ASLEEP,
+  WORD_REQUESTS,
+  WORD_READER_STOP,
+} from '../src/storage/engine/block-reader/shared-slots.js';
 import { ReaderThreadDisk } from '../src/platform/disk/node-disk.js';
 
 /** Answers requests until it is told to stop, and sleeps while there are none. */
 function run(job: ReadLoopJob, tell: () => void): void {
   const { words } = new SharedSlots(job.slots);
   const loop = new ReadLoop(job, new ReaderThreadDisk(), () => performance.now(), tell);
-  while (Atomics.load(words, WORD_STOP) === 0) {
+  while (Atomics.load(words, WORD_READER_STOP) === 0) {
     if (loop.step()) continue;
     // Set before the last look for requests: whoever publishes one after that wakes this thread.
     Atomics.store(words, WORD_ASLEEP, 1);

@@ -7,7 +7,7 @@
  */
 import { keyName, PLAIN, type KeyId } from '../../src/base/key-id.js';
 import { ENVELOPE_BYTES } from '../../src/encoding/codec/cipher.js';
-import { RECORD_HEADER_BYTES } from '../../src/storage/engine/manifest/format.js';
+import { MANIFEST_RECORD_HEADER_BYTES } from '../../src/storage/engine/manifest/format.js';
 import { FIRST_RECORD_OFFSET } from '../../src/storage/log/format.js';
 import type { EncryptionStatus } from '../../src/base/encryption-status.js';
 import type { SimDisk } from '../ports/sim-disk.js';
@@ -85,8 +85,8 @@ function envelopesIn(bytes: Uint8Array, key: string): { readonly at: number; rea
 
 /** A copy of the envelope. The record's header before it begins with its length. */
 function manifestRecordAt(bytes: Buffer, at: number): Buffer | null {
-  if (at < RECORD_HEADER_BYTES) return null;
-  return Buffer.from(bytes.subarray(at, at + bytes.readUInt32LE(at - RECORD_HEADER_BYTES)));
+  if (at < MANIFEST_RECORD_HEADER_BYTES) return null;
+  return Buffer.from(bytes.subarray(at, at + bytes.readUInt32LE(at - MANIFEST_RECORD_HEADER_BYTES)));
 }
 
 function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {

@@ -17,6 +17,10 @@ export const REVISIONS_PER_MS = 4096;
  */
 export const REVISIONS_PER_MS_AHEAD: number = (REVISIONS_PER_MS * 15) / 16;
 
+/** A ttl is one millisecond to 31 years, so that the expiry is within the range of revisions. */
+export const MIN_TTL_SECONDS = 0.001;
+export const MAX_TTL_SECONDS = 1_000_000_000;
+
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)[Tt](?:[01]\d|2[0-4]):\d\d:\d\d(?:\.\d+)?(?:[Zz]|[+-]\d\d:\d\d)$/;
 const DURATION = /^(\d+(?:\.\d+)?(?:[eE][+-]?\d+)?)(ms|s|m|h|d)?$/;
 const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;

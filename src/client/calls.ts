@@ -1,7 +1,7 @@
 import { allowManyListeners } from './abort-listeners.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { Semaphore } from '../base/semaphore.js';
-import { LINEARIZABLE, ReadConsistency, type ConsistencyFields } from './consistency.js';
+import { LINEARIZABLE_FIELDS, ReadConsistency, type ConsistencyFields } from './consistency.js';
 import { DeadlineQueue } from './deadline-queue.js';
 import { ConflictError, type UnavailableError, unavailable, atCaller, invalid } from './errors.js';
 import { found } from './found.js';
@@ -114,7 +114,7 @@ export class Calls {
 
   /** A stale scan stays at the endpoint, which is near. So does a scan that has no second attempt for a failed replica. */
   routeOfScan(range: KeyRange, { consistency }: ConsistencyFields): ScanRoute {
-    const isRouted = consistency === LINEARIZABLE.consistency && this.#limits.maxAttempts > 1;
+    const isRouted = consistency === LINEARIZABLE_FIELDS.consistency && this.#limits.maxAttempts > 1;
     return (isRouted ? this.#leaders?.ofScan(range) : null) ?? { route: this.pool, waitFor: (page) => page };
   }
 

@@ -10,7 +10,7 @@ import {
 } from '../encoding/codec/client-protocol.js';
 import { sleep } from '../ports/backoff.js';
 import { closedError, type Calls } from './calls.js';
-import { checkMembers, OPTIONS } from './check-options.js';
+import { checkMembers, CALL_OPTIONS } from './check-options.js';
 import { ConflictError, DeadlineError } from './errors.js';
 import { binaryOf, bytesOf, NO_BYTES, wanted } from './fields.js';
 import { found } from './found.js';
@@ -77,7 +77,7 @@ export function setSchema(
   schema: object | boolean,
   options: SchemaOptions,
 ): Promise<SchemaChange> {
-  checkMembers(options, OPTIONS.schema, 'options');
+  checkMembers(options, CALL_OPTIONS.schema, 'options');
   const { mode = 'enforce', ...call } = options;
   calls.hint('CAIRN_NOT_JSON_SCHEMA', () => validatorHint(prefix, schema));
   const json = binaryOf(schema) ?? jsonBytes(schema, 'schema');
@@ -127,7 +127,7 @@ function set<T, Kind extends keyof CatalogRequest>(
   fields: CatalogRequest[Kind],
   options: CallOptions,
 ): Promise<T> {
-  checkMembers(options, OPTIONS.call, 'options');
+  checkMembers(options, CALL_OPTIONS.call, 'options');
   if (calls.isClosed) throw closedError();
   const { clock } = calls.ports;
   const endMs = clock.monotonicMs() + calls.limitsOf(options).deadlineMs;
@@ -150,7 +150,7 @@ function set<T, Kind extends keyof CatalogRequest>(
 }
 
 function send<T>(calls: Calls, request: CatalogRequest, options: CallOptions, runsWhileClosing = false): Promise<T> {
-  checkMembers(options, OPTIONS.call, 'options');
+  checkMembers(options, CALL_OPTIONS.call, 'options');
   const { action, epoch } = (request.indexes ?? request.schemas)!;
   const isFenced = typeof epoch === 'number';
   const minor = isFenced || action === CATALOG_EPOCH ? MINOR_WITH_FENCED_CHANGES : MINOR_WITH_CATALOG;

@@ -1,5 +1,5 @@
 import { isDate, isUint8Array } from 'node:util/types';
-import { MAX_PROGRESS_SECONDS } from '../base/times.js';
+import { MAX_PROGRESS_SECONDS, MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../base/times.js';
 import { invalid } from './errors.js';
 import { found, kindOf } from './found.js';
 import type {
@@ -131,12 +131,10 @@ const WRITE: Rules<WriteOptions> = {
   ifAbsent: FLAG,
   ifUnchangedSince: { ...wholeNumber(1), isRefusedUndefined: true },
 };
-/** The limit of the HTTP API, and of `fractional_ttl_seconds` in the protocol. */
-export const MAX_TTL_SECONDS = 1e9;
 const EXPIRY: Rules<Pick<PutOptions, 'ttlSeconds' | 'expiresAt'>> = {
   ttlSeconds: numberRule(
     'a number from 0.001 to 1000000000 (leave it out for a key that never expires)',
-    (value) => value >= 0.001 && value <= MAX_TTL_SECONDS,
+    (value) => value >= MIN_TTL_SECONDS && value <= MAX_TTL_SECONDS,
   ),
   expiresAt: {
     expected: 'a valid Date',
@@ -214,7 +212,7 @@ const DELETE_MANY: Rules<DeleteManyOptions> = {
 const isPem = (value: unknown): boolean => value === undefined || isText(value) || isUint8Array(value);
 
 /** The options of each kind of call. */
-export const OPTIONS = {
+export const CALL_OPTIONS = {
   call: CALL,
   read: READ,
   write: WRITE,

@@ -10,9 +10,9 @@ import { mergePatchHint } from '../encoding/json/update-syntax.js';
 import { sendBatch } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import * as catalog from './catalog.js';
-import { OPTIONS, checkMembers, type RuleSet } from './check-options.js';
+import { CALL_OPTIONS, checkMembers, type RuleSet } from './check-options.js';
 import { readTimeOf } from './clock-steps.js';
-import { LINEARIZABLE, understoodBy, type ConsistencyFields } from './consistency.js';
+import { LINEARIZABLE_FIELDS, understoodBy, type ConsistencyFields } from './consistency.js';
 import { increment } from './counters.js';
 import { atCaller, withNameOf } from './errors.js';
 import {
@@ -157,7 +157,7 @@ export class BinaryClient {
     const options = this.#calls.tolerated(given, TOLERANCES.read);
     const { at = 0 } = options;
     const consistency = this.#calls.consistency.fieldsOf(options);
-    if (consistency !== LINEARIZABLE) return this.#getStale(keyBytes, options, consistency, decode);
+    if (consistency !== LINEARIZABLE_FIELDS) return this.#getStale(keyBytes, options, consistency, decode);
     return this.#calls.unary(options, at === 0 ? this.#calls.routeOfGet(keyBytes) : this.#calls.routeTo(keyBytes), {
       isRead: true,
       encode: (id) => (at === 0 ? encodeGet(id, keyBytes) : encodeRequestFrame({ id, get: { key: keyBytes, at } })),
@@ -250,7 +250,7 @@ export class BinaryClient {
    */
   async patch(key: Key, patch: object, options: PatchOptions = NO_OPTIONS): Promise<{ revision: number }> {
     const keyBytes = bytesOf(key, 'key');
-    checkOptions(options, OPTIONS.patch);
+    checkOptions(options, CALL_OPTIONS.patch);
     const change = patchFields(patch, options.ttlSeconds, 'patch');
     this.#calls.hint('CAIRN_UPDATE_SYNTAX', () => mergePatchHint(change.patch!));
     const fields = { key: keyBytes, ...change, ...conditionFields(options) };
@@ -266,7 +266,7 @@ export class BinaryClient {
    * revision. Throws a ClientError with the code `key_not_found` if the key does not exist.
    */
   async touch(key: Key, options: TouchOptions): Promise<{ revision: number }> {
-    checkMembers(options, OPTIONS.touch, 'options');
+    checkMembers(options, CALL_OPTIONS.touch, 'options');
     // Without a ttl the empty patch would change nothing.
     if (options.ttlSeconds === undefined) {
       throw new TypeError('options.ttlSeconds is required: pass the seconds until the key expires, or 0 for never');
@@ -331,7 +331,7 @@ export class BinaryClient {
     work: (tx: Transaction) => Promise<T> | T,
     options: TransactionOptions = NO_OPTIONS,
   ): Promise<T> {
-    checkOptions(options, OPTIONS.transaction);
+    checkOptions(options, CALL_OPTIONS.transaction);
     if (typeof work !== 'function') throw new TypeError(`work: expected a function, found ${found(work)}`);
     const limits = { ...this.#calls.limitsOf(options), maxAttempts: options.maxAttempts };
     const calls: TransactionCalls = {
@@ -367,7 +367,7 @@ export class BinaryClient {
 
   /** Works like `txn`, but returns the stored bytes. */
   async txnRaw(request: TxnRequest, options: CallOptions = NO_OPTIONS): Promise<TxnAnswer<RawTxnResult>> {
-    checkOptions(options, OPTIONS.call);
+    checkOptions(options, CALL_OPTIONS.call);
     return sendTxn(this.#calls, txnFields(request), options);
   }
 
@@ -415,7 +415,7 @@ export class BinaryClient {
    * prefix appear once, as a group. Nodes skip the other keys of a group.
    */
   async *list(options: ListOptions = NO_OPTIONS): AsyncGenerator<ListEntry, void, undefined> {
-    checkOptions(options, OPTIONS.list);
+    checkOptions(options, CALL_OPTIONS.list);
     yield* listEntries(this.#calls, options);
   }
 
@@ -428,7 +428,7 @@ export class BinaryClient {
   ): Promise<{ count: number; revision: number; stalenessMs?: number }> {
     const filtered = options as FilteredCountOptions | null;
     if (filtered?.filter !== undefined) return countMatches(this.#calls, filtered);
-    checkOptions(options, OPTIONS.count);
+    checkOptions(options, CALL_OPTIONS.count);
     let [count, revision, stalenessMs] = [0, 0, 0];
     for await (const page of pagesOf(this.#calls, options, { keysOnly: true, countOnly: true })) {
       ({ revision, stalenessMs } = page);
@@ -514,7 +514,7 @@ export class BinaryClient {
    * keys, nothing is deleted.
    */
   async deleteRange(options: DeleteRangeOptions): Promise<{ deleted: number; revision: number }> {
-    checkMembers(options, OPTIONS.deleteRange, 'options');
+    checkMembers(options, CALL_OPTIONS.deleteRange, 'options');
     return deleteRange(this.#calls, options, (key, call) => this.delete(key, call));
   }
 
@@ -598,7 +598,7 @@ export class BinaryClient {
 
   /** Returns the user's current rights. With nodes of protocol 1.7 or earlier, the result always has all rights. */
   async rights(options: CallOptions = NO_OPTIONS): Promise<Rights> {
-    checkOptions(options, OPTIONS.call);
+    checkOptions(options, CALL_OPTIONS.call);
     return readRights(this.#calls, options);
   }
 
@@ -622,7 +622,7 @@ export class BinaryClient {
     options: VersionsOptions = NO_OPTIONS,
   ): AsyncGenerator<RawKeyVersion, number, undefined> {
     const keyBytes = bytesOf(key, 'key');
-    checkOptions(options, OPTIONS.versions);
+    checkOptions(options, CALL_OPTIONS.versions);
     const ask = (before: number, limit: number): Promise<NonNullable<ResponseFields['versions']>> =>
       this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
         isRead: true,
@@ -673,7 +673,7 @@ export class BinaryClient {
     options: Partial<FilteredWatchOptions>,
     consistency: ConsistencyFields,
   ): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
-    checkMembers(options, OPTIONS.watch, 'options');
+    checkMembers(options, CALL_OPTIONS.watch, 'options');
     if (this.#calls.isClosed) throw closedError();
     const { since = 0, initial = false, previous = false, keysOnly = false, progress = false } = options;
     if (since > 0 && initial)
@@ -714,7 +714,7 @@ export class BinaryClient {
    * await cairn.lock('report', { waitSeconds: 30 }, ({ signal }) => buildReport(signal));
    */
   async lock<T>(name: string, options: LockOptions, work: (lock: HeldLock) => Promise<T> | T): Promise<T> {
-    checkMembers(options, OPTIONS.lock, 'options');
+    checkMembers(options, CALL_OPTIONS.lock, 'options');
     if (typeof work !== 'function') throw new TypeError(`work: expected a function, found ${found(work)}`);
     return this.#locks.run(name, options, work);
   }
@@ -732,7 +732,7 @@ export class BinaryClient {
     value: unknown,
     options: ElectionOptions = NO_OPTIONS,
   ): AsyncGenerator<HeldLock, void, undefined> {
-    checkOptions(options, OPTIONS.election);
+    checkOptions(options, CALL_OPTIONS.election);
     // Refuses what JSON would change.
     jsonBytes(value, 'value');
     yield* this.#locks.elect(name, value, options);
@@ -740,7 +740,7 @@ export class BinaryClient {
 
   /** Returns the current leader of an election, or null if there is no leader. */
   async leader<T = unknown>(name: string, options: CallOptions = NO_OPTIONS): Promise<Leader<T> | null> {
-    checkOptions(options, OPTIONS.call);
+    checkOptions(options, CALL_OPTIONS.call);
     return this.#locks.leader<T>(name, options);
   }
 
@@ -749,7 +749,7 @@ export class BinaryClient {
     name: string,
     options: CallOptions = NO_OPTIONS,
   ): AsyncGenerator<Leader<T> | null, void, undefined> {
-    checkOptions(options, OPTIONS.call);
+    checkOptions(options, CALL_OPTIONS.call);
     yield* this.#locks.leaders<T>(name, options);
   }
 
@@ -772,7 +772,7 @@ export class BinaryClient {
 
   async *#watchForLock(options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
     // Without a filter there is no event `leave`.
-    for await (const event of this.#watch(options, LINEARIZABLE)) yield parsedEvent(event) as WatchEvent;
+    for await (const event of this.#watch(options, LINEARIZABLE_FIELDS)) yield parsedEvent(event) as WatchEvent;
   }
 
   /**
@@ -794,7 +794,7 @@ export class BinaryClient {
 
   /** Returns what the cluster's wall clock showed at a revision, even if that clock was set back. */
   async timeOf(revision: number, options: CallOptions = NO_OPTIONS): Promise<Date> {
-    checkOptions(options, OPTIONS.call);
+    checkOptions(options, CALL_OPTIONS.call);
     return readTimeOf(this.#calls, revision, options);
   }
 

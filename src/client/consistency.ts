@@ -12,7 +12,7 @@ export interface ConsistencyFields {
   readonly minRevision: number;
 }
 
-export const LINEARIZABLE: ConsistencyFields = { consistency: wire.Consistency.LINEARIZABLE, minRevision: 0 };
+export const LINEARIZABLE_FIELDS: ConsistencyFields = { consistency: wire.Consistency.LINEARIZABLE, minRevision: 0 };
 
 /** Chooses the consistency of each read of one client. */
 export class ReadConsistency {
@@ -25,7 +25,7 @@ export class ReadConsistency {
   }
 
   fieldsOf({ consistency, minRevision }: ConsistencyOptions): ConsistencyFields {
-    if (consistency === undefined ? !this.isStale : consistency !== 'stale') return LINEARIZABLE;
+    if (consistency === undefined ? !this.isStale : consistency !== 'stale') return LINEARIZABLE_FIELDS;
     const demanded = minRevision === 0 ? 0 : Math.max(minRevision ?? 0, this.#minRevision);
     return { consistency: wire.Consistency.STALE, minRevision: demanded };
   }
@@ -43,5 +43,5 @@ export class ReadConsistency {
 
 /** An older node would ignore `minRevision` and could return an outdated value, so it gets a linearizable read. */
 export function understoodBy({ server }: Channel, fields: ConsistencyFields): ConsistencyFields {
-  return fields.minRevision > 0 && (server.versionMinor ?? 0) < MINOR_WITH_MIRRORS ? LINEARIZABLE : fields;
+  return fields.minRevision > 0 && (server.versionMinor ?? 0) < MINOR_WITH_MIRRORS ? LINEARIZABLE_FIELDS : fields;
 }

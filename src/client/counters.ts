@@ -1,6 +1,6 @@
 import { pointerTo } from '../encoding/json/pointer.js';
 import type { Calls } from './calls.js';
-import { checkMembers, OPTIONS } from './check-options.js';
+import { checkMembers, CALL_OPTIONS } from './check-options.js';
 import { invalid, withNameOf } from './errors.js';
 import { bytesOf } from './fields.js';
 import { found } from './found.js';
@@ -12,7 +12,7 @@ const DOTTED_PATH = /^(?!\$\.)[^.[\]]+(?:\.[^.[\]]+)*$/;
 
 export async function increment(calls: Calls, key: Key, options: IncrementOptions): Promise<number> {
   const keyBytes = bytesOf(key, 'key');
-  checkMembers(options, OPTIONS.increment, 'options');
+  checkMembers(options, CALL_OPTIONS.increment, 'options');
   const request = incrementRequest(keyBytes, counterPointer(options.path), options.by ?? 1, options.ttlSeconds);
   try {
     return parsedAnswer(await sendTxn(calls, txnFields(request), options)).results[0]!.value as number;

@@ -1,8 +1,8 @@
 import { decodeText } from '../base/decode-text.js';
 import { isAnyArrayBuffer, isUint8Array } from 'node:util/types';
 import { CairnError } from '../base/errors.js';
+import { MAX_TTL_SECONDS } from '../base/times.js';
 import { wire, type RequestFields, type ResponseFields } from '../encoding/codec/client-protocol.js';
-import { MAX_TTL_SECONDS } from './check-options.js';
 import { ClientError, clientError, invalid } from './errors.js';
 import { found } from './found.js';
 import { jsonBytes, parseJson } from './json-value.js';

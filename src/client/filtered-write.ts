@@ -13,12 +13,12 @@ import {
 } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
-import { OPTIONS } from './check-options.js';
+import { CALL_OPTIONS } from './check-options.js';
 import { asUncertain, ClientError, unavailable } from './errors.js';
 import { NO_BYTES, patchFields, wanted } from './fields.js';
 import { filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
-import { NO_STEPS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
+import { ZERO_TOTALS, withInterruptedStep, withStep } from './management/filtered-write-totals.js';
 import type { DeleteManyOptions, PatchManyOptions } from './query-types.js';
 import { callOptionsOf, givenMembers, hintOfTimes, selectionMembers } from './query.js';
 import { isTooOld, requireProtocol } from './require-protocol.js';
@@ -34,11 +34,11 @@ interface Step extends FilteredWriteStepJson {
 }
 
 export function deleteMany(calls: Calls, options: DeleteManyOptions): Promise<FilteredWriteResult> {
-  return new FilteredWriteRun(calls, 'deleteMany', selectionMembers(options, OPTIONS.deleteMany), options).run();
+  return new FilteredWriteRun(calls, 'deleteMany', selectionMembers(options, CALL_OPTIONS.deleteMany), options).run();
 }
 
 export function patchMany(calls: Calls, options: PatchManyOptions): Promise<FilteredWriteResult> {
-  const selection = selectionMembers(options, OPTIONS.patchMany);
+  const selection = selectionMembers(options, CALL_OPTIONS.patchMany);
   const patch = filterText(patchFields(options.patch, undefined, 'options.patch').patch, 'options.patch');
   const more = givenMembers({ ttl: options.ttlSeconds, runId: options.runId });
   return new FilteredWriteRun(calls, 'patchMany', [...selection, `"patch":${patch}`, ...more], options).run();
@@ -50,7 +50,7 @@ class FilteredWriteRun {
   /** The members of each request as JSON text. */
   readonly #members: readonly string[];
   readonly #options: DeleteManyOptions & Pick<PatchManyOptions, 'runId'>;
-  #total = NO_STEPS;
+  #total = ZERO_TOTALS;
   /** Keys that are not counted yet may have been written. */
   #hasLostWrites = false;
 

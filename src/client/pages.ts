@@ -7,7 +7,7 @@ import { clampBound, immediateSuccessor } from '../base/key-ranges.js';
 import { MINOR_WITH_AFTER } from '../encoding/codec/client-protocol.js';
 import { decodeAfter, encodeAfter } from '../encoding/codec/range-cursor.js';
 import type { Calls } from './calls.js';
-import { checkMembers, OPTIONS } from './check-options.js';
+import { checkMembers, CALL_OPTIONS } from './check-options.js';
 import { clientError } from './errors.js';
 import type { WireItem } from './fields.js';
 import type { CountOptions, RangePageOptions } from './options.js';
@@ -25,7 +25,7 @@ export async function rangePage<Item extends { readonly keyBytes: Uint8Array }>(
   itemOf: (item: WireItem) => Item,
   keysOnly = false,
 ): Promise<Page<Item>> {
-  checkMembers(options, OPTIONS.rangePage, 'options');
+  checkMembers(options, CALL_OPTIONS.rangePage, 'options');
   const { limit = DEFAULT_PAGE_ITEMS } = options;
   // The further item tells whether another page follows.
   const range = { ...options, ...remainingKeys(calls, options), limit: limit + 1 };
@@ -55,7 +55,7 @@ function remainingKeys(calls: Calls, options: RangePageOptions): CountOptions {
 }
 
 export async function queryPage(calls: Calls, options: QueryPageOptions): Promise<Page<RawRangeItem>> {
-  const selection = queryMembers(options, OPTIONS.queryPage);
+  const selection = queryMembers(options, CALL_OPTIONS.queryPage);
   const members = [...selection, ...givenMembers({ limit: options.limit, after: options.after ?? null })];
   const { json, stalenessMs } = await ask(calls, 'FIND', members, options, (channel) =>
     requireProtocol(channel, MINOR_WITH_AFTER, 'a page of a query'),

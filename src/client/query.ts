@@ -9,7 +9,7 @@ import { JsonScanner } from '../encoding/codec/json-scan.js';
 import { timeWarningOfText } from '../encoding/json/filter/time-warnings.js';
 import type { Calls } from './calls.js';
 import type { Channel } from './channel.js';
-import { checkMembers, MAX_DELAY_MS, OPTIONS, type RuleSet } from './check-options.js';
+import { checkMembers, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } from './check-options.js';
 import { ClientError } from './errors.js';
 import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
 import { keyedResult } from './keyed-result.js';
@@ -64,7 +64,7 @@ export async function countMatches(
   calls: Calls,
   options: FilteredCountOptions,
 ): Promise<{ count: number; revision: number; stalenessMs?: number }> {
-  checkMembers(options, OPTIONS.filteredCount, 'options');
+  checkMembers(options, CALL_OPTIONS.filteredCount, 'options');
   const { json, stalenessMs } = await aggregateAnswer(calls, {
     ...options,
     prefix: options.prefix ?? '',
@@ -83,13 +83,13 @@ export async function explanationOf(calls: Calls, options: QueryOptions & Aggreg
   return parseJson((await ask(calls, isAggregate ? 'AGGREGATE' : 'FIND', all, options)).json) as ExplanationJson;
 }
 
-export function queryMembers(options: QueryOptions, rules: RuleSet = OPTIONS.query): Members {
+export function queryMembers(options: QueryOptions, rules: RuleSet = CALL_OPTIONS.query): Members {
   const members = selectionMembers(options, rules);
   return [...members, ...givenMembers({ sort: options.sort, keysOnly: options.keysOnly, fields: options.fields })];
 }
 
 function aggregateMembers(options: AggregateOptions): Members {
-  const members = selectionMembers(options, OPTIONS.aggregate);
+  const members = selectionMembers(options, CALL_OPTIONS.aggregate);
   const { groupBy, compute, sort, limit } = options;
   return [...members, ...givenMembers({ groupBy, compute, sort, limit })];
 }

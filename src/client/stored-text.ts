@@ -1,13 +1,12 @@
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../base/times.js';
 import type { BinaryClient } from './client.js';
 import { ClientError, type PutOptions } from './index.js';
 import type { RawEntry } from './results.js';
 
-// These two constants repeat the client's. Importing them would put the codec into the bundle of each adapter.
+// This constant repeats the client's. Importing it would put the codec into the bundle of each adapter.
 const JSON_TYPE = 'application/json';
-const MAX_TTL_SECONDS = 1e9;
 
 const TEXT_TYPE = 'text/plain; charset=utf-8';
-const MIN_TTL_SECONDS = 0.001;
 
 /** Keyv and unstorage accept any ttl. A key never expires if its ttl is not positive, or is above Cairn's limit. */
 export function expiryOf(seconds: number): Pick<PutOptions, 'ttlSeconds'> {

@@ -8,7 +8,7 @@
  * one would overwrite data.
  */
 import { isConditionName } from '../base/condition-name.js';
-import { OPERATIONS, OPTIONS, fits, isCorrect, notAnObject, unknownMember, wrongMember } from './check-options.js';
+import { OPERATIONS, CALL_OPTIONS, fits, isCorrect, notAnObject, unknownMember, wrongMember } from './check-options.js';
 import type { RuleSet } from './check-options.js';
 import { found, kindOf } from './found.js';
 import { warnOnce, type WarningCode } from './warnings.js';
@@ -113,14 +113,14 @@ const inBatch = (rules: RuleSet): Tolerance => ({
 });
 
 export const TOLERANCES = {
-  client: ofRead(OPTIONS.client),
-  ping: ofRead(OPTIONS.call),
-  read: ofRead(OPTIONS.read),
-  range: ofRead(OPTIONS.range),
-  put: ofWrite(OPTIONS.put),
-  putRaw: ofWrite(OPTIONS.putRaw),
-  delete: ofWrite(OPTIONS.write),
-  batch: ofWrite(OPTIONS.batch),
+  client: ofRead(CALL_OPTIONS.client),
+  ping: ofRead(CALL_OPTIONS.call),
+  read: ofRead(CALL_OPTIONS.read),
+  range: ofRead(CALL_OPTIONS.range),
+  put: ofWrite(CALL_OPTIONS.put),
+  putRaw: ofWrite(CALL_OPTIONS.putRaw),
+  delete: ofWrite(CALL_OPTIONS.write),
+  batch: ofWrite(CALL_OPTIONS.batch),
   batchPut: inBatch(OPERATIONS.put),
   batchPutBytes: inBatch(OPERATIONS.putBytes),
   batchDelete: inBatch(OPERATIONS.delete),

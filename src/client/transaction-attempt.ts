@@ -4,7 +4,7 @@ import type { WantedKeys } from '../base/key-latches.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import { updatedEntry, type Update } from './buffered-updates.js';
-import { OPTIONS, checkMembers } from './check-options.js';
+import { CALL_OPTIONS, checkMembers } from './check-options.js';
 import { counterPointer } from './counters.js';
 import { ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';
 import { BYTES_TYPE, JSON_TYPE, binaryOf, bytesOf, listOf, namedItem, parsed, patchFields } from './fields.js';
@@ -156,14 +156,14 @@ export class TransactionAttempt implements Transaction {
 
   range<T>(options: TransactionRangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
     this.#checkOpen();
-    checkMembers(options, OPTIONS.transactionRange, 'options');
+    checkMembers(options, CALL_OPTIONS.transactionRange, 'options');
     if (this.#writes.size > 0) throw scanAndWrite('tx.range after a write');
     this.#hasScanned = true;
     return this.#scan<T>(options);
   }
 
   put(key: Key, value: unknown, options: TransactionPutOptions = NO_OPTIONS): void {
-    checkMembers(options, OPTIONS.transactionPut, 'options');
+    checkMembers(options, CALL_OPTIONS.transactionPut, 'options');
     const binary = binaryOf(value);
     // Copied, as the caller may change its bytes before the transaction ends.
     const bytes = binary === null ? jsonBytes(value, 'value') : copyBytes(binary);
@@ -175,14 +175,14 @@ export class TransactionAttempt implements Transaction {
   }
 
   patch(key: Key, patch: object, options: TransactionPatchOptions = NO_OPTIONS): void {
-    checkMembers(options, OPTIONS.transactionPatch, 'options');
+    checkMembers(options, CALL_OPTIONS.transactionPatch, 'options');
     const changes = copyBytes(patchFields(patch, undefined, 'patch').patch!);
     const own = this.#writableKey(key);
     this.#update(own, { patch: own, changes, ...options });
   }
 
   increment(key: Key, options: TransactionIncrementOptions = NO_OPTIONS): void {
-    checkMembers(options, OPTIONS.transactionIncrement, 'options');
+    checkMembers(options, CALL_OPTIONS.transactionIncrement, 'options');
     const own = this.#writableKey(key);
     this.#update(own, {
       increment: own,

@@ -8,7 +8,7 @@ import {
 import { longListProblem } from '../base/txn-lengths.js';
 import { mergePatchHint } from '../encoding/json/update-syntax.js';
 import type { Calls } from './calls.js';
-import { COMPARES, OPERATIONS, OPTIONS, checkMembers } from './check-options.js';
+import { COMPARES, OPERATIONS, CALL_OPTIONS, checkMembers } from './check-options.js';
 import { ClientError, clientError } from './errors.js';
 import { batchFields, binaryOf, bytesOf, listOf, NO_BYTES, parsed, patchFields, rawEntry, wanted } from './fields.js';
 import { found } from './found.js';
@@ -65,7 +65,7 @@ export function sendTxn(
 }
 
 export function txnFields(request: TxnRequest): TxnFields {
-  checkMembers(request, OPTIONS.txnRequest, 'request');
+  checkMembers(request, CALL_OPTIONS.txnRequest, 'request');
   const { compare = [], success = [], failure = [] } = request;
   return {
     compare: listOf(compare, 'compare').map((each, i) => compareFields(each, `compare[${i}]`)),

@@ -5,7 +5,7 @@ import type { MemoryBudget, MemoryShare } from './memory-budget.js';
 import type { Certified } from './network.js';
 
 /** How long a call waits for memory, unless its own deadline is earlier. Few clients repeat a rejected call. */
-export const MAX_MEMORY_WAIT_MS = 30_000;
+export const MAX_GRPC_MEMORY_WAIT_MS = 30_000;
 
 export const GRPC_CODES = {
   ok: 0,

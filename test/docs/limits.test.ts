@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { MAX_TTL_SECONDS } from '../../src/base/times.js';
 import { LOGIN_MS, MAX_TOKEN_MS } from '../../src/database/access/auth-config.js';
 import { DEFAULT_TCP_LIMITS } from '../../src/server/api/binary/limits.js';
 import { MAX_NODES, MAX_WEIGHT } from '../../src/replication/cluster/members/cluster-map.js';
 import { MAX_JSON_DEPTH } from '../../src/encoding/codec/json-scan.js';
-import { MAX_TTL_SECONDS } from '../../src/database/commands/command.js';
 import { MAX_COMPARED_BYTES, MAX_READ_BYTES, MAX_PATCH_BYTES } from '../../src/database/commands/effort.js';
 import { MAX_ETCD_KEY_BYTES } from '../../src/database/commands/etcd/layout.js';
 import { MAX_LEASE_SECONDS, MAX_LEASES } from '../../src/database/commands/etcd/leases.js';
@@ -14,7 +14,7 @@ import { MAX_TXN_ACCESSES, MAX_TXN_OPERATIONS } from '../../src/database/command
 import { MAX_OPEN_KEEP_ALIVES } from '../../src/database/etcd/leases/keep-alive-stream.js';
 import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../src/database/etcd/leases/lease-browser.js';
 import {
-  MAX_PAGE_BYTES,
+  MAX_ETCD_PAGE_BYTES,
   MAX_RANGE_RESPONSE_BYTES,
   MAX_RESPONSE_WAIT_MS,
 } from '../../src/database/etcd/range-output.js';
@@ -25,7 +25,7 @@ import { MAX_LISTS } from '../../src/database/etcd/range-counts.js';
 import { MAX_WAITING_CALLS } from '../../src/server/api/etcd/waiting-calls.js';
 import { JSON_SIZE_FACTOR } from '../../src/platform/grpc/json-splitter.js';
 import { DEFAULT_GRPC_LIMITS } from '../../src/platform/grpc/limits.js';
-import { MAX_MEMORY_WAIT_MS } from '../../src/ports/grpc.js';
+import { MAX_GRPC_MEMORY_WAIT_MS } from '../../src/ports/grpc.js';
 import { MAX_BATCH_KEYS, MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../../src/database/commands/write-limits.js';
 import { loadConfig } from '../../src/server/config/load.js';
 import { MAX_BATCH_BYTES, MAX_FEEDS } from '../../src/streams/feeds/definition.js';
@@ -122,7 +122,7 @@ test('the docs have the limits and defaults of the code', () => {
     'keys of a lease in the console and the management API': MAX_SHOWN_LEASE_KEYS,
     'concurrent keep-alives per stream': MAX_OPEN_KEEP_ALIVES,
     'concurrent writes with ranges': MAX_RANGE_WRITES,
-    'page of a Range with a `limit`, in key order': MAX_PAGE_BYTES,
+    'page of a Range with a `limit`, in key order': MAX_ETCD_PAGE_BYTES,
     'wait of a large response for the memory budget': MAX_RESPONSE_WAIT_MS / 1000,
     'paged lists whose `count` a node remembers': MAX_LISTS,
     'keys in a response to LeaseTimeToLive': MAX_RANGE_ROWS,
@@ -138,7 +138,7 @@ test('the docs have the limits and defaults of the code', () => {
     'gRPC connections per node': DEFAULT_GRPC_LIMITS.maxConnections,
     'open gRPC calls per connection': DEFAULT_GRPC_LIMITS.maxCallsOfConnection,
     'open gRPC calls per node': DEFAULT_GRPC_LIMITS.maxCalls,
-    'wait of a gRPC request for the memory budget': MAX_MEMORY_WAIT_MS / 1000,
+    'wait of a gRPC request for the memory budget': MAX_GRPC_MEMORY_WAIT_MS / 1000,
     'request data in transit per gRPC call': DEFAULT_GRPC_LIMITS.callWindowBytes,
     'request data in transit per gRPC connection': DEFAULT_GRPC_LIMITS.connectionWindowBytes,
     'open health, Authenticate and MemberList calls per node': DEFAULT_GRPC_LIMITS.maxPublicCalls,

@@ -2,7 +2,15 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { importCycles } from './import-cycles.js';
 import { ruleNames, ruleNameViolations } from './rule-names.js';
-import { arrowViolations, badNames, bannedUses, deadModules, strayTopLevel, unevenTests } from './rules.js';
+import {
+  ambiguousConstants,
+  arrowViolations,
+  badNames,
+  bannedUses,
+  deadModules,
+  strayTopLevel,
+  unevenTests,
+} from './rules.js';
 import type { SourceTree } from './source-tree.js';
 
 // Each rule finds what is planted, and nothing in the same tree without it.
@@ -204,4 +212,14 @@ test('the citation rule finds names that are not listed, and rules without a tes
   assert.equal(found('// As rule\n// three-ways says.').length, 1);
   assert.equal(found('/** Rules one-way and three-ways. */').length, 1);
   assert.equal(found('// rule one-way', `test('one way', () => {});`).length, 2);
+});
+
+test('a constant that two files export is found, unless both define it by the same line', () => {
+  const found = (a: string, b: string): string[] =>
+    ambiguousConstants(treeOf({ 'src/a.ts': `export const ${a}`, 'src/b.ts': `export const ${b}` }));
+  const violation = ['src/a.ts and src/b.ts export MAX with different values; rename one'];
+  assert.deepEqual(found('MAX = 1;', 'MAX: number = 2;'), violation);
+  assert.deepEqual(found('MAX = {\n  keys: 1,\n};', 'MAX = {\n  keys: 2,\n};'), violation);
+  assert.deepEqual(found('MAX = 1;', 'MAX: number = 1;'), []);
+  assert.deepEqual(found('MAX = 1;', 'MAX_KEYS = 2;'), []);
 });

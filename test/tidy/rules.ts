@@ -258,3 +258,24 @@ export function strayTopLevel(entries: readonly string[]): string[] {
     .filter((entry) => !entry.startsWith('.') && !TOP_LEVEL.has(entry) && !UNTRACKED.has(entry))
     .map((entry) => `${entry} does not belong into the top folder`);
 }
+
+/**
+ * A reader who knows an exported constant must not meet its name with another value. A copy of a one-line definition
+ * is allowed, because the console and the client cannot import from every folder.
+ */
+export function ambiguousConstants(tree: SourceTree): string[] {
+  const violations: string[] = [];
+  const seen = new Map<string, { readonly file: string; readonly value: string }>();
+  for (const [file, source] of tree) {
+    if (!file.startsWith('src/')) continue;
+    for (const match of source.matchAll(/^export const ([A-Z][A-Z\d_]*)\b[^=]*=(.*)$/gm)) {
+      const [name, value] = [match[1]!, match[2]!];
+      const first = seen.get(name);
+      if (first === undefined) seen.set(name, { file, value });
+      else if (first.value !== value || !value.endsWith(';')) {
+        violations.push(`${first.file} and ${file} export ${name} with different values; rename one`);
+      }
+    }
+  }
+  return violations;
+}

@@ -3,7 +3,15 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'node:test';
 import { importCycles } from './import-cycles.js';
-import { arrowViolations, badNames, bannedUses, deadModules, strayTopLevel, unevenTests } from './rules.js';
+import {
+  ambiguousConstants,
+  arrowViolations,
+  badNames,
+  bannedUses,
+  deadModules,
+  strayTopLevel,
+  unevenTests,
+} from './rules.js';
 import { ruleNames, ruleNameViolations } from './rule-names.js';
 import { projectRoot, readSourceTree } from './source-tree.js';
 
@@ -33,6 +41,10 @@ test('clocks, timers, randomness and I/O are used through ports below platform/'
 
 test('files and folders have names in kebab-case that say what they hold', () => {
   assert.deepEqual(badNames(tree), []);
+});
+
+test('the name of an exported constant has one value', () => {
+  assert.deepEqual(ambiguousConstants(tree), []);
 });
 
 test('no test is focused, skipped or left to do', () => {

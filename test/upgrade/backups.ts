@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { SETTINGS, settingsRevision } from '../../src/streams/backup/format/names.js';
+import { SETTINGS_FILES, settingsRevision } from '../../src/streams/backup/format/names.js';
 import { revisionToMs } from '../../src/base/times.js';
 import { until } from '../integration/data-directory.js';
 import { TODAY } from './builds.js';
@@ -31,9 +31,9 @@ export async function backUpTo(nodes: Nodes, revision: number): Promise<void> {
 export async function backUpSettings(nodes: Nodes, address: string, texts: readonly string[]): Promise<void> {
   let newest = '';
   await until('the backup has the settings', async () => {
-    const folder = join(address, SETTINGS);
+    const folder = join(address, SETTINGS_FILES);
     const names = (fs.existsSync(folder) ? fs.readdirSync(folder) : []).filter((name) => /^\d+\.json$/.test(name));
-    newest = SETTINGS + (names.sort().at(-1) ?? '');
+    newest = SETTINGS_FILES + (names.sort().at(-1) ?? '');
     const text = names.length === 0 ? '' : await backupText(address, newest);
     return texts.every((each) => text.includes(each));
   });

@@ -4,7 +4,7 @@ import type { FilteredWriteResult } from '../../base/filtered-write-json.js';
 
 const MAX_KEPT_FAILURES = 10;
 
-export const NO_STEPS: FilteredWriteResult = {
+export const ZERO_TOTALS: FilteredWriteResult = {
   matched: 0,
   changed: 0,
   skipped: 0,

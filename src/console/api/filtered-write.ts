@@ -1,5 +1,5 @@
 import type { FilteredWriteResult, FilteredWriteStepJson } from '../../base/filtered-write-json.js';
-import { NO_STEPS, withInterruptedStep, withStep } from '../../client/management/filtered-write-totals.js';
+import { ZERO_TOTALS, withInterruptedStep, withStep } from '../../client/management/filtered-write-totals.js';
 import { ApiError, requestJson, type RequestOptions } from './request.js';
 
 const RETRY_MS = 1000;
@@ -24,7 +24,7 @@ export async function writeByFilter(
 ): Promise<FilteredWriteResult> {
   const path = `/api/v1/query/${patch === undefined ? 'delete' : 'patch'}`;
   const texts = `"filter":${filter}${patch === undefined ? '' : `,"patch":${patch}`}`;
-  let total = NO_STEPS;
+  let total = ZERO_TOTALS;
   let cursor: string | undefined;
   do {
     const body = `{${texts},${JSON.stringify({ ...members, cursor }).slice(1)}`;

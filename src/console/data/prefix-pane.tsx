@@ -23,7 +23,7 @@ import { NewKeyDialog } from './new-key-dialog.js';
 import { PathLinks } from './path-links.js';
 import { RestoreDialog } from './restore-dialog.js';
 import { Tail } from './tail.js';
-import { MANY_KEYS, refreshTree } from './tree.js';
+import { LARGE_GROUP_KEYS, refreshTree } from './tree.js';
 
 interface PrefixPaneProps {
   readonly prefix: string;
@@ -125,7 +125,7 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
             activity={activity}
             version={version}
             onRefresh={() => {
-              if (number !== null && number < MANY_KEYS) setRecounts(recounts + 1);
+              if (number !== null && number < LARGE_GROUP_KEYS) setRecounts(recounts + 1);
             }}
             onNewKey={() => setDialog('new')}
           />

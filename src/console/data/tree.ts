@@ -176,14 +176,14 @@ export function countOf(prefix: string): number | undefined {
 }
 
 /** Recounting a group of this size is expensive for the nodes. */
-export const MANY_KEYS = 10_000;
+export const LARGE_GROUP_KEYS = 10_000;
 let lastCount: Promise<void> = Promise.resolve();
 
 /** A count scans all keys of a group. So one count runs at a time, and only for groups that stay visible. */
 export function wantCount(prefix: string): () => void {
   const isWanted = new AbortController();
   lastCount = lastCount.then(async () => {
-    if (isWanted.signal.aborted || (counts.peek().get(prefix) ?? 0) >= MANY_KEYS) return;
+    if (isWanted.signal.aborted || (counts.peek().get(prefix) ?? 0) >= LARGE_GROUP_KEYS) return;
     const { signal: stop } = moment;
     try {
       const number = await countKeys(prefix, at.peek(), AbortSignal.any([stop, isWanted.signal]));

@@ -1,4 +1,4 @@
-import { JsonSplitter, MAX_PIECE_BYTES, type Piece } from '../../encoding/import/json-splitter.js';
+import { JsonSplitter, MAX_JSON_PIECE_BYTES, type Piece } from '../../encoding/import/json-splitter.js';
 import { syntaxProblem, type SyntaxProblem } from '../json/syntax.js';
 import { concat, FileError } from './file-text.js';
 
@@ -28,7 +28,10 @@ export class JsonReader extends JsonSplitter<Uint8Array> {
     const problem = text.includes('\n') ? syntaxProblem(text) : null;
     // The splitter has cut the last line short, so an error in that line is not an error of the file.
     if (problem !== null && text.includes('\n', problem.at)) return syntaxError(piece, text, problem);
-    return new FileError(piece.number, `expected an item of at most ${MAX_PIECE_BYTES >> 20} MiB, found a longer one`);
+    return new FileError(
+      piece.number,
+      `expected an item of at most ${MAX_JSON_PIECE_BYTES >> 20} MiB, found a longer one`,
+    );
   }
 }
 

@@ -39,7 +39,7 @@ const LONGEST_WAIT_MS = 8000;
 /** A check takes some 30 ms, so the first logins of 1,000 different users fit into this time. */
 const MAX_WAIT_MS = 60_000;
 const MAX_REMEMBERED = 10_000;
-const MAX_PASSWORD_BYTES = 1024;
+const MAX_PASSWORD_CHARACTERS = 1024;
 /** No user with a password has a longer name. */
 const MAX_NAME_LENGTH = 301;
 
@@ -114,7 +114,7 @@ export class Logins {
 
   /** The key is the stored hash with its salt, so a change of the password outdates all fingerprints of its user. */
   #fingerprintOf(name: string, password: string): string {
-    const attempt = JSON.stringify([name, password.slice(0, MAX_PASSWORD_BYTES)]);
+    const attempt = JSON.stringify([name, password.slice(0, MAX_PASSWORD_CHARACTERS)]);
     return createHmac('sha256', this.#userOf(name)?.password ?? '')
       .update(attempt)
       .digest('base64');
@@ -150,7 +150,7 @@ export class Logins {
     const user = this.#userOf(name);
     const fits =
       this.#verified.has(fingerprint) ||
-      (await this.#passwords.verify(user?.password ?? '', password.slice(0, MAX_PASSWORD_BYTES)));
+      (await this.#passwords.verify(user?.password ?? '', password.slice(0, MAX_PASSWORD_CHARACTERS)));
     if (fits && user !== undefined) {
       for (const each of names) this.#failures.delete(each);
       remember(this.#knownOrigins, origin);
@@ -187,8 +187,8 @@ export class Logins {
 
 /** Returns why the text cannot be a new password, or null. */
 export function passwordProblem({ length }: string): string | null {
-  if (length >= 8 && length <= MAX_PASSWORD_BYTES) return null;
-  return `expected 8 to ${MAX_PASSWORD_BYTES} characters, found ${length}`;
+  if (length >= 8 && length <= MAX_PASSWORD_CHARACTERS) return null;
+  return `expected 8 to ${MAX_PASSWORD_CHARACTERS} characters, found ${length}`;
 }
 
 function remember(set: Set<string>, member: string): void {

@@ -11,9 +11,9 @@ import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf, type StaleRow
 import type { CommandRoute, CommandSpec } from './command-spec.js';
 import { isNever, type Answer, type Batch, type BatchOperation, type Done, type Outcome, type Put } from './command.js';
 import { endOf } from './content.js';
-import { DELETE } from './delete.js';
+import { DELETE_SPEC } from './delete.js';
 import { partsOf, withSender } from './parts.js';
-import { PUT } from './put.js';
+import { PUT_SPEC } from './put.js';
 import { repeatedKeys } from './repeated-keys.js';
 import { NOT_HERE, type State } from './state.js';
 import { firstProblem, MAX_BATCH_KEYS, tooManyKeys, tooLarge, type WriteLimits } from './write-limits.js';
@@ -22,10 +22,10 @@ type OperationFields = Pick<RequestFields, BatchOperation['kind']>;
 type ResultFields = NonNullable<NonNullable<ResponseFields['batch']>['results']>[number];
 
 function specOf({ kind }: BatchOperation): CommandSpec<BatchOperation, OperationFields> {
-  return (kind === 'put' ? PUT : DELETE) as CommandSpec<BatchOperation, OperationFields>;
+  return (kind === 'put' ? PUT_SPEC : DELETE_SPEC) as CommandSpec<BatchOperation, OperationFields>;
 }
 
-export const BATCH: CommandSpec<Batch> = {
+export const BATCH_SPEC: CommandSpec<Batch> = {
   isLong: false,
   addsData: ({ operations }) => operations.some(({ kind }) => kind !== 'delete'),
   keys: ({ operations }) => operations.map(({ key }) => key),

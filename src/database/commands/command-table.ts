@@ -8,30 +8,30 @@
 // compare-and-swap, patches and schema checks run once, and followers only store rows.
 
 import type { CairnError } from '../../base/errors.js';
-import { BATCH } from './batch.js';
+import { BATCH_SPEC } from './batch.js';
 import type { CommandSpec } from './command-spec.js';
 import type { Command } from './command.js';
-import { DELETE } from './delete.js';
-import { DELETE_UNCHANGED } from './delete-unchanged.js';
-import { ETCD } from './etcd/spec.js';
-import { PATCH } from './patch.js';
-import { PUT } from './put.js';
-import { TXN } from './txn.js';
+import { DELETE_SPEC } from './delete.js';
+import { DELETE_UNCHANGED_SPEC } from './delete-unchanged.js';
+import { ETCD_SPEC } from './etcd/spec.js';
+import { PATCH_SPEC } from './patch.js';
+import { PUT_SPEC } from './put.js';
+import { TXN_SPEC } from './txn.js';
 import type { WriteLimits } from './write-limits.js';
 
 export const COMMANDS: { readonly [C in Command as C['kind']]: CommandSpec<C> } = {
-  put: PUT,
-  delete: DELETE,
-  patch: PATCH,
-  batch: BATCH,
-  txn: TXN,
-  deleteUnchanged: DELETE_UNCHANGED,
-  etcd: ETCD,
+  put: PUT_SPEC,
+  delete: DELETE_SPEC,
+  patch: PATCH_SPEC,
+  batch: BATCH_SPEC,
+  txn: TXN_SPEC,
+  deleteUnchanged: DELETE_UNCHANGED_SPEC,
+  etcd: ETCD_SPEC,
 };
 
 /** A put skips the lookup by name, which V8 makes megamorphic once it has seen several kinds. */
 export function specOf({ kind }: Pick<Command, 'kind'>): CommandSpec<Command> {
-  return kind === 'put' ? PUT : COMMANDS[kind];
+  return kind === 'put' ? PUT_SPEC : COMMANDS[kind];
 }
 
 export function ownCommand(command: Command): Command {

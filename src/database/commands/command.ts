@@ -194,10 +194,6 @@ export function isNever({ ttlSeconds, expiresAtMs }: Expiry): boolean {
   return ttlSeconds === 0 && expiresAtMs === 0;
 }
 
-/** A ttl is one millisecond to 31 years, so that the expiry is within the range of revisions. */
-export const MIN_TTL_SECONDS = 0.001;
-export const MAX_TTL_SECONDS = 1_000_000_000;
-
 /** The result of a command that was executed. */
 export interface Answer extends EtcdResult {
   /** The revision of the write. If nothing was written, the revision of the state that was read. */

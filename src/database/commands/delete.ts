@@ -8,7 +8,7 @@ import { copyKey } from './key.js';
 import { NOT_HERE } from './state.js';
 import { keyProblem } from './write-limits.js';
 
-export const DELETE: CommandSpec<Delete, Pick<RequestFields, 'delete'>> = {
+export const DELETE_SPEC: CommandSpec<Delete, Pick<RequestFields, 'delete'>> = {
   ...ONE_KEY,
   isLong: false,
   addsData: () => false,

@@ -1,7 +1,8 @@
 import { invalidRequest, type CairnError } from '../../base/errors.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../base/times.js';
 import { incrementedValue } from '../../encoding/json/increment.js';
 import { needsReadAndWrite, type OperationFields, type OperationSpec } from './command-spec.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Increment } from './command.js';
+import type { Increment } from './command.js';
 import type { Content } from './content.js';
 import { copyKey } from './key.js';
 import { keyProblem, pathProblem } from './write-limits.js';

@@ -49,7 +49,7 @@ export function keyName(bytes: Uint8Array): string {
 }
 
 /** Lets a `SmallMap` use the bytes of keys as its keys. */
-export const KEY_BYTES: KeyIdentity<Uint8Array> = {
+export const BY_KEY_BYTES: KeyIdentity<Uint8Array> = {
   isSame: (a, b) => a.length === b.length && equalRanges(a, 0, b, 0, a.length),
   nameOf: keyName,
 };

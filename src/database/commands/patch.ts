@@ -10,7 +10,7 @@ import { copyKey, type Key } from './key.js';
 import { NOT_HERE } from './state.js';
 import { keyProblem, valueProblem } from './write-limits.js';
 
-export const PATCH: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
+export const PATCH_SPEC: CommandSpec<Patch, Pick<RequestFields, 'patch'>> = {
   ...ONE_KEY,
   ...REVISION_ANSWER,
   isLong: true,

@@ -1,14 +1,15 @@
+import { MAX_TTL_SECONDS } from '../../base/times.js';
 import type { RequestFields } from '../../encoding/codec/client-protocol.js';
 import { applyChange, staleRowsOf } from './apply-change.js';
 import { needsWrite, ONE_KEY, REVISION_ANSWER, type CommandSpec } from './command-spec.js';
-import { isNever, MAX_TTL_SECONDS, NEVER, type Put, type Retry } from './command.js';
+import { isNever, NEVER, type Put, type Retry } from './command.js';
 import { conditionFields, conditionOf, failureOf } from './condition.js';
 import { copyValue, endOf } from './content.js';
 import { copyKey, type Key } from './key.js';
 import { NOT_HERE } from './state.js';
 import { keyProblem, valueProblem } from './write-limits.js';
 
-export const PUT: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
+export const PUT_SPEC: CommandSpec<Put, Pick<RequestFields, 'put'>> = {
   ...ONE_KEY,
   ...REVISION_ANSWER,
   isLong: false,

@@ -1,10 +1,10 @@
 import { needsRead, type OperationFields, type OperationSpec } from './command-spec.js';
 import type { TxnOperation, Get } from './command.js';
-import { DELETE } from './delete.js';
+import { DELETE_SPEC } from './delete.js';
 import { INCREMENT } from './increment.js';
 import { copyKey } from './key.js';
-import { PATCH } from './patch.js';
-import { PUT } from './put.js';
+import { PATCH_SPEC } from './patch.js';
+import { PUT_SPEC } from './put.js';
 import { keyProblem } from './write-limits.js';
 
 const GET: OperationSpec<Get, OperationFields> = {
@@ -16,7 +16,7 @@ const GET: OperationSpec<Get, OperationFields> = {
   encode: ({ key }) => ({ get: { key: key.bytes } }),
 };
 
-const OPERATIONS = { put: PUT, delete: DELETE, patch: PATCH, get: GET, increment: INCREMENT };
+const OPERATIONS = { put: PUT_SPEC, delete: DELETE_SPEC, patch: PATCH_SPEC, get: GET, increment: INCREMENT };
 
 export function operationSpecOf({ kind }: TxnOperation): OperationSpec<TxnOperation, OperationFields> {
   return OPERATIONS[kind] as OperationSpec<TxnOperation, OperationFields>;

@@ -20,7 +20,7 @@ import {
 import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import { tooLarge, type WriteLimits } from './write-limits.js';
 import type { State } from './state.js';
-import { KEY_BYTES, type Key } from './key.js';
+import { BY_KEY_BYTES, type Key } from './key.js';
 import { Effort } from './effort.js';
 import { incremented } from './increment.js';
 
@@ -64,7 +64,7 @@ export class TxnView {
   readonly #stored: Stored;
   readonly #maxValueBytes: number;
   readonly #effort: Effort;
-  readonly #changes = new SmallMap<Uint8Array, ViewChange>(KEY_BYTES);
+  readonly #changes = new SmallMap<Uint8Array, ViewChange>(BY_KEY_BYTES);
 
   constructor(stored: Stored, maxValueBytes: number, effort: Effort = new Effort()) {
     this.#stored = stored;

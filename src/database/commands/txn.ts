@@ -6,7 +6,7 @@ import type { CommandSpec } from './command-spec.js';
 import type { Command, Compare, Txn, TxnOperation } from './command.js';
 import { COMPARE } from './compare.js';
 import { evaluateTxn, inList } from './evaluate-txn.js';
-import { KEY_BYTES, type Key } from './key.js';
+import { BY_KEY_BYTES, type Key } from './key.js';
 import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
 import { operationSpecOf } from './txn-operation.js';
 import { firstProblem } from './write-limits.js';
@@ -14,7 +14,7 @@ import { firstProblem } from './write-limits.js';
 /** The limit for the total size of a transaction's keys, values and patches. */
 const MAX_TXN_BYTES = 4 << 20;
 
-export const TXN: CommandSpec<Txn> = {
+export const TXN_SPEC: CommandSpec<Txn> = {
   feature: ({ success, failure }) =>
     success.some(isExpiringIncrement) || failure.some(isExpiringIncrement) ? 'expiring-increments' : undefined,
   isLong: true,
@@ -30,7 +30,7 @@ export const TXN: CommandSpec<Txn> = {
   },
 
   submit(txn, route, done) {
-    const partition = TXN.partition(txn);
+    const partition = TXN_SPEC.partition(txn);
     if (isReadOnly(txn) && !isWithin(txn, partition)) route.read(txn, done);
     else route.write(partition, txn, done);
   },
@@ -64,7 +64,7 @@ export const TXN: CommandSpec<Txn> = {
     const { compares, success, failure } = txn;
     const problem = lengthProblem(compares.length, success.length, failure.length);
     if (problem !== null) return problem;
-    const bytes = TXN.bytes(txn);
+    const bytes = TXN_SPEC.bytes(txn);
     if (bytes > MAX_TXN_BYTES) {
       return new CairnError('too_large', `expected a transaction of at most ${MAX_TXN_BYTES} bytes, found ${bytes}`);
     }
@@ -74,7 +74,7 @@ export const TXN: CommandSpec<Txn> = {
   },
 
   readsValue({ compares, success, failure }, key) {
-    const isKey = (each: Compare | TxnOperation): boolean => KEY_BYTES.isSame(each.key.bytes, key.bytes);
+    const isKey = (each: Compare | TxnOperation): boolean => BY_KEY_BYTES.isSame(each.key.bytes, key.bytes);
     const reads = (each: TxnOperation): boolean => operationSpecOf(each).readsValue(each, key) && isKey(each);
     const isCompared = compares.some((each) => COMPARE.readsValue(each, key) && isKey(each));
     return isCompared || success.some(reads) || failure.some(reads);

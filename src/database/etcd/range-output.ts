@@ -9,10 +9,10 @@ import { keyValueBytes, needsValues, Selection } from '../commands/etcd/selectio
 
 export const MAX_RANGE_RESPONSE_BYTES = 256 << 20;
 /** A page in key order ends after this size, and reports `more`. Kubernetes asks for 10,000 objects of any size. */
-export const MAX_PAGE_BYTES = 64 << 20;
+export const MAX_ETCD_PAGE_BYTES = 64 << 20;
 /** With the overdraft, one Range may take this many times the node's budget, and always enough for a page. */
 const MAX_BUDGETS = 3;
-const MIN_RANGE_MEMORY_BYTES = 1.5 * MAX_PAGE_BYTES;
+const MIN_RANGE_MEMORY_BYTES = 1.5 * MAX_ETCD_PAGE_BYTES;
 /** The objects of a key that waits to be sorted. */
 const OBJECT_BYTES = 256;
 /** Clients of etcd do not repeat a rejected Range, so a Range waits much longer than the request timeout. */
@@ -50,7 +50,7 @@ export class RangeOutput implements SharedBytes {
     else if (selection.isInKeyOrder) {
       if (!this.#writer.write(found, withValue)) return false;
       selection.pass(found);
-      if (this.#request.limit > 0 && this.#writer.encodedBytes >= MAX_PAGE_BYTES) selection.endPage();
+      if (this.#request.limit > 0 && this.#writer.encodedBytes >= MAX_ETCD_PAGE_BYTES) selection.endPage();
     } else {
       if (!this.#reserve(keyValueBytes(found) + OBJECT_BYTES)) return false;
       selection.add(copyKeyValue(found, withValue));

@@ -1,4 +1,4 @@
-// A page is the longest run of the best items that has at most `limit` items and MAX_PAGE_BYTES.
+// A page is the longest run of the best items that has at most `limit` items and MAX_QUERY_PAGE_BYTES.
 // Items come in any order, so this keeps the best ones so far (top-k), and drops the worst while
 // they are too many or too large. Whatever ranks behind a dropped item can't be on the page either.
 // So a page takes the same memory for any amount of data, and pages of parts merge to that of all.
@@ -16,7 +16,7 @@ import type { ItemView } from '../../encoding/codec/versions.js';
 import { RankView, type Rank } from './rank.js';
 
 /** A page is larger only if its first item alone is larger. */
-export const MAX_PAGE_BYTES = 4 << 20;
+export const MAX_QUERY_PAGE_BYTES = 4 << 20;
 
 const SLOT_BYTES = 4;
 const LENGTHS_BYTES = 8;
@@ -192,7 +192,7 @@ export class BestItems {
     this.count++;
     this.#pageBytes += itemBytes + 1;
     this.#bound = null;
-    while (this.#pageBytes > MAX_PAGE_BYTES && this.count > 1) {
+    while (this.#pageBytes > MAX_QUERY_PAGE_BYTES && this.count > 1) {
       this.#ceiling = RankView.of(this.lastRank);
       this.#dropLast();
     }

@@ -26,7 +26,7 @@ export interface SchemaResponse {
   readonly revision?: Revision;
 }
 
-export const SCHEMAS: Rpc<SchemaRequest, SchemaResponse> = jsonRpc(peerWire.Rpc.SCHEMAS, 'schemas', {
+export const SCHEMAS_RPC: Rpc<SchemaRequest, SchemaResponse> = jsonRpc(peerWire.Rpc.SCHEMAS, 'schemas', {
   set: (request) => isPrefixSchema(request) && Number.isSafeInteger(request.epoch),
   remove: ({ prefix, epoch }) => typeof prefix === 'string' && Number.isSafeInteger(epoch),
   adopt: ({ partition, epoch }) => Number.isSafeInteger(partition) && Number.isSafeInteger(epoch),

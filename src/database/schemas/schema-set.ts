@@ -27,7 +27,7 @@ export interface SchemaSet {
   readonly indexes?: readonly IndexDefinition[];
 }
 
-export const MAX_PREFIX_BYTES = 1024;
+export const MAX_SCHEMA_PREFIX_BYTES = 1024;
 const MAX_SCHEMAS = 256;
 /** The size limit of all schemas together. Every node keeps them in memory. */
 const MAX_SET_BYTES = 1 << 20;

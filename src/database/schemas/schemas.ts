@@ -20,7 +20,7 @@ import type { SchemaJobs } from '../../encoding/json/schema/jobs.js';
 import { LongChecks } from './long-checks.js';
 import { SchemaCache } from './schema-cache.js';
 import { rulesOf } from './prefix-rule.js';
-import { SCHEMAS, type SchemaResponse, type SchemaRequest } from './requests.js';
+import { SCHEMAS_RPC, type SchemaResponse, type SchemaRequest } from './requests.js';
 import { SCHEMA_SET, withoutSchema, withSchema, schemaOf, type PrefixSchema, type SchemaSet } from './schema-set.js';
 import { Trial } from './trial.js';
 
@@ -70,7 +70,7 @@ export class Schemas {
   constructor(options: SchemasOptions) {
     this.known = options.known;
     this.#options = options;
-    this.#endpoint = new RpcEndpoint(options, SCHEMAS, ASK_MS, (request) => this.handle(request));
+    this.#endpoint = new RpcEndpoint(options, SCHEMAS_RPC, ASK_MS, (request) => this.handle(request));
   }
 
   /** The schemas and the indexes, as a linearizable read. */
@@ -176,7 +176,13 @@ export class Schemas {
     const { host, clock, calls, requestTimeoutMs } = this.#options;
     const adopt = (partition: number, leftMs: number): Promise<SchemaResponse> => {
       const deadlineMs = clock.monotonicMs() + Math.min(ASK_MS, leftMs);
-      return calls.ask(partition, SCHEMAS, { kind: 'adopt', partition, epoch }, (own) => this.handle(own), deadlineMs);
+      return calls.ask(
+        partition,
+        SCHEMAS_RPC,
+        { kind: 'adopt', partition, epoch },
+        (own) => this.handle(own),
+        deadlineMs,
+      );
     };
     const partitions = host.groups.map(({ partition }) => partition);
     const { confirmations, pending } = await barrier(clock, partitions, requestTimeoutMs * ADOPTION_SHARE, adopt);

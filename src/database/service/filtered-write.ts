@@ -19,7 +19,7 @@ import type { JsonText } from '../../encoding/json/json-text.js';
 import { MergePatch } from '../../encoding/json/merge-patch.js';
 import type { QueryRequest } from '../../encoding/json/query/request.js';
 import type { SessionCall } from '../commands/command.js';
-import { MAX_PAGE_BYTES } from '../queries/best-items.js';
+import { MAX_QUERY_PAGE_BYTES } from '../queries/best-items.js';
 import { parseMatchPage, type Match, type MatchPage } from './match-page.js';
 import { MatchWrites, type MatchChange, type SlotOf, type WriteContext } from './match-writes.js';
 import { checkRunAge, slotsOfRequest, slotsOfRun } from './run-slots.js';
@@ -157,7 +157,7 @@ export class FilteredWriteStep {
     const { query, change, isDry } = this.#request;
     // The charge for a larger step could delay the next step beyond the client's deadline.
     const allowedKeys = allowance && !isDry ? allowance.limit.keysPerSecond : Infinity;
-    const patchCopies = change.kind === 'patch' ? Math.floor(MAX_PAGE_BYTES / change.patch.length) : Infinity;
+    const patchCopies = change.kind === 'patch' ? Math.floor(MAX_QUERY_PAGE_BYTES / change.patch.length) : Infinity;
     const limit = Math.min(query.limit, allowedKeys, patchCopies);
     const json = await service.query({ ...query, limit }, { caller, keyOrder: { afterKey } });
     let endMs: number | undefined;

@@ -27,7 +27,7 @@ import type {
   VersionsPage,
 } from '../reads/scan.js';
 import type { Command, Done } from '../commands/command.js';
-import { isReadOnly, isWithin, TXN } from '../commands/txn.js';
+import { isReadOnly, isWithin, TXN_SPEC } from '../commands/txn.js';
 import { hashKey, type Key } from '../commands/key.js';
 import type { Transactions } from '../transactions/transactions.js';
 import type { Writer } from '../writes/writer.js';
@@ -139,8 +139,8 @@ export class NodeService implements LocalService {
   write(partition: number, command: Command, done: Done): CairnError | null {
     if (command.kind !== 'txn' || isWithin(command, partition)) return this.#writer.write(partition, command, done);
     const group = this.#groups[partition]!;
-    const refusal = this.#host.refusalFor(group) ?? TXN.validate(command, this.#writer.limits);
-    return refusal ?? this.#transactions.coordinator.begin(group, TXN.own(command), done);
+    const refusal = this.#host.refusalFor(group) ?? TXN_SPEC.validate(command, this.#writer.limits);
+    return refusal ?? this.#transactions.coordinator.begin(group, TXN_SPEC.own(command), done);
   }
 
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {

@@ -1,6 +1,6 @@
 import { errorOrThrow } from '../../base/errors.js';
 import type { Answer, Txn } from '../commands/command.js';
-import { TXN } from '../commands/txn.js';
+import { TXN_SPEC } from '../commands/txn.js';
 import { keyName, type Key } from '../commands/key.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { MultiGetResult, ReadOptions } from '../reads/scan.js';
@@ -19,9 +19,9 @@ export async function readTxn(
   command: Txn,
   read: (keys: readonly Uint8Array[], options: ReadOptions) => Promise<MultiGetResult>,
 ): Promise<Answer> {
-  const problem = TXN.validate(command, { maxValueBytes: 0, maxEntryBytes: 0 });
+  const problem = TXN_SPEC.validate(command, { maxValueBytes: 0, maxEntryBytes: 0 });
   if (problem !== null) throw problem;
-  const txn = TXN.own(command);
+  const txn = TXN_SPEC.own(command);
   const { memory } = command;
   const found = new Map<string, FoundContent | null>();
   let revision = 0;

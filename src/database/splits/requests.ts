@@ -14,7 +14,7 @@ export type SplitRequest =
   | { readonly kind: 'automatic'; readonly enabled: boolean }
   | { readonly kind: 'progress' };
 
-export const SPLIT: Rpc<SplitRequest, SplitProgress> = jsonRpc(peerWire.Rpc.SPLIT, 'a split', {
+export const SPLIT_RPC: Rpc<SplitRequest, SplitProgress> = jsonRpc(peerWire.Rpc.SPLIT, 'a split', {
   split: ({ partitions }) => typeof partitions === 'number',
   cancel: () => true,
   automatic: ({ enabled }) => typeof enabled === 'boolean',

@@ -18,7 +18,7 @@ import { Coordinator, MIRROR_PROBLEM, type CoordinatorOptions } from './coordina
 import { Participant, type ParticipantOptions } from './participant.js';
 import { findLargePartitions } from './partition-sizes.js';
 import { SplitPolicy } from './policy.js';
-import { SPLIT, SPLIT_STEP, type SplitRequest } from './requests.js';
+import { SPLIT_RPC, SPLIT_STEP, type SplitRequest } from './requests.js';
 
 export type SplitsOptions = ParticipantOptions & Omit<CoordinatorOptions, 'steps' | 'policy'>;
 
@@ -46,7 +46,7 @@ export class Splits {
     const steps = new RpcEndpoint(options, SPLIT_STEP, REQUEST_MS, (request) => this.participant.handle(request));
     this.#policy = new SplitPolicy({ ...options, replicationFactor: options.identity.replicationFactor });
     this.coordinator = new Coordinator({ ...options, steps, policy: this.#policy });
-    this.#endpoint = new RpcEndpoint(options, SPLIT, REQUEST_MS, (request) => this.#handle(request));
+    this.#endpoint = new RpcEndpoint(options, SPLIT_RPC, REQUEST_MS, (request) => this.#handle(request));
   }
 
   start(): void {

@@ -30,7 +30,7 @@ import { MAX_READ_BYTES } from '../commands/effort.js';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
 import type { Key } from '../commands/key.js';
-import { keysOf, TXN } from '../commands/txn.js';
+import { keysOf, TXN_SPEC } from '../commands/txn.js';
 import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
 import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
 import { AnswerStep, NOT_ANSWERED } from './answer-step.js';
@@ -148,7 +148,7 @@ export class Coordinator {
       throw new CairnError('protocol_error', `${problem} (it covers ${partitions.size} partitions)`);
     }
     const bytes = heldBytes(txn);
-    const refusal = TXN.validate(txn, writer.limits) ?? this.#admit(bytes);
+    const refusal = TXN_SPEC.validate(txn, writer.limits) ?? this.#admit(bytes);
     if (refusal !== null) throw refusal;
     try {
       return await this.#runHandedOver(partition, txn, clock.monotonicMs() + timeoutMs * TIME_SHARE);
@@ -384,7 +384,7 @@ export class Coordinator {
   ): Promise<readonly PreparedTxnPart[] | NotPrepared> {
     const { participants, clock } = this.#options;
     // The parts may share one link.
-    const bytes = parts.reduce((sum, { txn }) => sum + TXN.bytes(txn), 0);
+    const bytes = parts.reduce((sum, { txn }) => sum + TXN_SPEC.bytes(txn), 0);
     const timeoutMs = PREPARE_TIMEOUT_MS + Math.floor(bytes / PREPARE_BYTES_PER_MS);
     // The request has to end in time, also when all partitions wait for other transactions.
     const deadlineMs = Math.min(run.deadlineMs, clock.monotonicMs() + timeoutMs);

@@ -17,7 +17,7 @@ import type { Group } from '../../replication/groups/group.js';
 import type { Timer } from '../../ports/clock.js';
 import type { QueueQuota } from '../../ports/queue-pool.js';
 import type { Done } from '../commands/command.js';
-import { KEY_BYTES, type Key } from '../commands/key.js';
+import { BY_KEY_BYTES, type Key } from '../commands/key.js';
 import { keyLocked, type LockTable, type Verdict } from '../writes/lock-table.js';
 import { workSpecOf, type Work, type Age } from '../writes/step.js';
 import { ATTEMPTS, isYounger, type Attempt } from './attempt.js';
@@ -51,7 +51,7 @@ interface AppendedIntent extends Pick<OpenIntent, 'attempt' | 'age' | 'revision'
 /** What this node knows of one partition as its leader. */
 class PartitionLocks {
   readonly appended = new SmallMap<Attempt, AppendedIntent>(ATTEMPTS);
-  readonly byKey = new SmallMap<Uint8Array, AppendedIntent>(KEY_BYTES);
+  readonly byKey = new SmallMap<Uint8Array, AppendedIntent>(BY_KEY_BYTES);
   /** The writes that wait, in the order of arrival. */
   waiting: Waiting[] = [];
   isResuming = false;

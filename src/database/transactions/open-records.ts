@@ -11,7 +11,7 @@ import { isTombstone, recordPayloadStart } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, TRANSACTIONS } from '../../storage/lsm/row-key.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Entry } from '../../replication/raft/entry.js';
-import { KEY_BYTES, keyName } from '../commands/key.js';
+import { BY_KEY_BYTES, keyName } from '../commands/key.js';
 import { ATTEMPTS, type Attempt } from './attempt.js';
 import { OpenCommitRecord, OpenIntent } from './open-record.js';
 import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.js';
@@ -61,7 +61,7 @@ export class OpenRecords {
     this.#options = options;
     this.#records = options.groups.map(() => ({
       intents: new SmallMap<Attempt, OpenIntent>(ATTEMPTS),
-      byKey: new SmallMap<Uint8Array, OpenIntent>(KEY_BYTES),
+      byKey: new SmallMap<Uint8Array, OpenIntent>(BY_KEY_BYTES),
       newestIntent: 0,
       unindexedCount: 0,
       commitRecords: new SmallMap<Attempt, OpenCommitRecord>(ATTEMPTS),

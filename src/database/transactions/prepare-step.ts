@@ -14,7 +14,7 @@ import { keysOf } from '../commands/txn.js';
 import { expiryOf, type Content, type OperationResult } from '../commands/content.js';
 import { entryProblem, type WriteLimits } from '../commands/write-limits.js';
 import type { IndexRowsSize, NeedsFetch, State } from '../commands/state.js';
-import { KEY_BYTES, type Key } from '../commands/key.js';
+import { BY_KEY_BYTES, type Key } from '../commands/key.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { RecordedAnswer } from '../writes/idempotency/recorded-answer.js';
 import { Step, type Age, type Evaluation } from '../writes/step.js';
@@ -107,7 +107,7 @@ export class PrepareStep extends Step {
     this.txn = options.txn;
     this.age = options.mayQueue ? null : options.age;
     this.maxWaitMs = options.maxWaitMs;
-    const keys = new SmallMap<Uint8Array, Key>(KEY_BYTES);
+    const keys = new SmallMap<Uint8Array, Key>(BY_KEY_BYTES);
     for (const key of keysOf(options.txn)) keys.set(key.bytes, key);
     this.keys = keys.values;
   }

@@ -17,8 +17,8 @@ export interface SharedReadsOptions {
 }
 
 /** Limits the ranges of a pass, because they are sorted synchronously and may be sent to another node. */
-export const MAX_RANGES = 4096;
-export const MAX_RANGE_BYTES = 256 << 10;
+export const MAX_PASS_RANGES = 4096;
+export const MAX_PASS_RANGE_BYTES = 256 << 10;
 /** A pass ends when it has found this many bytes of changes for all its topics together. */
 const PASS_BYTES = 8 << 20;
 /** Beyond this size, the topics of a pass read separately. A large revision can be in each of their lists. */
@@ -85,7 +85,7 @@ export class SharedReads {
       const name = `${keys.withPrevious} ${after} ${within?.join() ?? ''}`;
       const pass = this.#open.get(name) ?? this.#newPass(name);
       join(pass, { keys, after, within, upTo, isAbandoned, resolve, reject });
-      if (pass.ranges < MAX_RANGES && pass.rangeBytes < MAX_RANGE_BYTES) this.#open.set(name, pass);
+      if (pass.ranges < MAX_PASS_RANGES && pass.rangeBytes < MAX_PASS_RANGE_BYTES) this.#open.set(name, pass);
       else this.#open.delete(name);
     });
   }

@@ -4,7 +4,7 @@ import type { Group } from '../../replication/groups/group.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import type { CommandSpec } from '../commands/command-spec.js';
 import { specOf } from '../commands/command-table.js';
-import { TXN } from '../commands/txn.js';
+import { TXN_SPEC } from '../commands/txn.js';
 import type { Command, Outcome, Txn } from '../commands/command.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import type { WriteLimits } from '../commands/write-limits.js';
@@ -91,7 +91,7 @@ export function changesUserKeysAnew(work: Work): boolean {
 /** False for deletes, and for the steps that finish earlier work. They may use the reserve of a full disk. */
 export function addsData(work: Work): boolean {
   if (work.kind !== 'step') return specOf(work).addsData(work);
-  return work.addsData() || (work.txn !== null && TXN.addsData(work.txn));
+  return work.addsData() || (work.txn !== null && TXN_SPEC.addsData(work.txn));
 }
 
 /** What commands and steps have in common. */
@@ -110,7 +110,7 @@ const STEP: WorkSpec = {
   bytes: () => 0,
   own: (step) => step,
   validate: () => null,
-  readsValue: ({ txn }: Step, key) => txn !== null && TXN.readsValue(txn, key),
+  readsValue: ({ txn }: Step, key) => txn !== null && TXN_SPEC.readsValue(txn, key),
 };
 
 /** Matching a large value can take as long as patching it. */

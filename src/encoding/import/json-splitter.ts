@@ -17,7 +17,7 @@ const CLOSE_BRACKET = 0x5d;
 const CLOSE_BRACE = 0x7d;
 
 /** Fits the largest value that a node accepts, 16 MiB, in base64 and with its key. */
-export const MAX_PIECE_BYTES = 24 << 20;
+export const MAX_JSON_PIECE_BYTES = 24 << 20;
 export const CUT_OFF = 'it may have been cut off';
 
 /** The text of one value, which is not validated yet. */
@@ -57,7 +57,7 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
   /** Throws unless the piece is a valid JSON string. */
   protected abstract parseName(piece: Piece<Bytes>): string;
   protected abstract error(line: number, reason: string): Error;
-  /** The error for a piece above MAX_PIECE_BYTES. The cause may be a missing bracket, which makes a value endless. */
+  /** The error for a piece above MAX_JSON_PIECE_BYTES. A missing bracket can make a value endless. */
   protected abstract tooLong(piece: Piece<Bytes>): unknown;
 
   /** Handles a control character between values. The character is skipped if this method returns. */
@@ -85,7 +85,7 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
       if (this.#lineFeedAt < start) this.#lineFeedAt = indexOrEnd(chunk, LINE_FEED, start);
       if (this.#returnAt < start) this.#returnAt = indexOrEnd(chunk, CARRIAGE_RETURN, start);
       const end = Math.min(this.#lineFeedAt, this.#returnAt);
-      if (end === chunk.length || chunk[end - 1] !== CLOSE_BRACE || end - start > MAX_PIECE_BYTES) return;
+      if (end === chunk.length || chunk[end - 1] !== CLOSE_BRACE || end - start > MAX_JSON_PIECE_BYTES) return;
       if (!take(chunk, start, end)) return;
       this.#at = end;
     }
@@ -100,7 +100,7 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
     const isWord = first !== OPEN_BRACE && first !== OPEN_BRACKET && first !== QUOTE;
     const { text, isCut } = await this.#take(() => (isWord ? this.#passWord() : this.#passNested()));
     const piece = { text, number, hasLineEnds: this.line > number, isCut, ...(ordinal !== undefined && { ordinal }) };
-    if (text.length <= MAX_PIECE_BYTES) return piece;
+    if (text.length <= MAX_JSON_PIECE_BYTES) return piece;
     throw this.tooLong(piece);
   }
 
@@ -108,8 +108,8 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
   async restOfLine(): Promise<Piece<Bytes>> {
     const number = this.line;
     const { text, isCut } = await this.#take(() => this.#passUntil(isLineEnd));
-    if (text.length <= MAX_PIECE_BYTES) return { text, number, hasLineEnds: false, isCut };
-    throw this.error(number, `expected a line of at most ${MAX_PIECE_BYTES} bytes, found a longer one`);
+    if (text.length <= MAX_JSON_PIECE_BYTES) return { text, number, hasLineEnds: false, isCut };
+    throw this.error(number, `expected a line of at most ${MAX_JSON_PIECE_BYTES} bytes, found a longer one`);
   }
 
   /** Reads the spaces and tabs that come next. */
@@ -174,7 +174,7 @@ export abstract class JsonSplitter<Bytes extends Uint8Array> {
       if (isWhole && parts.length === 0) return { text: part, isCut: false };
       parts.push(part);
       bytes += part.length;
-      if (isWhole || bytes > MAX_PIECE_BYTES) return { text: this.concat(parts), isCut: false };
+      if (isWhole || bytes > MAX_JSON_PIECE_BYTES) return { text: this.concat(parts), isCut: false };
       if (!(await this.#refill())) return { text: this.concat(parts), isCut: true };
     }
   }

@@ -1,5 +1,5 @@
 import type { JsonText } from './json-text.js';
-import { ABSENT, MemberFinder } from './member-finder.js';
+import { ABSENT_MEMBER, MemberFinder } from './member-finder.js';
 import { arrayIndex } from './pointer.js';
 
 // A document while a patch changes it. Only the arrays and objects that an operation reaches into
@@ -30,7 +30,7 @@ export interface UnchangedRun {
 
 /** One element or member that an operation has accessed, changed or added. */
 export class Item {
-  /** Its position among the children of the text, or `ABSENT` for a new one. */
+  /** Its position among the children of the text, or `ABSENT_MEMBER` for a new one. */
   readonly child: number;
   /** The name of a new member. */
   readonly name: NewName | null;
@@ -89,11 +89,11 @@ export class Container {
     return new TextValue(this.text, this.isArray ? entry : entry + 1);
   }
 
-  /** Splits off an element or member as an `Item`. Returns its position in `pieces`, `ABSENT` or `REPEATED`. */
+  /** Splits off an element or member as an `Item`. Returns its position in `pieces`, `ABSENT_MEMBER` or `REPEATED`. */
   reach(step: string): number {
     if (!this.isArray) return this.#reachMember(step);
     const index = arrayIndex(step);
-    return index === null ? ABSENT : this.#reachElement(index);
+    return index === null ? ABSENT_MEMBER : this.#reachElement(index);
   }
 
   /** The item at a position that `reach` gave. */
@@ -111,21 +111,21 @@ export class Container {
       }
       before += length;
     }
-    return ABSENT;
+    return ABSENT_MEMBER;
   }
 
   #reachMember(name: string): number {
     const child = this.finder.find(name);
-    if (child < ABSENT) return child;
+    if (child < ABSENT_MEMBER) return child;
     for (let position = 0; position < this.pieces.length; position++) {
       const piece = this.pieces[position]!;
       if (piece instanceof Item) {
-        if (piece.child === ABSENT ? piece.name?.name === name : piece.child === child) return position;
+        if (piece.child === ABSENT_MEMBER ? piece.name?.name === name : piece.child === child) return position;
       } else if (piece.first <= child && child < piece.end) {
         return this.#cutOut(position, piece, child);
       }
     }
-    return ABSENT;
+    return ABSENT_MEMBER;
   }
 
   #cutOut(position: number, { first, end }: UnchangedRun, child: number): number {

@@ -2,7 +2,7 @@ import { CairnError } from '../../base/errors.js';
 import { Container, Item, newName, TextValue } from './draft.js';
 import { equalValues } from './equal.js';
 import { JsonText } from './json-text.js';
-import { ABSENT, REPEATED } from './member-finder.js';
+import { ABSENT_MEMBER, REPEATED } from './member-finder.js';
 import { kindOf, parseOperations, type Operation } from './operations.js';
 import { arrayIndex, shortened, type Pointer } from './pointer.js';
 import { patchedValue } from './patched-value.js';
@@ -51,7 +51,7 @@ class PatchedDocument {
   #index = 0;
 
   constructor(target: TextValue, readLimitBytes: number) {
-    this.root = new Item(ABSENT, null, target);
+    this.root = new Item(ABSENT_MEMBER, null, target);
     this.#readLimit = readLimitBytes;
   }
 
@@ -95,12 +95,12 @@ class PatchedDocument {
       const index = step === '-' ? length : arrayIndex(step);
       if (index === null || index > length) this.#fail(path, `"-" or an index from 0 to ${length}`);
       const position = index === length ? parent.pieces.length : parent.reach(step);
-      parent.pieces.splice(position, 0, new Item(ABSENT, null, value));
+      parent.pieces.splice(position, 0, new Item(ABSENT_MEMBER, null, value));
       return;
     }
     const position = parent.reach(step);
     if (position === REPEATED) this.#failRepeated(path, step);
-    if (position === ABSENT) parent.pieces.push(new Item(ABSENT, newName(step), value));
+    if (position === ABSENT_MEMBER) parent.pieces.push(new Item(ABSENT_MEMBER, newName(step), value));
     else parent.item(position).draft = value;
   }
 
@@ -161,7 +161,7 @@ class PatchedDocument {
     const step = path.steps[depth]!;
     const position = container.reach(step);
     if (position === REPEATED) this.#failRepeated(path, step);
-    if (position === ABSENT) this.#fail(path, `a value at ${positionOf(path, depth + 1)}, found none`);
+    if (position === ABSENT_MEMBER) this.#fail(path, `a value at ${positionOf(path, depth + 1)}, found none`);
     return position;
   }
 

@@ -3,7 +3,7 @@ import { nameKey } from '../../base/chosen-names.js';
 import type { JsonText } from './json-text.js';
 
 /** Results of a search when no member, or more than one, has the name. */
-export const ABSENT = -1;
+export const ABSENT_MEMBER = -1;
 export const REPEATED = -2;
 
 /** Names of smaller objects are compared one by one, which costs less than a table. */
@@ -43,11 +43,11 @@ export class MemberFinder {
     this.#map = this.#take() ? null : this.#mapOfNames();
   }
 
-  /** A member's position among the object's children, `ABSENT` or `REPEATED`. */
+  /** A member's position among the object's children, `ABSENT_MEMBER` or `REPEATED`. */
   find(name: string): number {
-    if (this.#map !== null) return this.#result(this.#map.get(nameKey(name)) ?? ABSENT);
+    if (this.#map !== null) return this.#result(this.#map.get(nameKey(name)) ?? ABSENT_MEMBER);
     // The text is valid UTF-8, which can't hold half of a surrogate pair.
-    if (!name.isWellFormed()) return ABSENT;
+    if (!name.isWellFormed()) return ABSENT_MEMBER;
     const bytes = Buffer.from(name);
     return this.#result(this.#search(bytes, 0, bytes.length));
   }
@@ -58,10 +58,10 @@ export class MemberFinder {
     return this.#result(this.#search(text.bytes, text.start(name) + 1, text.end(name) - 1));
   }
 
-  /** The position of some repeated name, or `ABSENT`. */
+  /** The position of some repeated name, or `ABSENT_MEMBER`. */
   get anyRepeated(): number {
     for (const position of this.#repeated ?? []) return position;
-    return ABSENT;
+    return ABSENT_MEMBER;
   }
 
   #result(position: number): number {
@@ -77,7 +77,7 @@ export class MemberFinder {
       const [start, end] = [text.start(name) + 1, text.end(name) - 1];
       const same = this.#search(text.bytes, start, end);
       this.#count++;
-      if (same !== ABSENT) {
+      if (same !== ABSENT_MEMBER) {
         (this.#repeated ??= new Set()).add(same);
         continue;
       }
@@ -94,14 +94,14 @@ export class MemberFinder {
     if (this.#heads.length === 0) {
       for (let position = 0; position < this.#count; position++)
         if (this.#isNamed(position, bytes, start, end)) return position;
-      return ABSENT;
+      return ABSENT_MEMBER;
     }
     this.#steps = 0;
     for (let link = this.#heads[this.#slotOf(bytes, start, end)]!; link !== 0; link = this.#links[link - 1]!) {
       if (this.#isNamed(link - 1, bytes, start, end)) return link - 1;
       this.#steps++;
     }
-    return ABSENT;
+    return ABSENT_MEMBER;
   }
 
   #isNamed(position: number, bytes: Uint8Array, start: number, end: number): boolean {

@@ -1,7 +1,7 @@
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { validateJson } from '../codec/json-scan.js';
 import { JsonText } from './json-text.js';
-import { ABSENT, MemberFinder } from './member-finder.js';
+import { ABSENT_MEMBER, MemberFinder } from './member-finder.js';
 import { patchedValue } from './patched-value.js';
 import { pointerTo, shortened } from './pointer.js';
 import { TextWriter } from './write.js';
@@ -63,7 +63,7 @@ function discardedPath(target: JsonText, old: number, patch: JsonText, change: n
   const finder = new MemberFinder(patch, names);
   for (const name of target.children(old)) {
     const position = finder.findNameOf(target, name);
-    if (position === ABSENT || target.isNull(name + 1)) continue;
+    if (position === ABSENT_MEMBER || target.isNull(name + 1)) continue;
     const rest = discardedPath(target, name + 1, patch, names[position]! + 1);
     if (rest !== null) return [target.string(name), ...rest];
   }
@@ -105,7 +105,7 @@ class Merge {
     const end = target.next(old);
     for (let name = old + 1; name < end; name = target.next(name + 1)) {
       const position = finder.findNameOf(target, name);
-      if (position === ABSENT) {
+      if (position === ABSENT_MEMBER) {
         members.keep(name);
         continue;
       }
@@ -237,7 +237,7 @@ function checkMembers(patch: JsonText, value: number, before: number): number {
     throw refusal(`at most ${MAX_PATCH_MEMBERS} members, found more; a PUT replaces the whole value`);
   }
   const repeated = new MemberFinder(patch, names).anyRepeated;
-  if (repeated !== ABSENT) {
+  if (repeated !== ABSENT_MEMBER) {
     const found = JSON.stringify(shortened(patch.string(names[repeated]!)));
     throw refusal(`each name once in an object, found ${found} twice`);
   }

@@ -2,7 +2,7 @@ import { invalidRequest, CairnError } from '../../base/errors.js';
 import { validateJson } from '../codec/json-scan.js';
 import { TextValue } from './draft.js';
 import { JsonText } from './json-text.js';
-import { ABSENT, MemberFinder, REPEATED } from './member-finder.js';
+import { ABSENT_MEMBER, MemberFinder, REPEATED } from './member-finder.js';
 import { parsePointer, shortened, type Pointer } from './pointer.js';
 
 /** One operation of a JSON patch (RFC 6902 section 4). */
@@ -39,7 +39,7 @@ function parseOperation(text: JsonText, entry: number): Operation {
   // Unknown members are ignored (RFC 6902 section 4).
   const member = (name: string): number => {
     const position = finder.find(name);
-    if (position === ABSENT) throw refusal('', `a member "${name}", found none`);
+    if (position === ABSENT_MEMBER) throw refusal('', `a member "${name}", found none`);
     if (position === REPEATED) throw refusal('', `one member "${name}", found several`);
     return names[position]! + 1;
   };

@@ -1,7 +1,7 @@
 // Turns a patched document (draft.ts) back into JSON text. The parts that the patch has not changed are copied byte
 // for byte, so they keep their white space and the spelling of their numbers.
 
-import { ABSENT } from './member-finder.js';
+import { ABSENT_MEMBER } from './member-finder.js';
 import { Item, TextValue, type Container, type Draft, type UnchangedRun } from './draft.js';
 
 const COMMA = Buffer.from(',');
@@ -30,7 +30,7 @@ function write(draft: Draft, target: TextWriter): boolean {
 
 function writeItem({ text, children, isArray }: Container, { child, name, draft }: Item, target: TextWriter): boolean {
   if (name !== null && !target.copy(name.bytes, 0, name.bytes.length)) return false;
-  if (child !== ABSENT) {
+  if (child !== ABSENT_MEMBER) {
     // An existing child keeps the white space before it, and a member also keeps the text of its name.
     const entry = children[child]!;
     const value = isArray ? entry : entry + 1;

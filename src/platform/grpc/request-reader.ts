@@ -4,7 +4,7 @@
 
 import type { Readable } from 'node:stream';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { MAX_MEMORY_WAIT_MS, type GrpcCall, type GrpcReceiver, type GrpcService } from '../../ports/grpc.js';
+import { MAX_GRPC_MEMORY_WAIT_MS, type GrpcCall, type GrpcReceiver, type GrpcService } from '../../ports/grpc.js';
 import type { MemoryShare } from '../../ports/memory-budget.js';
 import type { CallWindows, ReadState } from './call-windows.js';
 import { inflate, tryInflateSmall, type MessageSplitter } from './framing.js';
@@ -188,7 +188,7 @@ export class RequestReader {
   #grow(bytes: number, bufferedBytes: number): Promise<void> | null {
     const share = (this.#share ??= this.#host.service.memory.share('request'));
     const unbudgetedBytes = Math.max(0, bufferedBytes - share.bytes);
-    return share.grow(bytes, { maxWaitMs: MAX_MEMORY_WAIT_MS, bytes: unbudgetedBytes, user: this.#receiver.user });
+    return share.grow(bytes, { maxWaitMs: MAX_GRPC_MEMORY_WAIT_MS, bytes: unbudgetedBytes, user: this.#receiver.user });
   }
 
   /** A small message, such as a keep-alive, must not wait behind large requests. */

@@ -3,7 +3,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { errorOrThrow } from '../../base/errors.js';
-import { MAX_MEMORY_WAIT_MS, type SharedBytes } from '../../ports/grpc.js';
+import { MAX_GRPC_MEMORY_WAIT_MS, type SharedBytes } from '../../ports/grpc.js';
 import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../ports/memory-budget.js';
 
 const RESULT_START = Buffer.from('{"result":');
@@ -62,7 +62,7 @@ export class SharedLine {
 
   async #translate({ length, json }: LineSource): Promise<Buffer | null> {
     try {
-      await this.#share.grow(TRANSLATION_FACTOR * length, { maxWaitMs: MAX_MEMORY_WAIT_MS });
+      await this.#share.grow(TRANSLATION_FACTOR * length, { maxWaitMs: MAX_GRPC_MEMORY_WAIT_MS });
     } catch (error) {
       errorOrThrow(error);
       return null;

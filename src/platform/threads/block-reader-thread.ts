@@ -1,6 +1,6 @@
 import type { Worker } from 'node:worker_threads';
 import { assert } from '../../base/assert.js';
-import { WORD_REQUESTS, WORD_STOP } from '../../storage/engine/block-reader/shared-slots.js';
+import { WORD_REQUESTS, WORD_READER_STOP } from '../../storage/engine/block-reader/shared-slots.js';
 import type { BlockReaderJob, BlockReaderThread } from '../../ports/block-reader-thread.js';
 import { descriptorLimit } from '../disk/descriptor-reserve.js';
 import { ThreadStarter } from './thread-starter.js';
@@ -51,7 +51,7 @@ export class NodeBlockReaderThread implements BlockReaderThread {
 
   async stop(): Promise<void> {
     if (this.#worker === null) return;
-    Atomics.store(this.#words, WORD_STOP, 1);
+    Atomics.store(this.#words, WORD_READER_STOP, 1);
     // `terminate` also ends a thread that sleeps. The thread has no state to lose.
     this.#worker.ref();
     await this.#worker.terminate();

@@ -3,7 +3,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { Answer, Done, Outcome, Txn } from '../../database/commands/command.js';
 import { MAX_READ_BYTES } from '../../database/commands/effort.js';
-import { TXN } from '../../database/commands/txn.js';
+import { TXN_SPEC } from '../../database/commands/txn.js';
 import type { TakeItem, TriedGet } from '../../database/reads/scan.js';
 import type { Service } from '../../database/service/service.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
@@ -41,7 +41,7 @@ export function sendReadOnlyTxn(
   execute: (txn: Txn, done: Done) => void,
   send: (answer: Answer, share: MemoryShare) => void,
 ): Promise<void> {
-  const own = TXN.own(txn);
+  const own = TXN_SPEC.own(txn);
   return withResponseMemory(recipient, MAX_READ_BYTES, async (memory) => {
     const outcome = await new Promise<Outcome>((resolve) => execute({ memory, ...own }, resolve));
     if (outcome instanceof CairnError) throw outcome;

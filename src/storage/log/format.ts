@@ -230,7 +230,7 @@ export function writeItemHeader(
 }
 
 /** The count of records starts again from 0 at this number. */
-export const RECORD_COUNTS = 2 ** 32;
+export const RECORD_COUNT_MODULUS = 2 ** 32;
 /** The kind of an ITEM_PREVIOUS whose payload contains the complete summary (`RecordContents`). */
 const CONTENTS_COMPLETE = 1;
 

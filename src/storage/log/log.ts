@@ -21,7 +21,7 @@ import {
   ITEM_HEADER_BYTES,
   RECORD_HEADER_BYTES,
   RECORD_MAGIC,
-  RECORD_COUNTS,
+  RECORD_COUNT_MODULUS,
   SEGMENT_HEADER_BYTES,
   writeItemHeader,
   writePrevious,
@@ -583,7 +583,7 @@ export class Log {
     this.#ring.publish(this.#recordAt, bytes, NO_SPARE);
     segment.end += alignUp(bytes);
     if (this.#itemCount > (this.#sizes.isRepairable ? 1 : 0)) {
-      this.#recordCount = (this.#recordCount + 1) % RECORD_COUNTS;
+      this.#recordCount = (this.#recordCount + 1) % RECORD_COUNT_MODULUS;
       const before = this.#lastContents;
       this.#lastContents = this.#contents;
       this.#contents = before;

@@ -46,7 +46,7 @@ import {
   RECORD_ALIGNMENT_BYTES,
   RECORD_HEADER_BYTES,
   RECORD_MAGIC,
-  RECORD_COUNTS,
+  RECORD_COUNT_MODULUS,
   recordBodyBytes,
   recordClockBound,
   recordDurableOffset,
@@ -373,7 +373,7 @@ class Recovery {
    * vote can't be known, because the node might vote twice.
    */
   #takeLost(where: string, { recordCount, voteCount }: Previous, contents: readonly RecordContent[] | null): void {
-    const lostRecords = (recordCount - this.#recordCount + RECORD_COUNTS) % RECORD_COUNTS;
+    const lostRecords = (recordCount - this.#recordCount + RECORD_COUNT_MODULUS) % RECORD_COUNT_MODULUS;
     if (lostRecords === 0) return;
     const isFullyDescribed = lostRecords === 1 && contents !== null;
     if (!isFullyDescribed) {
@@ -454,7 +454,7 @@ class Recovery {
       at = next;
     }
     if (at !== end) throw new CorruptionError(`${path} at offset ${recordAt}`, `items of ${end} bytes`, `${at}`);
-    if (!isEmpty) this.#recordCount = (this.#recordCount + 1) % RECORD_COUNTS;
+    if (!isEmpty) this.#recordCount = (this.#recordCount + 1) % RECORD_COUNT_MODULUS;
   }
 
   /**

@@ -1,6 +1,6 @@
 import { AssertionFailure } from '../../base/assert.js';
 import { alignUp } from './format.js';
-import { ControlArea, SLOTS, WORD_DURABLE, WORD_PUBLISHED } from './shared-area.js';
+import { ControlArea, RECORD_SLOTS, WORD_DURABLE, WORD_PUBLISHED } from './shared-area.js';
 
 /** Slots that only urgent items may take. */
 const URGENT_SLOTS = 64;
@@ -24,7 +24,7 @@ export class LogRing {
   readonly #urgentBytes: number;
   readonly #control: ControlArea;
   /** Where each unreleased record ends, by sequence. */
-  readonly #ends = new Float64Array(SLOTS);
+  readonly #ends = new Float64Array(RECORD_SLOTS);
   #head = 0;
   #tail = 0;
   #published = 0;
@@ -50,7 +50,7 @@ export class LogRing {
 
   /** The position at which `bytes` contiguous bytes are free, or -1. Nothing is taken yet. */
   find(bytes: number, urgent: boolean): number {
-    if (this.#published - this.#released >= (urgent ? SLOTS - 1 : SLOTS - 1 - URGENT_SLOTS)) return -1;
+    if (this.#published - this.#released >= (urgent ? RECORD_SLOTS - 1 : RECORD_SLOTS - 1 - URGENT_SLOTS)) return -1;
     const needed = alignUp(bytes);
     const offset = this.#head % this.#sizeBytes;
     const beginning = this.#head - offset + this.#sizeBytes;
@@ -81,7 +81,7 @@ export class LogRing {
     const sequence = ++this.#published;
     if (this.usedBytes === 0) this.#tail = at;
     this.#head = at + padded;
-    this.#ends[sequence & (SLOTS - 1)] = this.#head;
+    this.#ends[sequence & (RECORD_SLOTS - 1)] = this.#head;
     this.#control.setSlot(sequence, offset, padded, spare);
     Atomics.store(this.#control.words, WORD_PUBLISHED, sequence | 0);
     return sequence;
@@ -99,7 +99,7 @@ export class LogRing {
       throw new AssertionFailure(`log record ${sequence} released before it was durable (${this.#durable})`);
     if (sequence <= this.#released) return;
     this.#released = sequence;
-    this.#tail = this.#ends[sequence & (SLOTS - 1)]!;
+    this.#tail = this.#ends[sequence & (RECORD_SLOTS - 1)]!;
   }
 
   #turnsEarly(offset: number): boolean {

@@ -23,7 +23,7 @@ export const WORD_CALLS = 6;
 const WORDS = 16;
 
 /** Records that may be published and not yet released. A power of two. */
-export const SLOTS = 8192;
+export const RECORD_SLOTS = 8192;
 const SLOT_WORDS = 4;
 const SLOT_RING_OFFSET = 0;
 const SLOT_BYTES = 1;
@@ -38,7 +38,7 @@ export const WRITE_FIGURES = 256;
 const FIGURE_NUMBERS = 3;
 
 const SLOTS_AT = WORDS * 4;
-const FIGURES_AT = SLOTS_AT + SLOTS * SLOT_WORDS * 4;
+const FIGURES_AT = SLOTS_AT + RECORD_SLOTS * SLOT_WORDS * 4;
 export const CONTROL_BYTES = FIGURES_AT + WRITE_FIGURES * FIGURE_NUMBERS * 8;
 
 export class ControlArea {
@@ -48,26 +48,26 @@ export class ControlArea {
 
   constructor(buffer: SharedArrayBuffer) {
     this.words = new Int32Array(buffer, 0, WORDS);
-    this.#slots = new Int32Array(buffer, SLOTS_AT, SLOTS * SLOT_WORDS);
+    this.#slots = new Int32Array(buffer, SLOTS_AT, RECORD_SLOTS * SLOT_WORDS);
     this.#figures = new Float64Array(buffer, FIGURES_AT, WRITE_FIGURES * FIGURE_NUMBERS);
   }
 
   setSlot(sequence: number, ringOffset: number, bytes: number, spare: number): void {
-    const at = (sequence & (SLOTS - 1)) * SLOT_WORDS;
+    const at = (sequence & (RECORD_SLOTS - 1)) * SLOT_WORDS;
     this.#slots[at + SLOT_RING_OFFSET] = ringOffset;
     this.#slots[at + SLOT_BYTES] = bytes;
     this.#slots[at + SLOT_SPARE] = spare;
   }
 
   ringOffset(sequence: number): number {
-    return this.#slots[(sequence & (SLOTS - 1)) * SLOT_WORDS + SLOT_RING_OFFSET]!;
+    return this.#slots[(sequence & (RECORD_SLOTS - 1)) * SLOT_WORDS + SLOT_RING_OFFSET]!;
   }
   /** Padding included. */
   recordBytes(sequence: number): number {
-    return this.#slots[(sequence & (SLOTS - 1)) * SLOT_WORDS + SLOT_BYTES]!;
+    return this.#slots[(sequence & (RECORD_SLOTS - 1)) * SLOT_WORDS + SLOT_BYTES]!;
   }
   spare(sequence: number): number {
-    return this.#slots[(sequence & (SLOTS - 1)) * SLOT_WORDS + SLOT_SPARE]!;
+    return this.#slots[(sequence & (RECORD_SLOTS - 1)) * SLOT_WORDS + SLOT_SPARE]!;
   }
 
   setFigures(write: number, durationMs: number, bytes: number, records: number): void {

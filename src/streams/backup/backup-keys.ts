@@ -7,7 +7,7 @@ import type { ClusterContext } from '../../replication/cluster/context.js';
 import { NO_KEYS, type KeyList, type MasterKey } from '../../encoding/codec/encryption-keys.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import { keyIdOf, type BackupOptions } from './plan.js';
-import { BACKUP } from './requests.js';
+import { BACKUP_RPC } from './requests.js';
 
 export interface BackupKeysOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger'> {
   readonly encryptionKeys?: KeyList | undefined;
@@ -92,7 +92,7 @@ export class BackupKeys {
     const { nodeId, others, ask } = this.#options;
     const ifWithout = async (peer: string): Promise<string[]> => {
       try {
-        return (await ask(BACKUP, peer, { kind: 'key', keyId }, timeoutMs)).hasKey === true ? [] : [peer];
+        return (await ask(BACKUP_RPC, peer, { kind: 'key', keyId }, timeoutMs)).hasKey === true ? [] : [peer];
       } catch (error) {
         if (error instanceof CairnError) return [];
         throw error;

@@ -19,7 +19,7 @@ import { BackupKeys, type BackupKeysOptions } from './backup-keys.js';
 import { EncryptedTarget } from './encrypted-target.js';
 import { claim, refuseOtherFiles, refuseOtherRun } from './ownership.js';
 import { BACKUP_PLAN, keyIdOf, planAt, type BackupOptions, type BackupPlan } from './plan.js';
-import { BACKUP, type BackupRequest, type BackupResponse } from './requests.js';
+import { BACKUP_RPC, type BackupRequest, type BackupResponse } from './requests.js';
 import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/backup-run.js';
 import { LeasedTarget, refuseCopy } from './write/leased-target.js';
 import { DEFAULT_KEEP, parseKeep } from './write/retention.js';
@@ -87,7 +87,7 @@ export class Backups {
     this.#tuning = { ...DEFAULT_TUNING, ...options.tuning?.backups };
     this.#plan = plan;
     this.#writers = writers;
-    this.#rpc = new RpcEndpoint(options, BACKUP, CALL_TIMEOUT_MS, (request, from) => this.handle(request, from));
+    this.#rpc = new RpcEndpoint(options, BACKUP_RPC, CALL_TIMEOUT_MS, (request, from) => this.handle(request, from));
     this.#reach = new TargetReach(options);
     this.#keys = new BackupKeys(options);
     this.#writer = randomHex(options.random, ID_BYTES);

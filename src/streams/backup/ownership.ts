@@ -5,7 +5,7 @@ import { CairnError } from '../../base/errors.js';
 import { keyName, parseKeyName, PLAIN, type KeyId } from '../../base/key-id.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
 import { excerpt, objectIn } from './format/file-reader.js';
-import { CHANGES, FULL_BACKUPS, MARKER, SETTINGS } from './format/names.js';
+import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from './format/names.js';
 
 const ENCRYPTION = 'aes-256-gcm';
 const MAX_MARKER_BYTES = 1024;
@@ -40,7 +40,7 @@ export async function claim(target: BackupTarget, owner: Owner): Promise<void> {
 export async function refuseOtherFiles(target: BackupTarget, owner: Owner): Promise<void> {
   if ((await target.read(MARKER)) !== null) return;
   // A backup that ran while its target was emptied may have left a file of any kind.
-  for (const prefix of [SETTINGS, CHANGES, FULL_BACKUPS]) {
+  for (const prefix of [SETTINGS_FILES, CHANGE_FILES, FULL_BACKUPS]) {
     const last = (await target.list(prefix)).at(-1);
     const file = last === undefined ? null : await target.read(last.name);
     if (file !== null) return checkOwner(target, markerAtHead(file) ?? markerOf({ ...owner, keyId: PLAIN }), owner);

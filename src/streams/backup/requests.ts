@@ -40,7 +40,7 @@ export interface BackupResponse {
   readonly hasKey?: boolean;
 }
 
-export const BACKUP: Rpc<BackupRequest, BackupResponse> = jsonRpc(
+export const BACKUP_RPC: Rpc<BackupRequest, BackupResponse> = jsonRpc(
   peerWire.Rpc.BACKUP,
   'the backup',
   {

@@ -15,7 +15,7 @@ import { FEED_CHECKPOINTS, lagMs, positionOf } from './checkpoints.js';
 import { FEED_DEFINITIONS, feedNamed, type Feed, type FeedRequest, type FeedStart, type Halt } from './definition.js';
 import { controlled, FeedEdits, noFeed, type Stored } from './feed-edits.js';
 import { FeedRuns } from './feed-runs.js';
-import { FEEDS, type FeedsRequest, type FeedsResponse } from './requests.js';
+import { FEEDS_RPC, type FeedsRequest, type FeedsResponse } from './requests.js';
 import { statusOf, type FeedCounters, type FeedStatus } from './status.js';
 import type { FeedsContext, FeedsOptions } from './context.js';
 import { DEFAULT_FEED_TUNING } from './tuning.js';
@@ -59,7 +59,7 @@ export class Feeds {
     this.#edits = new FeedEdits(context);
     this.#holds = new StoredHolds(context, context.tuning);
     this.#limitedFromMs = context.clock.monotonicMs() + START_SHARE * context.tuning.historyMs;
-    this.#rpc = new RpcEndpoint(context, FEEDS, CALL_TIMEOUT_MS, (request) => this.#handle(request));
+    this.#rpc = new RpcEndpoint(context, FEEDS_RPC, CALL_TIMEOUT_MS, (request) => this.#handle(request));
   }
 
   static async open(options: FeedsOptions): Promise<Feeds> {

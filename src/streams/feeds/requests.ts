@@ -28,7 +28,7 @@ export interface FeedsResponse {
 }
 
 /** The requests of the feeds job. They contain no secrets, because each node has its own copy of the definitions. */
-export const FEEDS: Rpc<FeedsRequest, FeedsResponse> = jsonRpc<FeedsRequest, FeedsResponse>(
+export const FEEDS_RPC: Rpc<FeedsRequest, FeedsResponse> = jsonRpc<FeedsRequest, FeedsResponse>(
   peerWire.Rpc.FEEDS,
   'feeds',
   {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
-import { BestItems, MAX_PAGE_BYTES } from '../../../src/database/queries/best-items.js';
+import { BestItems, MAX_QUERY_PAGE_BYTES } from '../../../src/database/queries/best-items.js';
 import { RankView } from '../../../src/database/queries/rank.js';
 
 const MIB = 1 << 20;
@@ -42,7 +42,7 @@ test('parts in any order merge to the best items, up to the limit or 4 MiB', () 
     let bytes = 0;
     const fitting = lengths.filter((length) => {
       bytes += '{"key":"000000","value":,"revision":1},'.length + length;
-      return bytes <= MAX_PAGE_BYTES;
+      return bytes <= MAX_QUERY_PAGE_BYTES;
     });
     assert.deepEqual(ranksOf(page), [...fitting.keys()].slice(0, limit), `round ${round}`);
     assert.equal(page.bound !== null, page.count === limit || page.count < lengths.length);
@@ -76,7 +76,7 @@ test('a page of 10,000 holds a few MiB when each value of 1 MiB is better than a
   const page = new BestItems(10_000, 1, null);
   for (let rank = 60; rank > 0; rank--) offer(page, rank, MIB);
   const largest = Math.max(...allocate.mock.calls.map(({ arguments: [bytes] }) => bytes));
-  assert.ok(largest > MAX_PAGE_BYTES && largest <= 3 * MAX_PAGE_BYTES, `${largest} bytes`);
+  assert.ok(largest > MAX_QUERY_PAGE_BYTES && largest <= 3 * MAX_QUERY_PAGE_BYTES, `${largest} bytes`);
   assert.deepEqual(ranksOf(page), [1, 2, 3]);
 });
 

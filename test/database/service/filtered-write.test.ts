@@ -4,7 +4,7 @@ import { deletionOf, putOf, write } from '../../../sim/writing.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { Allowance, RateLimit } from '../../../src/database/access/rate-limits.js';
 import type { Patch } from '../../../src/database/commands/command.js';
-import { DELETE } from '../../../src/database/commands/delete.js';
+import { DELETE_SPEC } from '../../../src/database/commands/delete.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import {
   FilteredWriteStep,
@@ -230,8 +230,11 @@ test('a delete whose condition has a filter needs the read right, because its ou
   const forbidden = new CairnError('forbidden', 'no read right');
   const writer = { keyRefusal: (right: string) => (right === 'read' ? forbidden : null), rangeRefusal: () => null };
   const deletion = { kind: 'delete', key: hashKey(Buffer.from('a'), PARTITIONS) } as const;
-  assert.equal(DELETE.rights({ ...deletion, condition: { revisions: [1] } }, writer), null);
-  assert.equal(DELETE.rights({ ...deletion, condition: { revisions: [1], orFilter: '{"n":1}' } }, writer), forbidden);
+  assert.equal(DELETE_SPEC.rights({ ...deletion, condition: { revisions: [1] } }, writer), null);
+  assert.equal(
+    DELETE_SPEC.rights({ ...deletion, condition: { revisions: [1], orFilter: '{"n":1}' } }, writer),
+    forbidden,
+  );
 });
 
 test('a dry run of a JSON patch reports the failures of the real run', async () => {

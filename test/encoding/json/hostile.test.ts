@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { JsonText } from '../../../src/encoding/json/json-text.js';
-import { ABSENT, MemberFinder, REPEATED } from '../../../src/encoding/json/member-finder.js';
+import { ABSENT_MEMBER, MemberFinder, REPEATED } from '../../../src/encoding/json/member-finder.js';
 import { merged, patched, refusal } from './text.js';
 
 // What a stranger may send to keep a leader busy. Each of these took minutes, all memory or the
@@ -126,6 +126,6 @@ test('members are found though their names were chosen to have the same hash', (
   const text = new JsonText(Buffer.from(`{${names.map((name) => `"${name}":1`).join()},"twice":1,"twice":2}`));
   const finder = new MemberFinder(text, text.children(0));
   names.forEach((name, i) => assert.equal(finder.find(name), i));
-  assert.equal(finder.find('absent'), ABSENT);
+  assert.equal(finder.find('absent'), ABSENT_MEMBER);
   assert.equal(finder.find('twice'), REPEATED);
 });

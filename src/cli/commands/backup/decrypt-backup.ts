@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
 import { makePrivateDirectory } from '../../../platform/disk/user-files.js';
-import { CHANGES, FULL_BACKUPS, MARKER, SETTINGS } from '../../../streams/backup/format/names.js';
+import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from '../../../streams/backup/format/names.js';
 import { markerOf } from '../../../streams/backup/ownership.js';
 import { CairnError } from '../../../base/errors.js';
 import { FolderTarget } from '../../../platform/backup/folder-target.js';
@@ -24,7 +24,11 @@ export async function decryptBackup(terminal: Terminal, name: string, to: string
   const folder = new FolderTarget(emptyFolder(path.resolve(to), target.address), clock);
   const source = retryingTarget(target, clock, (text) => say(terminal, text));
   // The backup may be running. Changes and settings are listed last, so they reach each full backup.
-  const files = [await target.list(FULL_BACKUPS), await target.list(CHANGES), await target.list(SETTINGS)].flat();
+  const files = [
+    await target.list(FULL_BACKUPS),
+    await target.list(CHANGE_FILES),
+    await target.list(SETTINGS_FILES),
+  ].flat();
   say(terminal, `decrypting ${files.length} files of ${targetText(target)} into ${folder.address}`);
   const result = { files: 0, bytes: 0, damaged: 0 };
   const skipDamaged = (error: unknown): null => {

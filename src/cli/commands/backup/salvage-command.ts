@@ -18,7 +18,7 @@ import { IDENTITY_FILE } from '../../../replication/cluster/members/node-identit
 import { Salvage, type SalvageReport } from '../../../server/salvage/salvage.js';
 import { openDirectory, type StoppedDirectory } from '../../../server/salvage/stopped-directory.js';
 import { EncryptedTarget } from '../../../streams/backup/encrypted-target.js';
-import { CHANGES, FULL_BACKUPS, MARKER, SETTINGS } from '../../../streams/backup/format/names.js';
+import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from '../../../streams/backup/format/names.js';
 import { claim } from '../../../streams/backup/ownership.js';
 import { addOutputOption, type OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, ReportedError, throwAsUsage, UsageError } from '../../exit-code.js';
@@ -178,7 +178,7 @@ function enclosingDataDirectory(folder: string): string | null {
 }
 
 async function refuseUsedTarget(target: BackupTarget): Promise<void> {
-  const files = await Promise.all([FULL_BACKUPS, CHANGES, SETTINGS].map((prefix) => target.list(prefix)));
+  const files = await Promise.all([FULL_BACKUPS, CHANGE_FILES, SETTINGS_FILES].map((prefix) => target.list(prefix)));
   if (files.flat().length === 0 && (await target.read(MARKER)) === null) return;
   throw new UsageError(`${target.address} already has the files of a backup; choose a new folder or prefix`);
 }

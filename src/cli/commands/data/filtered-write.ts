@@ -2,7 +2,7 @@
 
 import { ClientError } from '../../../client/errors.js';
 import type { CairnClient, DeleteManyOptions, FilteredWriteResult, PatchManyOptions } from '../../../client/index.js';
-import { changedText, NO_STEPS } from '../../../client/management/filtered-write-totals.js';
+import { changedText, ZERO_TOTALS } from '../../../client/management/filtered-write-totals.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { printable, say, warn, writeRecord, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
@@ -56,7 +56,7 @@ export async function writeByFilter(
     // This is printed first, because a killed command could not print it.
     if (advice !== null) say(terminal, `If this run is interrupted, repeat it ${advice}.`);
     const progress = startProgress(terminal, patch === null ? 'deleting' : 'patching', matched);
-    let reached = NO_STEPS;
+    let reached = ZERO_TOTALS;
     const onProgress = (total: FilteredWriteResult): void => {
       reached = total;
       progress.update(total.matched);

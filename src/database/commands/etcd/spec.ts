@@ -35,7 +35,7 @@ import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
 /** The default of etcd. `--max-value-mb` does not apply, because a Secret of Kubernetes can exceed 1 MiB. */
 export const MAX_ETCD_REQUEST_BYTES = 1.5 * 2 ** 20;
 
-export const ETCD: CommandSpec<EtcdCommand> = {
+export const ETCD_SPEC: CommandSpec<EtcdCommand> = {
   feature: () => 'etcd',
   isLong: false,
   addsData: ({ write }) =>

@@ -24,7 +24,7 @@ import {
 } from '../../../encoding/codec/etcd-messages.js';
 import { NO_ETCD_FIELDS } from '../../../storage/lsm/record.js';
 import { LATEST, USER_DATA } from '../../../storage/lsm/row-key.js';
-import { KEY_BYTES, systemKey, type Key } from '../key.js';
+import { BY_KEY_BYTES, systemKey, type Key } from '../key.js';
 import { NOT_HERE, type State, type Version, type WantedRange } from '../state.js';
 import { MAX_RANGE_BYTES, MAX_RANGE_ROWS } from '../write-limits.js';
 import { fieldsOfPut, type EtcdChange } from './change.js';
@@ -79,7 +79,7 @@ export class TxnRun {
   /** What the sender has memory for (database/etcd/write-responses.ts). */
   readonly #maxResponseBytes: number;
   /** What the puts have stored, by etcd key. */
-  readonly #written = new SmallMap<Uint8Array, KeyValue>(KEY_BYTES);
+  readonly #written = new SmallMap<Uint8Array, KeyValue>(BY_KEY_BYTES);
   readonly #deleted: KeySpan[] = [];
   #position = 0;
   #rangeRows = 0;

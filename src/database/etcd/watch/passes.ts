@@ -16,7 +16,7 @@ import type { Revision } from '../../../base/times.js';
 import type { Timer } from '../../../ports/clock.js';
 import { Slice } from '../../../ports/slice.js';
 import type { Change, ChangeList, IsAbandoned } from '../../watch/change.js';
-import { MAX_RANGE_BYTES, MAX_RANGES, type ReadKeys } from '../../watch/shared-reads.js';
+import { MAX_PASS_RANGE_BYTES, MAX_PASS_RANGES, type ReadKeys } from '../../watch/shared-reads.js';
 import { ReaderMemory } from '../../watch/watch-memory.js';
 import type { Watches } from '../../watch/watches.js';
 import { byKey, pauseAfter } from './events.js';
@@ -216,7 +216,7 @@ function* batchesOf(watchers: readonly Watcher[]): Iterable<readonly Watcher[]> 
     for (const watcher of alike.sort((a, b) => a.after - b.after)) {
       const { startKey, endKey } = watcher.watch.topic.ranges[0]!;
       bytes += startKey.length + endKey!.length;
-      if (batch.push(watcher) < MAX_RANGES && bytes < MAX_RANGE_BYTES) continue;
+      if (batch.push(watcher) < MAX_PASS_RANGES && bytes < MAX_PASS_RANGE_BYTES) continue;
       yield batch;
       batch = [];
       bytes = 0;

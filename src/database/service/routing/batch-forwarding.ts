@@ -6,7 +6,7 @@ import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { decodeResponse } from '../../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import { BATCH, batchAnswer } from '../../commands/batch.js';
+import { BATCH_SPEC, batchAnswer } from '../../commands/batch.js';
 import type { Batch, Done, Outcome } from '../../commands/command.js';
 import { encodeCommandFrame, outcomeOf } from '../../commands/command-codec.js';
 import type { CommandRoute } from '../../commands/command-spec.js';
@@ -42,8 +42,8 @@ export class BatchForwarding {
 
   write(batch: Batch, done: Done): void {
     const { map, route } = this.#options;
-    if (BATCH.bytes(batch) > MAX_BATCH_BYTES) {
-      BATCH.submit(batch, route, done);
+    if (BATCH_SPEC.bytes(batch) > MAX_BATCH_BYTES) {
+      BATCH_SPEC.submit(batch, route, done);
       return;
     }
     const byNode = new Map<string, Part[]>();
@@ -57,7 +57,7 @@ export class BatchForwarding {
       if (parts === undefined) byNode.set(leader.nodeId, (parts = []));
       parts.push({ partition, batch: command as Batch, done: partDone });
     };
-    BATCH.submit(batch, { ...route, write }, done);
+    BATCH_SPEC.submit(batch, { ...route, write }, done);
     for (const [nodeId, parts] of byNode) {
       const { partition, batch: only, done: onlyDone } = parts[0]!;
       if (parts.length === 1) route.write(partition, only, onlyDone);
@@ -90,7 +90,7 @@ export class BatchForwarding {
     const { router, ask, clock } = this.#options;
     let response: Uint8Array;
     try {
-      response = await router.bounded(BATCH.bytes(batch), () => {
+      response = await router.bounded(BATCH_SPEC.bytes(batch), () => {
         const request = encodeCommandFrame(ONLY_ID, batch).subarray(FRAME_HEADER_BYTES);
         router.stats.forwardedCalls++;
         return ask(CALL, nodeId, request, Math.max(1, deadlineMs - clock.monotonicMs()));
@@ -108,7 +108,7 @@ export class BatchForwarding {
 }
 
 function ownPart(part: Part): Part {
-  return { ...part, batch: BATCH.own(part.batch) };
+  return { ...part, batch: BATCH_SPEC.own(part.batch) };
 }
 
 /** Whether another attempt is safe and may help. `isOfCall`: the call as a whole has failed. */

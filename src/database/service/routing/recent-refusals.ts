@@ -7,7 +7,7 @@ import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { Done, Txn } from '../../commands/command.js';
-import { KEY_BYTES, type Key } from '../../commands/key.js';
+import { BY_KEY_BYTES, type Key } from '../../commands/key.js';
 import { keysOf } from '../../commands/txn.js';
 import { isQueueRefusal } from '../../transactions/txn-queue.js';
 
@@ -77,7 +77,7 @@ export class RecentRefusals {
   #queueOf(keys: readonly Key[], partition: number): FullQueue | undefined {
     for (const { bytes, hash } of keys) {
       const queue = this.#queues.get(busyKeyId(hash));
-      if (queue !== undefined && KEY_BYTES.isSame(queue.busyKey!, bytes)) return queue;
+      if (queue !== undefined && BY_KEY_BYTES.isSame(queue.busyKey!, bytes)) return queue;
     }
     return this.#queues.get(partition);
   }

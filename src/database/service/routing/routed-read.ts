@@ -115,7 +115,7 @@ export class RoutedRead<Options extends KeyReadOptions, T> extends RoutedCall {
 }
 
 /** A point read. */
-export const GET: KeyRead<ReadOptions, StoredVersion | null> = {
+export const GET_READ: KeyRead<ReadOptions, StoredVersion | null> = {
   run: (local, key, options) => local.get(key, options),
   encode: (key, { at, consistency }) => ({
     get: { key, at, consistency: consistency === 'stale' ? wire.Consistency.STALE : wire.Consistency.LINEARIZABLE },
@@ -130,7 +130,7 @@ export const GET: KeyRead<ReadOptions, StoredVersion | null> = {
 };
 
 /** A page of the versions of a key. */
-export const VERSIONS: KeyRead<VersionsOptions, VersionsPage> = {
+export const VERSIONS_READ: KeyRead<VersionsOptions, VersionsPage> = {
   run: (local, key, options) => local.versions(key, options),
   encode: (key, { before, limit }) => ({ versions: { key, before, limit } }),
   decode({ versions: page }) {

@@ -3,9 +3,9 @@ import { etcdKindOf, etcdPartition } from '../../../base/etcd-keys.js';
 import { featureMissing, type Feature, type Features } from '../../../base/versions.js';
 import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
 import type { StoredVersion, VersionView } from '../../../encoding/codec/versions.js';
-import { BATCH } from '../../commands/batch.js';
+import { BATCH_SPEC } from '../../commands/batch.js';
 import type { Batch, Command, Done, KeyedCall, Txn } from '../../commands/command.js';
-import { isAcrossPartitions, isWithin, TXN } from '../../commands/txn.js';
+import { isAcrossPartitions, isWithin, TXN_SPEC } from '../../commands/txn.js';
 import type { CommandRoute } from '../../commands/command-spec.js';
 import { commandBytes, ownCommand, specOf } from '../../commands/command-table.js';
 import type { Key } from '../../commands/key.js';
@@ -31,7 +31,7 @@ import { readTxn } from '../read-txn.js';
 import type { LocalService, NodeStatus, Readiness, Service } from '../service.js';
 import { BatchForwarding } from './batch-forwarding.js';
 import { BatchSplitting } from './batch-splitting.js';
-import { GET, RoutedRead, VERSIONS, type KeyRead, type KeyReadOptions } from './routed-read.js';
+import { GET_READ, RoutedRead, VERSIONS_READ, type KeyRead, type KeyReadOptions } from './routed-read.js';
 import { isRefusal } from './routed-call.js';
 import { RecentRefusals } from './recent-refusals.js';
 import { Router, type RouterOptions } from './router.js';
@@ -137,13 +137,13 @@ export class RoutedService implements Service {
   }
 
   get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
-    const routed: RoutedGet = (confirmation) => this.#read(GET, key, options, confirmation);
+    const routed: RoutedGet = (confirmation) => this.#read(GET_READ, key, options, confirmation);
     const { localGets } = this.#options;
     return localGets === undefined || options.at !== 0 ? routed() : localGets.get(key, options, routed);
   }
 
   versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
-    return this.#read(VERSIONS, key, options);
+    return this.#read(VERSIONS_READ, key, options);
   }
 
   /** A confirmation that the read has waited for counts as its first attempt. */
@@ -176,7 +176,8 @@ export class RoutedService implements Service {
   }
 
   #writeBatch(batch: Batch, done: Done): void {
-    if (this.#map.isAlone || !this.#options.features.has('batches-by-node')) BATCH.submit(batch, this.#route, done);
+    if (this.#map.isAlone || !this.#options.features.has('batches-by-node'))
+      BATCH_SPEC.submit(batch, this.#route, done);
     else this.#batchForwarding.write(batch, done);
   }
 
@@ -208,7 +209,7 @@ export class RoutedService implements Service {
   #writeAcross(partition: number, txn: Txn, done: Done): void {
     const refusal = this.recentRefusals.admit(txn, partition);
     if (refusal !== null) return queueMicrotask(() => done(refusal));
-    const own = TXN.own(txn);
+    const own = TXN_SPEC.own(txn);
     this.#writePart(partition, own, this.recentRefusals.observing(own, partition, done));
   }
 

@@ -4,7 +4,7 @@ const ZERO = 0x30;
 const NINE = 0x39;
 
 /** A larger exponent is clamped to this value, so that a magnitude is always exact as a double. */
-export const MAX_EXPONENT = 1e15;
+export const MAX_FILTER_EXPONENT = 1e15;
 
 /**
  * A JSON number as `sign` × 0.d₁d₂… × 10^`magnitude`, read in place. Its digits have no zeros at
@@ -68,6 +68,6 @@ export class NumberParts {
 function exponentAt(bytes: Uint8Array, start: number, end: number): number {
   let exponent = 0;
   for (let at = bytes[start]! < ZERO ? start + 1 : start; at < end; at++)
-    exponent = Math.min(exponent * 10 + (bytes[at]! - ZERO), MAX_EXPONENT);
+    exponent = Math.min(exponent * 10 + (bytes[at]! - ZERO), MAX_FILTER_EXPONENT);
   return bytes[start] === MINUS ? 0 - exponent : exponent;
 }

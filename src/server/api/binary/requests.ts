@@ -1,15 +1,11 @@
 import { copyBytes, equalRanges } from '../../../base/bytes.js';
 import { invalidRequest, type CairnError } from '../../../base/errors.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../base/times.js';
 import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES } from '../../../encoding/codec/client-hot-codec.js';
 import { wire, type ResponseFields, type Request } from '../../../encoding/codec/client-protocol.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import type { CommandFields } from '../../../database/commands/command-codec.js';
-import {
-  MAX_TTL_SECONDS,
-  MIN_TTL_SECONDS,
-  type Command,
-  type SessionCall,
-} from '../../../database/commands/command.js';
+import type { Command, SessionCall } from '../../../database/commands/command.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import { MAX_BOUND_BYTES } from '../../../database/reads/user-keys.js';
 import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';

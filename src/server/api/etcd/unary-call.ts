@@ -1,6 +1,6 @@
 import { CairnError } from '../../../base/errors.js';
 import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
-import { MAX_MEMORY_WAIT_MS } from '../../../ports/grpc.js';
+import { MAX_GRPC_MEMORY_WAIT_MS } from '../../../ports/grpc.js';
 import type { MemoryShare } from '../../../ports/memory-budget.js';
 import { OK } from '../../observability/request-metrics.js';
 import type { OpenRequests } from '../open-requests.js';
@@ -62,7 +62,7 @@ export class UnaryCall extends AdmittedCall<UnaryMethod, UnaryHost> {
       if (share.bytes >= Math.max(1, message.length)) share.resize(bytes);
       else if (!share.tryGrow(bytes)) {
         await share.grow(bytes, {
-          maxWaitMs: MAX_MEMORY_WAIT_MS,
+          maxWaitMs: MAX_GRPC_MEMORY_WAIT_MS,
           bytes: message.length,
           user: this.user,
           caller: this,

@@ -1,7 +1,7 @@
 import { CairnError } from '../../../base/errors.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { isSameHost, type BrowserGuard } from './browser-guard.js';
-import { asBytes, FETCH_SITE, HOST, ORIGIN } from './request/request-headers.js';
+import { asBytes, FETCH_SITE, HOST_HEADER, ORIGIN } from './request/request-headers.js';
 
 const AUTHORIZATION = asBytes('authorization');
 const COOKIE = asBytes('cookie');
@@ -33,7 +33,7 @@ function cookieOf(request: HttpRequest, guard: BrowserGuard): string {
   if (token === '') return '';
   const origin = request.getHeader(ORIGIN);
   if (origin === '') return request.getHeader(FETCH_SITE) === 'cross-site' ? '' : token;
-  return guard.trusts(origin) || isSameHost(origin, request.getHeader(HOST)) ? token : '';
+  return guard.trusts(origin) || isSameHost(origin, request.getHeader(HOST_HEADER)) ? token : '';
 }
 
 /**

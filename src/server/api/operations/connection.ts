@@ -16,7 +16,7 @@ export const PING = connectionOperation<'ping'>({ label: 'ping', traffic: 'other
   session.answer({ id, ping: { clockSteps: session.host.source?.store.clockSteps ?? [] } }),
 );
 
-export const CLUSTER_MAP = connectionOperation<'clusterMap'>(
+export const CLUSTER_MAP_OPERATION = connectionOperation<'clusterMap'>(
   { label: 'cluster_map', traffic: 'other' },
   (session, { id }) => session.answer({ id, clusterMap: session.host.clusterMap() }),
 );

@@ -20,7 +20,7 @@ const PATH = '/api/v1/indexes';
 const UNAVAILABLE = problem('unavailable, overloaded; see Retry-After');
 
 /** Lists, creates and removes secondary indexes. */
-export const INDEXES: Operation<'indexes'> = {
+export const INDEXES_OPERATION: Operation<'indexes'> = {
   label: 'indexes',
   traffic: 'other',
   routes: [

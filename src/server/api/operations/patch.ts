@@ -1,9 +1,9 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { parseDuration } from '../../../base/times.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../base/times.js';
 import { wire } from '../../../encoding/codec/client-protocol.js';
 import { skipSpace } from '../../../encoding/json/filter/skip.js';
 import { mergePatchHint } from '../../../encoding/json/update-syntax.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, type Expiry, type Patch } from '../../../database/commands/command.js';
+import type { Expiry, Patch } from '../../../database/commands/command.js';
 import { needsReadAndWrite } from '../../../database/commands/command-spec.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { patchOf } from '../../../database/commands/patch.js';

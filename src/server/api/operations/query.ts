@@ -26,10 +26,10 @@ import { AGGREGATE_BODY, EXPLANATION, GROUPS, QUERY_BODY, QUERY_PAGE } from './q
 import type { Caller } from '../../../ports/admission-queue.js';
 import { MAX_MEMORY_WAIT_MS } from '../../../ports/memory-budget.js';
 import { withResponseMemory, type Recipient, type ResponseMemory } from '../../../ports/response-memory.js';
-import { MAX_PAGE_BYTES } from '../../../database/queries/best-items.js';
+import { MAX_QUERY_PAGE_BYTES } from '../../../database/queries/best-items.js';
 
 /** A full page, with the ranks of its items and the items that it has dropped. */
-const QUERY_BYTES = 1.5 * MAX_PAGE_BYTES;
+const QUERY_BYTES = 1.5 * MAX_QUERY_PAGE_BYTES;
 /** The longest wait for memory, as a multiple of the query's timeout. */
 const MEMORY_WAIT_TIMEOUTS = 3;
 

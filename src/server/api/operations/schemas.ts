@@ -5,7 +5,7 @@ import { validateJson } from '../../../encoding/codec/json-scan.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import {
-  MAX_PREFIX_BYTES,
+  MAX_SCHEMA_PREFIX_BYTES,
   SCHEMA_MODES,
   type PrefixSchema,
   type SchemaMode,
@@ -341,8 +341,8 @@ function prefixOf(request: HttpRequest): string {
 
 function checkedPrefix(prefix: string): string {
   const length = prefix === '' ? 0 : checkedKeyLength(prefix, 'the prefix');
-  if (length > 0 && length <= MAX_PREFIX_BYTES) return prefix;
-  throw new CairnError('invalid_key', `the prefix: expected 1 to ${MAX_PREFIX_BYTES} bytes, found ${length}`);
+  if (length > 0 && length <= MAX_SCHEMA_PREFIX_BYTES) return prefix;
+  throw new CairnError('invalid_key', `the prefix: expected 1 to ${MAX_SCHEMA_PREFIX_BYTES} bytes, found ${length}`);
 }
 
 function modeOf(text = 'enforce'): SchemaMode {

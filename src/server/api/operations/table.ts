@@ -10,13 +10,13 @@
 
 import type { Body } from '../binary/requests.js';
 import { BATCH, BATCH_DELETE } from './batch.js';
-import { CLUSTER_MAP, HELLO, PING, RIGHTS } from './connection.js';
+import { CLUSTER_MAP_OPERATION, HELLO, PING, RIGHTS } from './connection.js';
 import { DELETE } from './delete.js';
 import { ENABLE_ETCD } from './enable-etcd.js';
 import { ETCD_WRITE } from './etcd-write.js';
 import { DELETE_MANY, PATCH_MANY } from './filtered-write.js';
 import { GET } from './get.js';
-import { INDEXES } from './indexes.js';
+import { INDEXES_OPERATION } from './indexes.js';
 import { LOGIN } from './login.js';
 import { AUTH } from './management/auth.js';
 import { BACKUP } from './management/backup.js';
@@ -74,7 +74,7 @@ const OPERATIONS = {
   aggregate: AGGREGATE,
   patchMany: PATCH_MANY,
   deleteMany: DELETE_MANY,
-  indexes: INDEXES,
+  indexes: INDEXES_OPERATION,
   schemas: SCHEMAS,
   watch: WATCH,
   pluginList: PLUGIN_LIST,
@@ -82,7 +82,7 @@ const OPERATIONS = {
   mirror: MIRROR,
   hello: HELLO,
   ping: PING,
-  clusterMap: CLUSTER_MAP,
+  clusterMap: CLUSTER_MAP_OPERATION,
   rights: RIGHTS,
   login: LOGIN,
   auth: AUTH,

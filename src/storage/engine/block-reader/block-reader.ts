@@ -32,7 +32,7 @@ import {
   WORD_ANSWERS,
   WORD_ASLEEP,
   WORD_READ_MICROS,
-  WORD_NOTIFIED,
+  WORD_READER_NOTIFIED,
 } from './shared-slots.js';
 
 export { ANSWER_ABSENT, ANSWER_BEFORE, ANSWER_FAILED } from './shared-slots.js';
@@ -205,12 +205,12 @@ export class BlockReader {
     this.#looking = true;
     if (!this.#takeSome()) {
       // Clear the flag before the final poll, so that the thread sends a message for any later result.
-      Atomics.store(words, WORD_NOTIFIED, 0);
+      Atomics.store(words, WORD_READER_NOTIFIED, 0);
       if (!this.#takeSome()) {
         this.#looking = false;
         return;
       }
-      Atomics.store(words, WORD_NOTIFIED, 1);
+      Atomics.store(words, WORD_READER_NOTIFIED, 1);
     }
     this.#deferTurn();
   }

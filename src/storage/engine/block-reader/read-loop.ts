@@ -38,7 +38,7 @@ import {
   SLOT_BYTES,
   WORD_READ_MICROS,
   WORD_REQUESTS,
-  WORD_NOTIFIED,
+  WORD_READER_NOTIFIED,
 } from './shared-slots.js';
 
 /** Covers about 8 GB of tables. In a larger store, some reads also pay for opening a file. */
@@ -105,7 +105,7 @@ export class ReadLoop {
     this.#slots.publishAnswer(slot);
     const isLast = Atomics.load(words, WORD_REQUESTS) === this.#next;
     const isDue = isLast || this.#next % ANSWERS_PER_NOTIFICATION === 0 || this.#readMicros > DEVICE_READ_MICROS;
-    if (isDue && Atomics.exchange(words, WORD_NOTIFIED, 1) === 0) this.#notify();
+    if (isDue && Atomics.exchange(words, WORD_READER_NOTIFIED, 1) === 0) this.#notify();
     return true;
   }
 

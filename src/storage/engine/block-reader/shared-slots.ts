@@ -20,8 +20,8 @@ export const WORD_ANSWERS = 1;
 /** 1 while the reader sleeps, or is about to. */
 export const WORD_ASLEEP = 2;
 /** 1 from the reader's notification until the main thread has polled and found no more results. */
-export const WORD_NOTIFIED = 3;
-export const WORD_STOP = 4;
+export const WORD_READER_NOTIFIED = 3;
+export const WORD_READER_STOP = 4;
 /** Microseconds that a read waits for the disk, a moving average; written by the reader. */
 export const WORD_READ_MICROS = 5;
 /** Above this average, many reads come from the device and not from the page cache. */

@@ -13,7 +13,7 @@ const ENCRYPTED_VERSION = 2;
 const SECTOR_BYTES = 4096;
 export const SLOT_STRIDE_BYTES = SECTOR_BYTES;
 export const RECORDS_START = 2 * SLOT_STRIDE_BYTES;
-export const RECORD_HEADER_BYTES = 8;
+export const MANIFEST_RECORD_HEADER_BYTES = 8;
 /** Far above any real edit. A larger length is corruption, not a reason to allocate. */
 export const MAX_EDIT_BYTES = 1024 ** 3;
 
@@ -70,7 +70,7 @@ export function encodeRecord(
 ): Uint8Array {
   const length = edit.length + (encryption === null ? 0 : ENVELOPE_BYTES);
   const bytes = new Uint8Array(recordBytes(length));
-  const body = bytes.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + length);
+  const body = bytes.subarray(MANIFEST_RECORD_HEADER_BYTES, MANIFEST_RECORD_HEADER_BYTES + length);
   if (encryption === null) body.set(edit);
   else encryption.cipher.encrypt(edit, locationOf(manifestNumber, offset, length), encryption.random, body);
   writeUint32(bytes, 0, length);
@@ -80,7 +80,7 @@ export function encodeRecord(
 
 /** The bytes that a record takes in the file: whole sectors. */
 export function recordBytes(bodyLength: number): number {
-  return Math.ceil((RECORD_HEADER_BYTES + bodyLength) / SECTOR_BYTES) * SECTOR_BYTES;
+  return Math.ceil((MANIFEST_RECORD_HEADER_BYTES + bodyLength) / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
 /**
@@ -89,9 +89,9 @@ export function recordBytes(bodyLength: number): number {
  * no space for the padding.
  */
 export function decodeRecord(file: Uint8Array, offset: number, manifestNumber: number): Uint8Array | null {
-  if (offset + RECORD_HEADER_BYTES > file.length) return null;
+  if (offset + MANIFEST_RECORD_HEADER_BYTES > file.length) return null;
   const length = readUint32(file, offset);
-  const start = offset + RECORD_HEADER_BYTES;
+  const start = offset + MANIFEST_RECORD_HEADER_BYTES;
   if (length === 0 || length > MAX_EDIT_BYTES || offset + recordBytes(length) > file.length) return null;
   const body = file.subarray(start, start + length);
   return recordChecksum(manifestNumber, offset, body) === readUint32(file, offset + 4) ? body : null;

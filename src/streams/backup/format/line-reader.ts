@@ -1,7 +1,6 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
-import { parseDuration, timeToMs } from '../../../base/times.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration, timeToMs } from '../../../base/times.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../database/commands/command.js';
 import { fromBase64 } from '../../../encoding/codec/base64.js';
 import { isEscaped, unescaped } from '../../../encoding/import/escaped-json.js';
 import type { EtcdFields } from '../../../storage/lsm/record.js';

@@ -6,8 +6,8 @@ export const MARKER = 'cairn-backup.json';
 /** This file names the process that holds the lease on the target. */
 export const LEASE = 'lease.json';
 export const FULL_BACKUPS = 'base/';
-export const CHANGES: string = CHANGES_FOLDER;
-export const SETTINGS = 'settings/';
+export const CHANGE_FILES: string = CHANGES_FOLDER;
+export const SETTINGS_FILES = 'settings/';
 const LINES = '.ndjson.gz';
 const REVISION_DIGITS = 16;
 const PART_DIGITS = 6;
@@ -59,11 +59,11 @@ export function completeName(full: FullBackupRevisions): string {
 }
 
 export function changesName(from: number, to: number): string {
-  return `${CHANGES}${digits(from, REVISION_DIGITS)}-${digits(to, REVISION_DIGITS)}${LINES}`;
+  return `${CHANGE_FILES}${digits(from, REVISION_DIGITS)}-${digits(to, REVISION_DIGITS)}${LINES}`;
 }
 
 export function settingsName(revision: number): string {
-  return `${SETTINGS}${digits(revision, REVISION_DIGITS)}.json`;
+  return `${SETTINGS_FILES}${digits(revision, REVISION_DIGITS)}.json`;
 }
 
 /** The revision in the name of a file below `settings/`. */
@@ -155,7 +155,7 @@ export async function listBackup(
   target: BackupTarget,
 ): Promise<{ fullBackups: FullBackup[]; changes: ChangesFile[]; spans: Restorable[] }> {
   const fullBackups = fullBackupsOf(await target.list(FULL_BACKUPS));
-  const changes = changesOf(await target.list(CHANGES));
+  const changes = changesOf(await target.list(CHANGE_FILES));
   return { fullBackups, changes, spans: restorable(fullBackups, changes) };
 }
 
@@ -165,5 +165,5 @@ export function bytesIn(files: readonly BackupFile[]): number {
 
 /** The revision up to which a file of a full backup or an incremental file has data. 0 for other files. */
 export function highestRevisionIn(name: string): number {
-  return name.startsWith(SETTINGS) ? 0 : Math.max(0, ...(name.match(/\d{16}/g) ?? []).map(Number));
+  return name.startsWith(SETTINGS_FILES) ? 0 : Math.max(0, ...(name.match(/\d{16}/g) ?? []).map(Number));
 }

@@ -3,7 +3,7 @@ import { CorruptionError, errorOrThrow } from '../../../base/errors.js';
 import type { IndexDefinitionJson } from '../../../base/query-json.js';
 import type { BackupTarget } from '../../../ports/backup-target.js';
 import { jsonOf } from '../format/file-reader.js';
-import { SETTINGS, settingsRevision } from '../format/names.js';
+import { SETTINGS_FILES, settingsRevision } from '../format/names.js';
 
 export interface PastIndex extends IndexDefinitionJson {
   readonly name: string;
@@ -30,7 +30,7 @@ const MEMBERS = {
 
 /** Reads the steps of the cluster's wall clock from the newest settings file that is intact. */
 export async function clockStepsIn(target: BackupTarget): Promise<ClockSteps> {
-  for (const { name } of (await target.list(SETTINGS)).toReversed()) {
+  for (const { name } of (await target.list(SETTINGS_FILES)).toReversed()) {
     try {
       const bytes = await target.read(name);
       if (bytes === null) continue;
@@ -49,7 +49,7 @@ export async function clockStepsIn(target: BackupTarget): Promise<ClockSteps> {
  */
 export async function settingsAt(target: BackupTarget, revision: number): Promise<PastSettings> {
   const none = { isKnown: false, schemas: [], indexes: [], users: [], roles: [], others: {} };
-  const files = await target.list(SETTINGS);
+  const files = await target.list(SETTINGS_FILES);
   const file = files.findLast(({ name }) => settingsRevision(name) <= revision) ?? files[0];
   const bytes = file === undefined ? null : await target.read(file.name);
   if (file === undefined || bytes === null) return none;

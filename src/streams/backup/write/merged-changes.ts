@@ -2,7 +2,7 @@ import { CairnError } from '../../../base/errors.js';
 import { REVISIONS_PER_MS } from '../../../base/times.js';
 import { sleep } from '../../../ports/backoff.js';
 import { readFile, unpack } from '../format/file-reader.js';
-import { CHANGES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.js';
+import { CHANGE_FILES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.js';
 import type { CopierOptions } from './change-copier.js';
 import type { BackupTuning } from './tuning.js';
 
@@ -29,7 +29,7 @@ export interface Damage {
 export async function mergeChanges(options: MergeOptions, now: number, mustEnd: () => boolean): Promise<Damage | null> {
   const { target, clock, tuning } = options;
   const found: Damage[] = [];
-  for (const group of mergeable(changesOf(await target.list(CHANGES)), now, tuning)) {
+  for (const group of mergeable(changesOf(await target.list(CHANGE_FILES)), now, tuning)) {
     const damage = await merge(options, group, mustEnd);
     if (damage !== null) found.push(damage);
     if (mustEnd()) return null;

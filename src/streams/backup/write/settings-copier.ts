@@ -1,6 +1,6 @@
 import { CairnError } from '../../../base/errors.js';
 import type { BackupTarget } from '../../../ports/backup-target.js';
-import { SETTINGS, settingsName } from '../format/names.js';
+import { SETTINGS_FILES, settingsName } from '../format/names.js';
 
 export interface Settings {
   /** Schemas, users and roles as JSON. */
@@ -58,7 +58,7 @@ export class SettingsCopier {
 
   /** Reads the newest settings file in the target, which another process may have written. */
   async #lastCopied(): Promise<{ readonly name: string; readonly text: string } | null> {
-    const last = (await this.#target.list(SETTINGS)).at(-1);
+    const last = (await this.#target.list(SETTINGS_FILES)).at(-1);
     const bytes = last === undefined ? null : await this.#target.read(last.name).catch(nullIfDamaged);
     return bytes === null ? null : { name: last!.name, text: Buffer.from(bytes).toString() };
   }

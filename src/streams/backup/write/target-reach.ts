@@ -4,7 +4,7 @@ import type { BackupTarget, TargetSettings } from '../../../ports/backup-target.
 import { MARKER } from '../format/names.js';
 import { ownerIn } from '../ownership.js';
 import type { BackupOptions, BackupPlan } from '../plan.js';
-import { BACKUP } from '../requests.js';
+import { BACKUP_RPC } from '../requests.js';
 
 export interface TargetReachOptions extends Pick<ClusterContext, 'nodeId' | 'others' | 'ask' | 'logger'> {
   /** Throws `configuration`. */
@@ -70,7 +70,7 @@ export class TargetReach {
     const { others, ask, logger } = this.#options;
     const refusalOf = async (peer: string): Promise<CairnError[]> => {
       try {
-        await ask(BACKUP, peer, { kind: 'find', id, plan }, FIND_MS);
+        await ask(BACKUP_RPC, peer, { kind: 'find', id, plan }, FIND_MS);
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
         if (error.code === 'backup_refused') return [error];

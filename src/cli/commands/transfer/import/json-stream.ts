@@ -7,7 +7,7 @@ import {
   BACKSLASH,
   CUT_OFF,
   JsonSplitter,
-  MAX_PIECE_BYTES,
+  MAX_JSON_PIECE_BYTES,
   QUOTE,
   SPACE,
   type Piece as PieceOf,
@@ -51,9 +51,9 @@ export class JsonStream extends JsonSplitter<Buffer> {
 
   protected tooLong(piece: Piece): unknown {
     const problem = jsonProblem(piece.text, 0, piece.text.length);
-    if (problem !== null && offsetOf(problem) < MAX_PIECE_BYTES) return mistakeIn(piece, problem);
+    if (problem !== null && offsetOf(problem) < MAX_JSON_PIECE_BYTES) return mistakeIn(piece, problem);
     return new UsageError(
-      `${positionOf(piece)}: expected an item of at most ${MAX_PIECE_BYTES} bytes, found a longer one`,
+      `${positionOf(piece)}: expected an item of at most ${MAX_JSON_PIECE_BYTES} bytes, found a longer one`,
     );
   }
 }

@@ -2,10 +2,9 @@
  * What a row of a table becomes: a record under the key of `--key`, a value under its `key`, or a
  * key of an export.
  */
-import { parseDuration, timeToMs } from '../../../../base/times.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration, timeToMs } from '../../../../base/times.js';
 import type { BatchOperation } from '../../../../client/index.js';
 import { fromBase64 } from '../../../../encoding/codec/base64.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../../database/commands/command.js';
 import { UsageError } from '../../../exit-code.js';
 import { EXPORT_COLUMNS, jsonOfCell, MEMBER_PREFIX, textOfCell, type ExportColumn } from '../table/cells.js';
 import { numberOf, type Decimal, type ToJson } from '../table/column-type.js';

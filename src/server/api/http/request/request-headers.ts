@@ -10,7 +10,7 @@ export function asBytes(name: string): ArrayBuffer {
 const CONTENT_LENGTH = asBytes('content-length');
 const TRANSFER_ENCODING = asBytes('transfer-encoding');
 const IF_NONE_MATCH = asBytes('if-none-match');
-export const HOST = asBytes('host');
+export const HOST_HEADER = asBytes('host');
 export const ORIGIN = asBytes('origin');
 export const FETCH_SITE = asBytes('sec-fetch-site');
 const REQUEST_ID = asBytes('x-request-id');
@@ -73,7 +73,7 @@ export class RequestHeaders {
     const mayHaveBody = request.getHeader(CONTENT_LENGTH) !== '' || request.getHeader(TRANSFER_ENCODING) !== '';
     if (mayHaveBody || request.getHeader(IF_NONE_MATCH) !== '') return this.read(request);
     this.#reset();
-    this.#host = request.getHeader(HOST);
+    this.#host = request.getHeader(HOST_HEADER);
     this.#origin = request.getHeader(ORIGIN);
     this.#fetchSite = request.getHeader(FETCH_SITE);
     this.#requestId = request.getHeader(REQUEST_ID);

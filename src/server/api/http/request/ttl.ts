@@ -1,6 +1,5 @@
 import { invalidRequest } from '../../../../base/errors.js';
-import { parseDuration } from '../../../../base/times.js';
-import { MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../../../../database/commands/command.js';
+import { MAX_TTL_SECONDS, MIN_TTL_SECONDS, parseDuration } from '../../../../base/times.js';
 
 export const TTL_REMEDY =
   'to make a key expire, use PUT /api/v1/kv/{key} or POST /api/v1/kv/txn with a "ttl" in the body';
