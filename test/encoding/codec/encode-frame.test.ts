@@ -27,3 +27,8 @@ test('a message that cannot be encoded does not damage the next frame', () => {
   const response = { id: 2, get: { value: Buffer.from('1') } };
   assert.ok(expectedFrame(response).equals(encodeResponseFrame(response)));
 });
+
+test('the fields behind a large value do not double the buffer of its frame', () => {
+  const frame = encodeResponseFrame({ id: 1, get: { value: Buffer.alloc(3 << 20), revision: 1 } });
+  assert.ok(frame.buffer.byteLength < 1.01 * frame.length);
+});
