@@ -46,10 +46,14 @@ interface Renewal {
   readonly revision: Revision;
 }
 
+/** Whether to read a replaced version for its expiry row. The new version's ttl and size serve as estimates. */
+export function isWorthCleaning(ttl: Revision, recordBytes: number, minTtlMs: number = MIN_TTL_MS): boolean {
+  return ttl >= minTtlMs * REVISIONS_PER_MS && recordBytes <= MAX_RECORD_BYTES;
+}
+
 export class ExpiryCleanup {
   readonly #options: ExpiryCleanupOptions;
   readonly #execute: Execute;
-  readonly #minTtl: Revision;
   readonly #queue: Renewal[] = [];
   #queuedBytes = 0;
   #isRunning = false;
@@ -57,7 +61,6 @@ export class ExpiryCleanup {
   constructor(options: ExpiryCleanupOptions, execute: Execute) {
     this.#options = options;
     this.#execute = execute;
-    this.#minTtl = (options.tuning?.minCleanedTtlMs ?? MIN_TTL_MS) * REVISIONS_PER_MS;
   }
 
   /** Wraps the callback of a write at `revision`, which has not found these keys in memory. */
@@ -74,17 +77,14 @@ export class ExpiryCleanup {
     };
   }
 
-  /**
-   * The write may have skipped the key, so only its applied version counts (rule
-   * live-values-keep-expiry-rows). The ttl and the size of that version are estimates for the replaced version.
-   */
+  /** The write may have skipped the key, so only its applied version counts (rule live-values-keep-expiry-rows). */
   #isWorthReading({ bytes, hash, partition }: Key, revision: Revision): boolean {
-    const { host, engine } = this.#options;
+    const { host, engine, tuning } = this.#options;
     const space = spaceOf(host.groups[partition]!.replicaId, USER_DATA);
     if (!engine.lookupMemtables(space, bytes, 0, bytes.length, hash, revision)) return false;
     const { hit } = engine;
     const ttl = recordExpiresAt(hit.bytes, hit.start) - revision;
-    return hit.revision === revision && hit.length <= MAX_RECORD_BYTES && ttl >= this.#minTtl;
+    return hit.revision === revision && isWorthCleaning(ttl, hit.length, tuning?.minCleanedTtlMs);
   }
 
   async #run(): Promise<void> {

@@ -41,6 +41,7 @@ import {
   type EtcdFields,
 } from '../../storage/lsm/record.js';
 import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import { isWorthCleaning } from '../../database/writes/expiry-cleanup.js';
 import { Step, type Evaluation } from '../../database/writes/step.js';
 import { readRows } from './row-list.js';
 
@@ -274,9 +275,9 @@ export class ApplyStep extends Step {
         const hasDerivedRows = isEtcd || indexes.covering(key.bytes).length > 0;
         if (hasDerivedRows && changedOnce.size === changedOnce.add(keyName(key.bytes)).size) break;
         const mayBeOld = revision <= storedHighest;
-        const needsVersion = mayBeOld || isEtcd;
+        const needsVersion = mayBeOld || isEtcd || isWorthCleaning(expiresAt - revision, row.recordLength);
         const hasExpiry = mayBeOld && copyRevision > 0 && hasExpiryRow(state, change);
-        // As on the source, the previous version is looked up in memory, so that its expiry row can be removed.
+        // Any other previous version is looked up only in memory, so that its expiry row can be removed.
         const version = needsVersion || expiresAt > 0 || value === null ? state.read(key) : null;
         if (hasExpiry === 'needs-fetch' || (needsVersion && version === NOT_HERE)) isWhole = false;
         else if (!mayBeOld || state.lastChange < revision) {

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
-import { EXPIRIES, LATEST, spaceOf } from '../../../src/storage/lsm/row-key.js';
+import { PayloadSlabs } from '../../../src/base/payload-slabs.js';
+import { REVISIONS_PER_MS } from '../../../src/base/times.js';
+import { IndexSet } from '../../../src/database/commands/index-set.js';
+import { RowWriter } from '../../../src/replication/groups/rows.js';
+import { ApplyStep } from '../../../src/streams/mirror/apply-step.js';
+import { EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../../src/storage/lsm/row-key.js';
 import type { TxnOperation } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
@@ -78,6 +83,36 @@ test('Rule live-values-keep-expiry-rows: the row of a value on disk goes after i
   // A delete removes the row of the live value, so none remains only if the cleanup has chosen the other rows.
   for (const key of ['a', 'b', 'c', 'untouched']) await world.run(remove(service, key));
   assert.equal(await world.run(expiryRows(host!)), 0);
+  world.cluster.stopAll();
+});
+
+test('a mirror deletes the row of a renewed value that is on disk', async () => {
+  const world = new StagedCluster(1, { nodes: 1, groups: 1 });
+  await world.start();
+  const [host] = world.cluster.hosts;
+  const { node } = host!.running!;
+  const group = world.group(host!, 0);
+  for (let renewals = 0; renewals < 3; renewals++) {
+    const revision = node.host.nextRevision(group);
+    const rows = new RowWriter().open(new PayloadSlabs(1024));
+    // The value fills a block, so that no other read brings it into the cache.
+    rows.reserve(10_000);
+    const expiresAt = revision + 86_400_000 * REVISIONS_PER_MS;
+    rows.put(USER_DATA, hashKey(Buffer.from('a'), 1), Buffer.alloc(9000, '1'), expiresAt, '', revision);
+    const application = {
+      changes: rows.payload,
+      partitionCount: 1,
+      generation: 1,
+      above: revision,
+      highest: 0,
+      term: group.raft.term,
+      doneUpTo: () => 0,
+      indexSet: () => new IndexSet(),
+    };
+    answered(await world.run(node.writer.execute(0, new ApplyStep(application, 0, () => {}))));
+    await world.run(node.engine.flush());
+  }
+  assert.equal(await world.run(expiryRows(host!)), 1);
   world.cluster.stopAll();
 });
 
