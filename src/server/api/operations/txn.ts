@@ -183,7 +183,9 @@ function earlyRefusal({ context, idempotencyKey, identity, allowance }: Exchange
   if (recentRefusals?.isEmpty !== false || idempotencyKey !== '') return null;
   const keys = skimWritingTxn(context.scanner, body, context.partitionCount);
   // A user must not learn that the key of another user is busy.
-  if (identity !== null && keys.some(({ bytes }) => identity.keyRefusal('write', bytes) !== null)) return null;
+  for (const { bytes } of keys) {
+    if (identity?.keyRefusal('write', bytes) ?? identity?.keyRefusal('read', bytes)) return null;
+  }
   const refusal = recentRefusals.predict(keys);
   if (refusal !== null) allowance?.charge(keys.length);
   return refusal;
