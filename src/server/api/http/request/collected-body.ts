@@ -23,6 +23,10 @@ const MAX_EXECUTING_MS = MAX_MEMORY_WAIT_MS / 2;
 /** Shorter than the 4 seconds between two checks of uWebSockets.js. */
 const RESTART_INTERVAL_MS = 3000;
 
+/**
+ * A body is *receiving* (`add`) or *waiting for memory* (`#waitWithChunk`) until all chunks are admitted. It is then
+ * *waiting at the gate* if the node holds requests back (`#waitAtGate`), and finally *executing* (`#execute`).
+ */
 export class CollectedBody {
   readonly #exchange: Exchange;
   readonly #share: BodyShare;
@@ -33,9 +37,9 @@ export class CollectedBody {
   readonly #held = new GrowingBuffer();
   #mayReserve: boolean;
   #maxWaitMs = MAX_MEMORY_WAIT_MS;
-  #isPaused = false;
-  #isComplete = false;
-  #restartsTimeout = false;
+  #isSocketPaused = false;
+  #hasLastChunk = false;
+  #isRestartScheduled = false;
   #leaveGate: (() => void) | null = null;
 
   /** `declaredBytes` is negative if the length is unknown. `use` gets the whole body, and must not throw. */
@@ -53,13 +57,13 @@ export class CollectedBody {
   }
 
   add(chunk: Uint8Array, isLast: boolean): void {
-    this.#isComplete = isLast;
-    if (this.#share.isWaiting) return this.#hold(chunk);
+    this.#hasLastChunk = isLast;
+    if (this.#share.isWaiting) return this.#waitWithChunk(chunk);
     // The last chunk begins no wait, because it frees the body's memory.
-    if (isLast) return this.#finish(chunk);
+    if (isLast) return this.#endReceiving(chunk);
     this.#share.memory.progressed(chunk.length);
     if (this.#tryGrow(chunk.length)) this.#body.append(chunk, this.#share.memory.bytes);
-    else this.#hold(chunk);
+    else this.#waitWithChunk(chunk);
   }
 
   fail(error: unknown): void {
@@ -86,45 +90,45 @@ export class CollectedBody {
     return true;
   }
 
-  #hold(chunk: Uint8Array): void {
+  #waitWithChunk(chunk: Uint8Array): void {
     const held = this.#held;
     let { capacity } = held;
     if (held.length + chunk.length > capacity) {
       capacity = Math.min(2 * held.length + chunk.length, this.#maxBytes - this.#body.length);
-      if (!this.#wait(capacity)) return;
+      if (!this.#waitForMemory(capacity)) return;
     }
     held.append(chunk, capacity);
     // Each chunk may have started the server's timeout, which a pause stops.
     this.#exchange.response.pause();
-    this.#isPaused = true;
-    if (!this.#restartsTimeout) this.#restartTimeoutLater();
+    this.#isSocketPaused = true;
+    if (!this.#isRestartScheduled) this.#restartTimeoutLater();
   }
 
   /** Returns false if the queue is full. The request has then been rejected. */
-  #wait(heldBytes: number): boolean {
-    const done = (refusal: unknown): void => (refusal === null ? this.#admitHeld() : this.fail(refusal));
+  #waitForMemory(heldBytes: number): boolean {
+    const done = (refusal: unknown): void => (refusal === null ? this.#admitHeldChunks() : this.fail(refusal));
     const queueFull = this.#share.wait(heldBytes, this.#exchange.identity?.user, done, this.#maxWaitMs);
     if (queueFull !== null) this.fail(queueFull);
     return queueFull === null;
   }
 
-  #admitHeld(): void {
+  #admitHeldChunks(): void {
     const held = this.#held;
-    if (!this.#tryGrow(held.length)) return void this.#wait(held.capacity);
-    if (this.#isComplete) return this.#finish(held.bytes);
+    if (!this.#tryGrow(held.length)) return void this.#waitForMemory(held.capacity);
+    if (this.#hasLastChunk) return this.#endReceiving(held.bytes);
     this.#body.append(held.bytes, this.#share.memory.bytes);
     held.free();
-    this.#resume();
+    this.#resumeSocket();
   }
 
-  #finish(chunk: Uint8Array): void {
+  #endReceiving(chunk: Uint8Array): void {
     const body = this.#body;
     body.append(chunk, body.length + chunk.length);
     this.#held.free();
-    this.#resume();
+    this.#resumeSocket();
     this.#share.memory.awaitClient(null);
     if (this.#exchange.context.gate.isHolding) this.#waitAtGate();
-    else this.#deliver();
+    else this.#execute();
   }
 
   /** The body keeps its share, so that further large bodies wait in their sockets. */
@@ -133,13 +137,13 @@ export class CollectedBody {
     const { capacity } = this.#body;
     const unbudgetedBytes = memory.tryGrow(capacity) ? 0 : capacity - memory.bytes;
     try {
-      this.#leaveGate = this.#exchange.context.gate.wait(unbudgetedBytes, () => this.#deliver());
+      this.#leaveGate = this.#exchange.context.gate.wait(unbudgetedBytes, () => this.#execute());
     } catch (error) {
       this.fail(error);
     }
   }
 
-  #deliver(): void {
+  #execute(): void {
     const body = this.#body;
     this.#exchange.onAborted = null;
     const endExecution = body.length > SMALL_MESSAGE_BYTES ? this.#keepShareWhileExecuting() : null;
@@ -169,13 +173,13 @@ export class CollectedBody {
    */
   #restartTimeoutLater(): void {
     const exchange = this.#exchange;
-    this.#restartsTimeout = true;
+    this.#isRestartScheduled = true;
     exchange.context.clock.setTimer(RESTART_INTERVAL_MS, () => {
-      this.#restartsTimeout = false;
-      if (!exchange.isOpen || !(this.#isPaused || this.#isComplete)) return;
+      this.#isRestartScheduled = false;
+      if (!exchange.isOpen || !(this.#isSocketPaused || this.#hasLastChunk)) return;
       exchange.response.pause();
       exchange.response.resume();
-      if (this.#isPaused) exchange.response.pause();
+      if (this.#isSocketPaused) exchange.response.pause();
       this.#restartTimeoutLater();
     });
   }
@@ -185,12 +189,12 @@ export class CollectedBody {
     this.#share.giveBack();
     this.#body.free();
     this.#held.free();
-    this.#resume();
+    this.#resumeSocket();
   }
 
-  #resume(): void {
-    if (!this.#isPaused || !this.#exchange.isOpen) return;
-    this.#isPaused = false;
+  #resumeSocket(): void {
+    if (!this.#isSocketPaused || !this.#exchange.isOpen) return;
+    this.#isSocketPaused = false;
     this.#exchange.response.resume();
   }
 }
