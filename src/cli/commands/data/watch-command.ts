@@ -83,7 +83,7 @@ export function defineWatch(watch: Command, terminal: Terminal): void {
     .addOption(
       new Option(
         '--progress-seconds <duration>',
-        'the time between the heartbeats of an idle watch, kept within 1s to 1m; not with --until (default: 1s)',
+        'the time between the heartbeats of an idle watch, from 1s to 1m; not with --until (default: 1s)',
       )
         .argParser(seconds)
         .conflicts('until'),
@@ -120,8 +120,10 @@ function requireStart({ since, initial }: Options, untilMs: number): void {
 }
 
 async function runWatch(terminal: Terminal, prefixes: readonly string[], options: Options): Promise<void> {
-  const { key, limit = Infinity } = options;
-  const progressSeconds = Math.min(Math.floor(options.progressSeconds ?? 1) || 1, MAX_PROGRESS_SECONDS);
+  const { key, limit = Infinity, progressSeconds = 1 } = options;
+  if (!Number.isInteger(progressSeconds) || progressSeconds < 1 || progressSeconds > MAX_PROGRESS_SECONDS) {
+    throw new UsageError(`--progress-seconds must be a whole number of seconds from 1 to ${MAX_PROGRESS_SECONDS}`);
+  }
   if (key !== undefined && prefixes.length > 0) throw new UsageError('pass either a prefix or --key, not both');
   if (options.until !== undefined && 'timeMs' in options.until) requireStart(options, options.until.timeMs);
   const prefix = prefixes.length === 0 ? '' : prefixes.map((each) => keyOf(each, options));

@@ -74,6 +74,14 @@ test('--until with a time that has passed needs --since or --initial', async (t)
   assert.equal((await cairnWatch('u:', '--initial', '--until', 'now')).code, 0);
 });
 
+test('--progress-seconds rejects what HTTP and the client reject', async () => {
+  for (const duration of ['0', '1.5', '2m']) {
+    const { code, err } = await cairnWatch('u:', '--progress-seconds', duration);
+    assert.equal(code, 2);
+    assert.match(err, /whole number of seconds from 1 to 60/);
+  }
+});
+
 test('--initial prints the state first; several prefixes, or none for all keys', async (t) => {
   const client = node.client(t);
   await client.batch([
