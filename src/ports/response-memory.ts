@@ -18,6 +18,8 @@ export const NO_ROOM: CairnError = new CairnError(
 export interface Recipient {
   readonly isOpen: boolean;
   readonly identity?: { readonly user: string } | null;
+  /** Default: `MAX_MEMORY_WAIT_MS`. */
+  readonly maxMemoryWaitMs?: number;
   newShare(): MemoryShare;
 }
 
@@ -62,7 +64,7 @@ export async function withResponseMemory<T>(
   recipient: Recipient,
   retryBytes: number,
   attempt: (memory: ResponseMemory) => Promise<T>,
-  maxWaitMs: number = MAX_MEMORY_WAIT_MS,
+  maxWaitMs: number = recipient.maxMemoryWaitMs ?? MAX_MEMORY_WAIT_MS,
   caller?: Caller,
 ): Promise<T> {
   for (let reservedBytes = 0; ;) {

@@ -559,6 +559,10 @@ export class ClientConnection implements Session {
     this.#wake();
   }
 
+  get maxMemoryWaitMs(): number {
+    return this.host.limits.maxMemoryWaitMs;
+  }
+
   newShare(): MemoryShare {
     return this.host.memory.share('response');
   }

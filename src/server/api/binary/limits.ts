@@ -10,6 +10,8 @@ export const DEFAULT_TCP_LIMITS = {
   maxInFlight: 1024,
   /** Reads of one connection that wait for the disk or other nodes. Each may hold a whole value. */
   maxWaitingReads: 64,
+  /** A pipelined read also waits behind the earlier reads of its own client, whose default deadline is 15 seconds. */
+  maxMemoryWaitMs: 12_000,
   /** The keys of one connection's gets that wait for a confirmation. These gets hold no value. */
   maxHeldKeyBytes: 256 << 10,
   /** The open ranges, watches and queries of one connection. */
