@@ -222,6 +222,7 @@ function sharedOptions(node: Node, { ports, logins, rateLimits, slowRequests }: 
     dataOrigin: () => `${node.identity.clusterId} ${node.mirror.source.promotionCount}`,
     clockSteps: () => node.engine.clockSteps,
     historyFloor: () => node.engine.history.floor,
+    hasStalledWrites: () => node.host.proposing.refusal()?.code === 'overloaded',
     schemas: node.schemas,
     indexes: node.indexes,
     etcdKeyspace: node.etcd.keyspace,

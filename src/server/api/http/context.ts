@@ -63,6 +63,8 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
   readonly historyFloor?: () => number;
   /** `Engine.clockSteps`. Default: none. */
   readonly clockSteps?: () => ClockSteps;
+  /** Whether the node rejects writes until its disk has caught up. Default: never. */
+  readonly hasStalledWrites?: () => boolean;
   readonly metrics: Metrics;
   readonly clock: Clock;
   readonly random: Pick<Random, 'uint32'>;
@@ -84,6 +86,7 @@ export class HttpContext implements GatedPort {
   dataOrigin!: () => string;
   historyFloor!: () => number;
   clockSteps!: () => ClockSteps;
+  hasStalledWrites!: () => boolean;
   readonly gate: RequestGate;
   readonly exchanges = new OpenRequests<OpenExchange>();
   readonly admission: Admission;
@@ -146,7 +149,7 @@ export class HttpContext implements GatedPort {
   switchTo(
     options: Pick<
       HttpContextOptions,
-      'service' | 'storeBegin' | 'dataOrigin' | 'historyFloor' | 'clockSteps' | 'access'
+      'service' | 'storeBegin' | 'dataOrigin' | 'historyFloor' | 'clockSteps' | 'hasStalledWrites' | 'access'
     >,
   ): void {
     this.#service = options.service;
@@ -155,6 +158,7 @@ export class HttpContext implements GatedPort {
     this.dataOrigin = options.dataOrigin ?? (() => '');
     this.historyFloor = options.historyFloor ?? noRevision;
     this.clockSteps = options.clockSteps ?? (() => NO_STEPS);
+    this.hasStalledWrites = options.hasStalledWrites ?? (() => false);
     this.admission.switchTo(options);
     for (const exchange of this.exchanges.all) exchange.useCurrentNode();
   }

@@ -19,6 +19,7 @@ function smallNode() {
   const memory = new MemoryBudget(10 * MIB, clock);
   memory.share('request').tryGrow(20 * MIB);
   const gate = new RequestGate(clock);
+  const context = { memory, clock, gate, hasStalledWrites: () => false };
 
   /** The request is answered at once, unless it `isSlow`. */
   function upload({ isSlow = false } = {}) {
@@ -28,7 +29,7 @@ function smallNode() {
       resume: () => Object.assign(state, { isPaused: false, resumes: state.resumes + 1 }),
     };
     const fail = ({ message }: Error) => (state.outcome = message);
-    const exchange = { context: { memory, clock, gate }, response, isOpen: true, fail, onFinished: () => {} };
+    const exchange = { context, response, isOpen: true, fail, onAborted: () => {}, onFinished: () => {} };
     function use(bytes: Uint8Array): void {
       Object.assign(state, { outcome: 'executed', bytes: Buffer.from(bytes) });
       if (!isSlow) exchange.onFinished();
@@ -49,7 +50,7 @@ function smallNode() {
   function pass(seconds: number): void {
     for (let i = 0; i < 4 * seconds; i++) clock.advance(250);
   }
-  return { memory, gate, upload, endTurn, pass };
+  return { context, memory, gate, upload, endTurn, pass };
 }
 
 const CONTENT = Buffer.alloc(8 * MIB, 'a pattern of 23 letters');
@@ -84,6 +85,34 @@ test('a body keeps its share until its request is answered, but not for so long 
   pass(3);
   assert.equal(executed(), 3);
 });
+
+test('a stall of the writes delays the queue of large bodies, instead of emptying it', () => {
+  const { context, upload, endTurn, pass } = smallNode();
+  context.hasStalledWrites = () => true;
+  const [first, second] = [upload(), upload()];
+  first.send();
+  second.send(512 * KIB);
+  pass(1);
+  endTurn();
+  assert.deepEqual([first.outcome, second.isPaused], ['', true]);
+  context.hasStalledWrites = () => false;
+  pass(1);
+  assert.ok(first.bytes.equals(CONTENT));
+});
+
+for (const disconnects of [false, true]) {
+  test(`a body stops waiting for stalled writes ${disconnects ? 'when its client leaves' : 'after a limit'}`, () => {
+    const { context, memory, upload, endTurn, pass } = smallNode();
+    context.hasStalledWrites = () => true;
+    const stalled = upload();
+    stalled.send();
+    if (disconnects) stalled.exchange.onAborted();
+    pass(60);
+    endTurn();
+    assert.equal(stalled.outcome, disconnects ? '' : 'executed');
+    assert.equal(memory.usedBytes, memory.overdraftBytes);
+  });
+}
 
 test('a body that waits at the gate keeps its share, so that the next body waits in its socket', async () => {
   const { gate, upload, endTurn } = smallNode();

@@ -8,6 +8,8 @@
 // - A large body keeps its share until its request is answered. A write is copied into a log entry and a memtable, so
 //   the next bodies must wait in their sockets meanwhile. A call of a plugin keeps its share only until the turn ends,
 //   because the plugin's own requests need the same budget. The plugin's quota counts the body instead.
+// - A large body waits while the node has stalled its writes. A rejection frees the share at once, so one short stall
+//   would otherwise reject the whole queue of bodies.
 
 import { MAX_MEMORY_WAIT_MS, SMALL_MESSAGE_BYTES } from '../../../../ports/memory-budget.js';
 import { BodyShare } from '../../body-share.js';
@@ -20,12 +22,13 @@ const FAST_CHUNK_BYTES = 30 << 10;
 const MAX_RESERVATION_WAIT_MS = 3 * MAX_MEMORY_WAIT_MS;
 /** A slower request may be waiting for a quorum or for locked keys. Other bodies must not time out then. */
 const MAX_EXECUTING_MS = MAX_MEMORY_WAIT_MS / 2;
+const STALL_CHECK_INTERVAL_MS = 20;
 /** Shorter than the 4 seconds between two checks of uWebSockets.js. */
 const RESTART_INTERVAL_MS = 3000;
 
 /**
  * A body is *receiving* (`add`) or *waiting for memory* (`#waitWithChunk`) until all chunks are admitted. It is then
- * *waiting at the gate* if the node holds requests back (`#waitAtGate`), and finally *executing* (`#execute`).
+ * *waiting for the node* at the gate or during a stall (`#waitForNode`), and finally *executing* (`#execute`).
  */
 export class CollectedBody {
   readonly #exchange: Exchange;
@@ -40,7 +43,7 @@ export class CollectedBody {
   #isSocketPaused = false;
   #hasLastChunk = false;
   #isRestartScheduled = false;
-  #leaveGate: (() => void) | null = null;
+  #endWaitForNode: (() => void) | null = null;
 
   /** `declaredBytes` is negative if the length is unknown. `use` gets the whole body, and must not throw. */
   constructor(exchange: Exchange, declaredBytes: number, limitBytes: number, use: (body: Uint8Array) => void) {
@@ -127,8 +130,18 @@ export class CollectedBody {
     this.#held.free();
     this.#resumeSocket();
     this.#share.memory.awaitClient(null);
-    if (this.#exchange.context.gate.isHolding) this.#waitAtGate();
-    else this.#execute();
+    this.#waitForNode(0);
+  }
+
+  #waitForNode(stalledMs: number): void {
+    const { context } = this.#exchange;
+    if (context.gate.isHolding) return this.#waitAtGate();
+    const { length, capacity } = this.#body;
+    const mayWait = length > SMALL_MESSAGE_BYTES && stalledMs < MAX_EXECUTING_MS;
+    if (!mayWait || !context.hasStalledWrites() || !this.#share.memory.tryGrow(capacity)) return this.#execute();
+    const check = (): void => this.#waitForNode(stalledMs + STALL_CHECK_INTERVAL_MS);
+    const timer = context.clock.setTimer(STALL_CHECK_INTERVAL_MS, check);
+    this.#endWaitForNode = () => timer.cancel();
   }
 
   /** The body keeps its share, so that further large bodies wait in their sockets. */
@@ -137,7 +150,7 @@ export class CollectedBody {
     const { capacity } = this.#body;
     const unbudgetedBytes = memory.tryGrow(capacity) ? 0 : capacity - memory.bytes;
     try {
-      this.#leaveGate = this.#exchange.context.gate.wait(unbudgetedBytes, () => this.#execute());
+      this.#endWaitForNode = this.#exchange.context.gate.wait(unbudgetedBytes, () => this.#execute());
     } catch (error) {
       this.fail(error);
     }
@@ -185,7 +198,7 @@ export class CollectedBody {
   }
 
   #release(): void {
-    this.#leaveGate?.();
+    this.#endWaitForNode?.();
     this.#share.giveBack();
     this.#body.free();
     this.#held.free();
