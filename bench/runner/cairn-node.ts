@@ -45,7 +45,7 @@ export async function startCairn(
     `--peer-port=${peer}`,
     ...flags,
   ]);
-  await child.line((line) => (line.includes('"msg":"ready"') ? true : null));
+  await child.untilNodeIs('ready');
   return {
     child,
     httpUrl: `http://127.0.0.1:${http}`,

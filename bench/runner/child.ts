@@ -1,84 +1,30 @@
 import { spawn, spawnSync } from 'node:child_process';
-import type { ChildProcess, ChildProcessByStdio } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
-import { createInterface } from 'node:readline';
-import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
+import { LaunchedProcess } from './launched-process.js';
 
 /** The project's root, from dist/bench/runner/. */
 export const root = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '../../..');
 
-const READY_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 20_000;
 const running = new Set<Child>();
 const runningTools = new Set<ChildProcess>();
 
-/** A server or tool beside the benchmark. Keeps its last lines for error messages. */
-export class Child {
-  readonly name: string;
-  readonly #process: ChildProcessByStdio<null, Readable, Readable>;
-  readonly #lines: string[] = [];
-  readonly #waiting = new Set<(line: string | null) => void>();
-  readonly #closed: Promise<unknown>;
-  #exited = false;
-
+/** A server or tool beside the benchmark, whose memory and CPU time can be measured. */
+export class Child extends LaunchedProcess {
   constructor(name: string, command: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
-    this.name = name;
-    this.#process = spawn(command, args, {
-      cwd: root,
-      env: { ...process.env, ...env },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    });
-    this.#closed = once(this.#process, 'close').catch((error: unknown) => this.#hear(String(error)));
+    super(name, command, args, { cwd: root, env: { ...process.env, ...env } });
     running.add(this);
-    for (const stream of [this.#process.stdout, this.#process.stderr]) {
-      createInterface({ input: stream }).on('line', (line) => this.#hear(line));
-    }
-    void this.#closed.then(() => {
-      this.#exited = true;
-      running.delete(this);
-      for (const hear of this.#waiting) hear(null);
-    });
+    void this.exited.then(() => running.delete(this));
   }
 
   get pid(): number {
-    if (this.#process.pid === undefined) throw new Error(`${this.name} did not start`);
-    return this.#process.pid;
-  }
-
-  /** Resolves with the first result of `find` that is not null, over past and future lines. */
-  async line<T>(find: (line: string) => T | null, timeoutMs: number = READY_TIMEOUT_MS): Promise<T> {
-    for (const line of this.#lines) {
-      const found = find(line);
-      if (found !== null) return found;
-    }
-    return await new Promise<T>((resolve, reject) => {
-      const done = (): void => {
-        clearTimeout(timer);
-        this.#waiting.delete(hear);
-      };
-      const fail = (why: string): void => {
-        done();
-        reject(new Error(`${this.name} ${why}; it printed:\n${this.lastLines()}`));
-      };
-      const hear = (line: string | null): void => {
-        if (line === null) return fail('ended before it was ready');
-        const found = find(line);
-        if (found === null) return;
-        done();
-        resolve(found);
-      };
-      const timer = setTimeout(() => fail(`was not ready within ${timeoutMs / 1000} s`), timeoutMs);
-      if (this.#exited) fail('ended before it was ready');
-      else this.#waiting.add(hear);
-    });
-  }
-
-  lastLines(): string {
-    return this.#lines.slice(-20).join('\n');
+    if (this.child.pid === undefined) throw new Error(`${this.name} did not start`);
+    return this.child.pid;
   }
 
   /** Resident memory in MiB, shared pages included; NaN where /proc is not there. */
@@ -115,17 +61,8 @@ export class Child {
   }
 
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    if (this.#exited) return;
-    this.#process.kill(signal);
-    const timer = setTimeout(() => this.#process.kill('SIGKILL'), STOP_TIMEOUT_MS);
-    await this.#closed;
-    clearTimeout(timer);
-  }
-
-  #hear(line: string): void {
-    this.#lines.push(line);
-    if (this.#lines.length > 200) this.#lines.shift();
-    for (const hear of this.#waiting) hear(line);
+    this.killAfter(STOP_TIMEOUT_MS);
+    await this.kill(signal);
   }
 }
 

@@ -1,16 +1,9 @@
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { createWriteStream, type WriteStream } from 'node:fs';
-import { createInterface } from 'node:readline';
+import { createWriteStream } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { LaunchedProcess } from '../../bench/runner/launched-process.js';
 
 const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 const PLANTING_PROGRAM = fileURLToPath(new URL('./plant.js', import.meta.url));
-const START_LIMIT_MS = 60_000;
-const REMEMBERED_LINES = 20;
-
-const running = new Set<ChildProcess>();
-process.on('exit', () => running.forEach((child) => child.kill('SIGKILL')));
 
 export interface NodeCommand {
   /** In front of the command line. */
@@ -26,9 +19,7 @@ export class NodeProcess {
   readonly listening: Promise<void>;
   /** Resolves when it has ended, however. */
   readonly ended: Promise<void>;
-  hasEnded = false;
-  readonly #child: ChildProcess;
-  readonly #lastLines: string[] = [];
+  readonly #process: LaunchedProcess;
 
   constructor({ prefix, flags, environment, logFile }: NodeCommand) {
     const program = 'CAIRN_CHAOS_MUTATION' in environment ? PLANTING_PROGRAM : CAIRN;
@@ -38,45 +29,28 @@ export class NodeProcess {
     ];
     const log = createWriteStream(logFile, { flags: 'a' });
     log.write(`--- ${flags.join(' ')}\n`);
-    this.#child = spawn(command, parameters, {
-      stdio: ['ignore', 'pipe', 'pipe'],
+    this.#process = new LaunchedProcess('the node', command, parameters, {
       env: { ...process.env, NO_COLOR: '1', ...environment },
+      onLine: (line) => log.write(`${line}\n`),
     });
-    running.add(this.#child);
-    this.ended = once(this.#child, 'close').then(([code, signal]) => {
-      this.hasEnded = true;
-      running.delete(this.#child);
-      log.end(`--- ended: ${String(code ?? signal)}\n`);
+    this.ended = this.#process.exited.then((code) => {
+      log.end(`--- ended: ${String(code ?? this.#process.child.signalCode)}\n`);
     });
-    this.listening = this.#waitUntilListening(log);
+    this.listening = this.#process.untilNodeIs('listening').then(() => undefined);
     // A caller that kills the node during its start does not wait for this.
     this.listening.catch(() => undefined);
   }
 
+  get hasEnded(): boolean {
+    return this.#process.hasEnded;
+  }
+
   signal(name: NodeJS.Signals): void {
-    this.#child.kill(name);
+    this.#process.child.kill(name);
   }
 
   /** Its last lines of output. */
   get lastLines(): string {
-    return this.#lastLines.join('\n');
-  }
-
-  async #waitUntilListening(log: WriteStream): Promise<void> {
-    let isListening = (): void => undefined;
-    const listening = new Promise<void>((resolve) => (isListening = resolve));
-    for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
-      createInterface({ input: stream }).on('line', (line) => {
-        log.write(`${line}\n`);
-        this.#lastLines.push(line);
-        if (this.#lastLines.length > REMEMBERED_LINES) this.#lastLines.shift();
-        if (line.includes('"msg":"listening"')) isListening();
-      });
-    }
-    const limit = setTimeout(() => this.signal('SIGKILL'), START_LIMIT_MS);
-    const failed = this.ended.then(() =>
-      Promise.reject(new Error(`ended before its ports answered:\n${this.lastLines}`)),
-    );
-    await Promise.race([listening, failed]).finally(() => clearTimeout(limit));
+    return this.#process.lastLines();
   }
 }

@@ -1,7 +1,6 @@
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { createInterface } from 'node:readline';
+import type { ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { LaunchedProcess } from '../../bench/runner/launched-process.js';
 
 export const CAIRN = fileURLToPath(new URL('../../src/cli/cairn.js', import.meta.url));
 export const FREE_PORTS = ['--http-port', '0', '--management-port', '0', '--client-port', '0', '--peer-port', '0'];
@@ -16,15 +15,7 @@ export const CHEAP_START = {
   NODE_EXTRA_CA_CERTS: undefined,
 };
 
-/**
- * A start that neither succeeds nor fails is a failure, not a reason to wait until the test's own
- * limit.
- */
-const START_LIMIT_MS = 60_000;
-
-/** A test file that is ended by its time limit leaves no node behind. */
-const running = new Set<ChildProcess>();
-process.on('exit', () => running.forEach((child) => child.kill('SIGKILL')));
+// The time limit of a test file sends SIGTERM. A regular exit then kills the launched processes.
 process.once('SIGTERM', () => process.exit(143));
 
 export interface ServerProcess {
@@ -49,14 +40,14 @@ function spawnServer(
   flags: readonly string[],
   environment: Readonly<Record<string, string>>,
   command = CAIRN,
-): ChildProcess {
-  const child = spawn(process.execPath, [command, 'serve', ...flags], {
-    stdio: ['ignore', 'pipe', 'pipe'],
+  lines: string[] = [],
+): LaunchedProcess {
+  return new LaunchedProcess('cairn', process.execPath, [command, 'serve', ...flags], {
     env: { ...process.env, NO_COLOR: '1', ...CHEAP_START, ...environment },
+    onLine(line, stream) {
+      if (stream === 'stdout') lines.push(line);
+    },
   });
-  running.add(child);
-  child.once('close', () => running.delete(child));
-  return child;
 }
 
 /** A node that ended before its ports answered. */
@@ -84,19 +75,15 @@ export async function startServer(
   command = CAIRN,
 ): Promise<ServerProcess> {
   const hosts = ['--host', host, '--management-host', host];
-  const child = spawnServer(['--data-dir', dataDir, ...hosts, ...FREE_PORTS, ...flags], environment, command);
   const lines: string[] = [];
+  const node = spawnServer(['--data-dir', dataDir, ...hosts, ...FREE_PORTS, ...flags], environment, command, lines);
+  const { child, exited } = node;
   let errorOutput = '';
-  const limit = setTimeout(() => child.kill('SIGKILL'), START_LIMIT_MS);
-  const exited = once(child, 'close').then(([code]) => code as number | null);
-  child.stderr!.on('data', (chunk: Buffer) => (errorOutput += chunk.toString()));
-  const addresses = await new Promise<Record<string, unknown>>((resolve, reject) => {
-    createInterface({ input: child.stdout! }).on('line', (line) => {
-      lines.push(line);
-      if (line.includes('"msg":"listening"')) resolve(JSON.parse(line) as Record<string, unknown>);
-    });
-    void exited.then((code) => reject(new FailedStartError(code, lines, errorOutput)));
-  }).finally(() => clearTimeout(limit));
+  child.stderr.on('data', (chunk: Buffer) => (errorOutput += chunk.toString()));
+  const listening = await node.untilNodeIs('listening').catch(() => {
+    throw new FailedStartError(child.exitCode, lines, errorOutput);
+  });
+  const addresses = JSON.parse(listening) as Record<string, unknown>;
   const httpPort = Number(addresses['httpPort']);
   return {
     child,
@@ -108,10 +95,7 @@ export async function startServer(
     lines,
     errorOutput: () => errorOutput,
     exited,
-    stop(signal) {
-      child.kill(signal);
-      return exited;
-    },
+    stop: (signal) => node.kill(signal),
   };
 }
 
@@ -130,16 +114,11 @@ export interface FailedStart {
 export async function failingServer(flags: readonly string[]): Promise<FailedStart> {
   // A flag that is given twice would add a warning to the output.
   const freePorts = FREE_PORTS.filter((_, i) => !flags.includes(FREE_PORTS[i - (i % 2)]!));
-  const child = spawnServer([...freePorts, ...flags], {});
-  let stdout = '';
-  let stderr = '';
-  const limit = setTimeout(() => child.kill('SIGKILL'), START_LIMIT_MS);
-  child.stdout!.on('data', (chunk: Buffer) => {
-    stdout += chunk.toString();
-    if (stdout.includes('"msg":"listening"')) child.kill('SIGKILL');
-  });
-  child.stderr!.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
-  const [code] = (await once(child, 'close')) as [number | null];
-  clearTimeout(limit);
+  const node = spawnServer([...freePorts, ...flags], {});
+  void node.untilNodeIs('listening').then(
+    () => node.kill('SIGKILL'),
+    () => undefined,
+  );
+  const { code, out: stdout, err: stderr } = await node.collectOutput();
   return { code, stdout, stderr, output: stdout + stderr };
 }

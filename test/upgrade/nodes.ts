@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
+import { LaunchedProcess, type Ended } from '../../bench/runner/launched-process.js';
 import { Loopback } from '../../bench/runner/loopback.js';
 import type { CairnClient } from '../../src/client/index.js';
 import { afterwards, TIMEOUT_MS, temporaryDirectory } from '../integration/data-directory.js';
@@ -21,20 +20,13 @@ const FLAGS = [
 ].flat();
 const SHIFTED_CLOCK = new URL('./shifted-clock.js', import.meta.url);
 
-/** A test file that is ended by its time limit leaves no process behind. */
-const children = new Set<ChildProcess>();
-process.on('exit', () => children.forEach((child) => child.kill('SIGKILL')));
+// The time limit of a test file sends SIGTERM. A regular exit then kills the launched processes.
 process.once('SIGTERM', () => process.exit(143));
 
-export interface Ended {
-  /** Null if a signal has ended it. */
-  readonly code: number | null;
-  readonly out: string;
-  readonly err: string;
-}
+export type { Ended };
 
 interface Started {
-  readonly child: ChildProcess;
+  readonly launched: LaunchedProcess;
   readonly ended: Promise<Ended>;
 }
 
@@ -116,7 +108,7 @@ export class Nodes {
   async stop(signal: 'SIGTERM' | 'SIGKILL', names = this.names): Promise<void> {
     const stopped = names.map((name) => this.#running.get(name)!);
     for (const name of names) this.#running.delete(name);
-    for (const { child } of stopped) child.kill(signal);
+    for (const { launched } of stopped) launched.child.kill(signal);
     for (const { code, out, err } of await Promise.all(stopped.map(({ ended }) => ended))) {
       if (signal === 'SIGTERM') assert.equal(code, 0, `expected a clean stop, found: ${out}${err}`);
     }
@@ -174,10 +166,10 @@ export class Nodes {
   }
 
   /** Runs Node.js to its end. */
-  async node(args: readonly string[], variables: NodeJS.ProcessEnv = {}, input = ''): Promise<Ended> {
-    const { child, ended } = this.#spawn(args, variables, input);
-    const limit = setTimeout(() => child.kill('SIGKILL'), TIMEOUT_MS);
-    return ended.finally(() => clearTimeout(limit));
+  node(args: readonly string[], variables: NodeJS.ProcessEnv = {}, input = ''): Promise<Ended> {
+    const { launched, ended } = this.#spawn(args, variables, input);
+    launched.killAfter(TIMEOUT_MS);
+    return ended;
   }
 
   #spawn(args: readonly string[], variables: NodeJS.ProcessEnv = {}, input = ''): Started {
@@ -185,18 +177,8 @@ export class Nodes {
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('CAIRN_'));
     const clock = this.clockShiftMs === 0 ? [] : [`--import=${SHIFTED_CLOCK.href}?ms=${this.clockShiftMs}`];
     const env = { ...Object.fromEntries(inherited), NO_COLOR: '1', ...variables };
-    const child = spawn(process.execPath, [...clock, ...args], { env });
-    children.add(child);
-    let [out, err] = ['', ''];
-    child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
-    child.stderr.setEncoding('utf8').on('data', (text: string) => (err += text));
-    // It may end without reading its input.
-    child.stdin.on('error', () => undefined).end(input);
-    const ended = once(child, 'close').then(([code]) => {
-      children.delete(child);
-      return { code: code as number | null, out, err };
-    });
-    return { child, ended };
+    const launched = new LaunchedProcess('node', process.execPath, [...clock, ...args], { env, input });
+    return { launched, ended: launched.collectOutput() };
   }
 
   #serve(build: Build, name: string): string[] {
@@ -215,13 +197,13 @@ export class Nodes {
   }
 
   async #ready(build: Build, name: string): Promise<void> {
-    const { child, ended } = this.#running.get(name)!;
+    const { launched, ended } = this.#running.get(name)!;
     const deadline = performance.now() + TIMEOUT_MS;
     for (; ; await pause(100)) {
       const [status, text] = await answerTo(`http://${this.#address(name, 'management')}/readyz`);
       if (status === 200) return;
-      if (children.has(child) && performance.now() < deadline) continue;
-      child.kill('SIGKILL');
+      if (!launched.hasEnded && performance.now() < deadline) continue;
+      launched.child.kill('SIGKILL');
       const { code, out, err } = await ended;
       assert.fail(`${name} of ${build.name} did not get ready (${text}). Exit code ${code}:\n${out}${err}`);
     }
