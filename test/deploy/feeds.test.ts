@@ -14,7 +14,7 @@ import { NatsServer } from '../platform/sinks/nats-server.js';
 import { batchesOfFiles, batchOfMessage, firstArrivals, reachOf, type Batch } from './feeds/arrivals.js';
 import { FeedingCluster } from './feeds/feeding-cluster.js';
 import { Ledger, PREFIX } from './feeds/ledger.js';
-import { REFUSAL, SignedReceiver, type Mood } from './feeds/signed-receiver.js';
+import { REFUSAL, SignedReceiver, type Behaviour } from './feeds/signed-receiver.js';
 import { MINIO_BUCKET, MINIO_KEYS, MinioServer } from './minio-server.js';
 import { missing } from './tool.js';
 
@@ -26,18 +26,18 @@ const SOME = 60;
 const skip = missing('nats-server') || missing('minio') || lackOfSpace();
 
 test('Rule feeds-skip-nothing: real sinks get every change while nodes and sinks fail', { skip }, async (suite) => {
-  const [steady, moody] = [await SignedReceiver.create('steady'), await SignedReceiver.create('moody')];
-  afterwards(suite, () => Promise.all([steady.kill(), moody.kill()]));
+  const [steady, flaky] = [await SignedReceiver.create('steady'), await SignedReceiver.create('flaky')];
+  afterwards(suite, () => Promise.all([steady.kill(), flaky.kill()]));
   const [nats, minio] = await Promise.all([NatsServer.start(suite, { token: NATS_TOKEN }), MinioServer.start(suite)]);
-  await Promise.all([steady.listen(), moody.listen(), nats.addStream('orders', ['orders'])]);
+  await Promise.all([steady.listen(), flaky.listen(), nats.addStream('orders', ['orders'])]);
   // It is made before the nodes, so it is removed after they have ended.
   const backup = temporaryDirectory(suite);
-  const cluster = await FeedingCluster.start(suite, [steady.url, moody.url, nats.url, LAKE, minio.endpoint]);
+  const cluster = await FeedingCluster.start(suite, [steady.url, flaky.url, nats.url, LAKE, minio.endpoint]);
 
   const store = { endpoint: minio.endpoint, ...MINIO_KEYS };
   const sinks = {
     steady: { type: 'webhook', url: steady.url, secret: steady.secret },
-    moody: { type: 'webhook', url: `${moody.url}?token=${QUERY_TOKEN}`, secret: moody.secret },
+    flaky: { type: 'webhook', url: `${flaky.url}?token=${QUERY_TOKEN}`, secret: flaky.secret },
     bus: { type: 'nats', url: nats.url, subject: 'orders', token: NATS_TOKEN },
     lake: { type: 'files', address: LAKE, ...store },
   };
@@ -61,32 +61,32 @@ test('Rule feeds-skip-nothing: real sinks get every change while nodes and sinks
   const fail = async (name: keyof typeof sinks): Promise<void> => {
     await until(`${name} retries`, async () => (await cluster.status(name)).state === 'retrying');
   };
-  const meet = async (mood: Mood, requests: number): Promise<void> => {
-    const before = moody.met.length;
-    moody.mood = mood;
-    await until(`the receiver is asked while ${mood}`, () => moody.met.length >= before + requests);
+  const receiveWith = async (behaviour: Behaviour, requests: number): Promise<void> => {
+    const before = flaky.requestLog.length;
+    flaky.behaviour = behaviour;
+    await until(`the receiver is asked while ${behaviour}`, () => flaky.requestLog.length >= before + requests);
   };
 
   await suite.test('a sink that is slow, hangs, answers 429 or drops the connection delays no other', async () => {
-    await meet('slow', 2);
-    await meet('hangs', 1);
+    await receiveWith('slow', 2);
+    await receiveWith('hangs', 1);
     const revision = await goOn('steady', 'bus', 'lake');
     await until('the backup goes on', async () => reachOf(await backedUp()) >= revision);
-    assert.ok(moody.reach < revision);
-    moody.mood = 'busy';
-    moody.dropConnections();
-    await until('the status names the 429', async () => /429/.test((await cluster.status('moody')).error ?? ''));
+    assert.ok(flaky.reach < revision);
+    flaky.behaviour = 'busy';
+    flaky.dropConnections();
+    await until('the status names the 429', async () => /429/.test((await cluster.status('flaky')).error ?? ''));
     await cluster.inspect();
     // A resume ends the pause before the next attempt, which has grown by now.
-    await Promise.all([meet('cuts', 1), cluster.resume('moody')]);
-    moody.mood = 'well';
-    await goOn('moody');
+    await Promise.all([receiveWith('cuts', 1), cluster.resume('flaky')]);
+    flaky.behaviour = 'healthy';
+    await goOn('flaky');
   });
 
   await suite.test('sinks that are killed get everything when they are back', async () => {
-    await Promise.all([moody.kill(), nats.kill(), minio.kill()]);
+    await Promise.all([flaky.kill(), nats.kill(), minio.kill()]);
     await goOn('steady');
-    await Promise.all([fail('moody'), fail('bus')]);
+    await Promise.all([fail('flaky'), fail('bus')]);
     await Promise.all([nats.restart(), minio.restart()]);
     await cluster.inspect();
     await Promise.all([cluster.resume('bus'), cluster.resume('lake')]);
@@ -107,23 +107,23 @@ test('Rule feeds-skip-nothing: real sinks get every change while nodes and sinks
   });
 
   await suite.test('a sink that was down for longer than the history window gets everything', async () => {
-    const { revision: checkpoint } = await cluster.status('moody');
+    const { revision: checkpoint } = await cluster.status('flaky');
     // The window, the backup and the other feeds must have let go, so that only this feed's hold is left.
     await until('compactions have dropped all history up to the checkpoint', async () => {
       await cluster.compact();
       return await cluster.hasDropped(checkpoint - 1);
     });
-    await fail('moody');
-    await moody.listen();
-    await cluster.resume('moody');
-    await goOn('steady', 'moody', 'bus', 'lake');
+    await fail('flaky');
+    await flaky.listen();
+    await cluster.resume('flaky');
+    await goOn('steady', 'flaky', 'bus', 'lake');
   });
 
   await suite.test('every sink and the backup have what was written, in order, with transactions whole', async () => {
     await ledger.stop();
     const readers = {
       steady: () => Promise.resolve(steady.reach > 0 ? steady.batches : []),
-      moody: () => Promise.resolve(moody.reach > 0 ? moody.batches : []),
+      flaky: () => Promise.resolve(flaky.reach > 0 ? flaky.batches : []),
       bus: async () => (await nats.messages('orders')).map(({ body }) => batchOfMessage(JSON.parse(body), 'bus')),
       lake: () => batchesOfFiles(openTarget(LAKE, store, {}), ''),
     };
@@ -143,12 +143,12 @@ test('Rule feeds-skip-nothing: real sinks get every change while nodes and sinks
       return (file.endsWith('.gz') ? gunzipSync(bytes) : bytes).toString();
     });
     const texts = [...cluster.shown, ...files];
-    const keys = [steady, moody].map(({ secret }) => secret.slice('whsec_'.length));
+    const keys = [steady, flaky].map(({ secret }) => secret.slice('whsec_'.length));
     for (const secret of [...keys, NATS_TOKEN, QUERY_TOKEN, MINIO_KEYS.secretAccessKey, REFUSAL]) {
       const found = texts.find((text) => text.includes(secret) || text.includes(encodeURIComponent(secret)));
       assert.equal(found, undefined, `expected ${secret} nowhere`);
     }
-    for (const shown of [moody.url, 'cairn_feed_lag_seconds', 'the feed failed to deliver']) {
+    for (const shown of [flaky.url, 'cairn_feed_lag_seconds', 'the feed failed to deliver']) {
       assert.ok(
         texts.some((text) => text.includes(shown)),
         `expected ${shown} among the texts that were searched`,

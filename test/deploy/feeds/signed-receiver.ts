@@ -13,15 +13,15 @@ const SLOW_MS = 300;
 export const REFUSAL = 'private-words-of-the-receiver';
 
 /** `hangs` and `busy` handle nothing. `cuts` handles a batch, and then drops the connection. */
-export type Mood = 'well' | 'slow' | 'hangs' | 'busy' | 'cuts';
+export type Behaviour = 'healthy' | 'slow' | 'hangs' | 'busy' | 'cuts';
 
 /** The webhook of one feed. It verifies each request with the library of Standard Webhooks. */
 export class SignedReceiver {
   readonly secret: string = `whsec_${randomBytes(32).toString('base64')}`;
-  mood: Mood = 'well';
+  behaviour: Behaviour = 'healthy';
   readonly batches: Batch[] = [];
-  /** The mood that each request has met. */
-  readonly met: Mood[] = [];
+  /** The behaviour with which each request was handled. */
+  readonly requestLog: Behaviour[] = [];
   readonly #feed: string;
   readonly #port: number;
   #failure: unknown = null;
@@ -68,13 +68,13 @@ export class SignedReceiver {
 
   async #serve({ headers }: IncomingMessage, body: string, response: ServerResponse): Promise<void> {
     const batch = batchOfMessage(new Webhook(this.secret).verify(body, headers as Record<string, string>), this.#feed);
-    const { mood } = this;
-    this.met.push(mood);
-    if (mood === 'hangs') return;
-    if (mood === 'busy') return void response.writeHead(429, { 'retry-after': '1' }).end(REFUSAL);
-    if (mood === 'slow') await sleep(SLOW_MS);
+    const { behaviour } = this;
+    this.requestLog.push(behaviour);
+    if (behaviour === 'hangs') return;
+    if (behaviour === 'busy') return void response.writeHead(429, { 'retry-after': '1' }).end(REFUSAL);
+    if (behaviour === 'slow') await sleep(SLOW_MS);
     this.batches.push(batch);
-    if (mood === 'cuts') response.destroy();
+    if (behaviour === 'cuts') response.destroy();
     else response.writeHead(204).end();
   }
 }
