@@ -8,7 +8,7 @@ import { lacksPublicData, PUBLIC_DATA } from './public-data.js';
 // which JSON.parse would hide. Cases marked "disabled" there are for libraries that differ; all run
 // here.
 
-export const LACKS_PATCH_CASES = lacksPublicData('json-patch-tests', 'json-merge-patch');
+export const LACKS_PATCH_CASES = lacksPublicData('json-patch-tests');
 
 export interface PatchCase {
   readonly name: string;
@@ -20,20 +20,22 @@ export interface PatchCase {
   readonly mustFail: boolean;
 }
 
-/** The public cases for JSON patch and merge patch, all of them. */
+/** The public cases for JSON patch and merge patch. */
 export function patchCases(): PatchCase[] {
-  return [
-    ...jsonPatchCases('tests.json', 95),
-    ...jsonPatchCases('spec_tests.json', 17),
-    ...read('json-merge-patch/rfc7396-appendix-a.json', 15, (file, each, i) => ({
-      name: `RFC 7396 appendix A, example ${i + 1}`,
-      format: 'merge' as const,
-      document: part(file, `/${i}/original`),
-      patch: part(file, `/${i}/patch`),
-      expected: each['result'],
-      mustFail: false,
-    })),
-  ];
+  return [...jsonPatchCases('tests.json', 95), ...jsonPatchCases('spec_tests.json', 17), ...mergePatchCases()];
+}
+
+/** These cases have no repository from which .ci/conformance could download them, so they are optional. */
+function mergePatchCases(): PatchCase[] {
+  if (lacksPublicData('json-merge-patch') !== false) return [];
+  return read('json-merge-patch/rfc7396-appendix-a.json', 15, (file, each, i) => ({
+    name: `RFC 7396 appendix A, example ${i + 1}`,
+    format: 'merge' as const,
+    document: part(file, `/${i}/original`),
+    patch: part(file, `/${i}/patch`),
+    expected: each['result'],
+    mustFail: false,
+  }));
 }
 
 function jsonPatchCases(name: string, count: number): PatchCase[] {
