@@ -1,6 +1,11 @@
-// All slow tests together take too long for each run of .ci/run. So a run takes one shard of them, and the commit
-// decides which. The tests that best protect durability, consensus and upgrades are in every shard.
+// All slow tests together take too long for one job, so they are divided into shards. A file's shard depends only on
+// its path. The tests that best protect durability, consensus and upgrades are in every shard.
+import { createHash } from 'node:crypto';
+
 export const SHARD_COUNT = 4;
+
+/** This byte of the hash gives shards of similar size, and leaves room in shard 1 for the install tests. */
+const HASH_BYTE = 11;
 
 /** The beginnings of paths below test/. */
 export const IN_EVERY_SHARD = [
@@ -41,19 +46,10 @@ export const IN_EVERY_SHARD = [
   'upgrade/',
 ];
 
-/**
- * Returns the compiled tests of a shard, which is a number from 1 to SHARD_COUNT. `files` is sorted by path.
- * Neighbouring files cost about the same, so they go to different shards.
- */
-export function filesOfShard(files, shard) {
-  const rotating = files.filter((file) => !IN_EVERY_SHARD.some((start) => file.startsWith(`dist/test/${start}`)));
-  const leftOut = new Set(rotating.filter((_, i) => i % SHARD_COUNT !== shard - 1));
-  return files.filter((file) => !leftOut.has(file));
-}
-
-/** `commit` is a hash in hexadecimal digits. */
-export function shardOfCommit(commit) {
-  return (Number.parseInt(commit.slice(0, 8), 16) % SHARD_COUNT) + 1;
+/** `file` is a compiled test, such as `dist/test/base/fifo.test.js`. `shard` is a result of `parseShard`. */
+export function isInShard(file, shard) {
+  if (shard === 'all' || IN_EVERY_SHARD.some((start) => file.startsWith(`dist/test/${start}`))) return true;
+  return (createHash('sha256').update(file).digest()[HASH_BYTE] % SHARD_COUNT) + 1 === shard;
 }
 
 /** Returns 'all', the number of a shard, or null for any other text. */

@@ -1,5 +1,5 @@
 // The folder and the name of a test file decide which suite runs the file, and whether the file shares a process.
-// CONTRIBUTING.md explains how to choose them.
+// test/README.md explains how to choose them.
 import { CLIENT_GENERATORS, DUCKDB, ONNX_RUNTIME } from './prepare.mjs';
 
 /** All tests in these folders of test/ belong to one suite, unless a file's name says otherwise. */
@@ -25,6 +25,10 @@ export function suiteOf(file) {
   if (file.includes('.system.')) return 'system';
   if (file.includes('.sim.')) return 'sim';
   return valueForFolder(SUITE_OF_FOLDER, file) ?? 'quick';
+}
+
+export function isSlow(file) {
+  return ['system', 'sim'].includes(suiteOf(file));
 }
 
 export function sharesProcess(file) {

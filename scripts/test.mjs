@@ -3,20 +3,20 @@
 // suite that have the word in their path. Each of those files gets its own process, and source maps for stack traces.
 // `--system` runs the suites system and sim. `--simulated` runs only sim, and `--not-simulated` leaves sim out.
 // `--shard=N` runs one shard of the chosen files (test-shards.mjs), and `--shard=all` runs them all.
+// `--touched` adds to a shard some slow tests of the folders that the last commits touch (test-touched.mjs).
 // `--quick` limits the words to the quick suite, whose files then share processes.
-// Any other argument that starts with a dash is passed to node:test. Two variables set limits:
-//   CAIRN_TEST_CONCURRENCY      test processes at once (default: the cores and one more)
-//   CAIRN_TEST_TIMEOUT_SECONDS  for one test process, to end a process that hangs (default: 600)
+// Any other argument that starts with a dash is passed to node:test. test/README.md lists the variables.
 import { spawn } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { list, prepare, root } from './prepare.mjs';
 import { sharedProcesses, writeEntries } from './test-processes.mjs';
-import { filesOfShard, parseShard, SHARD_COUNT } from './test-shards.mjs';
-import { largePackagesOf, suiteOf } from './test-suites.mjs';
+import { isInShard, parseShard, SHARD_COUNT } from './test-shards.mjs';
+import { isSlow, largePackagesOf, suiteOf } from './test-suites.mjs';
+import { touchedPaths, touchedTests } from './test-touched.mjs';
 
-const OWN_FLAGS = new Set(['--quick', '--system', '--simulated', '--not-simulated', '--shard']);
+const OWN_FLAGS = new Set(['--quick', '--system', '--simulated', '--not-simulated', '--shard', '--touched']);
 
 const given = process.argv.slice(2);
 const words = given.filter((argument) => !argument.startsWith('-'));
@@ -26,11 +26,17 @@ const shard = givenShard();
 // Tests with real nodes wait for disks, elections and signals. One more process uses the cores meanwhile.
 const concurrency = positive('CAIRN_TEST_CONCURRENCY', os.availableParallelism() + 1);
 const timeoutMs = positive('CAIRN_TEST_TIMEOUT_SECONDS', 600) * 1000;
+const requiresPrograms = process.env.CAIRN_TEST_REQUIRE_PROGRAMS === '1';
+// With three reporters, Node.js 20 warns of a leak. A run that requires programs therefore records no times.
+const reporters = ['spec', requiresPrograms ? './scripts/test-missing.mjs' : './scripts/test-times.mjs'];
 
 prepare();
-const chosen = list('dist/test', (name) => name.endsWith('.test.js')).filter(isChosen);
-const files = shard === 'all' ? chosen : filesOfShard(chosen, shard);
+const allFiles = list('dist/test', (name) => name.endsWith('.test.js'));
+const chosen = allFiles.filter(isChosen);
+const touched = given.includes('--touched') ? touchedInOtherShards().filter(isChosen) : [];
+const files = chosen.filter((file) => isInShard(file, shard) || touched.includes(file));
 if (shard !== 'all') console.log(`shard ${shard} of ${SHARD_COUNT}: ${files.length} of ${chosen.length} test files`);
+for (const file of touched) console.log(`  added for the last commits: ${file}`);
 if (files.length === 0) fail(`no test file matches ${words.length === 0 ? 'test/**/*.test.ts' : words.join(', ')}`);
 const largePackages = largePackagesOf(files);
 if (largePackages.length > 0) prepare(largePackages);
@@ -46,10 +52,7 @@ const runner = spawn(
   [
     ...(sharesProcesses ? [] : ['--enable-source-maps']),
     '--import=./scripts/light-node-test.mjs',
-    '--test-reporter=spec',
-    '--test-reporter-destination=stdout',
-    '--test-reporter=./scripts/test-times.mjs',
-    '--test-reporter-destination=stdout',
+    ...reporters.flatMap((reporter) => [`--test-reporter=${reporter}`, '--test-reporter-destination=stdout']),
     '--test',
     `--test-concurrency=${concurrency}`,
     `--test-timeout=${timeoutMs}`,
@@ -70,8 +73,14 @@ function isChosen(file) {
   if (given.includes(suite === 'sim' ? '--not-simulated' : '--simulated')) return false;
   if (given.includes('--quick') && suite !== 'quick') return false;
   if (words.length > 0) return words.some((word) => file.includes(word));
-  if (given.includes('--system') || given.includes('--simulated')) return suite === 'system' || suite === 'sim';
+  if (given.includes('--system') || given.includes('--simulated')) return isSlow(file);
   return suite === 'quick';
+}
+
+/** The choice ignores the words and suites of this run, so its limit applies to all steps of .ci/run together. */
+function touchedInOtherShards() {
+  const candidates = allFiles.filter((file) => isSlow(file) && !isInShard(file, shard));
+  return touchedTests(candidates, touchedPaths(root));
 }
 
 function givenShard() {

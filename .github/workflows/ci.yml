@@ -10,19 +10,13 @@ permissions:
 
 jobs:
   ci:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # The upgrade tests build each release from the git history.
-          fetch-depth: 0
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-          cache: npm
-      # Without root and micromamba, this skips the tests that need a program which the runner lacks.
-      - run: .ci/run
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: ['1', '2', '3', '4']
+    uses: ./.github/workflows/shard.yml
+    with:
+      shard: ${{ matrix.shard }}
 
   test:
     strategy:
@@ -59,3 +53,10 @@ jobs:
       - uses: actions/checkout@v4
       - run: docker build --tag cairn .
       - run: docker run --rm cairn --version
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      # The shards run in a container without Docker, so they skip these tests.
+      - run: npm test -- deploy/compose
+        env:
+          CAIRN_TEST_COMPOSE: docker compose

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 export function preloadObstacle(): string | null {
   if (process.platform !== 'linux') return 'LD_PRELOAD shims are for Linux';
   const { status } = spawnSync('cc', ['--version']);
-  return status === 0 ? null : 'there is no C compiler (cc)';
+  return status === 0 ? null : 'a C compiler (cc) is not installed';
 }
 
 /** Compiles a shim and returns the environment of a process that is to be run with it. */

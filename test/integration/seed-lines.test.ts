@@ -20,7 +20,7 @@ function typed(line: string, port: number): Promise<{ status: number; body: unkn
 
 test(
   'the first lines that a new user types get the answers of the contract',
-  { skip: hasCurl ? false : 'there is no curl' },
+  { skip: hasCurl ? false : 'curl is not installed' },
   async (t) => {
     const server = await startServer(temporaryDirectory(t), SMALL);
     afterwards(t, () => server.stop('SIGKILL'));

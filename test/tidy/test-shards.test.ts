@@ -8,12 +8,11 @@ import { projectRoot } from './source-tree.js';
 interface TestShards {
   readonly SHARD_COUNT: number;
   readonly IN_EVERY_SHARD: readonly string[];
-  readonly filesOfShard: (files: readonly string[], shard: number) => string[];
-  readonly shardOfCommit: (commit: string) => number;
+  readonly isInShard: (file: string, shard: number | 'all') => boolean;
 }
 
 const script = pathToFileURL(path.join(projectRoot(), 'scripts/test-shards.mjs'));
-const { SHARD_COUNT, IN_EVERY_SHARD, filesOfShard, shardOfCommit } = (await import(script.href)) as TestShards;
+const { SHARD_COUNT, IN_EVERY_SHARD, isInShard } = (await import(script.href)) as TestShards;
 const files = fs
   .readdirSync(path.join(projectRoot(), 'dist/test'), { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.test.js'))
@@ -22,10 +21,10 @@ const files = fs
 const numbers = Array.from({ length: SHARD_COUNT }, (_, i) => i + 1);
 
 test('a test file is in exactly one shard, unless it is listed for every shard', () => {
-  const shards = numbers.map((shard) => new Set(filesOfShard(files, shard)));
   for (const file of files) {
     const isListed = IN_EVERY_SHARD.some((start) => file.startsWith(`dist/test/${start}`));
-    assert.equal(shards.filter((shard) => shard.has(file)).length, isListed ? SHARD_COUNT : 1, file);
+    assert.equal(numbers.filter((shard) => isInShard(file, shard)).length, isListed ? SHARD_COUNT : 1, file);
+    assert.ok(isInShard(file, 'all'), file);
   }
 });
 
@@ -34,7 +33,12 @@ test('each path that is listed for every shard has a test file', () => {
   assert.deepEqual(unused, []);
 });
 
-test('commits choose every shard, and no other number', () => {
-  const commits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0').repeat(20));
-  assert.deepEqual(new Set(commits.map(shardOfCommit)), new Set(numbers));
+test('the shards have similar numbers of files', () => {
+  const sizes = numbers.map((shard) => files.filter((file) => isInShard(file, shard)).length);
+  assert.ok(Math.max(...sizes) < 1.3 * Math.min(...sizes), `found ${sizes.join(', ')}; choose another HASH_BYTE`);
+});
+
+test('the workflow runs every shard', () => {
+  const workflow = fs.readFileSync(path.join(projectRoot(), '.github/workflows/ci.yml'), 'utf8');
+  assert.deepEqual(/shard: \[.*\]/.exec(workflow)?.[0].match(/\d+/g)?.map(Number), numbers);
 });

@@ -1,4 +1,4 @@
-// Public test suites are other people's data, and are not in the repository. CONTRIBUTING.md says
+// Public test suites are other people's data, and are not in the repository. test/README.md says
 // where they come from.
 import fs from 'node:fs';
 import path from 'node:path';

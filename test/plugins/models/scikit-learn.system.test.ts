@@ -17,7 +17,7 @@ interface Export {
 }
 
 const python = process.env['CAIRN_TEST_PYTHON'] ?? '';
-const skip = python === '' && 'CAIRN_TEST_PYTHON does not name a Python with skl2onnx';
+const skip = python === '' && 'skl2onnx is missing; CAIRN_TEST_PYTHON names a Python that has it';
 
 test('exports of scikit-learn give its own predictions', { skip }, async (t) => {
   const script = join(projectRoot(), 'test/plugins/models/scikit-learn-exports.py');
