@@ -91,3 +91,27 @@ test('the tables of a dropped replica are removed with long pauses, which do not
   await harness.engine.close();
   assert.ok(![...harness.disk.paths()].some((path) => path.endsWith('.sst')));
 });
+
+test('the tables of a dropped replica are removed without pauses while the disk is nearly full', async (t) => {
+  const clock: Clock = new StandingClock();
+  const harness = await openHarness(newDisk(), { ...LARGE, clock });
+  await flushTwoTables(harness);
+  const { replicas, space } = harness.engine;
+  const timers = t.mock.method(clock, 'setTimer').mock;
+  const pauseCount = new Promise((resolve) => {
+    harness.disk.remove = async (path: string, pause?: () => Promise<void>) => {
+      Object.defineProperty(space, 'isInReserve', { value: true, configurable: true });
+      timers.resetCalls();
+      const pausing = pause!();
+      resolve(timers.callCount());
+      await pausing;
+      harness.disk.blocking.remove(path);
+    };
+  });
+  await replicas.replace(
+    (replicaId) => ({ ...replicas.groupStates().get(1)!, replicaId }),
+    () => {},
+  );
+  assert.equal(await pauseCount, 0);
+  await harness.engine.close();
+});
