@@ -19,7 +19,8 @@ import type { Hit } from './point-read.js';
 import { Retry } from './retry.js';
 import { ReplicaTransfers } from './snapshot/replica-transfers.js';
 import { ReplicaSplits } from './split/replica-splits.js';
-import { Compactor, type TreeContext } from './tree/compactor.js';
+import { Compactor } from './tree/compactor.js';
+import type { TreeContext } from './tree/tree-context.js';
 import { History } from './tree/history.js';
 import { KeyRewrite } from './tree/key-rewrite.js';
 import { Purge } from './tree/purge.js';
@@ -87,7 +88,7 @@ export class EngineParts {
 
     const { versions, retry, memtables, compactor } = this;
     const frozenBytes = (): number => memtables.frozen.reduce((sum, { memtable }) => sum + memtable.usedBytes, 0);
-    space.tree = { versions, retry, frozenBytes, isMerging: () => compactor.merging !== null };
+    space.tree = { versions, retry, frozenBytes, isMerging: () => compactor.runner.merging !== null };
     const writingId = options.keys?.writingId ?? PLAIN;
     this.purge = new Purge({ ...compacting, compactor });
     this.splits = new ReplicaSplits({ ...compacting, compactor }, () => owner.flush());

@@ -47,7 +47,7 @@ import { StoredReplicas } from './stored-replicas.js';
 import { TombstoneRuns } from './tombstone-runs/tombstone-runs.js';
 import { ScanShortcuts } from './tombstone-runs/scan-shortcuts.js';
 import { DEFAULT_TOMBSTONE_RUN_LIMITS, type RunScanContext } from './tombstone-runs/run-scan.js';
-import type { CompactionWork } from './tree/compactor.js';
+import type { CompactionWork } from './tree/compaction-runner.js';
 import type { History } from './tree/history.js';
 import type { KeyRewrite } from './tree/key-rewrite.js';
 import type { VersionSet } from './tree/version-set.js';

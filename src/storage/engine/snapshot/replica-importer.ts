@@ -8,7 +8,8 @@ import type { GroupState, VersionEdit } from '../../lsm/version/version-edit.js'
 import type { BuildSnapshotTableOutput } from '../jobs/build-snapshot-table.js';
 import type { CompactionSliceInput, CompactionSliceOutput } from '../jobs/compaction-slice.js';
 import { EngineClosing } from '../retry.js';
-import type { Compactor, TreeContext } from '../tree/compactor.js';
+import type { Compactor } from '../tree/compactor.js';
+import type { TreeContext } from '../tree/tree-context.js';
 import { makeTablesDurable } from '../tree/durable-tables.js';
 import type { OpenTable } from '../tree/table-store.js';
 import type { BatchBuffers } from './batch-buffers.js';
@@ -367,7 +368,7 @@ function installEdit(
   { limits, compactor }: ReplicaImportContext,
 ): VersionEdit {
   const former = version.groups.get(state.groupId)?.replicaId;
-  const level = tables.length === 0 ? 0 : placeTables(version, tables, limits, compactor.merging);
+  const level = tables.length === 0 ? 0 : placeTables(version, tables, limits, compactor.runner.merging);
   return {
     createdReplicas: [state.replicaId],
     droppedReplicas: former !== undefined && version.liveReplicas.has(former) ? [former] : [],

@@ -7,7 +7,8 @@ import type { SplitOutput, SplitSliceInput, SplitSliceOutput } from '../jobs/spl
 import { EngineClosing } from '../retry.js';
 import { shareTable } from '../shared-scan.js';
 import { placeTables } from '../snapshot/place-tables.js';
-import type { Compactor, CompactorContext, TreeContext } from '../tree/compactor.js';
+import type { Compactor } from '../tree/compactor.js';
+import type { CompactorContext, TreeContext } from '../tree/tree-context.js';
 import { makeTablesDurable } from '../tree/durable-tables.js';
 import type { OpenTable } from '../tree/table-store.js';
 import { replicaBytes, tablesOfReplica } from './replica-tables.js';
@@ -172,7 +173,7 @@ export class ChildTables {
     try {
       await compactor.pause(() =>
         versions.commit((version) => {
-          const level = tables.length === 0 ? 0 : placeTables(version, tables, limits, compactor.merging);
+          const level = tables.length === 0 ? 0 : placeTables(version, tables, limits, compactor.runner.merging);
           return { createdReplicas, added: tables.map((table) => ({ level, table })) };
         }, this.#tables),
       );

@@ -16,7 +16,8 @@ import type { TableFile } from '../../lsm/version/table-file.js';
 import { isCorruption } from '../damage/read-errors.js';
 import type { Manifest } from '../manifest/manifest.js';
 import { EngineClosing } from '../retry.js';
-import type { Compactor, CompactorContext } from './compactor.js';
+import type { Compactor } from './compactor.js';
+import type { CompactorContext } from './tree-context.js';
 
 export interface KeyRewriteContext extends Pick<
   CompactorContext,

@@ -14,7 +14,8 @@ import { isOutOfSpace } from '../../../ports/disk.js';
 import { isCorruption, newDamageNote } from '../damage/read-errors.js';
 import { EngineClosing } from '../retry.js';
 import { shareTable } from '../shared-scan.js';
-import type { Compactor, CompactorContext } from './compactor.js';
+import type { Compactor } from './compactor.js';
+import type { CompactorContext } from './tree-context.js';
 import { shareOutside, overlappingTables, tablesOutside } from './outside-tables.js';
 
 /** A table with less garbage than this is not rewritten. */

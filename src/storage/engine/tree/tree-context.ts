@@ -1,0 +1,48 @@
+import type { TableOptions } from '../../lsm/table/table-builder.js';
+import type { CompactionLimits } from '../../lsm/compaction/picker.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Disk } from '../../../ports/disk.js';
+import type { Executor } from '../../../ports/executor.js';
+import type { TableDamage } from '../damage/table-damage.js';
+import type { EngineJobs } from '../jobs/jobs.js';
+import type { Retry } from '../retry.js';
+import type { History } from './history.js';
+import type { TableStore } from './table-store.js';
+import type { VersionSet } from './version-set.js';
+import type { DiskSpace } from '../../space/disk-space.js';
+
+/** What compactions and imports of replicas share. */
+export interface TreeContext {
+  readonly versions: VersionSet;
+  readonly store: TableStore;
+  readonly history: History;
+  readonly disk: Disk;
+  readonly space: DiskSpace;
+  readonly executor: Executor<EngineJobs>;
+  readonly retry: Retry;
+  readonly tablesDirectory: string;
+  readonly limits: CompactionLimits;
+  readonly targetTableBytes: number;
+  readonly table: Partial<TableOptions>;
+  /** An Int32: above 0 when the engine closes. */
+  readonly closing: SharedArrayBuffer;
+  /** Called for a failure that must end the node. */
+  readonly onError: (error: unknown) => void;
+}
+
+export interface CompactorContext extends TreeContext {
+  /** With a backlog of this many tables, writes are slowed down, and compaction is urgent. */
+  readonly urgentLevel0Tables: number;
+  /** Disk space that compactions leave to flushes, so that they never make the node refuse writes. */
+  readonly flushSpaceBytes: number;
+  /** An Int32: above 0 while a flush waits for the worker of urgent jobs. */
+  readonly flushesWaiting: SharedArrayBuffer;
+  /** The number of workers that may share one compaction. */
+  readonly threads: number;
+  /** Each part of a compaction holds a block of every input, which can take more than a small node has left. */
+  readonly hasLittleMemory: boolean;
+  /** False: only `compactAll` compacts. */
+  readonly automatic: boolean;
+  readonly damage: TableDamage;
+  readonly logger: Logger;
+}
