@@ -192,14 +192,13 @@ export class Log {
    * the last entry. The record boundaries are not known yet, so the result can be wrong. If false, see `refusal`.
    */
   wouldTake(count: number, bytes: number, lastBytes: number): boolean {
-    if (this.#failure !== null || this.#closing) return this.#refuse('failed') > 0;
-    if (this.#isStalled) return this.#refuse('disk_full') > 0;
+    if (!this.#isWritable(false)) return false;
     const needed = this.#openRecordBytes() + bytes + count * ITEM_HEADER_BYTES;
-    if (!this.#segments.takes(needed)) return this.#refuseForSpare(needed) > 0;
+    if (!this.#segments.takes(needed)) return this.#refuseForSpare(needed);
     if (this.#ring.find(needed, false) >= 0) return true;
     // Wrapping around the ring buffer wastes at most the size of the last item.
     const spread = needed + lastBytes + ADMISSION_BYTES;
-    return spread <= this.#ring.freeBytes || this.#refuse('overloaded') > 0;
+    return spread <= this.#ring.freeBytes || this.#refuse('overloaded');
   }
 
   /** Why the last `reserveEntry`, `wouldTake` or `appendHardState` found no room. */
@@ -493,8 +492,7 @@ export class Log {
   }
 
   #reserve(bytes: number, urgent: boolean): number {
-    if (this.#failure !== null || this.#closing) return this.#refuse('failed');
-    if (this.#isStalled && !urgent) return this.#refuse('disk_full');
+    if (!this.#isWritable(urgent)) return -1;
     if (this.#recordAt >= 0) {
       const size = this.#recordEnd - this.#recordAt;
       const isFull =
@@ -510,25 +508,28 @@ export class Log {
     return this.#ring.offset(at);
   }
 
-  #refuse(reason: LogAdmission): -1 {
-    this.#refusal = reason;
-    return -1;
+  #isWritable(urgent: boolean): boolean {
+    if (this.#failure !== null || this.#closing) return this.#refuse('failed');
+    return this.#isStalled && !urgent ? this.#refuse('disk_full') : true;
   }
 
-  /**
-   * Begins a record with room for `itemBytes` of items. False when there is none, see `#refusal`.
-   */
+  #refuse(reason: LogAdmission): false {
+    this.#refusal = reason;
+    return false;
+  }
+
+  /** Begins a record with room for `itemBytes` of items. False when there is none, see `#refusal`. */
   #open(itemBytes: number, urgent: boolean): boolean {
     // Drop the summary of the previous record if an urgent item needs the space, to step down or to recover.
     if (urgent && !this.#hasRoom(this.#emptyRecordBytes() + itemBytes)) this.#lastContents.leaveOut();
     const bytes = this.#emptyRecordBytes() + itemBytes;
     if (!this.#segments.hasRoom(bytes, urgent)) {
-      if (!this.#segments.hasSpareFor(bytes)) return this.#refuseForSpare(bytes) > 0;
-      if (this.#ring.find(FIRST_RECORD_OFFSET + bytes, urgent) < 0) return this.#refuse('overloaded') > 0;
+      if (!this.#segments.hasSpareFor(bytes)) return this.#refuseForSpare(bytes);
+      if (this.#ring.find(FIRST_RECORD_OFFSET + bytes, urgent) < 0) return this.#refuse('overloaded');
       this.#rotate(urgent);
     }
     const at = this.#ring.find(bytes, urgent);
-    if (at < 0 || !this.#segments.hasRoom(bytes, urgent)) return this.#refuse('overloaded') > 0;
+    if (at < 0 || !this.#segments.hasRoom(bytes, urgent)) return this.#refuse('overloaded');
     this.#recordAt = at;
     this.#recordEnd = at + this.#itemsAt;
     this.#itemCount = 0;
@@ -631,7 +632,7 @@ export class Log {
     this.#segments.begin(spare);
   }
 
-  #refuseForSpare(recordBytes: number): -1 {
+  #refuseForSpare(recordBytes: number): false {
     this.#segments.makeMissingSpare(recordBytes);
     return this.#refuse(this.#segments.noSpare);
   }
