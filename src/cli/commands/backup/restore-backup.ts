@@ -7,7 +7,7 @@ import { etcdKindOf } from '../../../base/etcd-keys.js';
 import { prefixRange, without, type KeyRange } from '../../../base/key-ranges.js';
 import { allPages, PastState } from '../../../streams/backup/restore/past-state.js';
 import { clockStepsIn, settingsAt, type PastSettings } from '../../../streams/backup/restore/past-settings.js';
-import { planRestore, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
+import { planRestore, type RestorePlan, type RestoreTarget } from '../../../streams/backup/restore/restore-plan.js';
 import type { CairnClient } from '../../../client/index.js';
 import { NodeClock } from '../../../platform/node-clock.js';
 import { commandName } from '../../command-name.js';
@@ -57,9 +57,30 @@ export type RestoreBackupOptions = OpenOptions &
     readonly withUsers?: true;
   };
 
+/** What a restore will do. `restoreBackup` works this out first, and then either prints or executes it. */
+interface Restore extends Pick<WriteOptions, 'beganAt' | 'isSameCluster'> {
+  readonly terminal: Terminal;
+  readonly client: CairnClient;
+  readonly options: RestoreBackupOptions;
+  readonly plan: RestorePlan;
+  readonly settings: PastSettings;
+  readonly span: KeyRange;
+  readonly isWhole: boolean;
+  /** Without --prefix and --all, nobody else uses the cluster yet. An emptied cluster may still have clients. */
+  readonly isNew: boolean;
+  readonly setsSchemas: boolean;
+  readonly indexes: PastSettings['indexes'];
+  /** The names of the other cluster settings that the restore replaces. */
+  readonly others: readonly string[];
+  readonly open: (span: KeyRange) => Promise<PastState>;
+}
+
+type SettingsSteps = Record<'beforeKeys' | 'afterKeys' | 'afterFailure', () => Promise<void> | null>;
+
 /** Writes a state of a backup into the cluster of `options.endpoints`. */
 export async function restoreBackup(terminal: Terminal, name: string, options: RestoreBackupOptions): Promise<void> {
-  const { prefix, into, dryRun: isDry = false, withUsers = false } = options;
+  const { prefix, into, withUsers = false } = options;
+  const isWhole = prefix === undefined;
   if (prefix !== undefined && options.all === true) throw new UsageError('--prefix cannot be used with --all');
   if (prefix === '') throw new UsageError('--prefix must not be empty; --all restores everything');
   if (prefix !== undefined && withUsers) throw new UsageError('--with-users cannot be used with --prefix');
@@ -70,123 +91,136 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
   const settings = await settingsAt(source.target, plan.revision);
   // Today's schemas may refuse the values of a time without schemas.
   const removesAll = options.all === true && settings.isKnown && settings.schemas.length === 0;
-  const hasSchemas = prefix === undefined && options.schemas && (settings.schemas.length > 0 || removesAll);
-  if (hasSchemas) mustBeNamed(options, 'http', 'to restore schemas, or pass --no-schemas');
-  const hasIndexes = prefix === undefined && options.indexes && settings.indexes.length > 0;
+  const setsSchemas = isWhole && options.schemas && (settings.schemas.length > 0 || removesAll);
+  if (setsSchemas) mustBeNamed(options, 'http', 'to restore schemas, or pass --no-schemas');
+  const hasIndexes = isWhole && options.indexes && settings.indexes.length > 0;
   if (hasIndexes) mustBeNamed(options, 'http', 'to restore indexes, or pass --no-indexes');
-  const others = prefix === undefined ? Object.keys(settings.others) : [];
+  const others = isWhole ? Object.keys(settings.others) : [];
   if (others.length > 0) mustBeNamed(options, 'management', `to restore the settings ${others.join(', ')}`);
   if (withUsers) mustBeNamed(options, 'management', 'to restore users');
   await withClient({ ...options, isBulk: true }, async (client) => {
-    // Without --prefix and --all nobody else uses the cluster yet. An emptied one may still have
-    // clients.
-    const isNew = prefix === undefined && options.all !== true;
+    const isNew = isWhole && options.all !== true;
     if (isNew && !(await hasNoKeys(client))) {
       const remedy = 'pass --prefix, or --all, which also deletes the keys that the backup lacks';
       throw new UsageError(`the cluster is not empty; ${remedy}`);
     }
     const indexes = hasIndexes ? await missingIndexes(settings.indexes, options) : [];
-    tell(
-      `restoring ${targetText(source.target)} as it was at ${timeOf(plan.revision, clockSteps)}, revision ${plan.revision}`,
-    );
+    const { revision } = plan;
+    tell(`restoring ${targetText(source.target)} as it was at ${timeOf(revision, clockSteps)}, revision ${revision}`);
     const span = prefixRange(prefix ?? '');
     const target = retryingTarget(source.target, new NodeClock({ keepsAlive: true }), tell);
     const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, target }, keys);
     if (prefix !== undefined && into !== undefined) {
-      const { revision } = plan;
       const state = { revision, timeMs: wallMsAt(clockSteps, revision), pages: allPages(await open(span)) };
       return restoreInto(terminal, client, state, { ...options, prefix, into });
     }
     const beganAt = isNew ? null : await revisionNow(client, span.startKey);
     const isSameCluster = (await client.connect()).clusterId === source.clusterId;
-    const changes = { setsSchemas: hasSchemas, createsIndexes: indexes.length > 0, others };
-    let obstacle: Error | null = null;
-    try {
-      await checkRestoreRights(client, {
-        span,
-        isWhole: prefix === undefined,
-        beganAt,
-        isSameCluster,
-        ...changes,
-        open,
-      });
-      await checkSettings(settings, changes, options);
-    } catch (error) {
-      if (!isDry) throw error;
-      // A dry run first shows what differs.
-      obstacle = error as Error;
-    }
-    const probe = obstacle === null ? new WriteProbe(client) : undefined;
-    const past = await open(span);
-    const run = { beganAt, isDry, say: tell };
-    const keyspace = new KeyspaceRestore(client, {
-      ...run,
-      revision: plan.revision,
-      isWhole: prefix === undefined,
-      open,
-    });
-    if (options.all === true) await keyspace.prepareIfPresent();
-    const total = past.span.endKey === null ? plan.fullCount + past.changed.size : 0;
-    const progress = startProgress(terminal, 'restore', total);
-    const command =
-      prefix === undefined ? `the same command with --all${hasSchemas ? '' : ' --no-schemas'}` : 'the same command';
-    const again = `Run ${command} again to continue`;
-    const gate = gateOf(terminal, settings, options);
-    const forgetSignals = beforeEndBySignal(async () => {
-      progress.stop();
-      if (!isDry) tell(`the restore stopped before the end. ${again}`);
-      await gate.interrupt().catch(() => sayRelaxed(terminal, gate));
-    });
-    // Today's schemas may refuse values of the past, after other keys were deleted.
-    if (hasSchemas && !isDry && !isNew) await relaxOtherSchemas(settings, options, tell);
-    let result: Written;
-    try {
-      result = await writePast(client, past, { ...run, isSameCluster, gate, probe, keyspace, progress });
-      await keyspace.finish(result.locks?.pastLeases);
-      await gate.close();
-      if (hasSchemas && !isDry) await setSchemas(settings, options);
-      if (hasSchemas && !isDry && !isNew) await removeLaterSchemas(settings, options, tell);
-      if (!isDry) await createIndexes(indexes, options);
-      if (others.length > 0 && !isDry) await setOtherSettings(settings, options);
-      if (withUsers && !isDry) await setUsers(settings, options);
-    } catch (error) {
-      // Clients keep writing, so the schemas must be enforced again.
-      await gate.close().catch(() => sayRelaxed(terminal, gate));
-      if (hasSchemas && !isDry) await setSchemas(settings, options).catch(() => undefined);
-      if (!(error instanceof NotServingError) && !mayComeBack(error)) throw error;
-      throw new NotServingError(`${error.message}. ${again}`, { cause: error });
-    } finally {
-      forgetSignals();
-      progress.stop();
-    }
-    if (prefix !== undefined) await gate.reportUnenforced(prefix);
-    if (withUsers && !isDry && !(await isAuthenticationOn(options))) {
-      const remedy = `\`${commandName(terminal.environment)} auth enable\` turns it on`;
-      tell(`the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
-    }
-    const names = indexes.map((index) => index.name).join(', ');
-    const list = `\`${commandName(terminal.environment)} index list\` shows their progress`;
-    if (indexes.length > 0) tell(isDry ? `would create the indexes ${names}` : `created the indexes ${names}; ${list}`);
-    if (isDry) {
-      const prefixes = settings.schemas.map(({ prefix }) => prefix).join(', ');
-      const change = removesAll ? 'remove all schemas' : `set the schemas of that time, and remove others: ${prefixes}`;
-      // The obstacle may be that today's schemas can't be read.
-      const isSame = hasSchemas && removesAll && obstacle === null && (await currentSchemas(options)).length === 0;
-      if (hasSchemas && !isSame) tell(`would ${change}`);
-      if (others.length > 0) tell(`would replace the settings ${others.join(', ')}`);
-      if (withUsers) tell('would create the users and roles that are missing, and leave authentication as it is');
-    }
-    if (prefix !== undefined) sayIfNoKeys(terminal, prefix, result);
-    await report(terminal, result, isDry, plan.revision, obstacle);
+    const scope = { span, isWhole, isNew, setsSchemas, indexes, others, beganAt, isSameCluster };
+    const restore: Restore = { ...scope, terminal, client, options, plan, settings, open };
+    await (options.dryRun === true ? printRestore(restore) : executeRestore(restore));
   });
 }
 
-/** Rejects if a step after the keys would be refused. */
-async function checkSettings(
-  settings: PastSettings,
-  { setsSchemas, createsIndexes, others }: Pick<RestoreNeeds, 'setsSchemas' | 'createsIndexes' | 'others'>,
-  options: RestoreBackupOptions,
-): Promise<void> {
+/** A dry run shows what differs, and only then reports an obstacle that would stop the restore. */
+async function printRestore(restore: Restore): Promise<void> {
+  const { terminal, options, settings, setsSchemas, indexes, others } = restore;
+  const obstacle = (await checkRestore(restore).catch((error: Error) => error)) ?? null;
+  const result = await restoreKeys(restore, null, obstacle);
+  const would = (change: string): void => say(terminal, `would ${change}`);
+  if (indexes.length > 0) would(`create the indexes ${indexes.map(({ name }) => name).join(', ')}`);
+  if (setsSchemas) {
+    const prefixes = settings.schemas.map(({ prefix }) => prefix);
+    if (prefixes.length > 0) would(`set the schemas of that time, and remove others: ${prefixes.join(', ')}`);
+    // The obstacle may be that today's schemas can't be read.
+    else if (obstacle !== null || (await currentSchemas(options)).length > 0) would('remove all schemas');
+  }
+  if (others.length > 0) would(`replace the settings ${others.join(', ')}`);
+  if (options.withUsers) would('create the users and roles that are missing, and leave authentication as it is');
+  await report(terminal, result, true, restore.plan.revision, obstacle);
+}
+
+async function executeRestore(restore: Restore): Promise<void> {
+  const { terminal, options, settings, isNew, setsSchemas, indexes, others } = restore;
+  const tell = (text: string): void => say(terminal, text);
+  await checkRestore(restore);
+  const result = await restoreKeys(restore, {
+    // Today's schemas may refuse values of the past, after other keys were deleted.
+    beforeKeys: () => (setsSchemas && !isNew ? relaxOtherSchemas(settings, options, tell) : null),
+    async afterKeys() {
+      if (setsSchemas) await setSchemas(settings, options);
+      if (setsSchemas && !isNew) await removeLaterSchemas(settings, options, tell);
+      await createIndexes(indexes, options);
+      if (others.length > 0) await setOtherSettings(settings, options);
+      if (options.withUsers) await setUsers(settings, options);
+    },
+    afterFailure: () => (setsSchemas ? setSchemas(settings, options).catch(() => undefined) : null),
+  });
+  const cairn = commandName(terminal.environment);
+  if (options.withUsers && !(await isAuthenticationOn(options))) {
+    const remedy = `\`${cairn} auth enable\` turns it on`;
+    tell(`the users are restored, but authentication is off, so their rights protect nothing; ${remedy}`);
+  }
+  const names = indexes.map(({ name }) => name).join(', ');
+  if (indexes.length > 0) tell(`created the indexes ${names}; \`${cairn} index list\` shows their progress`);
+  await report(terminal, result, false, restore.plan.revision);
+}
+
+/** Writes the keys that differ. A dry run passes no `steps`, and then the keys are only compared. */
+async function restoreKeys(restore: Restore, steps: SettingsSteps | null, obstacle?: Error | null): Promise<Written> {
+  const { terminal, client, options, plan, isWhole, setsSchemas, beganAt, isSameCluster, open } = restore;
+  const probe = obstacle ? undefined : new WriteProbe(client);
+  const past = await open(restore.span);
+  const run = { beganAt, isDry: steps === null, say: (text: string) => say(terminal, text) };
+  const keyspace = new KeyspaceRestore(client, { ...run, revision: plan.revision, isWhole, open });
+  if (options.all === true) await keyspace.prepareIfPresent();
+  const total = past.span.endKey === null ? plan.fullCount + past.changed.size : 0;
+  const progress = startProgress(terminal, 'restore', total);
+  const flags = isWhole ? ` with --all${setsSchemas ? '' : ' --no-schemas'}` : '';
+  const again = `Run the same command${flags} again to continue`;
+  const gate = gateOf(terminal, restore.settings, options);
+  const forgetSignals = beforeEndBySignal(async () => {
+    progress.stop();
+    if (!run.isDry) say(terminal, `the restore stopped before the end. ${again}`);
+    await gate.interrupt().catch(() => sayRelaxed(terminal, gate));
+  });
+  await steps?.beforeKeys();
+  let result: Written;
+  try {
+    result = await writePast(client, past, { ...run, isSameCluster, gate, probe, keyspace, progress });
+    await keyspace.finish(result.locks?.pastLeases);
+    await gate.close();
+    await steps?.afterKeys();
+  } catch (error) {
+    // Clients keep writing, so the schemas must be enforced again.
+    await gate.close().catch(() => sayRelaxed(terminal, gate));
+    await steps?.afterFailure();
+    if (!(error instanceof NotServingError) && !mayComeBack(error)) throw error;
+    throw new NotServingError(`${error.message}. ${again}`, { cause: error });
+  } finally {
+    forgetSignals();
+    progress.stop();
+  }
+  if (options.prefix === undefined) return result;
+  await gate.reportUnenforced(options.prefix);
+  sayIfNoKeys(terminal, options.prefix, result);
+  return result;
+}
+
+/** Rejects if the user lacks the right for a step, or if a step after the keys would be refused. */
+async function checkRestore(restore: Restore): Promise<undefined> {
+  const { client, options, settings, setsSchemas, others } = restore;
+  const createsIndexes = restore.indexes.length > 0;
+  const { write, isAdmin } = await client.rights();
+  if (setsSchemas && !isAdmin) throw missingRight('admin', 'set schemas (--no-schemas leaves them out)');
+  if (createsIndexes && !isAdmin) throw missingRight('admin', 'create indexes (--no-indexes leaves them out)');
+  if (others.length > 0 && !isAdmin) throw missingRight('admin', `set ${others.join(', ')}`);
+  await checkKeyspaceRights(client, { write, isAdmin }, restore);
+  // The key range may include keys that the user may not write, as long as these keys need no change.
+  for (const forbidden of without(restore.span, write)) {
+    const key = await firstToWrite(client, await restore.open(forbidden), restore);
+    if (key !== null) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
+  }
   if (setsSchemas) await checkSchemaPort(options);
   const changesSchemas = setsSchemas && (settings.schemas.length > 0 || (await currentSchemas(options)).length > 0);
   if (changesSchemas || createsIndexes) {
@@ -216,12 +250,8 @@ function gateOf(terminal: Terminal, { schemas, isKnown }: PastSettings, options:
 }
 
 function sayRelaxed(terminal: Terminal, { relaxed }: SchemaGate): void {
-  for (const prefix of relaxed) {
-    say(
-      terminal,
-      `the schema of ${JSON.stringify(prefix)} was left in warn mode; enforce it again with \`cairn schema set\``,
-    );
-  }
+  const problem = 'was left in warn mode; enforce it again with `cairn schema set`';
+  for (const prefix of relaxed) say(terminal, `the schema of ${JSON.stringify(prefix)} ${problem}`);
 }
 
 function mustBeNamed({ unnamed }: RestoreBackupOptions, port: 'http' | 'management', why: string): void {
@@ -234,30 +264,4 @@ async function hasNoKeys(client: CairnClient): Promise<boolean> {
   for await (const { keyBytes } of client.rangeKeys({ limit: 2 })) keys.push(keyBytes);
   if (keys.length !== 1) return keys.length === 0;
   return etcdKindOf(keys[0]!) === 'reserved' && (await keyspaceRevision(client)) !== null;
-}
-
-interface RestoreNeeds extends Pick<WriteOptions, 'beganAt' | 'isSameCluster'> {
-  readonly span: KeyRange;
-  readonly isWhole: boolean;
-  readonly setsSchemas: boolean;
-  readonly createsIndexes: boolean;
-  /** The names of the other cluster settings that the restore replaces. */
-  readonly others: readonly string[];
-  readonly open: (span: KeyRange) => Promise<PastState>;
-}
-
-/**
- * Throws if the user lacks the right for a step of the restore. The key range may include keys that the user may not
- * write, as long as these keys need no change.
- */
-async function checkRestoreRights(client: CairnClient, needs: RestoreNeeds): Promise<void> {
-  const { write, isAdmin } = await client.rights();
-  if (needs.setsSchemas && !isAdmin) throw missingRight('admin', 'set schemas (--no-schemas leaves them out)');
-  if (needs.createsIndexes && !isAdmin) throw missingRight('admin', 'create indexes (--no-indexes leaves them out)');
-  if (needs.others.length > 0 && !isAdmin) throw missingRight('admin', `set ${needs.others.join(', ')}`);
-  await checkKeyspaceRights(client, { write, isAdmin }, needs);
-  for (const forbidden of without(needs.span, write)) {
-    const key = await firstToWrite(client, await needs.open(forbidden), needs);
-    if (key !== null) throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))}`);
-  }
 }
