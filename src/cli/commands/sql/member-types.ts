@@ -15,6 +15,9 @@ interface Choice {
   readonly warning?: string;
 }
 
+/** Whether an SQL aggregate is true for those values of one member that pass the filter. */
+type Holds = (aggregate: string, filter?: string) => Promise<boolean>;
+
 /** The type with which the column `value` is loaded. */
 export function losslessType(guessed: ColumnType, table: TableFile): string {
   return typeSql(guessed, (simple, member) => losslessSimpleType(simple, member, table));
@@ -46,32 +49,34 @@ function roundedInteger({ name }: Member, { lines: { largeIntegers } }: TableFil
 
 async function choose(connection: Connection, guessed: string, member: Member, table: TableFile): Promise<Choice> {
   const values = member.steps.reduce((from, step) => `(SELECT ${step} AS value FROM ${from})`, sqlName(table.name));
-  const holds = async (aggregate: string, filter = 'true'): Promise<boolean> => {
+  const holds: Holds = async (aggregate, filter = 'true') => {
     const result = await connection.run(`SELECT ${aggregate} FROM ${values} WHERE ${filter}`);
     return (await result.getRowsJson())[0]![0] === true;
   };
   const loaded = losslessSimpleType(guessed, member, table);
-  const merged = (type: string): Choice => ({
-    type: loaded,
-    warning:
-      `${JSON.stringify(member.name || 'value')} keeps the type ${loaded}, since converting it to ${type} would ` +
-      `make different values equal. To convert it anyway, write ::${type}`,
-  });
-  if (guessed === 'DOUBLE' && loaded === 'JSON') {
-    if (!(await holds(staysDistinct('DOUBLE'), `abs(value::DOUBLE) > ${Number.MAX_SAFE_INTEGER}`)))
-      return merged('DOUBLE');
-    const example = shortened(roundedInteger(member, table)!);
-    return {
-      type: 'DOUBLE',
-      warning: `the SQL type DOUBLE rounds whole numbers such as ${example}; ` + '--json keeps their digits',
-    };
-  }
-  if (!/^(?:DATE|TIMESTAMP)/.test(guessed) || !(await holds(`bool_and(value ~ '${ISO_8601}')`)))
-    return { type: loaded };
+  if (guessed === 'DOUBLE' && loaded === 'JSON') return await chooseNumber(holds, member, table);
+  return /^(?:DATE|TIMESTAMP)/.test(guessed) ? await chooseTime(holds, guessed, member) : { type: loaded };
+}
+
+async function chooseNumber(holds: Holds, member: Member, table: TableFile): Promise<Choice> {
+  const isLarge = `abs(value::DOUBLE) > ${Number.MAX_SAFE_INTEGER}`;
+  if (!(await holds(staysDistinct('DOUBLE'), isLarge))) return unconverted(member, 'JSON', 'DOUBLE');
+  const example = shortened(roundedInteger(member, table)!);
+  const warning = `the SQL type DOUBLE rounds whole numbers such as ${example}; --json keeps their digits`;
+  return { type: 'DOUBLE', warning };
+}
+
+async function chooseTime(holds: Holds, guessed: string, member: Member): Promise<Choice> {
+  if (!(await holds(`bool_and(value ~ '${ISO_8601}')`))) return { type: 'VARCHAR' };
   const type = (await holds(`bool_or(value ~ '.*:.*${ZONE}')`)) ? 'TIMESTAMPTZ' : guessed;
-  if (!(await holds(staysDistinct(type)))) return merged(type);
+  if (!(await holds(staysDistinct(type)))) return unconverted(member, 'VARCHAR', type);
   const isCut = await holds(String.raw`bool_or(value ~ '.*\.\d{6}0*[1-9].*')`);
   return isCut ? { type, warning: `${type} cuts times to microseconds; --json keeps their digits` } : { type };
+}
+
+function unconverted({ name }: Member, loaded: string, wanted: string): Choice {
+  const why = `converting it to ${wanted} would make different values equal. To convert it anyway, write ::${wanted}`;
+  return { type: loaded, warning: `${JSON.stringify(name || 'value')} keeps the type ${loaded}, since ${why}` };
 }
 
 /** An SQL aggregate that is true if all values can be cast, and no two become equal. */
