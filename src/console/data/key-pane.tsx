@@ -38,11 +38,16 @@ interface KeyPaneProps {
   readonly activity: Activity;
 }
 
+interface PartProps {
+  readonly open: OpenKey;
+  /** Why the user may not write the key, or null. */
+  readonly blocked: string | null;
+}
+
 export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Element {
   const next = useMemo(() => new OpenKey(name, wantedAt), [name, wantedAt]);
   // The previous version stays visible until the next one has loaded, so that the slider causes no flicker.
   const [open, setOpen] = useState(next);
-  const { at } = open;
   const [isExpiryOpen, setExpiryOpen] = useState(false);
   const [isCompared, setCompared] = useState(false);
   const blocked = useBlocked('write', { key: name });
@@ -62,50 +67,10 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
     if (isLive && open.state.peek() !== 'loading') void open.load();
   }, [isLive]);
 
-  const sayUndoable = (text: string, change: Replacement, discarded?: Draft): void =>
-    say(text, {
-      label: 'Undo',
-      async run() {
-        await undo(name, change);
-        void refreshTree();
-        await open.load();
-        if (discarded !== undefined) open.bringBack(discarded);
-      },
-    });
-  const save = async (): Promise<void> => {
-    const saved = await open.save();
-    if (saved === undefined) return;
-    if (saved.replaced === null) void refreshTree();
-    sayUndoable(saved.replaced === null ? `Created ${name}` : 'Saved', saved);
-  };
-  const remove = async (): Promise<void> => {
-    const stored = open.stored.peek();
-    if (stored === null) return;
-    try {
-      await deleteKey(name, stored.revision);
-    } catch (error) {
-      void open.load();
-      throw error;
-    }
-    const discarded = open.draft.peek();
-    open.discard();
-    void open.load();
-    void refreshTree();
-    sayUndoable(`Deleted ${name}`, { replaced: stored, revision: 0 }, discarded);
-  };
-  const restore = async (): Promise<void> => {
-    if (at === undefined) return;
-    const restored = await restoreKey(name, at);
-    void refreshTree();
-    change({ at: undefined });
-    sayUndoable(`Restored ${name} to its state at ${clockTime(timeOf(at))}`, restored);
-  };
-  useEffect(() => shortcuts({ 'mod+s': () => void save().catch(sayError) }), [open]);
+  useEffect(() => shortcuts({ 'mod+s': () => void save(open).catch(sayError) }), [open]);
 
   const stored = open.stored.value;
-  const draft = open.draft.value;
-  const isPast = at !== undefined;
-  const isThere = stored !== null || draft !== undefined;
+  const isPast = open.at !== undefined;
 
   return (
     <section class="pane" aria-label={`Key ${name}`}>
@@ -115,62 +80,22 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
           <CopyButton text={name} label="Copy the key" />
         </div>
         <div class="actions">
-          {isPast ? (
-            <>
-              <Button isPressed={isCompared} onClick={() => setCompared(!isCompared)}>
-                Compare with now
-              </Button>
-              <Button
-                kind={stored === null ? 'plain' : 'primary'}
-                icon="restore"
-                blocked={blocked}
-                onClick={() => void restore().catch(sayError)}
-              >
-                {stored === null ? 'Delete it again' : 'Restore'}
-              </Button>
-            </>
-          ) : (
-            <>
-              {draft !== undefined && <Button onClick={() => open.discard()}>Discard</Button>}
-              {isThere && (
-                <Button
-                  kind="primary"
-                  title="Save (Ctrl S)"
-                  isBusy={open.isSaving.value}
-                  blocked={blocked ?? whyNotSaved(open)}
-                  onClick={() => void save().catch(sayError)}
-                >
-                  {stored === null ? 'Create' : 'Save'}
-                </Button>
-              )}
-              {stored !== null && (
-                <Button
-                  icon="trash"
-                  label="Delete this key"
-                  blocked={blocked}
-                  onClick={() => void remove().catch(sayError)}
-                />
-              )}
-            </>
+          {isPast && (
+            <Button isPressed={isCompared} onClick={() => setCompared(!isCompared)}>
+              Compare with now
+            </Button>
           )}
-          <CodeButton actions={() => actionsOf(name, open, at)} />
+          <WriteButtons open={open} blocked={blocked} />
+          <CodeButton actions={() => actionsOf(open)} />
         </div>
       </header>
 
-      {stored !== null && (
-        <Facts
-          stored={stored}
-          isPast={isPast}
-          blocked={blocked}
-          updates={open.updates.value}
-          onExpiry={() => setExpiryOpen(true)}
-        />
-      )}
+      {stored !== null && <Facts stored={stored} open={open} blocked={blocked} onExpiry={() => setExpiryOpen(true)} />}
       {open.isConflict.value && (
         <Conflict
           noun="key"
           theirs={stored}
-          mine={draft?.text ?? null}
+          mine={open.draft.value?.text ?? null}
           isJson={open.isJson.value && open.problem.value === null}
           onDiscard={() => open.discard()}
           onKeep={() => open.keepMine()}
@@ -179,37 +104,7 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
       {open.saveError.value !== null && <Failure error={open.saveError.value} isSmall />}
 
       <div class="pane-body">
-        {open.state.value === 'loading' ? (
-          <Loading what={`the value of ${name}`} />
-        ) : open.state.value === 'failed' ? (
-          <Failure error={open.error.value} onRetry={() => void open.load()} />
-        ) : isPast && isCompared ? (
-          <Comparison name={name} then={stored} />
-        ) : !isThere ? (
-          <Empty icon="key" title={isPast ? 'There was no such key at this moment' : 'There is no such key'}>
-            {isPast ? (
-              <p>Move the time slider to find when the key existed.</p>
-            ) : (
-              <>
-                <p>It may have been deleted or have expired. The time line below shows what has happened to it.</p>
-                <Button kind="primary" icon="plus" blocked={blocked} onClick={() => beginKey(name)}>
-                  Create it
-                </Button>
-              </>
-            )}
-          </Empty>
-        ) : stored !== null && stored.text === null ? (
-          <Bytes name={name} stored={stored} at={at} />
-        ) : (
-          <Editor
-            text={open.text}
-            isJson={open.isJson.value}
-            isReadOnly={isPast || blocked !== null}
-            label={`Value of ${name}`}
-            violations={violationsOf(open.saveError.value)}
-            onChange={(text) => open.edit(text)}
-          />
-        )}
+        <Body open={open} blocked={blocked} isCompared={isCompared} />
       </div>
 
       {isExpiryOpen && stored !== null && (
@@ -224,13 +119,118 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
   );
 }
 
+function WriteButtons({ open, blocked }: PartProps): JSX.Element {
+  const { at } = open;
+  const isStored = open.stored.value !== null;
+  const hasDraft = open.draft.value !== undefined;
+  if (at !== undefined) {
+    const onClick = (): void => void restore(open, at).catch(sayError);
+    return (
+      <Button kind={isStored ? 'primary' : 'plain'} icon="restore" blocked={blocked} onClick={onClick}>
+        {isStored ? 'Restore' : 'Delete it again'}
+      </Button>
+    );
+  }
+  const onSave = (): void => void save(open).catch(sayError);
+  const onDelete = (): void => void remove(open).catch(sayError);
+  const whyNot = blocked ?? whyNotSaved(open);
+  return (
+    <>
+      {hasDraft && <Button onClick={() => open.discard()}>Discard</Button>}
+      {(isStored || hasDraft) && (
+        <Button kind="primary" title="Save (Ctrl S)" isBusy={open.isSaving.value} blocked={whyNot} onClick={onSave}>
+          {isStored ? 'Save' : 'Create'}
+        </Button>
+      )}
+      {isStored && <Button icon="trash" label="Delete this key" blocked={blocked} onClick={onDelete} />}
+    </>
+  );
+}
+
+function Body({ open, blocked, isCompared }: PartProps & { readonly isCompared: boolean }): JSX.Element {
+  const { key: name, at } = open;
+  const stored = open.stored.value;
+  const isPast = at !== undefined;
+  if (open.state.value === 'loading') return <Loading what={`the value of ${name}`} />;
+  if (open.state.value === 'failed') return <Failure error={open.error.value} onRetry={() => void open.load()} />;
+  if (isPast && isCompared) return <Comparison name={name} then={stored} />;
+  if (stored === null && open.draft.value === undefined) {
+    return isPast ? (
+      <Empty icon="key" title="There was no such key at this moment">
+        <p>Move the time slider to find when the key existed.</p>
+      </Empty>
+    ) : (
+      <Empty icon="key" title="There is no such key">
+        <p>It may have been deleted or have expired. The time line below shows what has happened to it.</p>
+        <Button kind="primary" icon="plus" blocked={blocked} onClick={() => beginKey(name)}>
+          Create it
+        </Button>
+      </Empty>
+    );
+  }
+  if (stored !== null && stored.text === null) return <Bytes name={name} stored={stored} at={at} />;
+  return (
+    <Editor
+      text={open.text}
+      isJson={open.isJson.value}
+      isReadOnly={isPast || blocked !== null}
+      label={`Value of ${name}`}
+      violations={violationsOf(open.saveError.value)}
+      onChange={(text) => open.edit(text)}
+    />
+  );
+}
+
+function sayUndoable(open: OpenKey, text: string, change: Replacement, discarded?: Draft): void {
+  say(text, {
+    label: 'Undo',
+    async run() {
+      await undo(open.key, change);
+      void refreshTree();
+      await open.load();
+      if (discarded !== undefined) open.bringBack(discarded);
+    },
+  });
+}
+
+async function save(open: OpenKey): Promise<void> {
+  const saved = await open.save();
+  if (saved === undefined) return;
+  if (saved.replaced === null) void refreshTree();
+  sayUndoable(open, saved.replaced === null ? `Created ${open.key}` : 'Saved', saved);
+}
+
+async function remove(open: OpenKey): Promise<void> {
+  const stored = open.stored.peek();
+  if (stored === null) return;
+  try {
+    await deleteKey(open.key, stored.revision);
+  } catch (error) {
+    void open.load();
+    throw error;
+  }
+  const discarded = open.draft.peek();
+  open.discard();
+  void open.load();
+  void refreshTree();
+  sayUndoable(open, `Deleted ${open.key}`, { replaced: stored, revision: 0 }, discarded);
+}
+
+async function restore(open: OpenKey, at: number): Promise<void> {
+  const restored = await restoreKey(open.key, at);
+  void refreshTree();
+  change({ at: undefined });
+  sayUndoable(open, `Restored ${open.key} to its state at ${clockTime(timeOf(at))}`, restored);
+}
+
 function whyNotSaved(open: OpenKey): string | null {
   if (open.draft.value === undefined) return 'Nothing has changed';
   if (open.problem.value !== null) return `This is not valid JSON: ${open.problem.value.message}`;
   return open.isConflict.value ? 'Someone else changed this value. Resolve the conflict before saving.' : null;
 }
 
-function actionsOf(name: string, open: OpenKey, at: number | undefined): Action[] {
+function actionsOf(open: OpenKey): Action[] {
+  const { key: name, at } = open;
   const { value: stored } = open.stored;
   const base = open.draft.value === undefined ? stored : open.draft.value.base;
   const ttlSeconds = secondsLeft(base);
@@ -256,15 +256,13 @@ function actionsOf(name: string, open: OpenKey, at: number | undefined): Action[
   ];
 }
 
-interface FactsProps {
+interface FactsProps extends PartProps {
   readonly stored: Stored;
-  readonly isPast: boolean;
-  readonly blocked: string | null;
-  readonly updates: number;
   readonly onExpiry: () => void;
 }
 
-function Facts({ stored, isPast, blocked, updates, onExpiry }: FactsProps): JSX.Element {
+function Facts({ open, stored, blocked, onExpiry }: FactsProps): JSX.Element {
+  const updates = open.updates.value;
   const now = useNow();
   const changedAt = timeOf(stored.revision);
   const { expiresAtMs } = stored;
@@ -295,7 +293,7 @@ function Facts({ stored, isPast, blocked, updates, onExpiry }: FactsProps): JSX.
       <div>
         <dt>Expiry</dt>
         <dd>
-          {isPast || blocked !== null ? (
+          {open.at !== undefined || blocked !== null ? (
             expiry
           ) : (
             <button type="button" class="link" onClick={onExpiry}>
