@@ -67,7 +67,7 @@ export class Follower implements Role {
         this.#onReadReply(message);
         break;
       case 'repair_reply':
-        this.#core.repair?.answered(message);
+        this.#core.repair?.takeReply(message);
         break;
       case 'damaged':
         this.#damageHeardTick = this.#core.ticks;
@@ -213,8 +213,8 @@ export class Follower implements Role {
 
   #askForRepair(repair: Repair): void {
     const { group, id, leader, term, environment } = this.#core;
-    const token = repair.question(term, () => environment.readToken());
-    if (token === 0) return;
+    const token = repair.requestToken(term, () => environment.readToken());
+    if (token === null) return;
     this.#core.changed = true;
     this.#core.send({ type: 'repair', group, from: id, to: leader, term, token });
   }

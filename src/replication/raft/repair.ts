@@ -26,8 +26,8 @@ export class Repair {
   /** The token of the `repair` request to the leader of `#askedTerm`. */
   #token = 0;
   #askedTerm = 0;
-  /** The last index of that leader's log, from its answer. 0 before that. */
-  #leaderLast = 0;
+  /** The last index of that leader's log, from its reply. It is 0 until the reply arrives. */
+  #leaderLastIndex = 0;
 
   constructor({ repairIndex, repairTerm, tailBehindDamage = [], hardState }: RaftStart) {
     this.lastIndex = repairIndex;
@@ -36,26 +36,26 @@ export class Repair {
     this.#term = hardState.term;
   }
 
-  /** The token for the `repair` request to the leader of `term`. Retries reuse it. 0 once the leader has replied. */
-  question(term: number, newToken: () => number): number {
+  /** The token for the `repair` request to the leader of `term`. Retries reuse it. Null after the reply. */
+  requestToken(term: number, newToken: () => number): number | null {
     if (this.#askedTerm !== term) {
       this.#askedTerm = term;
       this.#token = newToken();
-      this.#leaderLast = 0;
+      this.#leaderLastIndex = 0;
     }
-    return this.#leaderLast > 0 ? 0 : this.#token;
+    return this.#leaderLastIndex > 0 ? null : this.#token;
   }
 
   /**
    * Handles the current leader's reply. A reply to a request from before the restart is ignored, because it does not
    * cover the entries that this member acknowledged after that request.
    */
-  answered({ term, token, lastIndex }: RepairReply): void {
+  takeReply({ term, token, lastIndex }: RepairReply): void {
     const isMine = term === this.#askedTerm && token === this.#token;
     if (!isMine && !bugPlanted('raft-repair-any-answer')) return;
-    if (this.#leaderLast > 0) return;
+    if (this.#leaderLastIndex > 0) return;
     this.#askedTerm = term;
-    this.#leaderLast = lastIndex;
+    this.#leaderLastIndex = lastIndex;
   }
 
   /**
@@ -64,7 +64,7 @@ export class Repair {
    */
   endsAt(index: number, entryTerm: number, term: number): boolean {
     if (index >= this.lastIndex || entryTerm > this.#term) return true;
-    if (this.#askedTerm !== term || this.#leaderLast === 0) return false;
-    return index >= this.#leaderLast || bugPlanted('raft-repair-at-answer');
+    if (this.#askedTerm !== term || this.#leaderLastIndex === 0) return false;
+    return index >= this.#leaderLastIndex || bugPlanted('raft-repair-at-answer');
   }
 }
