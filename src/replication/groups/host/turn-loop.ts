@@ -81,10 +81,11 @@ export class TurnLoop {
       onFatal,
     });
     this.snapshots = new SnapshotStreams({
-      engine,
+      history: engine.history,
       clock,
       logger,
-      chunkBytes: options.snapshotChunkBytes,
+      openSnapshot: (request) => engine.replicas.openSnapshot({ ...request, chunkBytes: options.snapshotChunkBytes }),
+      beginImport: () => engine.replicas.beginImport(),
       openBulk: (to, header) => transport.openBulk(to, header),
       onReceived: (group, message, importer) => this.installs.received(group, message, importer),
       onSent: (group, member, wasBegun) => {

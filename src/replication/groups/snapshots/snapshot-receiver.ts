@@ -3,7 +3,6 @@ import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
-import type { Engine } from '../../../storage/engine/engine.js';
 import { ChunkJoiner } from '../../../storage/engine/snapshot/chunk-joiner.js';
 import type { ReplicaImporter } from '../../../storage/engine/snapshot/replica-importer.js';
 import { BulkAborted } from '../../peers/refusal.js';
@@ -20,7 +19,7 @@ export interface BulkSource {
 }
 
 export interface SnapshotReceiverOptions {
-  readonly engine: Engine;
+  readonly beginImport: () => Promise<ReplicaImporter>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** All data has arrived, and the group's core decides whether it is wanted. Resolves after the install, if any. */
@@ -86,13 +85,13 @@ export class SnapshotReceiver {
     source: BulkSource,
     resumed: ReplicaImporter | null,
   ): Promise<void> {
-    const { engine, logger, onReceived, onFatal } = this.#options;
+    const { beginImport, logger, onReceived, onFatal } = this.#options;
     this.#receiving.add(group);
     let importer = resumed;
     try {
       this.#incoming++;
       try {
-        importer ??= await engine.replicas.beginImport();
+        importer ??= await beginImport();
         const failure = await takeAll(importer, source);
         if (failure !== null && (failure instanceof BulkAborted || this.#isClosed)) throw failure;
         if (failure !== null) return this.#keep(group, message, importer, failure);

@@ -25,7 +25,7 @@ export interface BulkSink {
 export interface SnapshotSenderOptions {
   readonly clock: Clock;
   readonly message: SnapshotMessage;
-  readonly snapshot: ReplicaSnapshot;
+  readonly snapshot: Pick<ReplicaSnapshot, 'next' | 'rewind'>;
   readonly openBulk: (header: Uint8Array) => Promise<BulkSink>;
   readonly isNeeded: () => boolean;
   /** `sequence` is the first chunk of the new stream. */

@@ -1,5 +1,6 @@
 import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError } from '../../../base/errors.js';
+import type { ReplicaSnapshot, ReplicaSnapshotRequest } from '../../../storage/engine/snapshot/replica-snapshot.js';
 import type { DataDirectory } from '../../raft/configuration.js';
 import type { MemberId } from '../../raft/entry.js';
 import type { SnapshotMessage } from '../../raft/message.js';
@@ -9,7 +10,8 @@ import { SnapshotReceiver, type BulkSource, type SnapshotReceiverOptions } from 
 import { SnapshotSender, type BulkSink } from './snapshot-sender.js';
 
 export interface SnapshotStreamsOptions extends SnapshotReceiverOptions {
-  readonly chunkBytes?: number | undefined;
+  readonly history: { readonly floor: number };
+  readonly openSnapshot: (request: ReplicaSnapshotRequest) => Pick<ReplicaSnapshot, 'next' | 'rewind' | 'close'>;
   readonly openBulk: (to: DataDirectory, header: Uint8Array) => Promise<BulkSink>;
   /**
    * The transfer to this member has succeeded or failed. `wasBegun` is false if one of the two nodes
@@ -48,10 +50,7 @@ export class SnapshotStreams {
     return this.#receiver.received;
   }
 
-  /**
-   * Begins to stream what the group has applied. Call it between two entries, not while one is
-   * applied.
-   */
+  /** Begins to stream what the group has applied. Call it between two entries, not while one is applied. */
   send(group: Group, member: MemberId, to: DataDirectory): void {
     const name = `${group.groupId}:${member}`;
     if (this.#sending.has(name)) return;
@@ -120,12 +119,12 @@ export class SnapshotStreams {
   }
 
   async #transfer(name: string, group: Group, member: MemberId, to: DataDirectory): Promise<void> {
-    const { engine, clock, logger, chunkBytes, openBulk } = this.#options;
+    const { history, clock, logger, openSnapshot, openBulk } = this.#options;
     const { raft, replicaId, partition } = group;
-    const message = snapshotMessage(group, member, engine.history.floor);
+    const message = snapshotMessage(group, member, history.floor);
     const { index, floor, revision } = message.snapshot;
     // Opened before the first `await`, so it shows the state at exactly this index.
-    const snapshot = engine.replicas.openSnapshot({ replicaId, floor, revision, chunkBytes });
+    const snapshot = openSnapshot({ replicaId, floor, revision });
     try {
       // From now on, the log retains the entries that follow the snapshot.
       raft.snapshotBegun(member, index);
