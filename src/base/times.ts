@@ -5,9 +5,7 @@
  */
 export type Revision = number;
 
-/**
- * 2025-01-01T00:00:00Z: revisions count milliseconds from here, so that they stay exact until 2094.
- */
+/** 2025-01-01T00:00:00Z: revisions count milliseconds from here, so that they stay exact until 2094. */
 export const REVISION_EPOCH_MS = 1_735_689_600_000;
 /** Revisions within one millisecond. */
 export const REVISIONS_PER_MS = 4096;
@@ -43,10 +41,7 @@ export function revisionToMs(revision: number): number {
   return Math.floor(revision / REVISIONS_PER_MS) + REVISION_EPOCH_MS;
 }
 
-/**
- * An RFC 3339 time in milliseconds since the Unix epoch; NaN for anything else. 24:00:00 ends a
- * day.
- */
+/** An RFC 3339 time in milliseconds since the Unix epoch; NaN for anything else. 24:00:00 ends a day. */
 export function timeToMs(text: string): number {
   const day = RFC_3339.exec(text)?.[1];
   return day !== undefined && isDay(day) ? Date.parse(text) : Number.NaN;
@@ -76,9 +71,7 @@ export function secondsOrDurationToMs(text: string): number {
   return Math.round(parseDuration(text, 's') * 1000);
 }
 
-/**
- * The whole milliseconds of a duration where a bare number would be ambiguous, and so gives NaN.
- */
+/** The whole milliseconds of a duration where a bare number would be ambiguous, and so gives NaN. */
 export function durationToMs(text: string): number {
   return /\d$/.test(text) ? Number.NaN : Math.round(parseDuration(text, 'ms'));
 }

@@ -28,10 +28,8 @@ export class JsonReader extends JsonSplitter<Uint8Array> {
     const problem = text.includes('\n') ? syntaxProblem(text) : null;
     // The splitter has cut the last line short, so an error in that line is not an error of the file.
     if (problem !== null && text.includes('\n', problem.at)) return syntaxError(piece, text, problem);
-    return new FileError(
-      piece.number,
-      `expected an item of at most ${MAX_JSON_PIECE_BYTES >> 20} MiB, found a longer one`,
-    );
+    const expected = `expected an item of at most ${MAX_JSON_PIECE_BYTES >> 20} MiB`;
+    return new FileError(piece.number, `${expected}, found a longer one`);
   }
 }
 

@@ -216,9 +216,7 @@ export interface Answer extends EtcdResult {
   readonly found?: StoredVersion | null;
 }
 
-/**
- * On `precondition_failed` the error's `extra.currentRevision` is set, 0 when the key is absent.
- */
+/** On `precondition_failed` the error's `extra.currentRevision` is set, 0 when the key is absent. */
 export type Outcome = Answer | CairnError;
 
 /** It is called once, and never before the call that it was given to has returned. */

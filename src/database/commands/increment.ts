@@ -31,9 +31,7 @@ function ttlProblem(seconds: number | undefined): CairnError | null {
   return invalidRequest(`the ttl: expected seconds from ${MIN_TTL_SECONDS} to ${MAX_TTL_SECONDS}, found ${seconds}`);
 }
 
-/**
- * Returns the content after an increment, and the new number. Throws `patch_failed` or `too_large`.
- */
+/** Returns the content after an increment, and the new number. Throws `patch_failed` or `too_large`. */
 export function incremented(
   increment: Increment,
   found: Content | null,

@@ -176,9 +176,7 @@ export class SnapshotReads {
     return new TableReads(this.#options, await this.#options.timestamps.pin(0, this.#allPartitions));
   }
 
-  /**
-   * Waits for the intents in the partitions that are read here. Other nodes do the same for theirs.
-   */
+  /** Waits for the intents in the partitions that are read here. Other nodes do the same for theirs. */
   #passIntents(
     timestamp: PinnedTimestamp,
     partitions: readonly number[],

@@ -176,13 +176,8 @@ export class Schemas {
     const { host, clock, calls, requestTimeoutMs } = this.#options;
     const adopt = (partition: number, leftMs: number): Promise<SchemaResponse> => {
       const deadlineMs = clock.monotonicMs() + Math.min(ASK_MS, leftMs);
-      return calls.ask(
-        partition,
-        SCHEMAS_RPC,
-        { kind: 'adopt', partition, epoch },
-        (own) => this.handle(own),
-        deadlineMs,
-      );
+      const request: SchemaRequest = { kind: 'adopt', partition, epoch };
+      return calls.ask(partition, SCHEMAS_RPC, request, (own) => this.handle(own), deadlineMs);
     };
     const partitions = host.groups.map(({ partition }) => partition);
     const { confirmations, pending } = await barrier(clock, partitions, requestTimeoutMs * ADOPTION_SHARE, adopt);

@@ -288,9 +288,7 @@ export class Leader implements Role {
     return id === this.#core.id || (this.isCaughtUp(id) && !this.isRepairing(id));
   }
 
-  /**
-   * Whether the member said recently that its disk lost entries. It would not stand for election.
-   */
+  /** Whether the member said recently that its disk lost entries. It would not stand for election. */
   isRepairing(id: MemberId): boolean {
     return (this.replicator.member(id)?.repairTicks ?? 0) > 0;
   }

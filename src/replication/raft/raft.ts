@@ -77,9 +77,7 @@ export class Raft implements Transitions {
 
   // --- inputs
 
-  /**
-   * Takes a message from the transport. Drops it if it is for another group or member, or its own.
-   */
+  /** Takes a message from the transport. Drops it if it is for another group or member, or its own. */
   step(message: Message): void {
     const core = this.#core;
     // Read each field only once: messages have many shapes, which makes property access slow in V8.
@@ -355,10 +353,7 @@ export class Raft implements Transitions {
     return this.#core.log.baseIndex;
   }
 
-  /**
-   * The first index whose entry is in memory, or the next index if none is. Earlier ones are only
-   * on disk.
-   */
+  /** The first index whose entry is in memory, or the next index if none is. Earlier ones are only on disk. */
   get memoryFirst(): number {
     return this.#core.log.memoryFirst;
   }
@@ -386,10 +381,7 @@ export class Raft implements Transitions {
     return this.#core.membership.currentIndex;
   }
 
-  /**
-   * Returns the configuration for the metadata of a snapshot at `index`, which is at least the
-   * applied index.
-   */
+  /** Returns the configuration for the metadata of a snapshot at `index`, which is at least the applied index. */
   configurationAt(index: number): ConfigurationAt | undefined {
     return this.#core.membership.at(index);
   }
@@ -412,9 +404,7 @@ export class Raft implements Transitions {
     return this.#role.name === 'leader' ? this.#role.electionClock : 0;
   }
 
-  /**
-   * On a leader: no entry of the log and no read of this group has a later timestamp. 0 otherwise.
-   */
+  /** On a leader: no entry of the log and no read of this group has a later timestamp. 0 otherwise. */
   get latestTimestamp(): number {
     return this.#role.name === 'leader' ? this.#role.latestTimestamp : 0;
   }

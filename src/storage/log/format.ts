@@ -2,10 +2,7 @@ import { readUint32, readUint53, writeUint32, writeUint53 } from '../../base/byt
 import { type KeyId, PLAIN, readKeyId, writeKeyId } from '../../base/key-id.js';
 import { crc32c } from '../../encoding/codec/crc32c.js';
 
-/**
- * Encoder and decoder of the log's bytes share these constants. The format is described in
- * FORMAT.md.
- */
+/** Encoder and decoder of the log's bytes share these constants. The format is described in FORMAT.md. */
 const PLAIN_FORMAT = 2;
 const ENCRYPTED_FORMAT = 3;
 export const LOG_ID_BYTES = 16;
@@ -101,10 +98,7 @@ export function checkedHeader(bytes: Uint8Array, at: number): Uint8Array {
   return bytes.subarray(at + AT_MAGIC, at + RECORD_HEADER_BYTES);
 }
 
-/**
- * Called right before the write, when it is known what is durable. `seed` is 0 for a segment
- * header.
- */
+/** Called right before the write, when it is known what is durable. `seed` is 0 for a segment header. */
 export function finishRecord(bytes: Uint8Array, at: number, durableOffset: number, seed: number): void {
   setDurableOffset(bytes, at, durableOffset);
   const end = at + RECORD_HEADER_BYTES + recordBodyBytes(bytes, at);
@@ -166,10 +160,7 @@ export interface SegmentHeader {
   readonly keyId: KeyId;
   readonly logId: Uint8Array;
   readonly previousSegment: number;
-  /**
-   * Where the previous segment's last valid record ends; everything below it is durable. 0 without
-   * a previous one.
-   */
+  /** Where the previous segment's last valid record ends; everything below it is durable. 0 without a previous one. */
   readonly previousEnd: number;
   readonly clockBound: number;
 }

@@ -102,10 +102,7 @@ export interface RecoveredLog {
   readonly hardStates: Map<number, HardState>;
   /** No revision above this bound was issued. */
   readonly clockBound: number;
-  /**
-   * The last run ended cleanly and left a lower clock bound than before. The earlier, higher bounds
-   * no longer hold.
-   */
+  /** The last run ended cleanly and left a lower clock bound than before. The earlier, higher bounds no longer hold. */
   readonly endedCleanly: boolean;
   readonly entryCount: number;
   /**
@@ -245,9 +242,7 @@ class Recovery {
     }
   }
 
-  /**
-   * `next`: the following segment's header, which states where this one ends; null for the last.
-   */
+  /** `next`: the following segment's header, which states where this one ends; null for the last. */
   readSegment(number: number, next: SegmentHeader | null, maxBytes: number): void {
     const path = segmentPath(this.#directory, number);
     // The last writes of a killed process may be only in the page cache. After this start has

@@ -24,11 +24,8 @@ export async function decryptBackup(terminal: Terminal, name: string, to: string
   const folder = new FolderTarget(emptyFolder(path.resolve(to), target.address), clock);
   const source = retryingTarget(target, clock, (text) => say(terminal, text));
   // The backup may be running. Changes and settings are listed last, so they reach each full backup.
-  const files = [
-    await target.list(FULL_BACKUPS),
-    await target.list(CHANGE_FILES),
-    await target.list(SETTINGS_FILES),
-  ].flat();
+  const fullBackups = await target.list(FULL_BACKUPS);
+  const files = [fullBackups, await target.list(CHANGE_FILES), await target.list(SETTINGS_FILES)].flat();
   say(terminal, `decrypting ${files.length} files of ${targetText(target)} into ${folder.address}`);
   const result = { files: 0, bytes: 0, damaged: 0 };
   const skipDamaged = (error: unknown): null => {

@@ -149,9 +149,7 @@ export class ReplicaReadServer {
   }
 }
 
-/**
- * Pins the revision while `read` runs, and first waits until the replicas have applied the indexes.
- */
+/** Pins the revision while `read` runs, and first waits until the replicas have applied the indexes. */
 export async function readReplicas<T>(
   options: ReplicaReadServerOptions,
   { revision, partitions, indexes }: RequestedReplicas,
@@ -169,10 +167,7 @@ export async function readReplicas<T>(
   }
 }
 
-/**
- * The groups of these partitions. Throws `not_leader` if one has no replica here that others may
- * read.
- */
+/** The groups of these partitions. Throws `not_leader` if one has no replica here that others may read. */
 export function presentGroups(groups: readonly Group[], partitions: readonly number[]): readonly Group[] {
   return partitions.map((partition) => {
     const group = groups[partition];

@@ -78,10 +78,7 @@ export class CommitFences {
   readonly #fences = new Map<number, Fence>();
   /** By partition: its fences, and the term of each. */
   readonly #byPartition: (Map<Fence, number> | undefined)[] = [];
-  /**
-   * By partition: no new fence begins below this revision, as a read at it was answered or soon
-   * will be.
-   */
+  /** By partition: no new fence begins below this revision, as a read at it was answered or soon will be. */
   readonly #shown: Float64Array;
   /** Begins above all ids from before a restart, so an old id never names a new fence. */
   #lastId: number;

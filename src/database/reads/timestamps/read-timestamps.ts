@@ -45,9 +45,7 @@ const SMALL_PART = 1 / 4;
 const CALM_MS = 500;
 /** How long leaders may take to show, without a fence, that they can commit. */
 const SETTLE_MS = MAX_FENCE_MS;
-/**
- * A response may take this much longer than the fence. Then a new attempt may find a new leader.
- */
+/** A response may take this much longer than the fence. Then a new attempt may find a new leader. */
 const RESPONSE_MS = 450;
 /**
  * Fences and responses get this many round trips more. A leader commits what it has, responds, is
@@ -79,10 +77,7 @@ export interface ReadTimestampsOptions extends Pick<
   readonly fences: Pick<CommitFences, 'handle'>;
   /** Calls another node. */
   readonly ask: CallNode;
-  /**
-   * How long to wait for the local replicas, if other nodes can serve the read too. By default there
-   * is no limit.
-   */
+  /** How long to wait for the local replicas, if other nodes can serve the read too. By default there is no limit. */
   readonly replicaTimeoutMs?: number;
   /** After a failure the leaders are looked up again. */
   readonly directory: Pick<LeaderCache, 'hurry'>;
@@ -106,10 +101,7 @@ export class ReadTimestamps {
    */
   readonly #complete: Float64Array;
   readonly #completeIndex: Float64Array;
-  /**
-   * By partition: the index that the local replica did not apply in time. Until it has, no read
-   * waits.
-   */
+  /** By partition: the index that the local replica did not apply in time. Until it has, no read waits. */
   readonly #missed: Float64Array;
   /** By partition: the newest call of `complete` in progress. */
   readonly #completing = new Map<number, { readonly upTo: Revision; readonly done: Promise<void> }>();
@@ -183,9 +175,7 @@ export class ReadTimestamps {
     return (isRead ? this.completeUpTo(partition) : this.#complete[partition]!) >= revision;
   }
 
-  /**
-   * The local replica has everything that will ever be at or below this revision in the partition.
-   */
+  /** The local replica has everything that will ever be at or below this revision in the partition. */
   completeUpTo(partition: number): Revision {
     // The local replica may be new, or it has not applied the index that other nodes have.
     const { appliedIndex } = this.#options.host.groups[partition]!;
