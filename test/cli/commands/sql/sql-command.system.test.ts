@@ -252,7 +252,8 @@ test('the temporary folder is private, and is gone however the command ends', as
   const directory = path.join(temporaryDirectory(t), "key=it's [a]*");
   mkdirSync(directory);
   const start = (sql: string) => {
-    const env = { ...process.env, TMPDIR: directory };
+    // A newer Node.js would keep its compile cache in the same folder.
+    const env = { ...process.env, TMPDIR: directory, NODE_DISABLE_COMPILE_CACHE: '1' };
     const child = spawn(process.execPath, [CAIRN, 'sql', ...endpoints, '--table', 'a=a', sql], { env });
     t.after(() => child.kill('SIGKILL'));
     return { child, exited: once(child, 'exit') };
