@@ -107,6 +107,16 @@ export interface MembersStatus {
   readonly waiting: number;
   readonly moving: number;
   readonly nodes: readonly (MemberEntry & NodeMoves)[];
+  /** Absent if the node runs an earlier release. */
+  readonly redundancy?: Redundancy;
+}
+
+export interface Redundancy {
+  readonly replicationFactor: number;
+  /** The copies of the partition that has the fewest. */
+  readonly copies: number;
+  /** How far `copies` is below the replication factor. It is 0 in a cluster that has never had a second node. */
+  readonly missingCopies: number;
 }
 
 /** The numbers of replicas that still have to move to a node, and away from it. */

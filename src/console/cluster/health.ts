@@ -4,12 +4,14 @@ import type {
   MemberEntry,
   NodeMoves,
   NodeStatuses,
+  Redundancy,
   ZoneStatus,
 } from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { IntegrityJson } from '../../base/integrity-json.js';
 import type { PlannedSplitJson, SplitJson } from '../../base/split-json.js';
 import { problemsOf, type NodeProblem } from '../../client/management/node-problems.js';
+import { redundancyProblem } from '../../client/management/redundancy.js';
 import { partitionsHave } from '../../client/management/split-text.js';
 import { capitalized, count } from '../parts/text.js';
 
@@ -72,6 +74,8 @@ export interface ClusterState {
   /** Partitions that still have to move, and those under way. */
   readonly waiting: number;
   readonly moving: number;
+  /** Undefined while the cluster has no map. */
+  readonly redundancy: Redundancy | undefined;
   readonly split: SplitJson | null;
   readonly plannedSplit: PlannedSplitJson | null;
   /** Null while no node has a zone. */
@@ -140,6 +144,7 @@ export function clusterState({ items, unreachable, zones, encryption }: NodeStat
     partitions,
     waiting: own.members?.waiting ?? 0,
     moving: own.members?.moving ?? 0,
+    redundancy: own.members?.redundancy,
     split: own.splits?.split ?? null,
     plannedSplit: own.splits?.planned ?? null,
     zones: zones ?? null,
@@ -157,7 +162,7 @@ function downSince(id: string, statuses: readonly ClusterStatus[]): DownSince | 
 }
 
 /** Summarizes the health in one sentence, which names the worst problem. */
-export function healthOf({ asked, nodes, partitions, waiting, moving, zones }: ClusterState): Health {
+export function healthOf({ asked, nodes, partitions, waiting, moving, zones, redundancy }: ClusterState): Health {
   const silent = nodes.filter(({ state }) => state === 'no answer').map(({ id }) => id);
   const leaderless = partitions.filter(({ leader }) => leader === null).length;
   const all = `${partitions.length} partitions`;
@@ -187,13 +192,13 @@ export function healthOf({ asked, nodes, partitions, waiting, moving, zones }: C
       advice: `Start ${listed(silent)} again. Until then, the loss of another node can make some data unavailable.`,
     };
   }
-  const problem = problems.find(({ kind }) => kind !== 'low space');
-  const warningOf = ({ summary, advice }: (typeof problems)[number]): Health => ({
+  const problem = problems.find(({ kind }) => kind !== 'low space') ?? redundancyProblem(redundancy);
+  const warningOf = ({ summary, advice }: Omit<NodeProblem, 'kind'>): Health => ({
     level: 'warning',
     sentence: summary,
     advice: quotingCommands(advice),
   });
-  if (problem !== undefined) return warningOf(problem);
+  if (problem !== null) return warningOf(problem);
   const fewest = Math.min(...partitions.map(({ replicas }) => replicas.length));
   if (waiting + moving > 0) {
     const moves = `${waiting + moving} ${waiting + moving === 1 ? 'moves' : 'move'} to other nodes`;

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import * as calls from '../../client/management/calls.js';
+import { redundancyWithout } from '../../client/management/redundancy.js';
 import { send } from '../api/request.js';
 import { managementSnippets } from '../code/admin-snippets.js';
 import { Button } from '../parts/button.js';
@@ -149,10 +150,10 @@ interface ChangeDialogProps {
 
 function ChangeDialog({ planned: { what, node }, state, onClose }: ChangeDialogProps): JSX.Element {
   const { id } = node;
-  const others = state.nodes.filter((other) => other.id !== id && other.state === 'serving').length;
+  const running = state.nodes.flatMap((other) => (other.state === 'no answer' ? [] : (other.member ?? [])));
+  const outlook = state.redundancy && redundancyWithout([id], running, state.redundancy.replicationFactor);
   const blocked = useBlocked('admin');
   const replicas = count(node.replicas, 'replica');
-  const fewer = `After that, partitions have at most ${count(others, 'replica')}.`;
   const texts = {
     drain: {
       title: `Drain ${id}`,
@@ -184,11 +185,7 @@ function ChangeDialog({ planned: { what, node }, state, onClose }: ChangeDialogP
       }}
     >
       <p>{texts.text}</p>
-      {what !== 'undrain' && others < 3 && (
-        <p class="warning">
-          Only {count(others, 'other node serves', 'other nodes serve')}. {fewer}
-        </p>
-      )}
+      {what !== 'undrain' && outlook && <p class={outlook.isReduced ? 'warning' : ''}>{outlook.text}</p>}
     </Confirm>
   );
 }

@@ -71,8 +71,13 @@ export function observeLeases(metrics: Metrics, lessor: Pick<Lessor, 'count' | '
   metrics.counterOf('cairn_etcd_leases_expired_total', help, () => lessor.expiredCount);
 }
 
-/** Adds how many partitions still have to move, each on the node that leads it. */
-export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'ledMoves'>): void {
+/** Adds how many partitions still have to move, each on the node that leads it, and how many copies are missing. */
+export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'ledMoves' | 'redundancy'>): void {
+  metrics.gaugeOf(
+    'cairn_missing_copies',
+    'The replication factor minus the copies of the partition that has the fewest; 0 if there never was a second node',
+    () => membership.redundancy?.missingCopies ?? 0,
+  );
   metrics.gauge(
     'cairn_group_moves',
     'Partitions led by this node whose replicas have to move, by state: waiting or moving',

@@ -164,3 +164,9 @@ test('the advice on an upgrade names the next step', () => {
   assert.match(advice(5, { n1: 6, n2: 7, n3: 6 })!, /All nodes can run 6: “cairn cluster upgrade”/);
   assert.equal(advice(6, { n1: 6, n2: 6 }, ['n3']), null);
 });
+
+test('missing copies are a warning, although all nodes serve', () => {
+  const redundancy = { replicationFactor: 3, copies: 2, missingCopies: 1 };
+  const health = healthOf({ ...clusterState(views({})), redundancy });
+  assert.deepEqual([health.level, health.sentence], ['warning', 'Data has only 2 copies instead of 3']);
+});

@@ -60,7 +60,7 @@ test('what has to move is told by state, also when that is nothing or the cluste
     [null, [0, 0]],
   ] as const) {
     const metrics = new Metrics();
-    observeMoves(metrics, { ledMoves });
+    observeMoves(metrics, { ledMoves, redundancy: null });
     const samples = `\ncairn_group_moves{state="waiting"} ${expected[0]}\ncairn_group_moves{state="moving"} ${expected[1]}\n`;
     assert.ok((await metrics.text()).includes(samples));
   }

@@ -3,6 +3,7 @@ import type { FeedJson } from '../../../base/feed-json.js';
 import { AuthError } from '../../../client/errors.js';
 import * as calls from '../../../client/management/calls.js';
 import { problemsOf } from '../../../client/management/node-problems.js';
+import { redundancyProblem } from '../../../client/management/redundancy.js';
 import { encryptionProgress, usesEncryption } from '../../../server/api/management/encryption-progress.js';
 import { plainByDefault } from '../../../streams/backup/backup-keys.js';
 import { callManagement, fetchFeeds, UnsupportedError, type ManagementPort } from '../../connect/call-management.js';
@@ -42,7 +43,7 @@ export async function clusterFindings(call: ManagementPort): Promise<Finding[]> 
   try {
     const overview = await fetchOverview(call);
     const zones = overview.zones === undefined ? [] : zoneFindings(overview.zones);
-    return [versionFinding(overview), ...zones, ...encryptionFindings(overview), ...nodeFindings(overview)];
+    return [versionFinding(overview), ...zones, ...encryptionFindings(overview), ...nodeFindings(overview), ...redundancyFindings(overview)];
   } catch (error) {
     if (error instanceof UsageError) throw error;
     return [{ check: VERSION_CHECK, status: 'warn', detail: messageOf(error) }];
@@ -59,6 +60,11 @@ function versionFinding(overview: Overview): Finding {
 function nodeFindings({ nodes }: Overview): Finding[] {
   const problems = nodes.flatMap(problemsOf);
   return problems.map(({ summary, advice }) => ({ check: 'nodes', status: 'warn', detail: `${summary}. ${advice}` }));
+}
+
+function redundancyFindings({ redundancy }: Overview): Finding[] {
+  const problem = redundancyProblem(redundancy);
+  return problem === null ? [] : [{ check: 'copies', status: 'warn', detail: `${problem.summary}. ${problem.advice}` }];
 }
 
 function encryptionFindings({ nodes }: Overview): Finding[] {

@@ -2,7 +2,7 @@
 // lost. So the cluster map states only who the members are. Each Raft leader derives the desired
 // placement from it and reconciles its own group, by learners and joint consensus. This file
 // handles requests that change the map, and runs the reconciliation loops of this node.
-import type { ZoneStatus } from '../../../base/cluster-json.js';
+import type { Redundancy, ZoneStatus } from '../../../base/cluster-json.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { CairnError } from '../../../base/errors.js';
 import { LOWEST_VERSION, requireFeature } from '../../../base/versions.js';
@@ -27,7 +27,7 @@ import {
   type NodeDescriptor,
   type RemovedNode,
 } from './cluster-map.js';
-import { movesOf, type Moves, type Placement } from './moves.js';
+import { movesOf, redundancyOf, type Moves, type Placement } from './moves.js';
 import { Rebalancer, type RebalancerOptions } from './rebalancer.js';
 import {
   MEMBERSHIP,
@@ -112,8 +112,15 @@ export class Membership {
 
   /** What still has to move in the whole cluster, as far as this node knows. Null without a map. */
   get moves(): Moves | null {
-    const { directory } = this.#options;
-    return this.#movesOf((group) => (group.isPresent ? placementOf(group.raft) : directory.report(group.partition)));
+    return this.#movesOf((group) => this.#placementOf(group));
+  }
+
+  /** How many copies the data has, as far as this node knows. Null without a map. */
+  get redundancy(): Redundancy | null {
+    const { host, replicationFactor } = this.#options;
+    const { goals } = this.#rebalancer;
+    const placements = host.groups.map((group) => this.#placementOf(group));
+    return goals === null ? null : redundancyOf(this.map!, replicationFactor, goals.partitions, placements);
   }
 
   /** Like `moves`, for the partitions that this node leads. The sum over all nodes is the cluster's total. */
@@ -124,6 +131,10 @@ export class Membership {
   /** The zones, and which of them may fail. Null while no node has one. */
   get zones(): ZoneStatus | null {
     return nodeZones(this.#options, this.map);
+  }
+
+  #placementOf(group: Group): Placement | null {
+    return group.isPresent ? placementOf(group.raft) : this.#options.directory.report(group.partition);
   }
 
   #movesOf(placement: (group: Group) => Placement | null): Moves | null {

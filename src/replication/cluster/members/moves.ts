@@ -1,5 +1,6 @@
-import type { NodeMoves } from '../../../base/cluster-json.js';
+import type { NodeMoves, Redundancy } from '../../../base/cluster-json.js';
 import type { LedPartition } from '../../../encoding/codec/report-protocol.js';
+import type { ClusterMap } from './cluster-map.js';
 import { wantedVoters, type DesiredPlacement } from './desired-placement.js';
 
 /** Where a group's replicas are. */
@@ -36,6 +37,28 @@ export function movesOf(goals: readonly DesiredPlacement[], placements: readonly
     for (const nodeId of going) add(nodeId, 0, 1);
   }
   return { waiting, moving, nodes };
+}
+
+/**
+ * Counts the copies of the worst partition. A replica does not count while it waits for its promotion, or while its node
+ * is marked as lost. A partition whose placement is unknown is assumed to have reached its goal.
+ */
+export function redundancyOf(
+  { nodes, removed }: ClusterMap,
+  replicationFactor: number,
+  goals: readonly DesiredPlacement[],
+  placements: readonly (Placement | null)[],
+): Redundancy {
+  const lost = nodes.filter(({ state }) => state === 'lost').map(({ nodeId }) => nodeId);
+  const counts = goals.map((goal, partition) => {
+    const placement = placements[partition];
+    if (!placement?.members.length) return goal.nodes.length;
+    const lacking = [...lost, ...moveOf(goal, placement).coming];
+    return Math.min(goal.nodes.length, placement.members.filter(({ nodeId }) => !lacking.includes(nodeId)).length);
+  });
+  const copies = Math.min(...counts);
+  const hasGrown = nodes.length + removed.length > 1;
+  return { replicationFactor, copies, missingCopies: hasGrown ? replicationFactor - copies : 0 };
 }
 
 export interface Move {

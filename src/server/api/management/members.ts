@@ -4,16 +4,16 @@ import { addressText } from '../../../replication/cluster/members/members.js';
 import type { Membership } from '../../../replication/cluster/members/membership.js';
 
 /** The part of `Membership` that the management port uses. */
-export type Members = Pick<Membership, 'request' | 'lead' | 'map' | 'moves' | 'zones'>;
+export type Members = Pick<Membership, 'request' | 'lead' | 'map' | 'moves' | 'redundancy' | 'zones'>;
 
 const NOTHING: NodeMoves = { toCome: 0, toGo: 0 };
 
 /** Null: the cluster has no map yet. */
-export function membersStatus({ map, moves }: Pick<Members, 'map' | 'moves'>): MembersStatus | null {
+export function membersStatus({ map, moves, redundancy }: Members): MembersStatus | null {
   if (map === null || moves === null) return null;
   const { waiting, moving } = moves;
   const nodes = memberEntries(map).map((node) => ({ ...node, ...(moves.nodes.get(node.id) ?? NOTHING) }));
-  return { epoch: map.epoch, waiting, moving, nodes };
+  return { epoch: map.epoch, waiting, moving, nodes, ...(redundancy && { redundancy }) };
 }
 
 export function memberEntries({ nodes }: ClusterMap): MemberEntry[] {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { firstMap } from '../../../../src/replication/cluster/members/cluster-map.js';
+import { firstMap, withoutNode, withState } from '../../../../src/replication/cluster/members/cluster-map.js';
 import type { DesiredPlacement } from '../../../../src/replication/cluster/members/desired-placement.js';
-import { moveOf, movesOf, type Placement } from '../../../../src/replication/cluster/members/moves.js';
+import { moveOf, movesOf, redundancyOf, type Placement } from '../../../../src/replication/cluster/members/moves.js';
 import { nextChange } from '../../../../src/replication/cluster/members/next-change.js';
 import {
   changedConfiguration,
@@ -85,4 +85,21 @@ test('a partition is settled exactly when there is no next change', () => {
     }),
     { numRuns: 300 },
   );
+});
+
+test('the worst partition decides how many copies are missing', () => {
+  const missing = (wanted: string, members: string, map = MAP): number =>
+    redundancyOf(map, 3, [goal('def'), goal(wanted)], [place('def'), place(members)]).missingCopies;
+  assert.equal(missing('abc', 'abc'), 0);
+  assert.equal(missing('abd', 'abc+d'), 0, 'a move keeps the old copy');
+  assert.equal(missing('abc', ''), 0, 'a new replica does not know its group yet');
+  assert.equal(missing('ab', 'ab'), 1);
+  assert.equal(missing('ab', 'a+b'), 1, 'the second of two nodes has a copy without a vote');
+  assert.equal(missing('abc', 'ab+c'), 1, 'the third copy is not complete');
+  assert.equal(missing('abd', 'abc+d', withState(MAP, 'c', 'lost')!), 1);
+});
+
+test('a single node misses copies only if its cluster has had more nodes', () => {
+  const maps = [firstMap(MAP.nodes.slice(0, 1)), withoutNode(firstMap(MAP.nodes.slice(0, 2)), 'b')!];
+  assert.deepEqual(maps.map((map) => redundancyOf(map, 3, [goal('a')], [place('a')]).missingCopies), [0, 2]);
 });

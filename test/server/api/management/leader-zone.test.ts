@@ -17,6 +17,7 @@ async function start(t: TestContext, first: ClusterMap, options: Partial<Managem
   const members: Members = {
     map,
     moves: null,
+    redundancy: null,
     zones: null,
     async request(request) {
       assert.equal(request.kind, 'leader-zone');

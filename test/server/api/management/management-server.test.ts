@@ -38,6 +38,7 @@ async function startFixture(t: TestContext): Promise<Fixture> {
   const members: Members = {
     map,
     moves: { waiting: 4, moving: 3, nodes: new Map([['n2', { toCome: 7, toGo: 0 }]]) },
+    redundancy: null,
     zones: null,
     request(question) {
       asked.push(question);

@@ -32,7 +32,7 @@ export async function startMemoryManagement(
     clock: new NodeClock(),
     random: new NodeRandom(),
     logger: SILENT_LOGGER,
-    members: { map: null, moves: null, zones: null, request: unexpected, lead: unexpected },
+    members: { map: null, moves: null, redundancy: null, zones: null, request: unexpected, lead: unexpected },
     accessCalls: memoryAccess(),
     backups: null,
     feeds: null,

@@ -3,6 +3,7 @@ import type {
   MembersStatus,
   NodeEntry,
   PartitionEntry,
+  Redundancy,
   ZoneStatus,
 } from '../../../../base/cluster-json.js';
 import type { SplitStatus } from '../../../../base/split-json.js';
@@ -48,6 +49,8 @@ export interface Overview {
   readonly zones?: ZoneStatus;
   /** Absent if all nodes run a release without splits. */
   readonly splits?: SplitStatus;
+  /** Absent if no node with the newest cluster map reports it. */
+  readonly redundancy?: Redundancy;
 }
 
 /**
@@ -83,6 +86,7 @@ export function overviewOf(
     moving: members?.moving ?? 0,
     failures,
     ...(splits && { splits }),
+    ...(members?.redundancy && { redundancy: members.redundancy }),
   };
 }
 
@@ -105,7 +109,8 @@ function groupOf(entries: readonly PartitionEntry[]): GroupView {
 /** The cluster map determines where replicas belong, so the response with the newest map is used. */
 function latestMembers(answers: readonly ClusterStatus[]): MembersStatus | null {
   const known = answers.flatMap(({ members }) => members ?? []);
-  return known.length === 0 ? null : known.reduce((best, other) => (other.epoch > best.epoch ? other : best));
+  const latest = known.filter(({ epoch }) => known.every((other) => other.epoch <= epoch));
+  return latest.find(({ redundancy }) => redundancy !== undefined) ?? latest[0] ?? null;
 }
 
 /** The cluster map also has the state of a split. */

@@ -1,6 +1,7 @@
 import type { NodeEntry, ZoneEntry, ZoneStatus } from '../../../../base/cluster-json.js';
 import type { SplitStatus } from '../../../../base/split-json.js';
 import { problemsOf } from '../../../../client/management/node-problems.js';
+import { redundancyProblem } from '../../../../client/management/redundancy.js';
 import { describeSplit, partitionCount, partitionsHave } from '../../../../client/management/split-text.js';
 import { table } from '../../../terminal/output.js';
 import { upgradeState, type GroupView, type NodeView, type Overview } from './overview.js';
@@ -63,8 +64,8 @@ function nodeTable({ nodes, zones }: Overview, isMoving: boolean, nowMs: number)
   );
 }
 
-/** Describes unreachable, damaged and slow nodes, and the consequences. Returns '' if all nodes are healthy. */
-function causes({ nodes, failures, groups, withoutLeader }: Overview): string {
+/** Describes unreachable, damaged and slow nodes, the consequences, and missing copies. Returns '' if all is well. */
+function causes({ nodes, failures, groups, withoutLeader, redundancy }: Overview): string {
   const lines = [
     ...nodes.flatMap(({ id, reason }) => (reason === undefined ? [] : `no answer from ${id}: ${reason}\n`)),
     ...failures.map(({ endpoint, reason }) => `no answer from ${endpoint}: ${reason}\n`),
@@ -78,6 +79,8 @@ function causes({ nodes, failures, groups, withoutLeader }: Overview): string {
     const subject = partitionsHave(affected, groups.length);
     lines.push(`${subject} a replica on a node that is down; ${affected === 1 ? 'it' : 'each'} still has a leader\n`);
   }
+  const problem = redundancyProblem(redundancy);
+  if (problem !== null) lines.push(`${problem.summary}. ${problem.advice}\n`);
   return lines.join('');
 }
 

@@ -162,6 +162,11 @@ const memberStatus = member({
   toCome: { ...integer, description: 'the number of replicas that still have to move to this node' },
   toGo: { ...integer, description: 'the number of replicas that still have to move away from this node' },
 });
+const redundancy = object({
+  replicationFactor: integer,
+  copies: { ...integer, description: 'the number of copies of the partition that has the fewest' },
+  missingCopies: { ...integer, description: 'replicationFactor minus copies; 0 if there never was a second node' },
+});
 
 const loss = object({
   partitions: integer,
@@ -247,7 +252,9 @@ const statusSchema = object(
         },
         moving: { ...integer, description: 'the number of partitions whose replicas are moving to other nodes now' },
         nodes: array(memberStatus),
+        redundancy,
       }),
+      required: ['epoch', 'waiting', 'moving', 'nodes'],
       type: ['object', 'null'],
       description:
         "the cluster's members and the progress of moving replicas between them; " +

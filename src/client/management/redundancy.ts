@@ -1,0 +1,35 @@
+// Describes how many copies the data has, in the same words for the `cairn` command and the console.
+
+import type { MemberEntry, Redundancy } from '../../base/cluster-json.js';
+import type { NodeProblem } from './node-problems.js';
+
+/** Null if no copy is missing, or if the nodes run a release that does not report their redundancy. */
+export function redundancyProblem(redundancy: Redundancy | undefined): Omit<NodeProblem, 'kind'> | null {
+  if (redundancy === undefined || redundancy.missingCopies === 0) return null;
+  const { copies, replicationFactor } = redundancy;
+  const remedy = `Add or undrain nodes until ${replicationFactor} are active, and wait for the data to move.`;
+  return { summary: `Data has ${copiesText(copies, replicationFactor)}`, advice: `${nextFailure(copies)} ${remedy}` };
+}
+
+/** Says what remains after the nodes `ids` are drained or removed. A cluster always keeps its last active node. */
+export function redundancyWithout(
+  ids: readonly string[],
+  members: readonly MemberEntry[],
+  replicationFactor: number,
+): { readonly isReduced: boolean; readonly text: string } {
+  const staying = members.filter(({ id, state }) => state === 'active' && !ids.includes(id));
+  const copies = Math.max(1, Math.min(replicationFactor, staying.length));
+  const text = `Without ${ids.join(', ')}, the data has ${copiesText(copies, replicationFactor)}. ${nextFailure(copies)}`;
+  return { isReduced: copies < replicationFactor, text };
+}
+
+function copiesText(copies: number, replicationFactor: number): string {
+  const text = `${copies} ${copies === 1 ? 'copy' : 'copies'}`;
+  return copies < replicationFactor ? `only ${text} instead of ${replicationFactor}` : text;
+}
+
+function nextFailure(copies: number): string {
+  if (copies > 2) return `The cluster keeps serving if ${Math.floor((copies - 1) / 2)} of these copies cannot be reached.`;
+  const loss = copies === 2 ? '' : ', and the loss of one disk can lose data';
+  return `The next failure or restart of a node can stop reads and writes${loss}.`;
+}
