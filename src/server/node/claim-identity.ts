@@ -97,6 +97,26 @@ export async function claimIdentity(
   return identity;
 }
 
+/**
+ * A removed founder that starts with an empty directory and its old `--cluster` gets a founder's identity, which its
+ * cluster rejects. Returns whether that unused directory has joined as a new member. The next opening then resets its
+ * storage. A cluster that still has a member of this name refuses, and the directory stays as it is.
+ */
+export async function joinInsteadOfFounding(options: ClaimOptions): Promise<boolean> {
+  const { hasAutomaticCount: _, mirror: __, ...founder } = readCheckedIdentity(options.disk, options)!;
+  // The new id is derived from the old id, so that an interrupted attempt can be repeated.
+  const incarnation = createHash('sha256').update(founder.incarnation).digest('hex').slice(0, 32);
+  const known = { ...founder, incarnation, members: [], logId: '' };
+  try {
+    await joinCluster({ ...options, addresses: options.join, known });
+    return true;
+  } catch (error) {
+    if (!(error instanceof CairnError) || error.code !== 'configuration') throw error;
+    options.logger.warn({ reason: error.message }, 'this node cannot join, and waits for the initial members instead');
+    return false;
+  }
+}
+
 function founderIdentity(options: ClaimOptions): NodeIdentity {
   const { partitions, highestVersion = HIGHEST_VERSION, random, clock } = options;
   const identity = createIdentity(identityOptions(options), random, clock);

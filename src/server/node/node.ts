@@ -15,7 +15,7 @@ import { campaignAfterSplit } from '../../replication/cluster/members/first-elec
 import { foundingPartitionsOf } from '../../replication/cluster/members/node-identity.js';
 import { committedSplit } from '../../replication/cluster/members/prepared-split.js';
 import type { PreparedSplit } from '../../replication/cluster/members/split-state.js';
-import { claimIdentity } from './claim-identity.js';
+import { claimIdentity, joinInsteadOfFounding } from './claim-identity.js';
 import { withRemedy } from './damage-remedy.js';
 import { withDiscovered } from './discover-options.js';
 import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
@@ -156,7 +156,11 @@ async function startServices(
 
   await startLayers(layers);
   const onMemberCall = watchForFormerPeers(options, local, { ...context, ...cluster }, isNewAndAlone);
-  await listen(options, links, host, cluster.membership, onMemberCall);
+  const isUnusedFounder = known.missingMembers.length > 0 && host.allGroups.every(({ raft }) => raft.term === 0);
+  const claim = { ...options, own: ownAddress(options, [], options.peerPort), disk: options.disk.blocking };
+  // After the join, no peer may see the former identity.
+  if (isUnusedFounder && options.join.length > 0 && (await joinInsteadOfFounding(claim))) options.onReopen();
+  else await listen(options, links, host, cluster.membership, onMemberCall);
   void services.integrity.scrub.start();
   const campaigns = finished && campaignAfterSplit(host, options.clock, finished.leadsMeta === true);
   onMapChanged = () => splits.participant.reconcile();

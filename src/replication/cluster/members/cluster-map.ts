@@ -110,7 +110,8 @@ export function nonMemberReason(map: ClusterMap, { nodeId, incarnation }: Remove
     return `node "${nodeId}" was removed from this cluster; with an empty data directory and --join it can join again`;
   }
   return known === undefined
-    ? `node "${nodeId}" is not a member of this cluster; a new node needs an empty data directory and --join`
+    ? `node "${nodeId}" is not a member of this cluster; a new node needs an empty data directory and --join, ` +
+        'in place of any --cluster'
     : `node "${nodeId}" had another data directory (expected directory id ${known.incarnation}, ` +
         `found ${incarnation}): a node that lost its disk cannot continue as the old member; ` +
         `remove it ("cairn node remove ${nodeId}"), then let it join again`;
