@@ -29,7 +29,8 @@ function copiesText(copies: number, replicationFactor: number): string {
 }
 
 function nextFailure(copies: number): string {
-  if (copies > 2) return `The cluster keeps serving if ${Math.floor((copies - 1) / 2)} of these copies cannot be reached.`;
+  if (copies > 2)
+    return `The cluster keeps serving if ${Math.floor((copies - 1) / 2)} of these copies cannot be reached.`;
   const loss = copies === 2 ? '' : ', and the loss of one disk can lose data';
   return `The next failure or restart of a node can stop reads and writes${loss}.`;
 }

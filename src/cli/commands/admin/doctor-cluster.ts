@@ -43,7 +43,13 @@ export async function clusterFindings(call: ManagementPort): Promise<Finding[]> 
   try {
     const overview = await fetchOverview(call);
     const zones = overview.zones === undefined ? [] : zoneFindings(overview.zones);
-    return [versionFinding(overview), ...zones, ...encryptionFindings(overview), ...nodeFindings(overview), ...redundancyFindings(overview)];
+    return [
+      versionFinding(overview),
+      ...zones,
+      ...encryptionFindings(overview),
+      ...nodeFindings(overview),
+      ...redundancyFindings(overview),
+    ];
   } catch (error) {
     if (error instanceof UsageError) throw error;
     return [{ check: VERSION_CHECK, status: 'warn', detail: messageOf(error) }];

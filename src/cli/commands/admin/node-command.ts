@@ -1,8 +1,9 @@
 import type { Command } from 'commander';
 import { setTimeout as after } from 'node:timers/promises';
-import type { MemberEntry } from '../../../base/cluster-json.js';
+import type { ClusterStatus, MemberEntry } from '../../../base/cluster-json.js';
 import type { NodeChange } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
+import { redundancyWithout } from '../../../client/management/redundancy.js';
 import {
   addManagementOptions,
   callManagement,
@@ -11,12 +12,14 @@ import {
 } from '../../connect/call-management.js';
 import { NotServingError, UsageError } from '../../exit-code.js';
 import { wholeValue } from '../../input/numbers.js';
-import { say, writeRows, type Terminal } from '../../terminal/output.js';
+import { say, warn, writeRows, type Terminal } from '../../terminal/output.js';
+import { confirm } from '../../terminal/questions.js';
 import { defineVerify } from './cluster/verify.js';
 
-type Options = ManagementOptions & { readonly wait?: boolean };
+type Options = ManagementOptions & { readonly wait?: boolean; readonly yes?: true };
 
 const POLL_MS = 500;
+const YES_HELP = 'do not ask at a terminal, even if the data is left with too few copies';
 
 export function defineNode(node: Command, terminal: Terminal): void {
   node.addHelpText(
@@ -53,14 +56,19 @@ Examples:
       wholeValue(1, 100),
     )
     .action((id: string, weight: number, options: Options) => change(terminal, options, { id, weight }));
-  add('drain <node>', 'move all data to other nodes; the node stays a member').action((id: string, options: Options) =>
-    change(terminal, options, { id, state: 'draining' }),
-  );
+  add('drain <node>', 'move all data to other nodes; the node stays a member')
+    .option('-y, --yes', YES_HELP)
+    .action(async (id: string, options: Options) => {
+      const status = await requireAdmin(callManagement(options, calls.getCluster), 'draining a node');
+      await confirmCopies(terminal, options, status, 'Drain', [id]);
+      await change(terminal, options, { id, state: 'draining' });
+    });
   add('undrain <node>', 'let a drained node hold data again').action((id: string, options: Options) =>
     change(terminal, options, { id, state: 'active' }),
   );
   add('remove <node...>', 'move all data to other nodes, then remove the nodes from the cluster')
     .option('--no-wait', 'do not wait for the data to move; the move continues in the background')
+    .option('-y, --yes', YES_HELP)
     .action((ids: string[], options: Options) => remove(terminal, options, ids));
   add('lead <node> <partition>', 'make a node the leader of a partition; it must have a voting replica').action(
     (id: string, partition: string, options: Options) => lead(terminal, options, id, partition),
@@ -85,7 +93,8 @@ async function lead(terminal: Terminal, options: Options, node: string, partitio
 }
 
 async function remove(terminal: Terminal, options: Options, given: readonly string[]): Promise<void> {
-  const { nodeId, members } = await requireAdmin(callManagement(options, calls.getCluster), 'removing a node');
+  const status = await requireAdmin(callManagement(options, calls.getCluster), 'removing a node');
+  const { nodeId, members } = status;
   let nodes: readonly MemberEntry[] = members?.nodes ?? [];
   const isMember = (id: string): boolean => nodes.some((node) => node.id === id);
   // A misspelled name comes first, so that it fails before any node begins to leave.
@@ -96,13 +105,19 @@ async function remove(terminal: Terminal, options: Options, given: readonly stri
         'pass --management with a node that stays',
     );
   }
+  await confirmCopies(terminal, options, status, 'Remove', ids);
   for (const id of ids) ({ nodes } = await callManagement(options, calls.removeNode(id)));
   if (options.wait !== false) {
     say(terminal, `moving the data of ${ids.join(', ')} to other nodes; Ctrl-C does not stop this`);
+    let said = '';
     while (ids.some(isMember)) {
       await after(POLL_MS);
       try {
-        nodes = (await callManagement(options, calls.getCluster)).members!.nodes;
+        const current = await callManagement(options, calls.getCluster);
+        nodes = current.members!.nodes;
+        const awaited = awaitedByRemoval(current, ids.filter(isMember));
+        if (awaited !== said && ids.some(isMember)) say(terminal, `waiting for ${awaited}`);
+        said = awaited;
       } catch (error) {
         if (!(error instanceof NotServingError) || !ids.includes(nodeId)) throw error;
         // A node ends its process when it has left. So if the leaving node stops responding, it has left.
@@ -112,6 +127,53 @@ async function remove(terminal: Terminal, options: Options, given: readonly stri
     for (const id of ids) say(terminal, `${id} has left the cluster`);
   }
   await show(terminal, options, nodes);
+}
+
+/** Says how many copies remain without these nodes. If the change costs a copy, a user at a terminal must agree. */
+async function confirmCopies(
+  terminal: Terminal,
+  options: Options,
+  status: ClusterStatus,
+  verb: string,
+  ids: readonly string[],
+): Promise<void> {
+  const { nodes = [], redundancy } = status.members ?? {};
+  const active = nodes.filter(({ state }) => state === 'active').map(({ id }) => id);
+  const staying = active.filter((id) => !ids.includes(id));
+  // The cluster rejects an unknown name and its last active node, with a better message.
+  if (ids.some((id) => !nodes.some((node) => node.id === id)) || (active.length === 1 && staying.length === 0)) return;
+  // An earlier release does not report its replication factor.
+  const factor = redundancy?.replicationFactor ?? Math.max(1, ...status.partitions.map(({ voters }) => voters.length));
+  const { isReduced, text } = redundancyWithout(ids, nodes, factor);
+  (isReduced ? warn : say)(terminal, text);
+  for (const { id, state } of status.nodes)
+    if (state === 'not_reached' && staying.includes(id)) warn(terminal, `${id} is already unreachable`);
+  const isAtTerminal = [terminal.stdin, terminal.stdout, terminal.stderr].every(({ isTTY }) => isTTY === true);
+  if (isReduced && staying.length < active.length && isAtTerminal)
+    await confirm(terminal, options, `${verb} ${ids.join(', ')}?`);
+}
+
+/** Completes the sentence "waiting for". Obstacles that need an operator come first. */
+export function awaitedByRemoval(
+  { nodes, partitions, members, splits }: ClusterStatus,
+  ids: readonly string[],
+): string {
+  const names = (some: readonly { id: string }[]): string => some.map(({ id }) => id).join(', ');
+  const down = nodes.filter(({ state }) => state === 'not_reached');
+  const unreachable = down.length === 0 ? '' : ` (unreachable: ${names(down)})`;
+  if (partitions.some(({ leader }) => leader === null))
+    return `each partition to have a leader, which needs a majority of its replicas${unreachable}`;
+  const kept = members!.nodes.filter(({ id, state }) => ids.includes(id) && state !== 'leaving');
+  if (kept.length > 0) return `${names(kept)} to be marked as leaving; after an undrain, end this command`;
+  const targets = members!.nodes.filter(({ toCome }) => toCome > 0);
+  for (const { id, state, slow } of nodes.filter((node) => targets.some((target) => target.id === node.id))) {
+    if (state === 'not_reached') return `${id}, which must receive data but is unreachable: start or remove ${id}`;
+    if (slow?.cause === 'disk_full' && !slow.isRecovering) return `free disk space on ${id}, which must receive data`;
+  }
+  if (splits?.split && splits.split.stage !== 'waiting') return 'a split to finish; `cairn cluster status` shows it';
+  if (targets.length > 0) return `the data to be copied to ${names(targets)}${unreachable}`;
+  if (members!.moving > 0) return `the other replicas to take over${unreachable}`;
+  return `${ids.join(', ')} to finish the last requests, after any --shutdown-notice${unreachable}`;
 }
 
 async function show(terminal: Terminal, { output }: Options, nodes: readonly MemberEntry[]): Promise<void> {

@@ -101,5 +101,8 @@ test('the worst partition decides how many copies are missing', () => {
 
 test('a single node misses copies only if its cluster has had more nodes', () => {
   const maps = [firstMap(MAP.nodes.slice(0, 1)), withoutNode(firstMap(MAP.nodes.slice(0, 2)), 'b')!];
-  assert.deepEqual(maps.map((map) => redundancyOf(map, 3, [goal('a')], [place('a')]).missingCopies), [0, 2]);
+  assert.deepEqual(
+    maps.map((map) => redundancyOf(map, 3, [goal('a')], [place('a')]).missingCopies),
+    [0, 2],
+  );
 });
