@@ -63,7 +63,7 @@ import { readPasswordFile } from './platform/secrets/password-file.js';
 import { readNodeKeys } from './platform/secrets/read-keys.js';
 import { NodeSinks } from './platform/sinks/node-sinks.js';
 import { ThrottledWarnings } from './replication/peers/throttled-warnings.js';
-import { sleep } from './ports/backoff.js';
+import { Shutdown } from './server/node/shutdown.js';
 import type { NodeService } from './database/service/node-service.js';
 
 export interface RunningNode {
@@ -113,8 +113,6 @@ const VERSION = (
   JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
 ).version;
 
-/** How long a node that shuts down waits until others lead its groups. */
-const HAND_OVER_MS = 3000;
 /** How long the sockets may take to close when the disk hangs. */
 const CLOSING_MS = 500;
 /** An edge ends the threads of a pool that has had no job for this long. */
@@ -171,6 +169,7 @@ export async function startNode(
     open.push(() => executor.close());
     let node: ReopeningNode | null = null;
     let clients: ClientListeners | null = null;
+    let shutdown: Shutdown | null = null;
     const descriptors = new DescriptorReserve(logger, () => node?.current.engine.damage.liveTables().length ?? 0);
     open.push(() => descriptors.close());
     const foreignKeys = config.jwtKeys === '' ? null : await JwtKeys.open(config.jwtKeys, logger, clock);
@@ -193,6 +192,7 @@ export async function startNode(
       },
       about: () => ({ version: VERSION, startedAtMs: startedAtMs(), httpLibrary: httpServer.description }),
       onHangingDisk: () => endHangingProcess(ports, clients, node),
+      prepareRemoval: (epoch) => shutdown?.prepareRemoval(epoch) ?? true,
       onRemoved,
     });
     const directoryToken = new AdminToken(config.dataDir, keys !== undefined && keys.writingId !== PLAIN);
@@ -207,7 +207,8 @@ export async function startNode(
     const level = isTerminal === true ? 'debug' : 'info';
     logger[level]({ reason, ...(caveat !== '' && { caveat }) }, `the HTTP port uses ${description}`);
     await startServing(parts, node, clients, plugins);
-    return runningNode(config, clock, node, clients, audit, closeAll);
+    shutdown = new Shutdown({ ...config, node, clients, clock, onFatal });
+    return runningNode(shutdown, node, clients, audit, closeAll);
   } catch (error) {
     await closeAll();
     throw error;
@@ -515,8 +516,7 @@ async function openAuditLog({ auditLog, nodeId }: Config, clock: NodeClock, logg
 }
 
 function runningNode(
-  config: Config,
-  clock: NodeClock,
+  shutdown: Shutdown,
   node: ReopeningNode,
   served: ClientListeners,
   audit: AuditLog | null,
@@ -547,14 +547,7 @@ function runningNode(
     reopen: () => node.reopen(),
     reopenAuditLog: () => audit?.reopen(),
     async stop() {
-      if (!(await node.settle())) return closeAll();
-      const { localService, host, membership } = node.current;
-      localService.drain();
-      served.retire();
-      // A removed node reaches no peer, so each request that it accepted would only time out.
-      const noticeMs = membership.isRemoved ? 0 : config.shutdownNoticeMs;
-      await Promise.all([host.leadership.handOver(HAND_OVER_MS), sleep(clock, noticeMs)]);
-      await served.drain(config.shutdownTimeoutMs);
+      await shutdown.stop();
       await closeAll();
     },
   };

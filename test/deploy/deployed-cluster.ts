@@ -80,6 +80,11 @@ export class DeployedCluster {
     return this.#servers.get(name)!.stop(signal);
   }
 
+  /** Resolves with the exit code of a node that stops by itself. */
+  exited(name: NodeName): Promise<number | null> {
+    return this.#servers.get(name)!.exited;
+  }
+
   async isReady(name: NodeName): Promise<boolean> {
     return (await this.#ask(name, '/readyz')).status === 200;
   }

@@ -210,9 +210,9 @@ export class NodeService implements LocalService {
     this.#isReopening = this.readiness().ready;
   }
 
-  /** From now on the node is not ready, but it still serves calls. */
-  drain(): void {
-    this.#draining = true;
+  /** From now on the node is not ready, but it still serves calls. `false` reverses this. */
+  drain(isDraining: boolean = true): void {
+    this.#draining = isDraining;
   }
 }
 

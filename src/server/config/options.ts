@@ -233,7 +233,8 @@ export const OPTIONS = {
     placeholder: '<duration>',
     defaultText: '0s',
     help:
-      'how long the node keeps serving after SIGTERM. During this time /readyz responds with 503, ' +
+      'how long the node keeps serving after SIGTERM, or before its removal. ' +
+      'During this time /readyz responds with 503, ' +
       'so that load balancers stop using the node',
     parse: durationMs(0),
   },

@@ -61,6 +61,8 @@ export interface NodeOptions
   readonly feeds?: Pick<FeedsOptions, 'sinks'>;
   /** Where the cluster finds its source while it is a mirror. */
   readonly mirrorFrom?: MirrorFrom | undefined;
+  /** See shutdown.ts. If it is absent, this node does not wait for the clients of any node that leaves. */
+  readonly prepareRemoval?: (epoch: number) => boolean;
   /** The node was removed from its cluster and must be stopped. */
   readonly onRemoved: () => void;
   /** Makes new client requests wait at the ports. `drained` resolves when the requests in progress are answered. */

@@ -84,9 +84,11 @@ export interface ClientListeners {
    */
   prepare(node: Node): () => void;
   /** Keeps serving, including new connections, but closes each HTTP connection after its next response. */
-  retire(): void;
+  retire(isRetired?: boolean): void;
   /** Takes no more requests. Resolves when those in progress are answered or the time is over. */
   drain(timeoutMs: number): Promise<void>;
+  /** Like `drain`, but the management port stays open. */
+  drainData(timeoutMs: number): Promise<void>;
   /** Reads the files of the certificate again for the HTTP ports. */
   renewCertificate(): Promise<void>;
   /** Ends all connections at once. */
@@ -336,19 +338,27 @@ function listenersOf(
   servers: Servers,
 ): Omit<ClientListeners, 'prepare' | 'close'> {
   const { http, tcp, etcd, management } = servers;
+  let drained: Promise<void> | undefined;
+  const drainData = (timeoutMs: number): Promise<void> => (drained ??= drain(served.node, options, servers, timeoutMs));
   return {
     httpPort: http.port,
     clientPort: tcp.port,
     managementPort: management.port,
     etcdPort: etcd?.port ?? null,
-    retire() {
-      http.retire();
-      management.retire();
+    retire(isRetired) {
+      http.retire(isRetired);
+      management.retire(isRetired);
     },
     renewCertificate: async () => {
       await Promise.all([http.renew(), management.renew()]);
     },
-    drain: (timeoutMs) => drain(served.node, options, servers, timeoutMs),
+    drainData,
+    async drain(timeoutMs) {
+      const overMs = options.clock.monotonicMs() + timeoutMs;
+      await drainData(timeoutMs);
+      // The management port closes last, so that readyz can report the shutdown.
+      await management.drain(Math.max(0, overMs - options.clock.monotonicMs()));
+    },
   };
 }
 
@@ -358,7 +368,7 @@ async function drain(
   servers: Servers,
   timeoutMs: number,
 ): Promise<void> {
-  const { http, tcp, etcd, management } = servers;
+  const { http, tcp, etcd } = servers;
   const overMs = clock.monotonicMs() + timeoutMs;
   const leftMs = (): number => Math.max(0, overMs - clock.monotonicMs());
   const drainData = (limitMs: number): Promise<void> => {
@@ -368,8 +378,6 @@ async function drain(
   // Plugins need the client port to finish their calls and release their locks, so it closes after them.
   const afterPlugins = plugins?.stop(timeoutMs * PLUGINS_SHARE_OF_SHUTDOWN).then(() => drainData(leftMs()));
   await Promise.all([afterPlugins ?? drainData(timeoutMs), http.drain(timeoutMs), etcd?.drain(timeoutMs)]);
-  // The management port closes last, so that readyz can report the shutdown.
-  await management.drain(leftMs());
 }
 
 function startFirstAdministrator({ accessCalls, clock, logger }: SharedOptions, password: string): { close(): void } {

@@ -25,6 +25,8 @@ export interface MembershipControllerOptions extends Pick<ClusterContext, 'host'
 
 /** The message to log about a node after a change of the map. */
 type NodeEvent = readonly [nodeId: string, what: string];
+/** Tells a leaving node to drain its clients, and resolves with whether it has finished. */
+type DrainCheck = (nodeId: string, epoch: number) => Promise<boolean>;
 
 /**
  * The leader of the meta group runs this control loop over the cluster map: it makes the first map,
@@ -32,9 +34,11 @@ type NodeEvent = readonly [nodeId: string, what: string];
  */
 export class MembershipController {
   readonly #options: MembershipControllerOptions;
+  readonly #isDrained: DrainCheck | undefined;
 
-  constructor(options: MembershipControllerOptions) {
+  constructor(options: MembershipControllerOptions, isDrained?: DrainCheck) {
     this.#options = options;
+    this.#isDrained = isDrained;
   }
 
   async reconcile(): Promise<void> {
@@ -57,9 +61,11 @@ export class MembershipController {
     // This comes last, as it can fail while a partition has no quorum.
     const leaving = seen.nodes.filter(({ state }) => state === 'leaving');
     const holders = leaving.length === 0 ? null : await this.#holders();
-    const left = leaving.find(({ nodeId }) => holders?.has(nodeId) === false);
-    if (left !== undefined) {
-      await this.#change(seen, withoutNode(seen, left.nodeId)!, [[left.nodeId, 'has left the cluster']]);
+    for (const { nodeId } of leaving) {
+      if (holders?.has(nodeId) !== false) continue;
+      if (this.#isDrained !== undefined && !(await this.#isDrained(nodeId, seen.epoch))) continue;
+      await this.#change(seen, withoutNode(seen, nodeId)!, [[nodeId, 'has left the cluster']]);
+      return;
     }
   }
 

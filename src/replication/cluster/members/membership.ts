@@ -54,6 +54,8 @@ export interface MembershipOptions
   readonly clusterId: string;
   /** What the map should say of this node. */
   readonly descriptor: () => NodeDescriptor;
+  /** Begins to drain the clients of this node, and returns whether that has finished. */
+  readonly prepareRemoval?: (epoch: number) => boolean;
   /** This node was removed from the cluster, so its process may end. */
   readonly onRemoved: () => void;
 }
@@ -83,7 +85,7 @@ export class Membership {
     this.#endpoint = new RpcEndpoint(options, MEMBERSHIP, RPC_TIMEOUT_MS, (request, from) =>
       this.handle(request, from),
     );
-    this.#controller = new MembershipController(options);
+    this.#controller = new MembershipController(options, options.prepareRemoval && this.#isDrained.bind(this));
     this.#rebalancer = new Rebalancer(options);
   }
 
@@ -178,6 +180,7 @@ export class Membership {
     if (request.kind === 'join' && request.nodeId === from) return this.request(request);
     if (request.kind === 'gone') return this.#gone(request.members);
     if (request.kind === 'lead') return this.#lead(request);
+    if (request.kind === 'leave') return { isDrained: this.#options.prepareRemoval?.(request.epoch) ?? true };
     const map = await this.#options.map.change((current) => {
       if (request.kind === 'join') {
         this.#refuseTooEarly(request.nodeId, current);
@@ -342,6 +345,12 @@ export class Membership {
       );
       this.#left.set(group, this.#options.clock.monotonicMs() + KEPT_MS);
     }
+  }
+
+  /** A node that is down, or that does not know the request, must not delay its removal. */
+  async #isDrained(nodeId: string, epoch: number): Promise<boolean> {
+    const response = await this.#endpoint.call(nodeId, { kind: 'leave', epoch }).catch(() => ({ isDrained: true }));
+    return 'isDrained' in response && response.isDrained;
   }
 
   /** Called when peers reject this node as removed. The node no longer has any replica. */

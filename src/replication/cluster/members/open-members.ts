@@ -34,6 +34,7 @@ export interface MembersOptions extends ClusterContext {
   readonly zone?: string;
   readonly deadAfterMs?: number;
   readonly foundingPartitions: number;
+  readonly prepareRemoval?: (epoch: number) => boolean;
   readonly onRemoved: () => void;
   readonly onMapChanged: () => void;
 }

@@ -21,6 +21,8 @@ export type MembershipRequest =
    * Makes the node lead the partition. Sent to that node, to keep the leadership, and to the leader, to transfer it.
    */
   | { readonly kind: 'lead'; readonly partition: number; readonly nodeId: string }
+  /** Tells a leaving node without replicas to drain its clients. A node of an earlier release rejects this. */
+  | { readonly kind: 'leave'; readonly epoch: number }
   /** A node that may have been removed from these groups sends this to their leaders. */
   | { readonly kind: 'gone'; readonly members: readonly (readonly [group: number, member: MemberId])[] };
 
@@ -47,8 +49,8 @@ export interface LeadResponse {
 }
 
 /** Requests that need the leader of the meta group. */
-export type MapRequest = Exclude<MembershipRequest, { readonly kind: 'gone' | 'lead' }>;
-export type MembershipResponse = ClusterResponse | GoneResponse | LeadResponse;
+export type MapRequest = Exclude<MembershipRequest, { readonly kind: 'gone' | 'lead' | 'leave' }>;
+export type MembershipResponse = ClusterResponse | GoneResponse | LeadResponse | { readonly isDrained: boolean };
 
 export const MEMBERSHIP: Rpc<MembershipRequest, MembershipResponse> = jsonRpc(peerWire.Rpc.MEMBERSHIP, 'members', {
   join: ({ nodeId, incarnation, host, port, clientPort, highestVersion, zone }) =>
@@ -61,6 +63,7 @@ export const MEMBERSHIP: Rpc<MembershipRequest, MembershipResponse> = jsonRpc(pe
   weight: ({ nodeId, weight }) => isName(nodeId) && typeof weight === 'number',
   'leader-zone': ({ zone }) => zone === null || typeof zone === 'string',
   lead: ({ nodeId, partition }) => isName(nodeId) && Number.isSafeInteger(partition),
+  leave: ({ epoch }) => Number.isSafeInteger(epoch),
   gone: ({ members }) => Array.isArray(members) && members.every(isMember),
 });
 

@@ -20,9 +20,9 @@ export interface HttpServer {
   readonly port: number;
   /**
    * From now on each answer closes its connection, and watches end. New connections are still
-   * accepted.
+   * accepted. `false` reverses this.
    */
-  retire(): void;
+  retire(isRetired?: boolean): void;
   /**
    * Stops listening, and closes each connection with its next answer. Resolves when all requests
    * are answered or `timeoutMs` have passed.
@@ -53,8 +53,8 @@ export async function openServer(
   return {
     port: served.port,
     renew: () => served.renew(),
-    retire() {
-      context.draining = true;
+    retire(isRetired = true) {
+      context.draining = isRetired;
     },
     async drain(timeoutMs) {
       context.draining = true;

@@ -91,7 +91,14 @@ export async function startApi(
       skip: () => change('feed'),
       delete: () => change('feed'),
     },
-    members: { map: null, moves: null, redundancy: null, zones: null, request: () => change('request'), lead: () => change('lead') },
+    members: {
+      map: null,
+      moves: null,
+      redundancy: null,
+      zones: null,
+      request: () => change('request'),
+      lead: () => change('lead'),
+    },
     compact: () => change('compact'),
     settings: { restore: () => change('setting') },
   });
