@@ -19,8 +19,8 @@ export function redundancyWithout(
 ): { readonly isReduced: boolean; readonly text: string } {
   const staying = members.filter(({ id, state }) => state === 'active' && !ids.includes(id));
   const copies = Math.max(1, Math.min(replicationFactor, staying.length));
-  const text = `Without ${ids.join(', ')}, the data has ${copiesText(copies, replicationFactor)}. ${nextFailure(copies)}`;
-  return { isReduced: copies < replicationFactor, text };
+  const remaining = `Without ${ids.join(', ')}, the data has ${copiesText(copies, replicationFactor)}`;
+  return { isReduced: copies < replicationFactor, text: `${remaining}. ${nextFailure(copies)}` };
 }
 
 function copiesText(copies: number, replicationFactor: number): string {

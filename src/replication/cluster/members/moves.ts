@@ -40,8 +40,8 @@ export function movesOf(goals: readonly DesiredPlacement[], placements: readonly
 }
 
 /**
- * Counts the copies of the worst partition. A replica does not count while it waits for its promotion, or while its node
- * is marked as lost. A partition whose placement is unknown is assumed to have reached its goal.
+ * Counts the copies of the worst partition. A replica does not count while it waits for its promotion, or while its
+ * node is marked as lost. A partition whose placement is unknown is assumed to have reached its goal.
  */
 export function redundancyOf(
   { nodes, removed }: ClusterMap,
