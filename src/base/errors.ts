@@ -128,6 +128,9 @@ export function errorOrThrow(error: unknown): CairnError {
   throw error;
 }
 
+/** The node has ended a request because its client is too slow. Despite its code, this is no failure of the node. */
+export class SlowClientError extends CairnError {}
+
 /** Bytes on disk that fail their checksum or break their format. */
 export class CorruptionError extends CairnError {
   override readonly name: string = 'CorruptionError';

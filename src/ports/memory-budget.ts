@@ -12,7 +12,7 @@
 // Work is thus granted at most the budget, plus one share for each stage. Memory that cannot wait, such as the response
 // to a write that has taken effect, is counted too. It *overcommits* the budget, which delays all other large work.
 
-import { CairnError } from '../base/errors.js';
+import { CairnError, SlowClientError } from '../base/errors.js';
 import { AdmissionQueue, type Caller, type QueuedRequest } from './admission-queue.js';
 import type { Clock, Timer } from './clock.js';
 import type { Connection } from './network.js';
@@ -396,7 +396,7 @@ export class MemoryBudget {
       this.evictions++;
       this.release(share);
       evict(
-        new CairnError(
+        new SlowClientError(
           'overloaded',
           'the request was cancelled, because the client was too slow while other requests waited for memory; retry',
         ),

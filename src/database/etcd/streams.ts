@@ -14,6 +14,8 @@ export interface ResponseStream<Response> {
   send(response: Fields<Response> | Outgoing<Response>): void;
   /** Resolves when the client has read enough of what was sent, or the stream has closed. Null if there is room now. */
   whenWritable(): Promise<void> | null;
+  /** Tells the metrics of an error that does not end the call, such as the rejection of one watcher. */
+  reportFailure?(error: unknown): void;
   /** Ends the call after the responses that were sent. */
   end(error: CairnError | null): void;
 }

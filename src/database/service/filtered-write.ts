@@ -94,6 +94,11 @@ export class FilteredWriteStep {
     this.#unfinished = new Set(position?.unfinished?.digests);
   }
 
+  /** The errors that have interrupted writes of this step. Its result does not list them. */
+  get errors(): readonly CairnError[] {
+    return this.#writes.errors;
+  }
+
   /** Selects the next keys, and writes them unless the run is dry. */
   async run(): Promise<StepResult> {
     if (this.#request.isDry) {

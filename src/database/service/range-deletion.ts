@@ -26,6 +26,8 @@ export interface DeletionStep {
   readonly upTo: Revision;
   /** The next step begins after this key. It is null after the last step. */
   readonly lastKey: Uint8Array | null;
+  /** The error that has ended the step early. */
+  readonly failure?: CairnError;
 }
 
 type DeletionService = Pick<Service, 'openScan' | 'write' | 'partitionCount'>;
@@ -99,7 +101,7 @@ export async function deleteStep(
       ]);
       deleted += count;
       if (failure !== null && lastKey === null) throw failure;
-      if (failure !== null) return { deleted, upTo, lastKey };
+      if (failure !== null) return { deleted, upTo, lastKey, failure };
       lastKey = page.lastKey;
       if (isFull || (next !== null && clock.monotonicMs() >= endMs)) return { deleted, upTo, lastKey };
       page = caller.isOpen ? next : null;

@@ -102,7 +102,7 @@ export function isErrorCode(code: string): code is ErrorCode {
 }
 
 /** A node of a later version may send a code that this one does not know. */
-function knownCode(code: ErrorCode): ErrorCode {
+export function knownCode(code: ErrorCode): ErrorCode {
   return isErrorCode(code) ? code : 'internal';
 }
 

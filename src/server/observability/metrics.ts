@@ -45,6 +45,12 @@ export class Metrics {
   #ofNode: readonly string[] = [];
 
   constructor() {
+    const partial = 'Server errors behind a successful status, such as a batch with failed keys or a broken stream';
+    this.counter('cairn_partial_failures_total', partial, ['protocol', 'kind', 'code'], () =>
+      this.traffic.series.flatMap(({ protocol, label: kind, partialFailures }) =>
+        Array.from(partialFailures, ([code, value]) => ({ labels: { protocol, kind, code }, value })),
+      ),
+    );
     this.histogram('cairn_log_write_duration_seconds', 'Time that a synced write of the write-ahead log takes', () => [
       [{}, this.#logWrites],
     ]);

@@ -39,6 +39,8 @@ export class RequestSeries {
   readonly label: string;
   readonly traffic: RequestKind['traffic'];
   readonly durations = new Durations();
+  /** The server errors of requests that are counted as successes, by error code. */
+  readonly partialFailures = new Map<string, number>();
   aborted = 0;
   #ok = 0;
   readonly #others = new Map<RequestOutcome, number>();
@@ -57,6 +59,10 @@ export class RequestSeries {
       return;
     } else this.#others.set(outcome, (this.#others.get(outcome) ?? 0) + count);
     this.durations.observe(durationMs, count);
+  }
+
+  countPartialFailure(code: string): void {
+    this.partialFailures.set(code, (this.partialFailures.get(code) ?? 0) + 1);
   }
 
   get outcomes(): [RequestOutcome, number][] {
@@ -91,7 +97,7 @@ export interface TrafficTotals {
   /** The number of requests in each bucket of `Durations`. */
   readonly reads: Float64Array;
   readonly writes: Float64Array;
-  /** Requests that the node could not carry out: 5xx, or its code in the binary protocol. */
+  /** Requests that the node could not carry out: 5xx, its code in other protocols, or a partial failure. */
   readonly errors: number;
 }
 
@@ -104,14 +110,19 @@ export class Traffic {
     this.#protocols.push([requests, statusOf]);
   }
 
+  get series(): RequestSeries[] {
+    return this.#protocols.flatMap(([requests]) => requests.all);
+  }
+
   totals(): TrafficTotals {
     const [reads, writes] = [noCounts(), noCounts()];
     let errors = 0;
     for (const [requests, statusOf] of this.#protocols) {
-      for (const { traffic, durations, outcomes } of requests.all) {
+      for (const { traffic, durations, outcomes, partialFailures } of requests.all) {
         if (traffic === 'management') continue;
         if (traffic !== 'other') durations.addTo(traffic === 'read' ? reads : writes);
         for (const [outcome, count] of outcomes) if (statusOf(outcome) >= 500) errors += count;
+        for (const count of partialFailures.values()) errors += count;
       }
     }
     return { reads, writes, errors };

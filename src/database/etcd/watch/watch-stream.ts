@@ -213,7 +213,16 @@ export class WatchStream implements RequestHandler<WatchRequest> {
       return `invalid watch ID: it must not be -1, and its absolute value must be below ${Number.MAX_SAFE_INTEGER}`;
     }
     const options = { ranges: [watchedRangeOf(span)], since: 0, withState: false, withPrevious: prevKv, isEtcd: true };
-    return this.#options.service.openWatch(options).catch(cancelReasonOf);
+    return this.#options.service.openWatch(options).catch((error: unknown) => this.#cancelReasonOf(error));
+  }
+
+  /** Throws an error that concerns the whole stream. */
+  #cancelReasonOf(error: unknown): string {
+    const { code, message } = errorOrThrow(error);
+    if (code === 'forbidden') return PERMISSION_DENIED;
+    if (code !== 'overloaded') throw error;
+    this.#stream.reportFailure?.(error);
+    return message;
   }
 
   async #start(
@@ -287,7 +296,7 @@ export class WatchStream implements RequestHandler<WatchRequest> {
 
   /** A Range and a new watcher can both use the `compact_revision` that this reports. */
   async #explain(error: CairnError): Promise<Fields<WatchResponse>> {
-    if (error.code !== 'history_gone') return { cancelReason: cancelReasonOf(error) };
+    if (error.code !== 'history_gone') return { cancelReason: this.#cancelReasonOf(error) };
     const first = Number(error.extra?.['minRevision'] ?? this.#revision) + 1;
     let position = await this.#position('stale');
     if (position.revision < first) position = await this.#position('heartbeat');
@@ -341,12 +350,4 @@ export class WatchStream implements RequestHandler<WatchRequest> {
 function watchedRangeOf(span: KeySpan): KeyRange {
   const { startKey, endKey } = userRangeOf(span);
   return { startKey, endKey: compareBytes(startKey, endKey!) < 0 ? endKey : immediateSuccessor(startKey) };
-}
-
-/** Throws an error that concerns the whole stream. */
-function cancelReasonOf(error: unknown): string {
-  const { code, message } = errorOrThrow(error);
-  if (code === 'forbidden') return PERMISSION_DENIED;
-  if (code === 'overloaded') return message;
-  throw error;
 }

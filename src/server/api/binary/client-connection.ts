@@ -15,7 +15,7 @@
 import type { Identity } from '../../../database/access/identity.js';
 import type { Allowance } from '../../../database/access/rate-limits.js';
 import { AssertionFailure } from '../../../base/assert.js';
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { CairnError, errorOrThrow, SlowClientError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import {
   maxGetAnswerFrameBytes,
@@ -45,6 +45,7 @@ import { withinBudget } from '../budgeted-reads.js';
 import { networkOf } from '../client-address.js';
 import { keyText, type Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
+import { countPartialFailure } from '../partial-failures.js';
 import type { RequestGate } from '../request-gate.js';
 import type { WriterPool } from '../writer-pool.js';
 import { ConnectionOutput, type OutputHost } from './connection-output.js';
@@ -223,6 +224,8 @@ export class ClientConnection implements Session {
   }
 
   readonly #evict = (reason: CairnError): void => {
+    // The request has not been read, so the failure is attributed to the hello that opened the connection.
+    countPartialFailure(this.host.seriesOf('hello'), [reason]);
     this.#splitter.drop();
     this.refuse(reason);
   };
@@ -487,6 +490,8 @@ export class ClientConnection implements Session {
   }
 
   watchBegan(id: number): void {
+    const stream = this.#streams.get(id);
+    if (stream !== undefined) stream.countedIn = this.#underWay.seriesOf(id);
     this.#underWay.answered(id, OK);
   }
 
@@ -521,6 +526,7 @@ export class ClientConnection implements Session {
   }
 
   streamEnded(id: number, error: CairnError | null): void {
+    if (error !== null) countPartialFailure(this.#streams.get(id)?.countedIn, [error]);
     this.#streams.remove(id);
     if (error !== null) this.answerError(id, error);
     else this.#underWay.answered(id, OK);
@@ -576,6 +582,10 @@ export class ClientConnection implements Session {
 
   answerError(id: number, error: CairnError): void {
     this.answer({ id, error: errorToWire(error) });
+  }
+
+  reportParts(id: number, outcomes: readonly unknown[]): void {
+    countPartialFailure(this.#underWay.seriesOf(id), outcomes);
   }
 
   #wake(): void {
@@ -743,7 +753,7 @@ export class ClientConnection implements Session {
     const problem =
       `the client did not request the next page within ${this.host.limits.rangeTimeoutMs} ms, ` +
       'so the node ended the read; request the rest again';
-    range.end(new CairnError('deadline_exceeded', problem));
+    range.end(new SlowClientError('deadline_exceeded', problem));
   }
 }
 

@@ -2,7 +2,7 @@
 // collected and leave in one write. A client that reads slowly gets backpressure: its connection
 // stops reading requests, and large responses count against the memory budget.
 
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { errorOrThrow, SlowClientError, type CairnError } from '../../../base/errors.js';
 import { Fifo } from '../../../base/fifo.js';
 import {
   MAX_PROGRESS_FRAME_BYTES,
@@ -196,7 +196,7 @@ export class ConnectionOutput {
   defer(bytes: number, send: () => void): Promise<void> {
     if (this.#deferredBytes >= this.#host.limits.maxDeferredBytes) {
       const problem = 'the client reads the changes of its watches too slowly; resume this watch';
-      return Promise.reject(new CairnError('overloaded', problem));
+      return Promise.reject(new SlowClientError('overloaded', problem));
     }
     this.#deferredBytes += bytes;
     return new Promise((resolve, reject) => {

@@ -4,7 +4,7 @@
 // A stream therefore holds a permit only while it works on pages. Further streams wait in a queue. A scan that has run
 // out of credits is *paused* and returns its permit. A watch needs no permit once it has sent its initial state.
 
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, SlowClientError } from '../../../base/errors.js';
 import { IdMap } from '../../../base/id-map.js';
 import { Semaphore } from '../../../base/semaphore.js';
 import type { TcpLimits } from './limits.js';
@@ -88,6 +88,6 @@ export class ConnectionStreams implements StreamScheduler {
     const problem =
       `more than ${maxPausedRanges} ranges of this connection wait for the client to request their next page, ` +
       'so the node ended the oldest range; request its remaining keys again';
-    oldest!.end(new CairnError('deadline_exceeded', problem));
+    oldest!.end(new SlowClientError('deadline_exceeded', problem));
   }
 }

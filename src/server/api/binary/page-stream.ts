@@ -1,4 +1,5 @@
 import { CairnError } from '../../../base/errors.js';
+import type { RequestSeries } from '../../observability/request-metrics.js';
 import type { WriterPool } from '../writer-pool.js';
 
 /** A page that writes its frame into memory of the connection. */
@@ -34,6 +35,8 @@ export interface StreamScheduler {
 /** A request with a paged response and credit-based flow control. Each page needs a credit and `acceptsPages`. */
 export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
   readonly id: number;
+  /** The series in which the stream was counted when it began. Undefined for a stream that is counted at its end. */
+  countedIn: RequestSeries | undefined;
   protected readonly owner: Owner;
   protected isStopped = false;
   #scheduler: StreamScheduler | null = null;

@@ -127,6 +127,11 @@ export class RequestsUnderWay {
     this.#series = null;
   }
 
+  /** Returns undefined if the request has been counted already. */
+  seriesOf(id: number): RequestSeries | undefined {
+    return this.#series !== null && id === this.#id ? this.#series : this.#waiting.get(id)?.series;
+  }
+
   /** `code` is `OK` or that of the error. */
   answered(id: number, code: string, nowMs = this.#observers.clock.monotonicMs()): void {
     const isBeingRead = this.#series !== null && id === this.#id;

@@ -41,6 +41,8 @@ export interface AnswerSink extends Caller, Recipient {
   answerWithin(response: ResponseFields, share: MemoryShare): void;
   answerPut(id: number, revision: number): void;
   answerError(id: number, error: CairnError): void;
+  /** Counts a server error among the parts of the coming response. Absent if another node counts the request. */
+  reportParts?(id: number, outcomes: readonly unknown[]): void;
   /** Logs an unexpected error and returns the one to answer with. */
   unexpected(error: unknown, id: number): CairnError;
 }
@@ -109,7 +111,10 @@ export class UnaryRequests {
       sink.ended(call);
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
       else if (kind === 'put' || kind === 'patch') sink.answerPut(id, outcome.revision);
-      else sink.answer(answerFields(kind, withRefused(outcome, refused), id));
+      else {
+        if (kind === 'batch') sink.reportParts?.(id, outcome.results!);
+        sink.answer(answerFields(kind, withRefused(outcome, refused), id));
+      }
     });
   }
 

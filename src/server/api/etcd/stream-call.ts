@@ -6,6 +6,7 @@ import type { RequestHandler, ResponseStream } from '../../../database/etcd/stre
 import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
 import { sleep } from '../../../ports/backoff.js';
 import { OK } from '../../observability/request-metrics.js';
+import { countPartialFailure } from '../partial-failures.js';
 import { throwIf } from '../problem.js';
 import { AdmittedCall, type CallHost } from './admitted-call.js';
 import type { StreamMethod } from './method.js';
@@ -109,7 +110,13 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
     return this.call.whenWritable();
   }
 
+  reportFailure(error: unknown): void {
+    // Until the stream has a handler, an error is counted as the outcome of the call.
+    if (this.#handler !== null && this.isOpen) countPartialFailure(this.series, [error]);
+  }
+
   override end(error: CairnError | null): void {
+    if (error !== null) this.reportFailure(error);
     super.end(error !== null && this.#isResumable(error) ? new CairnError('unavailable', error.message) : error);
     this.#close();
   }

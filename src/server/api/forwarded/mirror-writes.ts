@@ -206,6 +206,10 @@ class MirrorSink implements AnswerSink {
     this.#session.answerError(this.#id, isOfClient ? ofUnknownClient(error) : error);
   }
 
+  reportParts(_: number, outcomes: readonly unknown[]): void {
+    this.#session.reportParts?.(this.#id, outcomes);
+  }
+
   unexpected(error: unknown): CairnError {
     return this.#session.unexpected(error, this.#id);
   }

@@ -16,6 +16,7 @@ import type { MemoryShare } from '../../../ports/memory-budget.js';
 import type { Service } from '../../../database/service/service.js';
 import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
 import type { AuditedCall, Right } from '../admission.js';
+import { countPartialFailure } from '../partial-failures.js';
 import { throwIf } from '../problem.js';
 import { interrupted } from '../request-gate.js';
 import type { HttpContext, RequestStage } from './context.js';
@@ -160,6 +161,11 @@ export class Exchange implements AnswerTarget {
   fail(error: unknown): void {
     if (!this.#isOpen) return;
     this.#send(() => writeProblem(this, error));
+  }
+
+  /** Counts a server error among the parts of a successful response. Call it before the response ends. */
+  reportParts(outcomes: readonly unknown[]): void {
+    if (this.#isOpen) countPartialFailure(this.series, outcomes);
   }
 
   /** Answers with the error if `work` rejects. */

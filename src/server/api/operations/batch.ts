@@ -151,8 +151,9 @@ function write(exchange: Exchange, body: BatchBody, isAtomic: boolean): void {
       command.kind === 'txn'
         ? `${context.jsonHead(-1)}${outcome.revision}"`
         : `application/json${context.dataHeaders(-1)}`;
-    if (hasFailed) exchange.answer(207, headers + retryAfterOf(outcome.results!), writer.view());
-    else exchange.answer(200, headers, writer.view());
+    if (!hasFailed) return exchange.answer(200, headers, writer.view());
+    exchange.reportParts(outcome.results!);
+    exchange.answer(207, headers + retryAfterOf(outcome.results!), writer.view());
   });
 }
 

@@ -165,6 +165,7 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
           const context = { service, clock: host.clock, limits: host.limits, caller, allowance };
           const step = new FilteredWriteStep(context, request, call);
           const result = await (onlySelects ? step.select() : call === null ? step.run() : step.write(selected));
+          session.reportParts?.(id, step.errors);
           const text = responseText(request, result, host.random);
           return { id, query: { json: Buffer.from(text, 'utf8'), keys: [...result.unwritten] } };
         });
@@ -193,7 +194,9 @@ async function answer(exchange: Exchange, kind: ChangeKind, json: Uint8Array): P
   const request = parseFilteredWrite(kind, json, context.dataOrigin());
   checkRights(identity, request);
   const { clock, limits, random } = context;
-  const result = await new FilteredWriteStep({ service, clock, limits, caller: exchange, allowance }, request).run();
+  const step = new FilteredWriteStep({ service, clock, limits, caller: exchange, allowance }, request);
+  const result = await step.run();
+  exchange.reportParts(step.errors);
   exchange.answer(200, `application/json${context.dataHeaders(-1)}`, responseText(request, result, random));
 }
 

@@ -134,7 +134,8 @@ async function run(exchange: Exchange, { deletion, parameters }: DeletionRequest
     Object.assign(exchange.audited.names, rangeNames(deletion), deletion.isDry ? { dryRun: 'true' } : {});
   }
   const writable = identity?.writable ?? [ALL_KEYS];
-  const { deleted, upTo, lastKey } = await deleteStep(service, context.clock, deletion, writable, exchange);
+  const { deleted, upTo, lastKey, failure } = await deleteStep(service, context.clock, deletion, writable, exchange);
+  exchange.reportParts([failure]);
   const cursor = lastKey === null ? '' : `,"cursor":"${encodeCursor({ revision: upTo, lastKey }, parameters)}"`;
   const headers = `application/json${context.dataHeaders(-1)}`;
   exchange.answer(200, headers, `{"deleted":${deleted},"revision":${upTo}${cursor}}`);

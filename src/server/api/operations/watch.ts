@@ -269,6 +269,7 @@ class EventStream {
     const known = asCairnError(error);
     const isLagging = error instanceof CairnError && error.code === 'history_gone';
     if (!isLagging) reportUnexpected(this.#exchange, error);
+    this.#exchange.reportParts([known]);
     const { writer } = this.#exchange.context;
     writer.reset();
     if (isLagging) writeControlEvent(writer, 'lagging', { revision: this.#watch.deliveredRevision, ...known.extra }, 0);

@@ -42,7 +42,9 @@ export async function streamLines(
     if (!stream.hasBegun) throw error;
     reportUnexpected(exchange, error);
     if (!exchange.isOpen) return;
-    const problem = { ...problemObject(asCairnError(error)), requestId: exchange.requestId };
+    const known = asCairnError(error);
+    exchange.reportParts([known]);
+    const problem = { ...problemObject(known), requestId: exchange.requestId };
     writer.utf8(`${JSON.stringify({ done: false, error: problem })}\n`);
   }
   await stream.end(writer.view());

@@ -4,6 +4,7 @@ import { writeVersionMembers } from '../../../../encoding/codec/items/list-item.
 import { viewOf, type StoredVersion } from '../../../../encoding/codec/versions.js';
 import type { Outcome } from '../../../../database/commands/command.js';
 import type { Key } from '../../../../database/commands/key.js';
+import { asCairnError } from '../../problem.js';
 import type { Exchange } from '../exchange.js';
 import { reportUnexpected } from './answer.js';
 import { beginWithKey } from './version-answer.js';
@@ -38,6 +39,7 @@ function endOf(hint: string | undefined): string {
 async function answerValue(exchange: Exchange, written: WrittenKey, revision: Revision): Promise<void> {
   const version = await valueAt(exchange, written.key, revision).catch((error: unknown) => {
     reportUnexpected(exchange, error);
+    exchange.reportParts([asCairnError(error)]);
     return null;
   });
   if (version === null) {
