@@ -30,6 +30,8 @@ tests:
       - { series: 'cairn_etcd_requests_total{instance="n1:8081",kind="txn",code="ok"}', values: '0+1000x80' }
       - { series: 'cairn_etcd_requests_total{instance="n1:8081",kind="txn",code="forbidden"}', values: '0+900x80' }
       - { series: 'cairn_tcp_requests_total{instance="n1:8081",kind="get",code="ok"}', values: '0+1000x80' }
+      - { series: 'cairn_tcp_requests_total{instance="n1:8081",code="shutting_down"}', values: '0x39 0+900x3' }
+      - { series: 'cairn_etcd_requests_total{instance="n1:8081",code="shutting_down"}', values: '0x39 0+900x3' }
       - {
           series: 'cairn_tcp_requests_total{instance="n1:8081",kind="put",code="precondition_failed"}',
           values: '0+900x80',
@@ -275,3 +277,25 @@ tests:
           - { labels: '{alertname="CairnErrors",instance="n1:8081"}', value: 1 }
           - { labels: '{alertname="CairnBinaryErrors",instance="n1:8081"}', value: 1 }
           - { labels: '{alertname="CairnEtcdErrors",instance="n1:8081"}', value: 1 }
+
+  # Partial failures fire the alert of their protocol, alone or added to other errors. One broken stream does not.
+  - interval: 15s
+    input_series:
+      - { series: 'cairn_http_requests_total{instance="alone",route="batch",status="207"}', values: '0+10x80' }
+      - { series: 'cairn_partial_failures_total{instance="alone",protocol="http"}', values: '0+10x80' }
+      - { series: 'cairn_tcp_requests_total{instance="alone",kind="get",code="ok"}', values: '0+10x80' }
+      - { series: 'cairn_tcp_requests_total{instance="sum",kind="batch",code="ok"}', values: '0+1000x80' }
+      - { series: 'cairn_tcp_requests_total{instance="sum",kind="batch",code="key_locked"}', values: '0+6x80' }
+      - series: 'cairn_partial_failures_total{instance="sum",protocol="tcp",kind="batch",code="key_locked"}'
+        values: '0+6x80'
+      - { series: 'cairn_etcd_requests_total{instance="streams",kind="watch",code="ok"}', values: '500x80' }
+      - { series: 'cairn_partial_failures_total{instance="streams",protocol="etcd"}', values: '0+1x80' }
+      - { series: 'cairn_etcd_requests_total{instance="once",kind="watch",code="ok"}', values: '500x80' }
+      - { series: 'cairn_partial_failures_total{instance="once",protocol="etcd"}', values: '1x20 2x59' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="CairnErrors",instance="alone"}', value: 1 }
+          - { labels: '{alertname="CairnBinaryErrors",instance="sum"}', value: 1 }
+          - { labels: '{alertname="CairnEtcdErrors",instance="streams"}', value: 1 }

@@ -184,20 +184,26 @@ groups:
         annotations:
           summary: 'The revisions of {{ $labels.instance }} are {{ $value | humanizeDuration }} ahead of the wall clock, which was set back. Check NTP.'
 
+      # The error alerts include partial failures, whose label `protocol` lets `or` keep the series of both sides.
+      # A stream can break long after it was counted as a request, so the ratio needs an upper bound.
       - alert: CairnErrors
         expr: |
-          sum by (instance) (rate(cairn_http_requests_total{status=~"5..",route!="management"}[5m]))
-            / sum by (instance) (rate(cairn_http_requests_total{route!="management"}[5m])) > 0.01
+          clamp_max(sum by (instance) (
+            rate(cairn_http_requests_total{status=~"5..",route!="management"}[5m])
+              or rate(cairn_partial_failures_total{protocol="http"}[5m])
+          ) / sum by (instance) (rate(cairn_http_requests_total{route!="management"}[5m])), 1) > 0.01
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests with a 5xx status.'
+          summary: '{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its HTTP requests with a server error.'
 
-      # These codes have a 5xx status over HTTP.
+      # These codes have a 5xx status over HTTP. `shutting_down` is left out, because a planned restart causes it.
       - alert: CairnBinaryErrors
         expr: |
-          sum by (instance) (rate(cairn_tcp_requests_total{code=~"internal|disk_.*|corruption|overloaded|unavailable|shutting_down|not_leader|not_ready|deadline_exceeded"}[5m]))
-            / sum by (instance) (rate(cairn_tcp_requests_total[5m])) > 0.01
+          clamp_max(sum by (instance) (
+            rate(cairn_tcp_requests_total{code=~"internal|disk_.*|corruption|key_locked|overloaded|unavailable|not_leader|not_ready|deadline_exceeded"}[5m])
+              or rate(cairn_partial_failures_total{protocol="tcp"}[5m])
+          ) / sum by (instance) (rate(cairn_tcp_requests_total[5m])), 1) > 0.01
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -205,8 +211,10 @@ groups:
 
       - alert: CairnEtcdErrors
         expr: |
-          sum by (instance) (rate(cairn_etcd_requests_total{code=~"internal|disk_.*|corruption|overloaded|unavailable|shutting_down|not_leader|not_ready|deadline_exceeded"}[5m]))
-            / sum by (instance) (rate(cairn_etcd_requests_total[5m])) > 0.01
+          clamp_max(sum by (instance) (
+            rate(cairn_etcd_requests_total{code=~"internal|disk_.*|corruption|key_locked|overloaded|unavailable|not_leader|not_ready|deadline_exceeded"}[5m])
+              or rate(cairn_partial_failures_total{protocol="etcd"}[5m])
+          ) / sum by (instance) (rate(cairn_etcd_requests_total[5m])), 1) > 0.01
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -60,12 +60,12 @@ export class DeployedCluster {
     return cluster;
   }
 
-  async startNode(name: NodeName): Promise<void> {
+  async startNode(name: NodeName, variables: Readonly<Record<string, string>> = {}): Promise<void> {
     const { host, http, management, client, peer } = this.ports.get(name)!;
     const members = [...this.ports].map(([member, ports]) => `${member}=${ports.host}:${ports.peer}`).join(',');
     const flags = ['--node-id', name, '--cluster', members];
     const ports = ['--http-port', http, '--management-port', management, '--client-port', client, '--peer-port', peer];
-    const environment = { ...this.#environment, ...this.#certificates?.of(name) };
+    const environment = { ...this.#environment, ...this.#certificates?.of(name), ...variables };
     const server = await startServer(this.directoryOf(name), [...flags, ...ports.map(String)], environment, host);
     this.#servers.set(name, server);
     await until(`${name} is ready`, () => this.isReady(name));

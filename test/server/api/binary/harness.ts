@@ -109,16 +109,16 @@ export class RawClient {
   }
 
   /** Connects without a hello. */
-  static async connect(t: TestContext, port: number): Promise<RawClient> {
-    const socket = net.connect({ port, host: '127.0.0.1', noDelay: true });
+  static async connect(t: TestContext, port: number, host = '127.0.0.1'): Promise<RawClient> {
+    const socket = net.connect({ port, host, noDelay: true });
     t.after(() => socket.destroy());
     await once(socket, 'connect');
     return new RawClient(socket);
   }
 
   /** Connects and says hello. */
-  static async open(t: TestContext, port: number, token = ''): Promise<RawClient> {
-    const client = await RawClient.connect(t, port);
+  static async open(t: TestContext, port: number, token = '', host?: string): Promise<RawClient> {
+    const client = await RawClient.connect(t, port, host);
     client.send({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: 1, versionMinor: 0, token } });
     const answer = await client.next();
     if (answer?.body !== 'hello') throw new Error(`expected a hello, found ${answer?.error?.message ?? 'the end'}`);

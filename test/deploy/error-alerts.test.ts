@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { localPort } from '../../bench/runner/loopback.js';
+import { temporaryDirectory, until } from '../integration/data-directory.js';
+import { bytes, RawClient } from '../server/api/binary/harness.js';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
+import { callJson } from '../server/api/etcd/gateway-client.js';
+import { DeployedCluster } from './deployed-cluster.js';
+import { startPrometheus } from './prometheus.js';
+import { missing } from './tool.js';
+
+test('the error alerts in a real Prometheus', { skip: missing('prometheus') }, async (t) => {
+  const cluster = await DeployedCluster.start(t, temporaryDirectory(t), { CAIRN_REQUEST_TIMEOUT: '3s' });
+  const etcdPort = await localPort();
+  await cluster.stopNode('n1', 'SIGTERM');
+  await cluster.startNode('n1', { CAIRN_ETCD_PORT: String(etcdPort) });
+  const { host, ...ports } = cluster.ports.get('n1')!;
+  const urlOf = (port: number): string => `http://${host}:${port}`;
+  await enableKeyspace(urlOf(ports.management));
+  const select = await startPrometheus(t, cluster);
+  const etcd = await connect(t, urlOf(etcdPort));
+  const client = await RawClient.open(t, ports.client, '', host);
+
+  /** Each request counts as a success. It also has a mistake of the client: an empty key, or an unknown lease. */
+  const sendRequests = async (): Promise<void> => {
+    client.send({ id: 2, batch: { operations: ['', 'a'].map((key) => ({ delete: { key: bytes(key) } })) } });
+    const headers = { 'content-type': 'application/json' };
+    const [overHttp, binary] = await Promise.all([
+      callJson(`${urlOf(ports.http)}/api/v1/kv/batch`, { '': 1, b: 2 }, { headers }),
+      client.next(),
+      callJson(`${urlOf(etcdPort)}/v3/lease/keepalive`, { ID: 1 }),
+      assert.rejects(etcd.call('Lock', { name: bytes('lock'), lease: 1n })),
+    ]);
+    assert.deepEqual([overHttp.slice(0, 3), binary!.body], ['207', 'batch']);
+  };
+  const sendUntil = (expression: string): Promise<void> =>
+    until(expression, async () => {
+      await sendRequests();
+      return (await select(expression)).length > 0;
+    });
+
+  await t.test('ignore mistakes of clients and planned restarts', async () => {
+    for (const name of ['n2', 'n3'] as const) {
+      const restarted = `changes(process_start_time_seconds{instance=~".*:${cluster.ports.get(name)!.management}"}[5m]) > 0`;
+      await Promise.all([sendUntil(restarted), cluster.stopNode(name, 'SIGTERM').then(() => cluster.startNode(name))]);
+    }
+    assert.doesNotMatch(await cluster.metrics('n1'), /^cairn_partial_failures_total/m);
+    assert.deepEqual(await select('ALERTS{alertname=~".*Errors"}'), []);
+  });
+
+  await t.test('fire when batches and streams fail for lack of a majority', async () => {
+    await Promise.all([cluster.stopNode('n2', 'SIGKILL'), cluster.stopNode('n3', 'SIGKILL')]);
+    await sendUntil('count(ALERTS{alertname=~".*Errors",alertstate="firing"}) == 3');
+    const kinds = await select('count by (protocol, kind) (cairn_partial_failures_total)');
+    assert.deepEqual(kinds.map((labels) => `${labels['protocol']} ${labels['kind']}`).sort(), [
+      'etcd lease_keep_alive',
+      'etcd lock',
+      'http batch',
+      'tcp batch',
+    ]);
+    assert.deepEqual(await select('cairn_etcd_requests_total{code!="ok"}'), []);
+  });
+});
