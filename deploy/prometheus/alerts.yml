@@ -78,6 +78,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has a certificate or a CA that expires within 14 days. Its log names the file.'
 
+      # Only the nodes on which a token is in use report its expiry.
+      - alert: CairnTokenExpiresSoon
+        expr: min by (cluster_id) (cairn_token_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A token that is in use in cluster {{ $labels.cluster_id }} expires in {{ $value | humanizeDuration }}. Find it with `cairn token list`.'
+
       - alert: CairnDiskFillsUp
         expr: cairn_disk_bytes{kind="free"} / ignoring(kind) cairn_disk_bytes{kind="size"} < 0.15
         for: 5m
@@ -126,6 +134,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} cannot reach {{ $labels.node }}.'
+
+      # The delay leaves time to replace a node.
+      - alert: CairnRedundancyLost
+        expr: cairn_missing_copies > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} reports that data lacks {{ $value }} of its copies. The next failure or restart of a node may stop reads and writes. Run `cairn cluster status`.'
 
       # A node that is cut off takes all other zones for lost, so the median of the nodes counts.
       - alert: CairnZoneDown
