@@ -46,7 +46,7 @@ if (obstacle === null) {
 
 test('Rule answered-is-durable: real nodes in three zones go on while their leader zone is cut off', async (t) => {
   const missing = sandboxObstacle(NETWORK_NEEDS);
-  if (missing !== null) return t.skip(`no network of zones on this machine: ${missing}`);
+  if (missing !== null) return t.skip(`support for a network of zones is missing: ${missing}`);
   const short = '--nodes 3 --round-trips 30,30,60 --no-rolling-restart --leader-zones a --lose a --faults cut';
   const { code, output } = await chaos(
     t,

@@ -33,7 +33,7 @@ function mountImage(t: TestContext, type: 'ext4' | 'btrfs'): string | null {
     execFileSync(`mkfs.${type}`, ['-q', ...(type === 'ext4' ? ['-b4096', '-m40'] : []), image], { env, stdio: 'pipe' });
     execFileSync('mount', ['-o', 'loop', image, volume], { stdio: 'pipe' });
   } catch (error) {
-    t.skip(`it needs root, mkfs.${type}, a loop device and a checkout that all users can read: ${String(error)}`);
+    t.skip(`root, mkfs.${type}, a loop device or a checkout that all users can read is missing: ${String(error)}`);
     return null;
   }
   afterwards(t, () => spawnSync('umount', ['--lazy', volume]));

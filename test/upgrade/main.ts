@@ -79,7 +79,7 @@ async function buildOrSayWhyNot(release: Release): Promise<Build | null> {
   try {
     return await buildOf(release);
   } catch (error) {
-    if (!(error instanceof NoBuildError)) throw error;
+    if (!(error instanceof NoBuildError) || process.env['CAIRN_TEST_REQUIRE_PROGRAMS'] === '1') throw error;
     console.log(`Release ${release.name} is tested only by its fixture, because ${error.message}`);
     return null;
   }
