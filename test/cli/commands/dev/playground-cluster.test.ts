@@ -37,7 +37,10 @@ test('three nodes serve; one that is killed is reported with its last lines; SIG
   );
   process.kill(nodes[1]!.pid, 'SIGKILL');
   await playground.says(/node n2 ended: signal SIGKILL\. Its last lines:\n {2}n2 \| \S+ info /);
-  assert.match(playground.errorOutput, /To start it again: npx cairn serve --node-id n2 --data-dir \S+n2 /);
+  assert.match(
+    playground.errorOutput,
+    /To start it again: npx --no-install cairn serve --node-id n2 --data-dir \S+n2 /,
+  );
   assert.deepEqual(
     await answered(nodes[2]!),
     nodes.map(({ id }) => [id, id !== 'n2']),

@@ -43,7 +43,10 @@ test('the commands to try are those that the user has: npx cairn where it was st
     /^Try, in another terminal:\n {2}export CAIRN_URL=\S+\n[^]*\n {2}cairn get user:123\n {2}cairn cluster status\n/,
   );
   const inClone = commands({ npm_command: 'exec' });
-  assert.match(inClone, /, in the same directory:\n[^]*\n {2}npx cairn get user:123\n {2}npx cairn cluster status\n/);
+  assert.match(
+    inClone,
+    /, in the same directory:\n[^]*\n {2}npx --no-install cairn get user:123\n {2}npx --no-install cairn cluster status\n/,
+  );
 });
 
 test('a directory that was given keeps data, logs and ports for the next run', async (t) => {
