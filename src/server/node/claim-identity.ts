@@ -5,7 +5,11 @@ import type { KeyList } from '../../encoding/codec/encryption-keys.js';
 import type { PeerAddress } from '../../replication/peers/handshake.js';
 import { CURRENT_NAME, CURRENT_TEMPORARY_NAME, parseManifestName } from '../../storage/engine/manifest/format.js';
 import { withAutomaticCount } from '../../replication/cluster/members/founding-count.js';
-import { joinCluster, type JoinClusterOptions } from '../../replication/cluster/members/join-cluster.js';
+import {
+  joinCluster,
+  JoinNotAccepted,
+  type JoinClusterOptions,
+} from '../../replication/cluster/members/join-cluster.js';
 import type { Member } from '../../replication/cluster/members/members.js';
 import {
   createIdentity,
@@ -111,7 +115,7 @@ export async function joinInsteadOfFounding(options: ClaimOptions): Promise<bool
     await joinCluster({ ...options, addresses: options.join, known });
     return true;
   } catch (error) {
-    if (!(error instanceof CairnError) || error.code !== 'configuration') throw error;
+    if (!(error instanceof JoinNotAccepted)) throw error;
     options.logger.warn({ reason: error.message }, 'this node cannot join, and waits for the initial members instead');
     return false;
   }

@@ -43,6 +43,13 @@ export interface JoinClusterOptions extends Pick<ClusterContext, 'nodeId' | 'clo
   readonly stopSignal?: AbortSignal | undefined;
 }
 
+/** The cluster has refused the node, or has not responded. */
+export class JoinNotAccepted extends CairnError {
+  constructor(reason: string) {
+    super('configuration', `cannot join: ${reason}`);
+  }
+}
+
 /**
  * Makes an empty data directory a member of a running cluster. It writes the incarnation to disk
  * before it sends it, so an interrupted attempt can be repeated. Rejects with `configuration` if
@@ -109,13 +116,13 @@ async function askUntilAnswered(
         return (await callSeed(options, address, MEMBERSHIP, request)) as ClusterResponse;
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
-        if (error.code === 'membership_refused') throw new CairnError('configuration', `cannot join: ${error.message}`);
+        if (error.code === 'membership_refused') throw new JoinNotAccepted(error.message);
         reasons.push(error.message);
       }
     }
     const text = reasons.join('; ');
     if (backoff.areOver) {
-      throw new CairnError('configuration', `cannot join: no node of the cluster has accepted this node: ${text}`);
+      throw new JoinNotAccepted(`no node of the cluster has accepted this node: ${text}`);
     }
     logger.info({ reason: text }, "waiting for a node of the cluster to accept this node's request to join");
     await backoff.pause();
