@@ -217,3 +217,17 @@ test('the other zones replace a lost leader zone, which gets all back, and ends 
   assert.equal(world.metaLeader()!.running!.node.membership.map!.leaderZone, undefined);
   await check();
 });
+
+test('a node that stays down is a missing copy, also if no spare node can replace it', async (t) => {
+  const world = new World(t, 'abc', 0, { deadAfterMs: 10_000 });
+  await world.start();
+  await world.spread(ONE_IN_EACH, ONE_IN_EACH);
+  const [first, , last] = world.cluster.hosts;
+  const missing = () => first!.running!.node.membership.redundancy!.missingCopies;
+  world.cluster.kill(last!, 'power-loss');
+  await world.scheduler.runFor(8000);
+  assert.equal(missing(), 0);
+  await world.until('a copy is missing', () => missing() === 1);
+  await world.run(world.cluster.start(last!));
+  await world.until('the copy is back', () => missing() === 0);
+});

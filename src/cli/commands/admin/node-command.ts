@@ -144,10 +144,11 @@ async function confirmCopies(
   if (ids.some((id) => !nodes.some((node) => node.id === id)) || (active.length === 1 && staying.length === 0)) return;
   // An earlier release does not report its replication factor.
   const factor = redundancy?.replicationFactor ?? Math.max(1, ...status.partitions.map(({ voters }) => voters.length));
-  const { isReduced, text } = redundancyWithout(ids, nodes, factor);
+  const down = status.nodes.filter(({ state }) => state === 'not_reached').map(({ id }) => id);
+  const running = nodes.filter(({ id }) => !down.includes(id));
+  const { isReduced, text } = redundancyWithout(ids, running, factor);
   (isReduced ? warn : say)(terminal, text);
-  for (const { id, state } of status.nodes)
-    if (state === 'not_reached' && staying.includes(id)) warn(terminal, `${id} is already unreachable`);
+  for (const id of down) if (staying.includes(id)) warn(terminal, `${id} is already unreachable`);
   const isAtTerminal = [terminal.stdin, terminal.stdout, terminal.stderr].every(({ isTTY }) => isTTY === true);
   if (isReduced && staying.length < active.length && isAtTerminal)
     await confirm(terminal, options, `${verb} ${ids.join(', ')}?`);

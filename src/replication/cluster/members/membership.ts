@@ -44,6 +44,8 @@ import { committedCount } from './split-state.js';
 const POLL_INTERVAL_MS = 500;
 const BUSY_POLL_MS = 50;
 const RPC_TIMEOUT_MS = 2_000;
+/** A busy node may miss a `leave` request, and a node of an earlier release rejects all of them. */
+const MAX_FAILED_LEAVES = 5;
 /** A replica that hears no leader for this many checks asks whether it is still a member. */
 const SILENT_TICKS = 4;
 /** The data of a replica that has left stay for this long, for reads that began before. */
@@ -69,12 +71,14 @@ export class Membership {
   readonly #silentTicks = new Map<Group, number>();
   /** Replicas that have left, and when their data are deleted. */
   readonly #left = new Map<Group, number>();
+  /** By node: the `leave` requests that have failed in a row. */
+  readonly #failedLeaves = new Map<string, number>();
+  #downSinceMs: ReadonlyMap<string, number> = new Map();
   #isBusy = false;
   /** When the full set of checks last ran. The rebalancer alone can run more often. */
   #tickedMs = -Infinity;
   #isChecking = false;
   #isClosed = false;
-  /** Set once peers have reported that this node was removed, so that it leaves only once. */
   /** The peers reject this node, because it was removed. */
   isRemoved = false;
   #timer: Timer | null = null;
@@ -119,10 +123,13 @@ export class Membership {
 
   /** How many copies the data has, as far as this node knows. Null without a map. */
   get redundancy(): Redundancy | null {
-    const { host, replicationFactor } = this.#options;
+    const { host, replicationFactor, clock, deadAfterMs } = this.#options;
+    const dead = [...this.#downSinceMs]
+      .filter(([, sinceMs]) => clock.monotonicMs() - sinceMs >= deadAfterMs)
+      .map(([nodeId]) => nodeId);
     const { goals } = this.#rebalancer;
     const placements = host.groups.map((group) => this.#placementOf(group));
-    return goals === null ? null : redundancyOf(this.map!, replicationFactor, goals.partitions, placements);
+    return goals === null ? null : redundancyOf(this.map!, replicationFactor, goals.partitions, placements, dead);
   }
 
   /** Like `moves`, for the partitions that this node leads. The sum over all nodes is the cluster's total. */
@@ -283,6 +290,7 @@ export class Membership {
   async #tick(): Promise<void> {
     this.#isBusy = this.#rebalancer.reconcile();
     const nowMs = this.#options.clock.monotonicMs();
+    this.#noteDownNodes(nowMs);
     if (this.#isChecking || nowMs - this.#tickedMs < POLL_INTERVAL_MS) return;
     this.#tickedMs = nowMs;
     this.#isChecking = true;
@@ -290,6 +298,12 @@ export class Membership {
     await this.#attempt(() => this.#askWhetherGone());
     await this.#attempt(() => this.#forgetLeft());
     this.#isChecking = false;
+  }
+
+  #noteDownNodes(nowMs: number): void {
+    const { host, isUp } = this.#options;
+    const down = this.map?.nodes.filter(({ nodeId }) => nodeId !== host.nodeId && !isUp(nodeId)) ?? [];
+    this.#downSinceMs = new Map(down.map(({ nodeId }) => [nodeId, this.#downSinceMs.get(nodeId) ?? nowMs]));
   }
 
   /** A failed task is retried later. The other tasks still run, because the failed task may depend on them. */
@@ -347,10 +361,15 @@ export class Membership {
     }
   }
 
-  /** A node that is down, or that does not know the request, must not delay its removal. */
+  /** A node that is down, or that does not know the request, must not block its removal. */
   async #isDrained(nodeId: string, epoch: number): Promise<boolean> {
-    const response = await this.#endpoint.call(nodeId, { kind: 'leave', epoch }).catch(() => ({ isDrained: true }));
-    return 'isDrained' in response && response.isDrained;
+    const response = await this.#endpoint.call(nodeId, { kind: 'leave', epoch }).catch(() => null);
+    const failures = (this.#failedLeaves.get(nodeId) ?? 0) + 1;
+    this.#failedLeaves.delete(nodeId);
+    if (response !== null) return 'isDrained' in response && response.isDrained;
+    if (failures === MAX_FAILED_LEAVES || !this.#options.host.health.hears(nodeId)) return true;
+    this.#failedLeaves.set(nodeId, failures);
+    return false;
   }
 
   /** Called when peers reject this node as removed. The node no longer has any replica. */

@@ -41,19 +41,21 @@ export function movesOf(goals: readonly DesiredPlacement[], placements: readonly
 
 /**
  * Counts the copies of the worst partition. A replica does not count while it waits for its promotion, or while its
- * node is marked as lost. A partition whose placement is unknown is assumed to have reached its goal.
+ * node is lost or `dead`: a cluster without a spare node marks no node as lost. A partition whose placement is unknown
+ * is assumed to have reached its goal.
  */
 export function redundancyOf(
   { nodes, removed }: ClusterMap,
   replicationFactor: number,
   goals: readonly DesiredPlacement[],
   placements: readonly (Placement | null)[],
+  dead: readonly string[] = [],
 ): Redundancy {
   const lost = nodes.filter(({ state }) => state === 'lost').map(({ nodeId }) => nodeId);
   const counts = goals.map((goal, partition) => {
     const placement = placements[partition];
     if (!placement?.members.length) return goal.nodes.length;
-    const lacking = [...lost, ...moveOf(goal, placement).coming];
+    const lacking = [...lost, ...dead, ...moveOf(goal, placement).coming];
     return Math.min(goal.nodes.length, placement.members.filter(({ nodeId }) => !lacking.includes(nodeId)).length);
   });
   const copies = Math.min(...counts);
