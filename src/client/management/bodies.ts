@@ -60,6 +60,8 @@ export interface Token {
   readonly note: string;
   readonly createdAt: string;
   readonly expiresAt: string;
+  /** Nodes of earlier releases omit the state. */
+  readonly state?: 'valid' | 'expired' | 'revoked';
 }
 
 export type AccessEntries = { users: User; roles: Role; tokens: Token };

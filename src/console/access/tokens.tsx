@@ -19,7 +19,7 @@ import { sayChanged } from './changes.js';
 import { RemoveDialog } from './remove-dialog.js';
 
 const EVERY_MS = 10_000;
-const SOON_MS = 7 * 86_400_000;
+const SOON_MS = 14 * 86_400_000;
 const END_ALL = 'all tokens';
 
 const DAY_SECONDS = 86_400;
@@ -63,7 +63,7 @@ export function Tokens({ self }: { readonly self: string }): JSX.Element {
         render={(token) => (
           <Entry
             name={visible(token.note) || token.id}
-            label={<Expiry leftMs={Date.parse(token.expiresAt) - clusterNow()} />}
+            label={<Expiry token={token} />}
             detail={`${token.user} · ${token.id} · created ${ago(Date.parse(token.createdAt), clusterNow())}`}
           >
             <Button
@@ -107,7 +107,9 @@ export function Tokens({ self }: { readonly self: string }): JSX.Element {
   );
 }
 
-function Expiry({ leftMs }: { readonly leftMs: number }): JSX.Element {
+function Expiry({ token }: { readonly token: Token }): JSX.Element {
+  if (token.state === 'revoked') return <span class="label bad">revoked</span>;
+  const leftMs = Date.parse(token.expiresAt) - clusterNow();
   if (leftMs <= 0) return <span class="label bad">expired</span>;
   return <span class={leftMs < SOON_MS ? 'label warning' : 'label'}>{roughly(leftMs)} left</span>;
 }

@@ -20,6 +20,8 @@ export interface ListedToken {
   readonly note: string;
   readonly createdAtMs: number;
   readonly expiresAtMs: number;
+  /** All signing keys were replaced. The token stays listed, so that operators see which programs need a new one. */
+  readonly isRevoked?: boolean;
 }
 
 interface RevokedLogin {
@@ -98,7 +100,7 @@ export type AccessChange =
   /** With `isOnly`, all earlier tokens become invalid. */
   | { readonly what: 'key'; readonly key: SigningKey; readonly isOnly: boolean };
 
-const DAY_MS = 24 * 3_600_000;
+export const DAY_MS: number = 24 * 3_600_000;
 export const LOGIN_MS: number = DAY_MS / 2;
 export const MAX_TOKEN_MS: number = 366 * DAY_MS;
 const MAX_USERS = 1000;
@@ -164,7 +166,7 @@ export function changed(current: AuthConfig | null, change: AccessChange, nowMs:
     ['roles', next.roles.length, MAX_ROLES],
     ['tokens', next.tokens.length, MAX_TOKENS],
     ['revoked logins', next.revoked.length, MAX_REVOKED],
-    ['bytes of users, roles and tokens', JSON.stringify(next).length, MAX_BYTES],
+    ['bytes of users, roles and tokens', JSON.stringify(next).length, isRemoval(change) ? Infinity : MAX_BYTES],
   ] as const) {
     if (found > most)
       throw new CairnError(
@@ -179,6 +181,11 @@ export function changed(current: AuthConfig | null, change: AccessChange, nowMs:
     );
   }
   return { ...next, epoch: set.epoch + 1 };
+}
+
+/** A full document must not prevent a revocation or a deletion. The other limits bound what these changes add. */
+function isRemoval(change: AccessChange): boolean {
+  return change.what.startsWith('no-') || (change.what === 'key' && change.isOnly);
 }
 
 function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConfig | null {
@@ -235,7 +242,8 @@ function applied(set: AuthConfig, change: AccessChange, nowMs: number): AuthConf
       const { key, isOnly } = change;
       if (set.keys.some(({ id }) => id === key.id)) return null;
       const keys = [...(isOnly ? [] : keptKeys(set.keys, nowMs)), key];
-      return { ...set, keys, ...(set.trusted && { trusted: isOnly ? [] : keptTrust(set.trusted, nowMs) }) };
+      const tokens = isOnly ? set.tokens.map((token) => ({ ...token, isRevoked: true })) : set.tokens;
+      return { ...set, keys, tokens, ...(set.trusted && { trusted: isOnly ? [] : keptTrust(set.trusted, nowMs) }) };
     }
   }
 }

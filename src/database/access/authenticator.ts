@@ -21,6 +21,7 @@ import {
   signToken,
   type Ed25519Keys,
 } from './jwt.js';
+import { TokensInUse } from './tokens-in-use.js';
 import type { VerifyingKey } from '../../encoding/codec/jwks.js';
 
 export interface AuthenticatorOptions {
@@ -47,6 +48,7 @@ export class Authenticator implements IdentitySource {
   nowMs: number;
   /** On a mirror, returns the time of its source, by which tokens expire there too. Otherwise null. */
   sourceNowMs: () => number | null = () => null;
+  readonly tokensInUse: TokensInUse = new TokensInUse(this);
   readonly #options: AuthenticatorOptions;
   #set: AuthConfig | null = null;
   #keys: readonly Ed25519Keys[] = [];
@@ -124,6 +126,7 @@ export class Authenticator implements IdentitySource {
   /** Takes a newer version of the setting. */
   changed(set: AuthConfig): void {
     this.#set = set;
+    this.tokensInUse.changed(set.tokens);
     const known = new Map(this.#keys.map((keys) => [keys.verifying.id, keys]));
     this.#keys = set.keys.map(({ id, seed }) => known.get(id) ?? ed25519Keys(id, Buffer.from(seed, 'base64url')));
     const own = issuerOf(this.#options.clusterId);
@@ -340,7 +343,8 @@ function whyEnded(set: AuthConfig, user: User | undefined, { tokenId, since, key
     return 'it was revoked, as the keys of the cluster were replaced';
   // An external issuer may choose any ids.
   if (keyId !== undefined && tokenId.startsWith(LISTED)) {
-    return set.tokens.some((token) => token.id === tokenId && token.user === user?.name) ? null : 'it was revoked';
+    const listed = set.tokens.find((token) => token.id === tokenId && token.user === user?.name);
+    return listed === undefined || listed.isRevoked ? 'it was revoked' : null;
   }
   if (since !== undefined && since !== user?.since) {
     return 'the password has changed, or all logins of the user were revoked';

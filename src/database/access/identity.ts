@@ -9,6 +9,8 @@ import type { RateLimit } from './rate-limits.js';
 import type { ClusterRight, KeyRight, Role } from '../../base/roles.js';
 
 const EXPIRED = new CairnError('unauthenticated', 'the token or certificate has expired; log in with a new one');
+/** An identity reports its use at most this often. */
+const USE_INTERVAL_MS = 60_000;
 const NO_ROLE = ': none of its roles allows it';
 
 /** The credential behind an identity. It determines how long the identity is valid. */
@@ -36,6 +38,7 @@ export interface IdentitySource {
   readonly version: number;
   /** The wall clock, a second behind at most. */
   readonly nowMs: number;
+  readonly tokensInUse: { used(tokenId: string): void };
   /** Returns the user's current rights. Throws `unauthenticated` if the proof is no longer valid. */
   grantsOf(user: string, proof: Proof): Grants;
   /** Ends a watch when it is not allowed any more. */
@@ -49,6 +52,8 @@ export class Identity {
   readonly #source: IdentitySource;
   #principal: Principal;
   #version = -1;
+  /** Until then the identity is valid and its use is reported, so a request needs one comparison for both. */
+  #recheckAtMs = -Infinity;
   #grants: Grants | null = null;
   #refusal: CairnError | null = null;
   #guarded: GuardedService | null = null;
@@ -63,12 +68,23 @@ export class Identity {
   refusal(): CairnError | null {
     const { version, nowMs } = this.#source;
     if (this.#version !== version) this.#validate(version);
-    // Expiry is not cached: a clock that was wrong for a moment must not invalidate the token.
-    return this.#refusal ?? (nowMs >= this.proof.expiresAtMs ? EXPIRED : null);
+    return nowMs < this.#recheckAtMs ? null : this.#recheck(nowMs);
+  }
+
+  #recheck(nowMs: number): CairnError | null {
+    const { tokenId, expiresAtMs } = this.proof;
+    // Expiry is not cached: a clock that was wrong for a moment must not invalidate the token. Expiry precedes other
+    // reasons, because an expired token is dropped from the list, and then looks revoked.
+    if (nowMs >= expiresAtMs && this.#refusal?.code !== 'unavailable') return EXPIRED;
+    if (this.#refusal !== null) return this.#refusal;
+    this.#source.tokensInUse.used(tokenId);
+    this.#recheckAtMs = Math.min(expiresAtMs, nowMs + USE_INTERVAL_MS);
+    return null;
   }
 
   #validate(version: number): void {
     this.#version = version;
+    this.#recheckAtMs = -Infinity;
     this.#refusal = null;
     try {
       this.#grants = this.#source.grantsOf(this.user, this.proof);

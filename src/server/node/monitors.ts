@@ -1,11 +1,15 @@
-// Logs the beginning and the end of two kinds of outage: partitions without a leader, and rejected writes.
+// Logs the beginning and the end of two kinds of outage: partitions without a leader, and rejected writes. Also
+// warns about tokens that expire soon.
 
 import type { CairnError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
+import { DAY_MS } from '../../database/access/auth-config.js';
+import type { TokensInUse } from '../../database/access/tokens-in-use.js';
 import type { Clock } from '../../ports/clock.js';
 import { every } from '../../replication/cluster/jobs.js';
 
 const POLL_INTERVAL_MS = 500;
+const TOKEN_INTERVAL_MS = 4000;
 /** An election should be over by then (rule recovery-within-5-s). */
 const ELECTION_MS = 5000;
 /** Shorter stalls of the disk are not logged. */
@@ -84,6 +88,21 @@ export function monitorWrites(currentRefusal: () => CairnError | null, clock: Cl
     refused = null;
     isReported = false;
   });
+}
+
+/** Warns once a day about each token that is in use and expires soon. */
+export function monitorTokens(tokens: TokensInUse, clock: Clock, logger: Logger): Monitor {
+  const warnedAtMs = new Map<string, number>();
+  const timer = every(clock, TOKEN_INTERVAL_MS, () => {
+    const nowMs = clock.monotonicMs();
+    for (const [id, atMs] of warnedAtMs) if (nowMs - atMs >= DAY_MS) warnedAtMs.delete(id);
+    for (const { id, user, expiresAtMs } of tokens.expiring().filter(({ id }) => !warnedAtMs.has(id))) {
+      warnedAtMs.set(id, nowMs);
+      const fields = { tokenId: id, user, expiresAt: new Date(expiresAtMs).toISOString() };
+      logger.warn(fields, 'a token in use expires soon: give its program a new token, then revoke this one');
+    }
+  });
+  return { close: () => timer.cancel() };
 }
 
 function poll<T>(clock: Clock, read: () => T, observe: (value: T, nowMs: number) => void): Monitor {

@@ -116,7 +116,18 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   observeVersion(metrics, node.version);
   observeClockOffset(metrics, node);
   observeAudit(metrics, audit);
+  observeTokens(metrics, node);
   observeProcess(metrics, { service: node.service, clock, startedAtMs, diskSpace });
+}
+
+/** The gauge names no token, because the right `metrics` does not allow seeing users and their tokens. */
+function observeTokens(metrics: Metrics, { access, identity }: Node): void {
+  const help = "The earliest expiry among the programs' tokens in use on this node, if any, in seconds since 1970";
+  metrics.gauge('cairn_token_expiry_timestamp_seconds', help, ['cluster_id'], () => {
+    const labels = { cluster_id: identity.clusterId };
+    const [first] = access.known.tokensInUse.expiring(Infinity);
+    return first === undefined ? [] : [{ labels, value: Math.floor(first.expiresAtMs / 1000) }];
+  });
 }
 
 function observeClockOffset(metrics: Metrics, { engine, revisionClock, settings }: Node): void {

@@ -21,7 +21,7 @@ import type { ConsoleFile, Http } from '../../ports/http.js';
 import type { Network } from '../../ports/network.js';
 import type { Passwords } from '../../ports/passwords.js';
 import type { Random } from '../../ports/random.js';
-import { monitorLeaders, monitorWrites, type Monitor } from './monitors.js';
+import { monitorLeaders, monitorTokens, monitorWrites, type Monitor } from './monitors.js';
 import type { Node } from './node.js';
 import type { PluginStatus } from '../../ports/plugins.js';
 import type { QueuePool } from '../../ports/queue-pool.js';
@@ -208,6 +208,7 @@ function observe(served: Served, shared: SharedOptions, options: ClientOptions):
   const { metrics, adminPassword } = options;
   metrics.replaceNodeMetrics(() => registerMetrics(served.node, shared.logins, options));
   served.jobs = startMonitors(served.node, options);
+  served.jobs.push(monitorTokens(shared.access.tokensInUse, options.clock, options.logger));
   if (adminPassword !== undefined) served.jobs.push(startFirstAdministrator(shared, adminPassword));
 }
 

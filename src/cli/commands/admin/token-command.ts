@@ -50,8 +50,11 @@ async function create(terminal: Terminal, options: CreateOptions): Promise<void>
 
 async function list(terminal: Terminal, options: ManagementOptions): Promise<void> {
   const answer = await callManagement(options, calls.listAccess('tokens'));
-  const rows = answer.items.map(({ id, user, createdAt, expiresAt, note }) => [id, user, createdAt, expiresAt, note]);
-  await writeRows(terminal, options.output, answer, ['ID', 'USER', 'CREATED', 'EXPIRES', 'NOTE'], rows);
+  const rows = answer.items.map(({ id, user, createdAt, expiresAt, note, state = '-' }) =>
+    // Scripts read the rest of a raw line as the note.
+    [id, user, createdAt, expiresAt, note, ...(options.output === 'raw' ? [] : [state])],
+  );
+  await writeRows(terminal, options.output, answer, ['ID', 'USER', 'CREATED', 'EXPIRES', 'NOTE', 'STATE'], rows);
 }
 
 async function revoke(terminal: Terminal, id: string, options: ManagementOptions): Promise<void> {

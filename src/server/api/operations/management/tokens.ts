@@ -25,7 +25,8 @@ const PATH = `${AUTH_PATH}/tokens`;
 const CLOCKS_MS = 3_600_000;
 const DEFAULT_TOKEN_SECONDS = 90 * 24 * 3600;
 
-const tokenSchema: Schema = object({ id: string, user: string, note: string, createdAt: time, expiresAt: time });
+const state: Schema = { ...string, description: '"valid", "expired", or "revoked" if the signing keys were replaced' };
+const tokenSchema: Schema = object({ id: string, user: string, note: string, createdAt: time, expiresAt: time, state });
 
 /** Lists, makes and revokes the tokens of programs. */
 export const TOKENS = managementOperation(
@@ -84,10 +85,11 @@ export const TOKENS = managementOperation(
 async function listTokens({ exchange }: JsonCall, { accessCalls }: ManagementCalls): Promise<object> {
   const isAdmin = exchange.identity?.clusterRefusal('admin') === null;
   const tokens = (await configOf(accessCalls)).tokens.filter(({ user }) => isAdmin || user === exchange.identity?.user);
-  const items = tokens.map(({ createdAtMs, expiresAtMs, ...token }) => ({
+  const items = tokens.map(({ createdAtMs, expiresAtMs, isRevoked, ...token }) => ({
     ...token,
     createdAt: new Date(createdAtMs).toISOString(),
     expiresAt: new Date(expiresAtMs).toISOString(),
+    state: expiresAtMs <= accessCalls.access.known.nowMs ? 'expired' : isRevoked ? 'revoked' : 'valid',
   }));
   return { items };
 }
