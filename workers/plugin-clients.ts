@@ -22,8 +22,9 @@ export function newClient({ name, endpoint, tls }: StartMessage, token: Token): 
   const options: ClientOptions<Token> = { endpoints: [endpoint], routing: false, clientName: `plugin ${name}`, token };
   if (tls === null) return new NodeClient(options);
   const { caFile, serverName } = tls;
+  const reload = (): { ca: string } => ({ ca: decodeAsciiFormat(readFileSync(caFile), caFile) });
   const trust = {
-    ...(caFile !== '' && { ca: decodeAsciiFormat(readFileSync(caFile), caFile) }),
+    ...(caFile !== '' && { ...reload(), reload }),
     ...(serverName !== '' && { serverName }),
   };
   return new NodeClient({ ...options, tls: trust });

@@ -296,10 +296,10 @@ export const CALL_OPTIONS = {
     tls: {
       expected: 'true, false or an object with `ca` and `serverName`, and with `cert` and `key` or neither (PEM)',
       isType: (value) =>
-        isFlag(value) || (typeof value === 'object' && value !== null && Object.values(value).every(isPem)),
+        isFlag(value) || (typeof value === 'object' && value !== null && Object.entries(value).every(isTlsMember)),
       isUsable: (value: boolean | TlsFiles) =>
         typeof value === 'boolean' ||
-        (Object.keys(value).every((name) => ['ca', 'cert', 'key', 'serverName'].includes(name)) &&
+        (Object.keys(value).every((name) => ['ca', 'cert', 'key', 'serverName', 'reload'].includes(name)) &&
           (value.serverName === undefined || (isText(value.serverName) && value.serverName !== '')) &&
           (value.cert === undefined) === (value.key === undefined)),
     },
@@ -386,4 +386,8 @@ export function unknownMember(name: string, rules: RuleSet, where: string): Type
 export function wrongMember(name: string, value: unknown, rule: Rule, where: string): Error {
   const problem = `${where}.${name}: expected ${rule.expected}, found ${found(value)}`;
   return rule.isType(value) ? invalid('invalid_request', problem) : new TypeError(problem);
+}
+
+function isTlsMember([name, value]: [string, unknown]): boolean {
+  return name === 'reload' ? value === undefined || typeof value === 'function' : isPem(value);
 }

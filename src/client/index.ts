@@ -38,11 +38,8 @@ shareAcrossCopies({ CairnClient });
 
 function tlsOf(tls: ClientOptions['tls'] = false): Pick<NodeNetworkOptions, 'tls'> {
   if (tls === false) return {};
-  const { serverName, ...texts }: TlsFiles = tls === true ? {} : tls;
-  const files = Object.entries(texts).filter(([, text]) => text !== undefined);
-  const credentials = Object.fromEntries(
-    files.map(([name, text]) => [name, typeof text === 'string' ? text : Buffer.from(text).toString()]),
-  );
+  const { serverName, reload, ...files }: TlsFiles = tls === true ? {} : tls;
+  let credentials = textsOf(files);
   const problem = problemOfCredentials(credentials);
   if (problem !== null) {
     throw invalid(
@@ -50,7 +47,26 @@ function tlsOf(tls: ClientOptions['tls'] = false): Pick<NodeNetworkOptions, 'tls
       `options.tls: expected certificates and the key of \`cert\` (PEM), found ${problem}`,
     );
   }
-  return { tls: { credentials: () => credentials, isMutual: false, ...(serverName !== undefined && { serverName }) } };
+  const current = (): PemTexts => (reload ? (credentials = reloaded(credentials, reload)) : credentials);
+  return { tls: { credentials: current, isMutual: false, ...(serverName !== undefined && { serverName }) } };
+}
+
+type PemTexts = Readonly<Record<string, string>>;
+
+function textsOf({ ca, cert, key }: TlsFiles): PemTexts {
+  const files = Object.entries({ ca, cert, key }).filter(([, text]) => text !== undefined);
+  return Object.fromEntries(files.map(([name, text]) => [name, Buffer.from(text!).toString()]));
+}
+
+function reloaded(last: PemTexts, reload: () => TlsFiles): PemTexts {
+  try {
+    const next = { ...last, ...textsOf(reload()) };
+    // Node.js ignores an empty `ca`, and would then trust the public authorities.
+    const isComplete = Object.values(next).every((text) => text.includes('-----END '));
+    return isComplete && problemOfCredentials(next) === null ? next : last;
+  } catch {
+    return last;
+  }
 }
 
 export type {

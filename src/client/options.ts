@@ -76,6 +76,8 @@ export interface TlsFiles {
   readonly key?: string | Uint8Array;
   /** The name to expect in the nodes' certificates, if it differs from the hosts in `endpoints`. */
   readonly serverName?: string;
+  /** Returns renewed files for each new connection. If it throws or a file is invalid, the last files stay in use. */
+  readonly reload?: () => Pick<TlsFiles, 'ca' | 'cert' | 'key'>;
 }
 
 export interface CallOptions {

@@ -2,7 +2,7 @@ import type { Violation } from '../../base/errors.js';
 import { hostName, isLoopback } from '../../base/host-name.js';
 import { AuthError, ConflictError, MirrorError } from '../../client/errors.js';
 import type { Call } from '../../client/management/calls.js';
-import { fetchNode, tlsOptionsOf } from './fetch-node.js';
+import { currentToken, fetchNode, tlsOptionsOf } from './fetch-node.js';
 import { NotFoundError, NotServingError, UsageError, violationLines } from '../exit-code.js';
 import type { AccessOptions } from './token-option.js';
 import { errorMessage } from '../../base/error-message.js';
@@ -47,7 +47,7 @@ export async function callHttp(node: NodePort, { path, ...call }: Call, init: Re
   if (isOpen && (hasPassword || (token !== undefined && !mayOmitToken))) throw needsTls(address);
   const headers = new Headers(init.headers);
   if (call.body !== undefined) headers.set('Content-Type', 'application/json');
-  if (token !== undefined && !isOpen) headers.set('Authorization', `Bearer ${token}`);
+  if (token !== undefined && !isOpen) headers.set('Authorization', `Bearer ${await currentToken(token)}`);
   const response = await fetchNode(
     url,
     { ...call, ...init, headers, signal: AbortSignal.timeout(timeoutMs) },

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
-import type { ClientOptions } from '../../client/index.js';
+import type { ClientOptions, TlsFiles } from '../../client/options.js';
+import { rereader } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
 import { addTrustOptions, connectionOption, readPem, trustOf, type TlsOptions } from './fetch-node.js';
 
@@ -27,11 +28,11 @@ export function clientTls(options: ClientTlsOptions): Pick<ClientOptions, 'tls'>
     throw new UsageError(`--tls-${given} requires --tls-${missing}`);
   }
   if (tlsCa === undefined && tlsCert === undefined) return {};
-  return {
-    tls: {
+  const read = (): TlsFiles => ({
       ...trustOf(options),
       ...(tlsCert !== undefined && { cert: readPem('tls-cert', tlsCert) }),
       ...(tlsKey !== undefined && { key: readPem('tls-key', tlsKey) }),
-    },
-  };
+  });
+  const first = read();
+  return { tls: { ...first, reload: rereader([tlsCa, tlsCert, tlsKey], first, read) } };
 }

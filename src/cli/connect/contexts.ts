@@ -1,7 +1,8 @@
 import { statSync } from 'node:fs';
 import path from 'node:path';
 import { makePrivateDirectory } from '../../platform/disk/user-files.js';
-import { readTextFile } from '../../platform/disk/user-text.js';
+import { readTextFile, rereader } from '../../platform/disk/user-text.js';
+import { isToken } from '../../platform/secrets/token-file.js';
 import { UsageError } from '../exit-code.js';
 import { warn, type Terminal } from '../terminal/output.js';
 import { replaceFile } from './replace-file.js';
@@ -32,6 +33,17 @@ export interface Contexts {
 export function contextsFile({ environment: { XDG_CONFIG_HOME, HOME } }: Terminal): string | null {
   const folder = XDG_CONFIG_HOME || (HOME && path.join(HOME, '.config'));
   return folder ? path.join(folder, 'cairn', 'contexts.json') : null;
+}
+
+/** Follows later logins with `--save`. If the context gets other addresses, its tokens are for another cluster. */
+export function savedToken(terminal: Terminal, name: string, first: Context): () => string {
+  const file = contextsFile(terminal)!;
+  return rereader([file], first.token!, () => {
+    const { url, endpoints, management, token = '' } = contextNamed(parse(readTextFile(file)), name);
+    if (url === first.url && endpoints === first.endpoints && management === first.management && isToken(token))
+      return token;
+    throw new UsageError(`the context ${name} has no token for these nodes`);
+  });
 }
 
 /** Throws a UsageError, which shows nothing of the file. */

@@ -3,6 +3,7 @@ import { request } from 'node:https';
 import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import type { Token } from '../../client/options.js';
 import { decodeAsciiFormat, readUserBytes } from '../../platform/disk/user-text.js';
 import { UsageError } from '../exit-code.js';
 
@@ -97,6 +98,10 @@ export function readPem(flag: string, file: string): string {
   }
 }
 
+export async function currentToken(token: Token): Promise<string> {
+  return typeof token === 'string' ? token : token();
+}
+
 /**
  * Works like `fetch`, but accepts a custom certificate authority. Redirects are not followed, so the token goes only to
  * the host of the URL.
@@ -104,11 +109,11 @@ export function readPem(flag: string, file: string): string {
 export async function fetchNode(
   url: URL,
   init: RequestInit,
-  options: TlsOptions & { readonly token?: string },
+  options: TlsOptions & { readonly token?: Token },
 ): Promise<Response> {
   const { tlsCa, token } = options;
   const headers = new Headers(init.headers);
-  if (token !== undefined && !headers.has('Authorization')) headers.set('Authorization', `Bearer ${token}`);
+  if (token !== undefined && !headers.has('Authorization')) headers.set('Authorization', `Bearer ${await currentToken(token)}`);
   if (url.protocol !== 'https:' || tlsCa === undefined) return fetch(url, { ...init, headers, redirect: 'manual' });
   const trust = httpsTrust(options);
   const { method = 'GET', body, signal } = init;

@@ -12,7 +12,7 @@ import { UsageError } from '../exit-code.js';
 import { PUBLIC_AUTHORITIES, type TlsOptions } from './fetch-node.js';
 import { warn, type Terminal } from '../terminal/output.js';
 import { takeToken, usableToken } from './token-option.js';
-import { contextNamed, readContexts, type Context } from './contexts.js';
+import { contextNamed, readContexts, savedToken, type Context } from './contexts.js';
 import { parseUrls } from './node-urls.js';
 
 interface Target {
@@ -59,7 +59,7 @@ async function takeAdminLogin(command: Command, terminal: Terminal, { context, w
   const options = command.opts<TlsOptions & { timeoutMs: number }>();
   const urls = parseUrls(context.url, where, options.tlsCa !== undefined);
   const { logInAsAdmin } = await import('./admin-login.js');
-  command.setOptionValue('token', await logInAsAdmin(urls, options, file));
+  command.setOptionValue('token', await logInAsAdmin(urls, { ...options }, file));
 }
 
 function has(command: Command, name: string): boolean {
@@ -137,9 +137,10 @@ function takeContext(command: Command, terminal: Terminal, { source, name, conte
         `set CAIRN_CONTEXT=${name} to send it`,
     );
   }
-  if (context.token !== undefined)
-    command.setOptionValue('token', usableToken(context.token, `context ${name}`, terminal));
-  else if (context.tokenFile !== undefined) {
+  if (context.token !== undefined) {
+    const token = usableToken(context.token, `context ${name}`, terminal);
+    command.setOptionValue('token', token && savedToken(terminal, name!, context));
+  } else if (context.tokenFile !== undefined) {
     takeToken(command.setOptionValueWithSource('tokenFile', context.tokenFile, 'cli'), terminal);
   }
 }

@@ -1,4 +1,6 @@
 import type { Command } from 'commander';
+import type { Token } from '../../client/options.js';
+import { rereader } from '../../platform/disk/user-text.js';
 import { isToken, noToken, readTokenFile } from '../../platform/secrets/token-file.js';
 import { UsageError } from '../exit-code.js';
 import { addTlsOption, connectionOption, type TlsOptions } from './fetch-node.js';
@@ -8,8 +10,8 @@ import { warn, type Terminal } from '../terminal/output.js';
 export interface AccessOptions extends TlsOptions {
   /** The addresses in the cluster map do not reach the nodes from here. `takeTarget` sets this option. */
   readonly isMapped?: boolean;
-  /** `takeToken` sets it. */
-  readonly token?: string;
+  /** `takeToken` sets it. A token from a file is a function, which returns the current token. */
+  readonly token?: Token;
 }
 
 const FILE_FLAG = '--token-file';
@@ -38,13 +40,15 @@ export function takeToken(command: Command, terminal: Terminal): void {
   const file = command.getOptionValue('tokenFile') as string | undefined;
   const isOption = command.getOptionValueSource('tokenFile') === 'cli';
   const { CAIRN_TOKEN: own = '' } = terminal.environment;
-  let token: string | undefined;
+  let token: Token | undefined;
   if (given !== undefined) {
     const instead = `put it into the variable CAIRN_TOKEN, or into a file for ${FILE_FLAG}`;
     warn(terminal, `--token: everybody on this machine can see the command line of a process; ${instead}`);
     token = usableToken(given, '--token', terminal);
   } else if (!isOption && own !== '') token = usableToken(own, 'CAIRN_TOKEN', terminal);
-  else if (file !== undefined && (isOption || file !== '')) token = readToken(file, FILE_FLAG);
+  else if (file !== undefined && (isOption || file !== '')) {
+    token = rereader([file], readToken(file, FILE_FLAG), () => readToken(file, FILE_FLAG));
+  }
   command.setOptionValue('token', token);
 }
 

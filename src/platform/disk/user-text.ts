@@ -22,6 +22,23 @@ export function readUserBytes(path: string): Buffer {
   return bytes;
 }
 
+/**
+ * Returns a function that reads a credential again, so that a long command survives its rotation. That function keeps
+ * the last value while `read` throws, because a file may be half written. A pipe is never read a second time.
+ */
+export function rereader<T>(paths: readonly (string | undefined)[], last: T, read: () => T): () => T {
+  const hasPipe = paths.some((path) => path && statSync(path, { throwIfNoEntry: false })?.isFile() === false);
+  // `readUserBytes` gives the reason for this call.
+  statSync('/');
+  return () => {
+    try {
+      return hasPipe ? last : (last = read());
+    } catch {
+      return last;
+    }
+  };
+}
+
 /** The text of a file, as `decodeText` gives it. */
 export function readTextFile(path: string): string {
   return decodeText(readUserBytes(path), path);

@@ -4,7 +4,7 @@ import { CairnClient } from '../../../client/index.js';
 import { clientTls, type ClientTlsOptions } from '../../connect/client-tls.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';
 import { NotServingError, UsageError } from '../../exit-code.js';
-import { httpsTrust, NO_CLIENT_CERTIFICATE } from '../../connect/fetch-node.js';
+import { currentToken, httpsTrust, NO_CLIENT_CERTIFICATE } from '../../connect/fetch-node.js';
 import type { AccessOptions } from '../../connect/token-option.js';
 import { errorMessage } from '../../../base/error-message.js';
 
@@ -49,15 +49,25 @@ export function httpTargets(
   { tlsCert, token, ...tls }: AccessOptions & ClientTlsOptions,
 ): LoadTarget[] {
   if (tlsCert !== undefined) throw new UsageError(`--tls-cert with --http: ${NO_CLIENT_CERTIFICATE}`);
-  const authorization = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  // A file read for each request would distort the measurement, so only a failure makes it read the token again.
+  let bearer: string | undefined;
   const trust = httpsTrust(tls);
   if (!/^https?:\/\//.test(url) || !URL.canParse(url))
     throw new UsageError(`expected --http to be an address such as http://127.0.0.1:8080, found "${url}"`);
   return Array.from({ length: connections }, () => {
     const options = { keepAlive: true, maxSockets: 1 };
     const agent = url.startsWith('https:') ? new HttpsAgent({ ...options, ...trust }) : new Agent(options);
-    const send = (method: string, path: string, body: string | null): Promise<void> =>
-      exchange(agent, new URL(path, url), method, authorization, body);
+    const send = async (method: string, path: string, body: string | null): Promise<void> => {
+      if (token === undefined) return exchange(agent, new URL(path, url), method, {}, body);
+      const sent = (bearer ??= await currentToken(token));
+      try {
+        await exchange(agent, new URL(path, url), method, { authorization: `Bearer ${sent}` }, body);
+      } catch (error) {
+        bearer = await currentToken(token);
+        if (bearer === sent) throw error;
+        await send(method, path, body);
+      }
+    };
     const path = (key: string): string => `/api/v1/kv/${encodeURIComponent(key)}`;
     return {
       get: (key) => send('GET', path(key), null),

@@ -1,5 +1,7 @@
 import { createSecureContext, type ConnectionOptions } from 'node:tls';
 import type { Command } from 'commander';
+import { rereader } from '../../../../platform/disk/user-text.js';
+import { readPasswordFile } from '../../../../platform/secrets/password-file.js';
 import { readPem } from '../../../connect/fetch-node.js';
 import { messageOf, UsageError } from '../../../exit-code.js';
 import type { Terminal } from '../../../terminal/output.js';
@@ -16,8 +18,9 @@ export interface SourceFlags {
 
 export interface SourceAccess {
   readonly urls: readonly string[];
-  readonly tls: ConnectionOptions;
-  readonly login: { readonly name: string; readonly password: string } | null;
+  /** The functions read their files again, for a new connection. */
+  readonly tls: () => ConnectionOptions;
+  readonly login: () => { readonly name: string; readonly password: string } | null;
 }
 
 const PEM_START = '-----BEGIN ';
@@ -41,14 +44,16 @@ export async function readSourceAccess(terminal: Terminal, flags: SourceFlags): 
   // A password may contain a comma, so this check precedes any error that quotes a part of the list.
   if (from.includes('@')) throw new UsageError(`--from: expected a URL without a login; ${NO_PASSWORD}`);
   const urls = from.split(',').map((text) => parseUrl(text.trim(), (fromCa ?? fromCert) !== undefined));
-  const tls = readTls(flags);
+  const tls = rereader([fromCa, fromCert, flags.fromKey], readTls(flags), () => readTls(flags));
   if (name === undefined) {
     if (fromPasswordFile !== undefined) throw new UsageError('--from-password-file requires --from-user');
-    return { urls, tls, login: null };
+    return { urls, tls, login: () => null };
   }
   if (name.includes(':')) throw new UsageError(`--from-user: expected a name without a password; ${NO_PASSWORD}`);
   const { text } = await readCurrentPassword(terminal, fromPasswordFile, `Password of ${name} in etcd`);
-  return { urls, tls, login: { name, password: text } };
+  const file = fromPasswordFile ?? '-';
+  const password = file === '-' ? () => text : rereader([file], text, () => readPasswordFile(file, 'the password'));
+  return { urls, tls, login: () => ({ name, password: password() }) };
 }
 
 /** Like etcdctl, it also accepts host:port. */

@@ -149,7 +149,7 @@ export class Source {
   }
 
   async #connect(): Promise<Connection> {
-    const { tls, login } = this.#access;
+    const [tls, login] = [this.#access.tls(), this.#access.login()];
     const settings = { initialWindowSize: STREAM_WINDOW_BYTES };
     const session = await connectGrpc(this.#url, { ...tls, settings }, this.#timeoutMs).catch((error: unknown) => {
       throw new GrpcError(GRPC_CODES.unavailable, messageOf(error));

@@ -15,7 +15,7 @@ function read(flags: SourceFlags): Promise<SourceAccess> {
 
 test('--from takes several addresses, and the password comes from standard input', async () => {
   const { urls, login } = await read({ from: 'a:1, https://b:2/', fromUser: 'root' });
-  assert.deepEqual([urls, login], [['http://a:1', 'https://b:2/'], { name: 'root', password: 'secret' }]);
+  assert.deepEqual([urls, login()], [['http://a:1', 'https://b:2/'], { name: 'root', password: 'secret' }]);
 });
 
 test('a wrong option of the source is named, and a password in an argument is not repeated', async () => {
