@@ -202,6 +202,11 @@ const VERSIONS = {
     /** The cursor of a query has a checksum that omits the filter. An earlier release would reject that cursor. */
     'position-cursors',
   ],
+  /** `isRevoked` of a listed token needs no feature. An earlier release keeps it, and rejects the token by its key. */
+  18: [
+    /** More than 256 roles. An earlier leader would then reject every change of access, even a revocation. */
+    'many-roles',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

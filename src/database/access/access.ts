@@ -7,7 +7,7 @@ import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
 import { Semaphore } from '../../base/semaphore.js';
 import { revisionToMs } from '../../base/times.js';
-import { requireFeature, type Feature } from '../../base/versions.js';
+import { featureMissing, requireFeature, type Feature } from '../../base/versions.js';
 import type { Timer } from '../../ports/clock.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -60,6 +60,8 @@ const ASK_MS = 2000;
 const KNOWN_MS = 1000;
 const KEY_CHECK_INTERVAL_MS = 1000;
 const MAX_KEY_AGE_MS = 90 * 24 * 3_600_000;
+/** The limit without the feature `many-roles`. */
+const MAX_EARLIER_ROLES = 256;
 /** Earlier releases could not restore a role with one of these rights. */
 const FEATURES_OF_RIGHTS: Partial<Record<ClusterRight, Feature>> = {
   feeds: 'feeds',
@@ -240,7 +242,12 @@ export class Access {
       const identity = by === '' ? null : this.known.ofUser(principalOf(by, roles));
       const refusal = isOwn(by, change, current) ? identity?.refusal() : identity?.clusterRefusal('admin');
       if (refusal) throw refusal;
-      return changed(current, change, this.#nowMs);
+      const next = changed(current, change, this.#nowMs);
+      // A promoted standby may already have more roles, which it has copied from its source.
+      const mostRoles = Math.max(MAX_EARLIER_ROLES, current?.roles.length ?? 0);
+      if (next === null || next.roles.length <= mostRoles || this.#options.features.has('many-roles')) return next;
+      const { message } = featureMissing('many-roles', `storing more than ${MAX_EARLIER_ROLES} roles`);
+      throw new CairnError('too_large', message);
     });
     return { epoch: set?.epoch ?? 0 };
   }

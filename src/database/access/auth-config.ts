@@ -104,7 +104,8 @@ export const DAY_MS: number = 24 * 3_600_000;
 export const LOGIN_MS: number = DAY_MS / 2;
 export const MAX_TOKEN_MS: number = 366 * DAY_MS;
 const MAX_USERS = 1000;
-const MAX_ROLES = 256;
+/** Each user can have its own role, beside shared roles. */
+const MAX_ROLES = 2 * MAX_USERS;
 const MAX_TOKENS = 2000;
 const MAX_TOKENS_OF_USER = 100;
 const MAX_REVOKED = 5000;
@@ -334,12 +335,9 @@ function withoutToken(
   return { ...set, users, revoked: ofOthers };
 }
 
-function rolesOf(set: AuthConfig, user: User): readonly Role[] {
-  return set.roles.filter(({ name }) => user.roles.includes(name));
-}
-
 function hasAdministrator(set: AuthConfig): boolean {
-  return set.users.some((user) => new Grants(rolesOf(set, user)).allowsCluster('admin'));
+  const held = new Set(set.users.flatMap(({ roles }) => roles));
+  return set.roles.some((role) => held.has(role.name) && new Grants([role]).allowsCluster('admin'));
 }
 
 export function noAdministrator(): CairnError {
