@@ -28,9 +28,9 @@ for (const version of [17, 18]) {
     t.after(() => world.cluster.stopAll());
     const { access } = world.host('n1').running!.node;
     const store = (role: Role): Promise<unknown> => world.run(access.change('', { what: 'role', role }));
-    for (let i = 0; i < 256; i++) await store(roleOf(`r${i}`));
+    for (let i = 0; i < 256; i++) await store({ name: `r${i}`, allow: [] });
     if (version === 17) await assert.rejects(store(roleOf('more')), { code: 'too_large', message: /version 18/ });
     else await store(roleOf('more'));
-    await store({ name: 'r0', allow: [] });
+    await store(roleOf('r0'));
   });
 }
