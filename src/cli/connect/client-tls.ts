@@ -29,9 +29,9 @@ export function clientTls(options: ClientTlsOptions): Pick<ClientOptions, 'tls'>
   }
   if (tlsCa === undefined && tlsCert === undefined) return {};
   const read = (): TlsFiles => ({
-      ...trustOf(options),
-      ...(tlsCert !== undefined && { cert: readPem('tls-cert', tlsCert) }),
-      ...(tlsKey !== undefined && { key: readPem('tls-key', tlsKey) }),
+    ...trustOf(options),
+    ...(tlsCert !== undefined && { cert: readPem('tls-cert', tlsCert) }),
+    ...(tlsKey !== undefined && { key: readPem('tls-key', tlsKey) }),
   });
   const first = read();
   return { tls: { ...first, reload: rereader([tlsCa, tlsCert, tlsKey], first, read) } };

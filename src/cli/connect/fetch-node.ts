@@ -113,7 +113,8 @@ export async function fetchNode(
 ): Promise<Response> {
   const { tlsCa, token } = options;
   const headers = new Headers(init.headers);
-  if (token !== undefined && !headers.has('Authorization')) headers.set('Authorization', `Bearer ${await currentToken(token)}`);
+  if (token !== undefined && !headers.has('Authorization'))
+    headers.set('Authorization', `Bearer ${await currentToken(token)}`);
   if (url.protocol !== 'https:' || tlsCa === undefined) return fetch(url, { ...init, headers, redirect: 'manual' });
   const trust = httpsTrust(options);
   const { method = 'GET', body, signal } = init;

@@ -6,7 +6,7 @@ import type { Slowness } from '../../base/slowness.js';
 import type { SplitSpace } from '../../base/split-json.js';
 
 export interface NodeProblem {
-  readonly kind: 'damaged' | 'repairing' | 'broken link' | 'slow' | 'full' | 'clock' | 'low space';
+  readonly kind: 'damaged' | 'repairing' | 'broken link' | 'slow' | 'full' | 'clock' | 'low space' | 'token expires';
   readonly summary: string;
   readonly advice: string;
 }
@@ -30,14 +30,21 @@ export function problemsOf({
   slow,
   clockOffsetMs,
   splitSpace,
-}: Pick<NodeEntry, 'id' | 'integrity' | 'brokenLinks' | 'slow' | 'clockOffsetMs' | 'splitSpace'>): NodeProblem[] {
+  tokenExpiresAt,
+}: Partial<NodeEntry> & Pick<NodeEntry, 'id'>): NodeProblem[] {
   return [
     ...(integrity ? damageProblems(id, integrity) : []),
     ...(brokenLinks ? [linkProblem(id, brokenLinks)] : []),
     ...(slow ? [slowProblem(id, slow)] : []),
     ...(clockOffsetMs ? [clockProblem(id, clockOffsetMs)] : []),
     ...(splitSpace ? splitSpaceProblems(id, splitSpace) : []),
+    ...(tokenExpiresAt ? [tokenProblem(id, tokenExpiresAt)] : []),
   ];
+}
+
+function tokenProblem(id: string, expiresAt: string): NodeProblem {
+  const advice = 'Find it with `cairn token list`, give its program a new token, and then revoke the old token.';
+  return { kind: 'token expires', summary: `${id} has a client whose token expires at ${expiresAt}`, advice };
 }
 
 function splitSpaceProblems(id: string, { neededBytes, freeBytes }: SplitSpace): NodeProblem[] {

@@ -169,7 +169,8 @@ export function healthOf({ asked, nodes, partitions, waiting, moving, zones, red
   const isSingle = partitions.length === 1;
   const names = namedOrCounted(silent);
   const verb = silent.length === 1 ? 'does' : 'do';
-  const problems = nodes.flatMap((node) => node.problems);
+  const allProblems = nodes.flatMap((node) => node.problems);
+  const problems = allProblems.filter(({ kind }) => kind !== 'token expires');
   const damage = problems.find(({ kind }) => kind === 'damaged');
   if (damage !== undefined) return { level: 'bad', sentence: damage.summary, advice: quotingCommands(damage.advice) };
   if (leaderless > 0) {
@@ -216,8 +217,8 @@ export function healthOf({ asked, nodes, partitions, waiting, moving, zones, red
       advice: 'GET /readyz?verbose on that node says why.',
     };
   }
-  // A lack of space for a split may last for months, and must not hide the states above.
-  if (problems.length > 0) return warningOf(problems[0]!);
+  // An expiring token or a lack of space for a split may last for weeks, and must not hide the states above.
+  if (allProblems.length > 0) return warningOf(allProblems[0]!);
   if (nodes.length === 1) {
     return {
       level: 'good',

@@ -86,6 +86,7 @@ export function registerRpcs(handlers: RpcHandlers): void {
       membersStatus(membership),
       membership.zones,
       splits,
+      access.known.tokensInUse,
     ),
   );
 }

@@ -78,8 +78,15 @@ function urlOf({ running }: GuardedNode): string {
 test('a watch survives the rotation of a token file, and of the token of a context', async (t) => {
   const node = await GuardedNode.start(t);
   const [file, folder] = [fileWith(t, ''), temporaryDirectory(t)];
-  await watchAcross(await rotating(node, (token) => writeFileSync(file, token)), ['--url', urlOf(node), '--token-file', file]);
-  await watchAcross(await rotating(node, (token) => saveContext(folder, urlOf(node), token)), [], { XDG_CONFIG_HOME: folder });
+  await watchAcross(await rotating(node, (token) => writeFileSync(file, token)), [
+    '--url',
+    urlOf(node),
+    '--token-file',
+    file,
+  ]);
+  await watchAcross(await rotating(node, (token) => saveContext(folder, urlOf(node), token)), [], {
+    XDG_CONFIG_HOME: folder,
+  });
 });
 
 test('calls over HTTP survive the rotation of a token file', async (t) => {
@@ -120,7 +127,11 @@ test('a watch survives the rotation of a client certificate, and half a rotation
   const root = await certificates.makeUserCertificate(authority, 'root', 1);
   const [tlsCa, tlsCert, tlsKey] = [fileWith(t, authority.cert), fileWith(t, ann.cert), fileWith(t, ann.key)];
   const flags = (cert: string, key: string): string[] => ['--tls-ca', tlsCa, '--tls-cert', cert, '--tls-key', key];
-  const node = await GuardedNode.start(t, ['--node-id', 'n1', ...flags(fileWith(t, own.cert), fileWith(t, own.key))], tlsCa);
+  const node = await GuardedNode.start(
+    t,
+    ['--node-id', 'n1', ...flags(fileWith(t, own.cert), fileWith(t, own.key))],
+    tlsCa,
+  );
   await node.admin('PUT', 'users/ann', { roles: ['admin'] });
   const endpoint = `127.0.0.1:${node.running.clientPort}`;
   const connectAfter = async (file: string, text: string): Promise<void> => {

@@ -11,6 +11,7 @@ import { CairnError } from '../../../base/errors.js';
 import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import { withRoundTripsOf } from '../../../replication/cluster/zones/zone-status.js';
 import { jsonCodec, NOTHING, type Rpc } from '../../../replication/peers/rpc.js';
+import type { TokensInUse } from '../../../database/access/tokens-in-use.js';
 import type { NodeStatus } from '../../../database/service/service.js';
 import type { Splits } from '../../../database/splits/splits.js';
 import { encryptionProgress, reportsEncryption, usesEncryption } from './encryption-progress.js';
@@ -30,8 +31,11 @@ export function clusterStatus(
   members: MembersStatus | null,
   zones: ZoneStatus | null = null,
   splits?: Pick<Splits, 'status' | 'hasFixedCount' | 'space'>,
+  tokens?: TokensInUse,
 ): ClusterStatus {
   const { nodeId, storage } = status;
+  // The status does not name the token, because its readers may lack the right to see users and their tokens.
+  const token = tokens?.expiring()[0];
   const tableBytes = storage.levels.reduce((sum, { bytes }) => sum + bytes, 0);
   const ledBy = (id: string): number => status.partitions.filter(({ leader }) => leader === id).length;
   const zoneOf = (id: string): { zone?: string } => {
@@ -65,6 +69,7 @@ export function clusterStatus(
         startedAt: new Date(status.startedAtMs).toISOString(),
         ...(splits && { hasFixedCount: splits.hasFixedCount }),
         ...(splits?.space && { splitSpace: splits.space }),
+        ...(token && { tokenExpiresAt: new Date(token.expiresAtMs).toISOString() }),
         httpLibrary: status.httpLibrary,
         dataDir: status.dataDir,
         advertiseHost: status.advertiseHost,

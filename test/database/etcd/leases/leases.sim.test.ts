@@ -11,7 +11,13 @@ import { grantWithKeys, LeaseWorld } from './lease-world.js';
 const FORBIDDEN = { code: 'forbidden' };
 
 function leasesWith(world: LeaseWorld, ...allow: Rule[]): EtcdLeases {
-  const source = { version: 0, nowMs: 0, grantsOf: () => new Grants([{ name: 'role', allow }]), follow: () => {} };
+  const source = {
+    version: 0,
+    nowMs: 0,
+    tokensInUse: { used: () => undefined },
+    grantsOf: () => new Grants([{ name: 'role', allow }]),
+    follow: () => {},
+  };
   return world.etcd().leases(new Identity(source, 'user', { tokenId: '', expiresAtMs: Infinity }));
 }
 

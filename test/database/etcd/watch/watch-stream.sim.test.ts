@@ -328,6 +328,7 @@ test('a watcher needs the right to read its keys, and ends when the user loses t
     const source = {
       version: 0,
       nowMs: 0,
+      tokensInUse: { used: () => undefined },
       grantsOf: () => new Grants([{ name: 'reader', allow: readable.map((prefix) => ({ prefix, rights: ['read'] })) }]),
       follow: (watch: FollowedWatch) => known.follow(watch),
     };

@@ -96,6 +96,7 @@ const clusterNode = object(
     startedAt: time,
     hasFixedCount,
     splitSpace,
+    tokenExpiresAt: { ...time, description: 'the earliest expiry of a token in use on this node, if within 14 days' },
     integrity: integritySchema,
     clockOffsetMs: {
       ...integer,
@@ -439,8 +440,9 @@ export const CLUSTER = managementOperation(
   }),
 );
 
-export function ownStatus({ service, members, splits }: ManagementCalls): ClusterStatus {
-  return clusterStatus(service.status(), service.readiness().ready, membersStatus(members), members.zones, splits);
+export function ownStatus({ service, members, splits, accessCalls }: ManagementCalls): ClusterStatus {
+  const [{ ready }, { tokensInUse }] = [service.readiness(), accessCalls.access.known];
+  return clusterStatus(service.status(), ready, membersStatus(members), members.zones, splits, tokensInUse);
 }
 
 async function changeNode({ members: body }: JsonCall, { members }: ManagementCalls): Promise<object> {
