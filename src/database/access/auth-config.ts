@@ -162,12 +162,13 @@ export function changed(current: AuthConfig | null, change: AccessChange, nowMs:
   const set = current ?? EMPTY_CONFIG;
   const next = applied(set, change, nowMs);
   if (next === null) return null;
+  const maxBytes = isRemoval(change) ? Infinity : Math.max(MAX_BYTES, JSON.stringify(set).length);
   for (const [name, found, most] of [
     ['users', next.users.length, MAX_USERS],
     ['roles', next.roles.length, MAX_ROLES],
     ['tokens', next.tokens.length, MAX_TOKENS],
     ['revoked logins', next.revoked.length, MAX_REVOKED],
-    ['bytes of users, roles and tokens', JSON.stringify(next).length, isRemoval(change) ? Infinity : MAX_BYTES],
+    ['bytes of users, roles and tokens', JSON.stringify(next).length, maxBytes],
   ] as const) {
     if (found > most)
       throw new CairnError(

@@ -6,8 +6,6 @@ import { DAY_MS, type ListedToken } from './auth-config.js';
 const WARNING_MS = 14 * DAY_MS;
 /** The token of a monthly job is still in use between two runs. */
 const MAX_IDLE_MS = 32 * DAY_MS;
-/** If its user has a token that lasts longer, an idle token has probably been replaced. */
-const MAX_REPLACED_IDLE_MS = 15 * 60_000;
 
 export class TokensInUse {
   readonly #time: { readonly nowMs: number };
@@ -32,11 +30,8 @@ export class TokensInUse {
   /** Returns the valid tokens in use that expire within this time. The first one expires first. */
   expiring(withinMs: number = WARNING_MS): ListedToken[] {
     const { nowMs } = this.#time;
-    const lastExpiryMs = new Map(this.#tokens.map(({ user, expiresAtMs }) => [user, expiresAtMs]));
-    return this.#tokens.filter(({ id, user, expiresAtMs }) => {
-      // A token that expires on the same day belongs to another program, and is no replacement.
-      const maxIdleMs = lastExpiryMs.get(user)! - expiresAtMs > DAY_MS ? MAX_REPLACED_IDLE_MS : MAX_IDLE_MS;
-      return nowMs < expiresAtMs && expiresAtMs - nowMs < withinMs && nowMs - this.#usedAtMs.get(id)! < maxIdleMs;
-    });
+    const isInUse = ({ id }: ListedToken): boolean => nowMs - this.#usedAtMs.get(id)! < MAX_IDLE_MS;
+    const soon = this.#tokens.filter(({ expiresAtMs }) => nowMs < expiresAtMs && expiresAtMs - nowMs < withinMs);
+    return soon.filter(isInUse);
   }
 }

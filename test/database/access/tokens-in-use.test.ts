@@ -39,14 +39,12 @@ test('a token in use is reported during its last 14 days, but neither an abandon
   assert.deepEqual(expiring(access), []);
 });
 
-test('a replaced token is reported only while a program still sends it, and never after its revocation', () => {
+test('a token is reported until its revocation, although its user has a newer token', () => {
   const access = peopledAccess();
   const old = create(access, 't-old', 10);
   old.refusal();
   create(access, 't-new', 90).refusal();
   pass(access, 1 / 24);
-  assert.deepEqual(expiring(access), []);
-  old.refusal();
   assert.deepEqual(expiring(access), ['t-old']);
   access.apply({ what: 'no-token', id: 't-old', nowMs: access.now, expiresAtMs: access.now });
   assert.deepEqual(expiring(access), []);
@@ -102,4 +100,5 @@ test('a full document still allows replacing the keys, which marks each token', 
   fill(free);
   access.apply({ what: 'key', key: access.access.newKey(), isOnly: true });
   assert.match(token.refusal()!.message, /revoked/);
+  assert.ok(JSON.stringify(fill(free - 1)).length > 1 << 20, 'a change that adds nothing is still accepted');
 });

@@ -209,7 +209,7 @@ export function examples(
     ...(first.zone === undefined ? [] : [`${cairn} cluster leader-zone ${first.zone}`]),
     ...failureExample(nodes),
   ];
-  // In another directory npx would install a foreign package of that name.
+  // In another directory npx would not find Cairn.
   const where = cairn === 'cairn' ? 'another terminal' : 'another terminal, in the same directory';
   return `Try, in ${where}:\n${lines.map((line) => `  ${line}\n`).join('')}`;
 }

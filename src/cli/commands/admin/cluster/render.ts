@@ -149,7 +149,9 @@ function largestLag({ followers }: GroupView): number | null {
 
 function nodeRow(node: NodeView, nowMs: number): string[] {
   const { id, state, partitionsLed, roundTripMs, version, highestVersion, startedAt, sizeBytes } = node;
-  const states = [state.replaceAll('_', ' '), ...problemsOf(node).map(({ kind }) => kind)];
+  // A client's token is no state of the node.
+  const problems = problemsOf(node).filter(({ kind }) => kind !== 'token expires');
+  const states = [state.replaceAll('_', ' '), ...problems.map(({ kind }) => kind)];
   return [
     ...[id, states.join(', '), String(partitionsLed)],
     roundTripMs === undefined ? '-' : `${roundTripMs.toFixed(1)} ms`,
