@@ -15,8 +15,6 @@ import { rows } from './server/rows.js';
 import { targetsText } from './server/targets/report.js';
 
 const DATA_FOLDER = path.join(process.env.CAIRN_BENCH_DIR ?? path.join(root, '.build/bench'), `run-${process.pid}`);
-const FILL_GB = 5;
-const QUICK_FILL_GB = 0.05;
 const [PARTITION_GB, QUICK_PARTITION_GB] = [8, 0.3];
 const USAGE = `npm run bench [-- OPTION...]
 
@@ -37,7 +35,6 @@ const USAGE = `npm run bench [-- OPTION...]
   --publish FILES   run nothing; write the tables of docs/benchmarks.md and the README's figures and
                     chart from files of --json, separated by commas
   --long            also long rows, which otherwise run only when --only names them
-  --fill-gb N       GB that the row write-amplification writes (5; with --quick 0.05)
   --partition-gb N  GB of the partition in the row join-partition (8; with --quick 0.3)
   --keys N          keys of the rows large-* (3000000), capacity (30000000) and etcd-kubernetes-* (10000)
   --seconds N       length of a round (3; with --targets 2); ten times as long in the row large-latency
@@ -63,7 +60,6 @@ interface Options {
   readonly list: boolean;
   readonly long: boolean;
   readonly quick: boolean;
-  readonly fillGigabytes: number;
   readonly partitionGigabytes: number;
   readonly keys: number | undefined;
   readonly seconds: number;
@@ -86,7 +82,6 @@ function options(): Options {
         page: { type: 'boolean', default: false },
         list: { type: 'boolean', default: false },
         long: { type: 'boolean', default: false },
-        'fill-gb': { type: 'string' },
         'partition-gb': { type: 'string' },
         keys: { type: 'string' },
         seconds: { type: 'string' },
@@ -119,7 +114,6 @@ function options(): Options {
       chart: values.chart,
       publish: values.publish?.split(',') ?? [],
       only: values.only?.split(',') ?? [],
-      fillGigabytes: sizeOf('--fill-gb', values['fill-gb']) ?? (values.quick ? QUICK_FILL_GB : FILL_GB),
       partitionGigabytes:
         sizeOf('--partition-gb', values['partition-gb']) ?? (values.quick ? QUICK_PARTITION_GB : PARTITION_GB),
       keys: integerOf('--keys', values.keys, 1000, 1e9),
@@ -171,7 +165,7 @@ function say(text: string): void {
 
 /** Calls `save` with the result so far whenever the row reports a figure, and at its end. */
 async function runRow(row: Row, chosen: Options, save: (result: RowResult) => void): Promise<void> {
-  const { quick, rounds, seconds, fillGigabytes, partitionGigabytes, keys, partitions, against, otherNode } = chosen;
+  const { quick, rounds, seconds, partitionGigabytes, keys, partitions, against, otherNode } = chosen;
   const folder = path.join(DATA_FOLDER, row.group ?? row.name);
   fs.mkdirSync(folder, { recursive: true });
   const figures: Figure[] = [];
@@ -186,7 +180,7 @@ async function runRow(row: Row, chosen: Options, save: (result: RowResult) => vo
   process.stderr.write(`${row.name}: ${row.title}\n`);
   const start = performance.now();
   try {
-    const sizes = { quick, rounds, seconds, fillGigabytes, partitionGigabytes, keys, partitions };
+    const sizes = { quick, rounds, seconds, partitionGigabytes, keys, partitions };
     const bench = { ...sizes, against, otherNode, folder, wants, report, say };
     for (const figure of await row.run(bench)) report(figure);
     save(result);

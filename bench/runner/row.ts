@@ -57,8 +57,6 @@ export interface Bench {
   readonly seconds: number;
   /** An empty folder for this row or its group, on the disk that is measured. */
   readonly folder: string;
-  /** How much the long fill writes, in GB (10^9 bytes) of keys and values. */
-  readonly fillGigabytes: number;
   /** The size of the partition that a node joins, in GB. */
   readonly partitionGigabytes: number;
   /** The size of a large store, if the user has chosen one. */

@@ -22,7 +22,6 @@ async function perSecond({ clientPort: port }: CairnNode, seconds: number): Prom
   return (await binaryLoad({ op: 'put', port, connections: 50, pipeline: 1, keys: KEY_COUNT, seconds })).perSecond;
 }
 
-/** bench/micro/backup.ts measures the time while a base is copied. */
 async function run({ folder, quick, rounds, seconds, wants, say }: Bench): Promise<readonly Figure[]> {
   buildBinaryLoad();
   const nodes = [await startCairn(path.join(folder, 'with')), await startCairn(path.join(folder, 'without'))] as const;

@@ -1,5 +1,5 @@
 import { startCairn, type CairnNode } from '../runner/cairn-node.js';
-import { KEY_COUNT, post, preload, userKeyOf, VALUE_TEXT } from '../runner/data-set.js';
+import { KEY_COUNT, userKeyOf, VALUE_TEXT } from '../runner/data-set.js';
 import { etcdTxn } from '../runner/etcd-requests.js';
 import { Etcd } from '../runner/etcd.js';
 import { httpLoad, httpLoadTool, PUTS_PER_BATCH } from '../runner/http-load.js';
@@ -43,49 +43,4 @@ async function againstEtcd({ folder, rounds, seconds, say }: Bench): Promise<rea
   ];
 }
 
-async function againstBatches({ folder, quick, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
-  const node = await startCairn(folder);
-  const keys = quick ? 15_000 : 2 * KEY_COUNT;
-  let round = 0;
-  const deletions: Contestant = {
-    name: 'Cairn, deleted keys a second',
-    async run() {
-      const prefix = `old${round++}:`;
-      await preload(node, keys, (number) => `${prefix}${number}`);
-      const start = performance.now();
-      const deleted = await deletePrefix(node, prefix);
-      if (deleted !== keys) throw new Error(`expected ${keys} deleted keys, found ${deleted}`);
-      return keys / ((performance.now() - start) / 1000);
-    },
-  };
-  const [ours = [], puts = []] = await interleave(rounds, seconds, [deletions, batches(node)], say);
-  await node.child.stop();
-  return [
-    ratioFigure(
-      'delete-prefix',
-      `deleting a prefix of ${keys.toLocaleString('en')} keys over HTTP`,
-      { reach: 0.7, aim: 2, better: 'higher' },
-      { name: 'Cairn', unit: 'keys/s', rounds: ours },
-      { name: 'batches of puts', unit: 'keys/s', rounds: puts },
-    ),
-  ];
-}
-
-async function deletePrefix({ httpUrl }: CairnNode, prefix: string): Promise<number> {
-  let total = 0;
-  let cursor: string | undefined;
-  do {
-    const text = await post(`${httpUrl}/api/v1/kv/range/delete`, { prefix, cursor });
-    const answer = JSON.parse(text) as { deleted: number; cursor?: string };
-    total += answer.deleted;
-    cursor = answer.cursor;
-  } while (cursor !== undefined);
-  return total;
-}
-
 export const batch: Row = { name: 'batch', title: 'batches of puts against transactions of etcd', run: againstEtcd };
-export const deletion: Row = {
-  name: 'delete-prefix',
-  title: 'deleting a prefix against batches of puts',
-  run: againstBatches,
-};

@@ -1,7 +1,5 @@
-import path from 'node:path';
 import { binaryLoad, buildBinaryLoad } from '../runner/binary-load.js';
 import { startCairn } from '../runner/cairn-node.js';
-import { Child, root } from '../runner/child.js';
 import { KEY_COUNT } from '../runner/data-set.js';
 import { redisBenchmark, startRedis } from '../runner/redis.js';
 import type { Bench, Figure, Row } from '../runner/row.js';
@@ -71,48 +69,4 @@ async function againstRedis({ folder, quick, rounds, seconds, say }: Bench): Pro
   return figures;
 }
 
-async function againstPlainServer({ folder, rounds, seconds, say }: Bench): Promise<readonly Figure[]> {
-  buildBinaryLoad();
-  const plain = new Child('plain protobuf server', process.execPath, [
-    path.join(root, 'dist/bench/peers/naive-server.js'),
-  ]);
-  const { port } = await plain.line((line) =>
-    line.startsWith('{"port"') ? (JSON.parse(line) as { port: number }) : null,
-  );
-  await fillBinary(port, keys);
-  const node = await startCairn(folder);
-  await fillBinary(node.clientPort, keys);
-  const load = { op: 'get', connections: 16, pipeline: 16, keys } as const;
-  const [ours = [], theirs = []] = await interleave(
-    rounds,
-    seconds,
-    [
-      {
-        name: 'Cairn binary GET 16 x16',
-        run: async (duration) => (await binaryLoad({ ...load, port: node.clientPort, seconds: duration })).perSecond,
-      },
-      {
-        name: 'node:net + protobufjs GET 16 x16',
-        run: async (duration) => (await binaryLoad({ ...load, port, seconds: duration })).perSecond,
-      },
-    ],
-    say,
-  );
-  await Promise.all([node.child.stop(), plain.stop()]);
-  return [
-    ratioFigure(
-      'binary-get-plain-16x16',
-      'binary GET, 16 clients x16',
-      { reach: 0.9, aim: 1.5, better: 'higher' },
-      { name: 'Cairn', unit: '/s', rounds: ours },
-      { name: 'node:net + protobufjs', unit: '/s', rounds: theirs },
-    ),
-  ];
-}
-
 export const binaryGetRedis: Row = { name: 'binary-get-redis', title: 'binary GET against Redis', run: againstRedis };
-export const binaryGetPlain: Row = {
-  name: 'binary-get-plain',
-  title: 'binary GET against a plain node:net + protobufjs server',
-  run: againstPlainServer,
-};

@@ -1,8 +1,9 @@
 import type { Row } from '../runner/row.js';
 import { autocannon } from './autocannon.js';
 import { backup } from './backup.js';
-import { batch, deletion } from './batch.js';
-import { binaryGetPlain, binaryGetRedis } from './binary-get.js';
+import { batch } from './batch.js';
+import { besideWork } from './beside-work.js';
+import { binaryGetRedis } from './binary-get.js';
 import { binaryPut } from './binary-put.js';
 import { clientBalance } from './client-balance.js';
 import { clientCpu } from './client-cpu.js';
@@ -16,8 +17,6 @@ import { kubernetes } from './etcd/kubernetes.js';
 import { everydayCalls } from './everyday-calls.js';
 import { feeds } from './feeds.js';
 import { growingCluster } from './growing-cluster/growing-cluster.js';
-import { httpGet } from './http-get.js';
-import { httpPut } from './http-put.js';
 import { importExport } from './import-export.js';
 import { capacity } from './large/capacity.js';
 import { largePartition } from './large/large-partition.js';
@@ -25,10 +24,7 @@ import { largeStore } from './large/large-store.js';
 import { replicaMoves } from './large/replica-moves.js';
 import { shortPrefix } from './large/short-prefix.js';
 import { split } from './large/split.js';
-import { logSync } from './log-sync.js';
 import { longScans } from './long-scans.js';
-import { loopDelay } from './loop-delay.js';
-import { memory } from './memory.js';
 import { edgeRows } from './mirrors/edge.js';
 import { standbyRows } from './mirrors/standby.js';
 import { nodeHttpGet } from './node-http-get.js';
@@ -41,16 +37,13 @@ import { indexedPut } from './queries/indexed-put.js';
 import { queryMemory } from './queries/query-memory.js';
 import { busyTransactions } from './busy-transactions.js';
 import { range } from './range.js';
-import { restart } from './restart.js';
 import { retries } from './retries.js';
-import { besideWork, tailLatency } from './tail-latency.js';
 import { leanGenerator } from './targets/lean-generator.js';
 import { secureNodes } from './targets/secure-nodes.js';
 import { targets } from './targets/targets.js';
 import { threeNodes } from './three-nodes.js';
 import { transactions } from './transactions.js';
 import { watch } from './watch.js';
-import { writeAmplification } from './write-amplification.js';
 
 /** In the order in which they run. */
 export const rows: readonly Row[] = [
@@ -59,17 +52,13 @@ export const rows: readonly Row[] = [
   leanGenerator,
   ...largeStore,
   shortPrefix,
-  httpGet,
   nodeHttpGet,
-  httpPut,
   binaryGetRedis,
-  binaryGetPlain,
   binaryPut,
   clientCpu,
   everydayCalls,
   range,
   batch,
-  deletion,
   importExport,
   longScans,
   againstMongo,
@@ -77,12 +66,7 @@ export const rows: readonly Row[] = [
   besideScan,
   queryMemory,
   engine,
-  logSync,
-  loopDelay,
-  tailLatency,
   ...besideWork,
-  restart,
-  memory,
   ...threeNodes,
   clusterCost,
   clientBalance,
@@ -105,7 +89,6 @@ export const rows: readonly Row[] = [
   encryption,
   fewerPartitions,
   growingCluster,
-  writeAmplification,
   replicaMoves,
   largePartition,
   split,
