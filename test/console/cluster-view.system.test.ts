@@ -164,6 +164,27 @@ test('the plots show this node, another one or the whole cluster, and say which'
   await page.getByRole('heading', { name: 'Latency (p99) slowest node' }).waitFor();
 });
 
+/** Runs in the page. The axes of the latency plot are grey, and its reads are blue. */
+const SHOWS_READ_LATENCY = `(() => {
+  const canvas = document.querySelector('[aria-label^="Latency"] canvas');
+  const pixels = canvas?.getContext('2d').getImageData(0, 0, canvas.width, canvas.height).data ?? [];
+  return pixels.some((red, i) => i % 4 === 0 && pixels[i + 2] > red + 80 && pixels[i + 3] === 255);
+})()`;
+
+test('a plot shows the first sample of a node, and a sample between two gaps', { skip: NO_BROWSER }, async (t) => {
+  const { page } = await openConsole(t, { view: '#/cluster' });
+  for (const latenciesMs of [[3], [null, 3, null]]) {
+    const samples = latenciesMs.map((readP99, i) => ({
+      at: new Date(i * 10_000).toISOString(),
+      requests: { reads: 1, writes: 0 },
+      latencyMs: { readP99, writeP99: null },
+    }));
+    await page.route('**/api/v1/history', (route) => route.fulfill({ json: { samples } }));
+    await page.reload();
+    await until('the sample is drawn', () => page.evaluate<boolean>(SHOWS_READ_LATENCY));
+  }
+});
+
 test('the page says how far the backup reaches, and where the etcd keyspace is', { skip: NO_BROWSER }, async (t) => {
   const { page, origin } = await openConsole(t, { view: '#/cluster' });
   await page.getByRole('heading', { name: 'All 16 partitions are on this one node' }).waitFor();

@@ -79,6 +79,8 @@ const PLOTS: readonly PlotOptions[] = [
 ];
 /** The steps of the time axis, in seconds. */
 const TIME_STEPS = [60, 120, 300, 600, 900, 1_800, 3_600];
+/** The time axis is at least this long, so that it has labels. */
+const MIN_SPAN_SECONDS = 120;
 
 /**
  * `node`: whose samples these are. Null: those of all nodes, as combined-samples.ts puts them
@@ -149,7 +151,7 @@ function lookOf(element: HTMLElement, { lines, text, isBinary = false }: PlotOpt
     legend: { show: false },
     cursor: { y: false, points: { size: 5 }, drag: { x: false, y: false }, sync: { key: 'cluster' } },
     padding: [8, 16, 0, 0],
-    scales: { y: { range: (_, __, most) => [0, Math.max(most * 1.1, 0.001)] } },
+    scales: { x: { range: (plot) => timeRange(plot.data[0]) }, y: { range: (_, __, most) => [0, Math.max(most * 1.1, 0.001)] } },
     axes: [
       {
         ...axis,
@@ -174,11 +176,24 @@ function lookOf(element: HTMLElement, { lines, text, isBinary = false }: PlotOpt
         label: line.name,
         stroke: color(`--line-${line.color}`),
         width: 1.5,
-        points: { show: false },
+        points: { show: false, filter: isolatedSamples, size: 5, fill: color(`--line-${line.color}`) },
         ...(lines.length === 1 ? { fill: color('--line-fill') } : {}),
       })),
     ],
   };
+}
+
+/** uPlot's own range around a single sample would span years. */
+function timeRange(seconds: ArrayLike<number>): uPlot.Range.MinMax {
+  const last = seconds[seconds.length - 1] ?? Date.now() / 1000;
+  return [Math.min(seconds[0] ?? last, last - MIN_SPAN_SECONDS), last];
+}
+
+/** A line needs two adjacent values. Returns the indexes of the other values, which are drawn as points. */
+function isolatedSamples(plot: uPlot, series: number): number[] {
+  const values = plot.data[series]!;
+  const hasValue = (index: number): boolean => typeof values[index] === 'number';
+  return [...values.keys()].filter((index) => hasValue(index) && !hasValue(index - 1) && !hasValue(index + 1));
 }
 
 function hourAndMinute(seconds: number): string {
