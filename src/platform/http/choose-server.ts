@@ -37,7 +37,7 @@ export function chooseServer(
   if (wanted === 'auto' && hasTls && library.isOld) {
     return nodeServer(`only ${library.description} runs here, which is too old for TLS${also}`);
   }
-  const why = wanted === 'uws' ? '--http-server uws asks for it' : 'it is the faster server';
+  const why = wanted === 'uws' ? '--http-server uws asks for it' : 'it is the default where it loads';
   return {
     description: library.description,
     reason: `${why}; ${origin(library)}${also}`,

@@ -83,8 +83,8 @@ export const OPTIONS = {
     placeholder: '<server>',
     defaultText: 'auto',
     help:
-      'HTTP server library for the HTTP port: "uws" (uWebSockets.js, faster), "node" (built in), or "auto", ' +
-      'which uses "uws" if it loads on this machine',
+      'HTTP server library for the HTTP port: "uws" (uWebSockets.js), "node" (built in), or "auto", ' +
+      'which uses "uws" if it loads on this machine; with TLS, only if its version is 20.57 or later',
     parse: oneOf(HTTP_SERVERS),
     hasCommonName: true,
   },

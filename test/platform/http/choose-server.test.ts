@@ -22,7 +22,7 @@ test('auto takes uWebSockets.js unless none runs, or an old one would have to sp
   );
   for (const [wanted, hasTls, find, expected, hasCaveat] of [
     ['auto', false, none, /^node:net .*: no build of uWebSockets\.js runs with Node\.js \d+/, false],
-    ['auto', false, old, /^uWebSockets\.js 20\.30\.0: it is the faster/, true],
+    ['auto', false, old, /^uWebSockets\.js 20\.30\.0: it is the default/, true],
     ['auto', true, old, /^node:net .*: only uWebSockets\.js 20\.30\.0 runs here, which is too old for TLS/, false],
     ['auto', true, current, /^uWebSockets\.js 20\.67\.0: /, false],
     ['uws', true, old, /^uWebSockets\.js 20\.30\.0: --http-server uws/, true],
