@@ -38,7 +38,7 @@ export interface TableOptions {
   readonly compress: boolean;
 }
 
-/** Measured with bench/micro/table.ts; FORMAT.md has the figures. */
+/** Measured with bench/micro/table.ts; FORMAT.md has the reasons. */
 export const DEFAULT_TABLE_OPTIONS: TableOptions = {
   blockSizeBytes: 8 * 1024,
   restartInterval: 16,
