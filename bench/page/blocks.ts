@@ -28,7 +28,6 @@ export function fillBlocks(
 ): string {
   const newLines = (block: string): string[] => {
     if (block === 'machine') return run === null ? [] : machineLines(run);
-    if (block === 'runtime') return run === null ? [] : [`These comparisons ran on ${runtimeText(run)}.`];
     if (block === 'target-rates') return targetsReadmeLines(targets);
     if (block === 'targets') return targetsPageLines(targets);
     const found: boolean[] = [];

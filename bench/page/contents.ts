@@ -36,7 +36,7 @@ const PAGE_ROWS = [
   'encryption',
 ];
 
-/** The figures at the top of the README. Each is a rate that a table below also has. */
+/** The comparisons in the README. Each is a rate that a table below also has. */
 export const HEADLINES: readonly (readonly [label: string, figure: string, peer: string])[] = [
   ['Linearizable reads on three nodes', 'three-nodes-http-get', 'etcd'],
   ['Durable writes on three nodes', 'three-nodes-http-put', 'etcd'],

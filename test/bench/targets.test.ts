@@ -26,7 +26,8 @@ const UWS = 'Node.js 20.20.2, uWebSockets.js 20.30.0';
 const BUILT_IN = 'Node.js 26.1.0, built-in server';
 
 function runOn(runtime: string, leanRate: number, others = FIGURES): SavedRun {
-  const figures = [...others, figure('read-http-lean', 50_000, leanRate, 0.5)].map((each) => ({
+  const lean = [figure('write-http-lean', 10_000, 20_000, 0.5), figure('read-http-lean', 50_000, leanRate, 0.5)];
+  const figures = [...others, ...lean].map((each) => ({
     ...each,
     load: { ...each.load!, setup: `2 cores (EPYC), ${runtime}` },
   }));
@@ -49,11 +50,12 @@ test('the report says of each rate whether it is short, and whether the load gen
   ]);
 });
 
-test('the README has a column for the last run on each runtime, and marks a rate that is short', () => {
-  const lines = published('target-rates', runOn(UWS, 1), runOn(BUILT_IN, 40_000), runOn(UWS, 60_000));
-  assert.equal(lines[0], `| one node | target | ${UWS} | ${BUILT_IN} |`);
-  assert.equal(lines.at(-2), '| read-http-lean | 50,000 /s | **60,000 /s** | **40,000 /s** (short) |');
-  assert.ok(lines.at(-1)!.endsWith('| **20,000 /s** (short; the load generator was the limit) |'));
+test('the README shows the last run on the first runtime, and says which rate misses its target', () => {
+  assert.deepEqual(published('target-rates', runOn(UWS, 1), runOn(BUILT_IN, 60_000), runOn(UWS, 40_000)), [
+    '- The TypeScript client reaches **10,000** writes and **80,000** reads a second.',
+    '- HTTP reaches **20,000** writes and **40,000** reads a second. The reads miss their target on this machine.',
+    `- An HTTP read takes 20.0 µs of the node's CPU time (${UWS}).`,
+  ]);
 });
 
 test('the page has a table for each runtime', () => {
@@ -63,10 +65,6 @@ test('the page has a table for each runtime', () => {
 
 test('an interrupted run does not replace the published targets', () => {
   for (const block of ['targets', 'target-rates']) assert.deepEqual(published(block, runOn(UWS, 1, [])), ['stale']);
-});
-
-test('the headlines name the runtime of their own run', () => {
-  assert.deepEqual(published('runtime', runOn(UWS, 1), runOn(BUILT_IN, 1)), [`These comparisons ran on ${UWS}.`]);
 });
 
 test('the runtime is read from the log of the node', () => {

@@ -64,6 +64,13 @@ test('the headline figures of the README are those of the benchmarks page', () =
   }
 });
 
+test('the README gives the range of the ratios that the benchmarks page has for the etcd port', () => {
+  const table = /figures: etcd-api -->(.*?)<!-- end/s.exec(read('docs/benchmarks.md'))![1]!;
+  const ratios = Array.from(table.matchAll(/([\d.]+)\** \(/g), ([, ratio]) => Number(ratio));
+  const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)} times`;
+  assert.ok(README.includes(range), range);
+});
+
 test('the examples of the README print what it shows', async (t) => {
   const node = await startInProcess(temporaryDirectory(t), []);
   afterwards(t, () => node.stop());

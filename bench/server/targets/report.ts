@@ -110,14 +110,26 @@ export function targetsPageLines(targets: TargetsByRuntime): string[] {
     .slice(1);
 }
 
-/** One column for each runtime. */
+/** The README shows only the first runtime. */
 export function targetsReadmeLines(targets: TargetsByRuntime): string[] {
-  const body = FIGURE_NAMES.flatMap((name) => {
-    const figures = [...targets.values()].map((all) => all.find((figure) => figure.name === name));
-    const first = figures.find((figure) => figure !== undefined);
-    return first === undefined ? [] : [[first.title, targetText(first), ...figures.map(rateCell)]];
-  });
-  return body.length === 0 ? [] : markdownTable([['one node', 'target', ...targets.keys()], ...body]);
+  const [first] = targets;
+  if (first === undefined) return [];
+  const [runtime, figures] = first;
+  const figureOf = (operation: string, protocol: string): TargetFigure =>
+    figures.find(({ name }) => name === targetFigureName(operation, protocol))!;
+  const ratesText = (protocol: string): string => {
+    const operations = Object.keys(OPERATIONS);
+    const rates = operations.map((each) => `**${numberText(figureOf(each, protocol).value)}** ${each}s`);
+    const short = operations.filter((each) => verdict(figureOf(each, protocol)) === 'short').map((each) => `${each}s`);
+    const remark = short.length === 0 ? '' : ` The ${short.join(' and ')} miss their target on this machine.`;
+    return `${rates.join(' and ')} a second.${remark}`;
+  };
+  const { cpuMicroseconds } = figureOf('read', 'http-lean').load;
+  return [
+    `- The TypeScript client reaches ${ratesText('binary')}`,
+    `- HTTP reaches ${ratesText('http-lean')}`,
+    `- An HTTP read takes ${numberText(cpuMicroseconds)} µs of the node's CPU time (${runtime}).`,
+  ];
 }
 
 /** The table of the row `secure-nodes`. */
@@ -130,9 +142,4 @@ export function secureNodesLines(find: Find): string[] {
     return [[title, targetText(figure), ...figure.costs.map(seriesText), rate]];
   });
   return markdownTable([head, ...body]);
-}
-
-function rateCell(figure: TargetFigure | undefined): string {
-  if (figure === undefined) return 'not measured';
-  return `**${seriesText(figure.ours)}**${verdict(figure) === 'short' ? ` (${resultText(figure)})` : ''}`;
 }
