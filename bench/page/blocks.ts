@@ -14,12 +14,14 @@ import {
 import { HEADLINES, HTTP_SERVERS, TABLES, type PageTable } from './contents.js';
 import { growthLines } from './growth-table.js';
 
-const BLOCK = /(<!-- figures: (\S+) -->\n).*?(<!-- end -->)/gs;
+const BLOCK = /(<!-- figures: (\S+) -->\n)(.*?)(<!-- end -->)/gs;
+/** The first cell of a table's row, or the text before the colon of a list item. */
+const LINE_LABEL = /^(?:\|.*?\||- .*?:)/;
 const NOT_MEASURED = 'not measured';
 
 type Find = (name: string) => Figure | undefined;
 
-/** `run` describes the machine, unless it is null. A block stays as it is if none of its figures was measured. */
+/** `run` describes the machine, unless it is null. A line stays as it is if one of its figures is missing. */
 export function fillBlocks(
   page: string,
   run: SavedRun | null,
@@ -38,10 +40,17 @@ export function fillBlocks(
     });
     return found.includes(true) ? lines : [];
   };
-  return page.replace(BLOCK, (block, start: string, name: string, end: string) => {
-    const lines = newLines(name);
+  return page.replace(BLOCK, (block, start: string, name: string, body: string, end: string) => {
+    const oldLines = body.split('\n');
+    const lines = newLines(name).map((line, i) => measuredLine(line, oldLines[i] ?? ''));
     return lines.length === 0 ? block : `${start}${lines.join('\n')}\n${end}`;
   });
+}
+
+/** Keeps the published line if the new line lacks a figure, and both lines have the same label. */
+function measuredLine(line: string, oldLine: string): string {
+  const label = LINE_LABEL.exec(line)?.[0];
+  return line.includes(NOT_MEASURED) && label !== undefined && oldLine.startsWith(label) ? oldLine : line;
 }
 
 function linesOf(block: string, find: Find): string[] {

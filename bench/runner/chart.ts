@@ -31,6 +31,8 @@ const PANELS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'The same large store, against MongoDB': ycsbLabels('mongodb'),
 };
 
+export const CHART_FIGURES = Object.values(PANELS).flatMap((labels) => Object.keys(labels));
+
 function ycsbLabels(peer: string): Record<string, string> {
   return Object.fromEntries(Object.entries(YCSB_LABELS).map(([name, label]) => [`large-ycsb-${name}-${peer}`, label]));
 }

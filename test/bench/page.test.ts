@@ -26,6 +26,13 @@ test('a figure that the run lacks is shown as not measured, and the text around 
   assert.doesNotMatch(page, /stale/);
 });
 
+test('a run of one row replaces its own line, and keeps the other lines of the table', () => {
+  const publish = (page: string, name: string, rate: number): string =>
+    fillBlocks(page, null, (each) => (each === name ? plainFigure(name, '', '/s', [rate]) : undefined));
+  const page = publish(publish(PAGE, 'large-cold-get', 1000), 'large-cold-range', 2000);
+  assert.match(publish(page, 'large-cold-get', 3000), /3,000 \/s.*\n.*2,000 \/s/);
+});
+
 test('a table stays as it is if the run has none of its figures', () => {
   assert.equal(
     fillBlocks(PAGE, run, () => undefined),
