@@ -22,6 +22,8 @@ interface PlotOptions {
 }
 
 const BINARY_STEPS = Array.from({ length: 50 }, (_, power) => 2 ** power);
+/** Labels have one decimal place, so a step below 0.1 would repeat a label. */
+const DECIMAL_STEPS = Array.from({ length: 10 }, (_, power) => [1, 2, 5].map((n) => (n * 10 ** power) / 10)).flat();
 const rate = (value: number): string => `${value < 10 ? Number(value.toFixed(1)) : shortNumber(Math.round(value))}/s`;
 const milliseconds = (value: number): string => `${value < 10 ? Number(value.toFixed(1)) : Math.round(value)} ms`;
 
@@ -151,7 +153,10 @@ function lookOf(element: HTMLElement, { lines, text, isBinary = false }: PlotOpt
     legend: { show: false },
     cursor: { y: false, points: { size: 5 }, drag: { x: false, y: false }, sync: { key: 'cluster' } },
     padding: [8, 16, 0, 0],
-    scales: { x: { range: (plot) => timeRange(plot.data[0]) }, y: { range: (_, __, most) => [0, Math.max(most * 1.1, 0.001)] } },
+    scales: {
+      x: { range: (plot) => timeRange(plot.data[0]) },
+      y: { range: (_, __, most) => [0, Math.max(most * 1.1, 0.001)] },
+    },
     axes: [
       {
         ...axis,
@@ -166,7 +171,7 @@ function lookOf(element: HTMLElement, { lines, text, isBinary = false }: PlotOpt
         grid: { stroke: color('--line'), width: 1 },
         size: 62,
         space: 34,
-        ...(isBinary ? { incrs: BINARY_STEPS } : {}),
+        incrs: isBinary ? BINARY_STEPS : DECIMAL_STEPS,
         values: (_, splits) => splits.map((value) => text(value)),
       },
     ],
