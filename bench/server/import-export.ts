@@ -75,7 +75,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const [input, output] = [path.join(folder, 'in.ndjson'), path.join(folder, 'out.ndjson')];
   writeFile(input, lines);
   const node = await startCairn(folder);
-  const parser = path.join(root, 'dist/bench/ceilings/parse-lines.js');
+  const parser = path.join(root, 'dist/bench/peers/parse-lines.js');
   const parsing = timed('parsing', input, () => runTool(process.execPath, [parser, input]));
   const importing = timed('import', input, () => runCommand(node, 'import', input));
   const exporting = timed('export', output, () => runCommand(node, 'export', '--output', output));
