@@ -55,7 +55,8 @@ function measuredLine(line: string, oldLine: string): string {
 
 function linesOf(block: string, find: Find): string[] {
   if (block === 'headlines') return headlines(find);
-  if (block === 'http-servers') return httpServerLines(find);
+  const nodeVersion = /^http-servers-(\d+)$/.exec(block)?.[1];
+  if (nodeVersion !== undefined) return httpServerLines((name) => find(`${name}-${nodeVersion}`));
   if (block === 'generator') return generatorLines(find);
   if (block === 'growing-cluster') return growthLines(find);
   if (block === 'secure-nodes') return secureNodesLines(find);

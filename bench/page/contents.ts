@@ -43,7 +43,7 @@ export const HEADLINES: readonly (readonly [label: string, figure: string, peer:
   ['Half reads and half updates (YCSB A) on one node with 3 million keys', 'large-ycsb-a-mongodb', 'MongoDB'],
 ];
 
-/** The figures of the row `node-http-get`. `--page` does not run that row, because the table needs a second Node.js. */
+/** The figures of the row `node-http-get`. Their full names end with the major version of Node.js. */
 export const HTTP_SERVERS: readonly (readonly [label: string, figure: string])[] = [
   ['CPU time of a GET', 'node-http-get-uws'],
   ['CPU time of a PUT', 'node-http-put-uws'],

@@ -1,29 +1,30 @@
-// What the built-in HTTP server (`--http-server node`) costs beside uWebSockets.js. The newest Node.js may have no
-// build of uWebSockets.js, so the built-in server can run on another executable (`--other-node`). The servers take
-// turns within one run, so they meet similar noise.
+// What the built-in HTTP server (`--http-server node`) costs beside uWebSockets.js on the same Node.js. Both servers are
+// loaded at the same time, so they meet the same noise. One run of wrk spans the warm-up and all rounds, so no round
+// includes a handshake. The nodes' metrics count the requests of a round.
+import { once } from 'node:events';
 import fs from 'node:fs';
+import http from 'node:http';
+import https from 'node:https';
 import path from 'node:path';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { findUws } from '../../src/platform/http/uws-library.js';
 import { runCommand, runtimeOf, startCairn } from '../runner/cairn-node.js';
-import { Child, isInstalled, root } from '../runner/child.js';
+import { isInstalled, type Child } from '../runner/child.js';
 import { preload, userKeyOf } from '../runner/data-set.js';
 import { sendLoad } from '../runner/http-load.js';
-import { localPort } from '../runner/loopback.js';
 import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../runner/row.js';
-import { interleave, ratioFigure } from '../runner/statistics.js';
+import { ratioFigure, sum } from '../runner/statistics.js';
 
 /** The bars are multiples of the reference's CPU time, without TLS. */
 const UWS_BARS: Readonly<Record<Method, Bar>> = {
   GET: { reach: 1.7, aim: 1.2, better: 'lower' },
   PUT: { reach: 1.35, aim: 1, better: 'lower' },
 };
-const BARE_BAR: Bar = { reach: 1.4, aim: 1, better: 'lower' };
 const CONNECTIONS = 64;
-/** V8 has compiled the hot code after this many requests. A busy machine needs longer for them. */
-const WARM_UP_REQUESTS = 50_000;
-const MAX_WARM_UP_MS = 10_000;
-/** wrk opens new connections for each round. On a busy machine, their TLS handshakes can fill a short round. */
-const MIN_TLS_SECONDS = 5;
+const WARM_UP_SECONDS = 6;
+/** The load must outlast the last reading of the metrics. */
+const MARGIN_SECONDS = 1;
 
 type Method = 'GET' | 'PUT';
 
@@ -31,18 +32,15 @@ interface Server {
   readonly name: string;
   readonly child: Child;
   readonly httpUrl: string;
-}
-
-interface Measured {
-  readonly cpu: Series;
-  readonly rate: Series;
+  readonly managementUrl: string;
+  /** The certificate authority of a node with TLS. */
+  readonly ca?: Buffer;
 }
 
 async function startFilled(bench: Bench, httpServer: 'node' | 'uws', hasTls: boolean): Promise<Server> {
   const folder = fs.mkdtempSync(path.join(bench.folder, `${httpServer}-`));
-  const executable = httpServer === 'node' ? bench.otherNode : undefined;
   const flags = [`--http-server=${httpServer}`];
-  const plain = await startCairn(folder, flags, root, executable);
+  const plain = await startCairn(folder, flags);
   const name = await runtimeOf(plain);
   await preload(plain);
   if (!hasTls) return { ...plain, name };
@@ -52,87 +50,68 @@ async function startFilled(bench: Bench, httpServer: 'node' | 'uws', hasTls: boo
   await runCommand(plain, 'cert', 'node', 'n1', '--host', '127.0.0.1', '--dir', folder);
   await plain.child.stop('SIGKILL');
   flags.push(`--tls-cert=${folder}/node-n1.crt`, `--tls-key=${folder}/node-n1.key`);
-  const secure = await startCairn(folder, flags, root, executable);
+  const secure = await startCairn(folder, flags);
   // This read waits until the node has applied its log.
   await runCommand(secure, 'get', userKeyOf(0), `--tls-ca=${folder}/ca.crt`);
-  return { name, child: secure.child, httpUrl: secure.httpUrl.replace('http:', 'https:') };
+  return {
+    name,
+    child: secure.child,
+    httpUrl: secure.httpUrl.replace('http:', 'https:'),
+    managementUrl: secure.managementUrl.replace('http:', 'https:'),
+    ca: fs.readFileSync(`${folder}/ca.crt`),
+  };
 }
 
-async function startBare({ otherNode = process.execPath }: Bench): Promise<Server> {
-  const name = 'bare node:http';
-  const port = await localPort();
-  const program = path.join(root, 'dist/bench/ceilings/node-http-get.js');
-  const child = new Child(name, otherNode, [program], { PORT: String(port) });
-  await child.line((line) => (line === 'ready' ? true : null));
-  return { name, child, httpUrl: `http://127.0.0.1:${port}` };
+async function totalsOf({ child, managementUrl, ca }: Server): Promise<{ cpuMs: number; requests: number }> {
+  const url = `${managementUrl}/metrics`;
+  const request = ca === undefined ? http.get(url) : https.get(url, { ca });
+  const [response] = (await once(request, 'response')) as [http.IncomingMessage];
+  const cpuMs = child.cpuMs();
+  const counters = (await text(response)).matchAll(/^cairn_http_requests_total\{.*\} (\d+)$/gm);
+  return { cpuMs, requests: sum(Array.from(counters, ([, count]) => Number(count))) };
 }
 
-function load(method: Method, url: string, seconds: number): ReturnType<typeof sendLoad> {
-  return sendLoad(method, url, CONNECTIONS, url.startsWith('https:') ? Math.max(seconds, MIN_TLS_SECONDS) : seconds);
-}
-
-async function warmUp({ httpUrl }: Server, method: Method): Promise<void> {
-  const endMs = performance.now() + MAX_WARM_UP_MS;
-  let answered = 0;
-  while (answered < WARM_UP_REQUESTS && performance.now() < endMs) {
-    answered += (await load(method, httpUrl, 2)).requests;
-  }
-}
-
-async function measure(
-  bench: Bench,
-  method: Method,
-  servers: readonly [Server, Server],
-): Promise<[Measured, Measured]> {
-  if (Number.isNaN(servers[0].child.cpuMs())) throw new Unavailable('CPU time is read from /proc, which is not here');
-  if (!bench.quick) await Promise.all(servers.map((server) => warmUp(server, method)));
-  const microseconds: [number[], number[]] = [[], []];
-  const contestants = servers.map(({ name, child, httpUrl }, i) => ({
-    name: `${method}, ${name}`,
-    run: async (seconds: number): Promise<number> => {
-      const beforeMs = child.cpuMs();
-      const { requests, perSecond } = await load(method, httpUrl, seconds);
-      microseconds[i]!.push(((child.cpuMs() - beforeMs) * 1000) / requests);
-      return perSecond;
-    },
-  }));
-  const rates = await interleave(bench.rounds, bench.seconds, contestants, bench.say);
-  const measured = (i: 0 | 1): Measured => ({
-    // The slice drops the warm-up round of `interleave`.
-    cpu: { name: servers[i].name, unit: 'µs', rounds: microseconds[i].slice(-bench.rounds) },
-    rate: { name: servers[i].name, unit: '/s', rounds: rates[i]! },
-  });
-  return [measured(0), measured(1)];
+async function measure({ quick, rounds, seconds }: Bench, method: Method, server: Server): Promise<Series> {
+  const warmUpSeconds = quick ? 1 : WARM_UP_SECONDS;
+  const totalsAfter = async (round: number): ReturnType<typeof totalsOf> => {
+    await sleep((warmUpSeconds + round * seconds) * 1000);
+    return totalsOf(server);
+  };
+  const [totals] = await Promise.all([
+    Promise.all(Array.from({ length: rounds + 1 }, (_, round) => totalsAfter(round))),
+    sendLoad(method, server.httpUrl, CONNECTIONS, warmUpSeconds + rounds * seconds + MARGIN_SECONDS),
+  ]);
+  const microseconds = totals
+    .slice(1)
+    .map(({ cpuMs, requests }, i) => ((cpuMs - totals[i]!.cpuMs) * 1000) / (requests - totals[i]!.requests));
+  return { name: server.name, unit: 'µs', rounds: microseconds };
 }
 
 async function compareWithUws(bench: Bench, hasTls: boolean): Promise<void> {
-  const nameOf = (method: Method): string => `node-http-${method.toLowerCase()}-${hasTls ? 'tls' : 'uws'}`;
+  const nameOf = (method: Method): string =>
+    `node-http-${method.toLowerCase()}-${hasTls ? 'tls' : 'uws'}-${Number.parseInt(process.versions.node)}`;
   // The GETs come first, so that the flushes and compactions of the PUTs do not count as their CPU time.
-  const methods = (['GET', 'PUT'] as const).filter((method) => bench.wants(`${nameOf(method)}-rate`));
+  const methods = (['GET', 'PUT'] as const).filter((method) => bench.wants(nameOf(method)));
   if (methods.length === 0) return;
   const servers = await Promise.all([startFilled(bench, 'node', hasTls), startFilled(bench, 'uws', hasTls)]);
+  if (Number.isNaN(servers[0].child.cpuMs())) throw new Unavailable('CPU time is read from /proc, which is not here');
   for (const method of methods) {
-    const [ours, uws] = await measure(bench, method, servers);
-    const title = `built-in server, ${method}${hasTls ? ' with TLS' : ''}`;
-    bench.report(
-      ratioFigure(nameOf(method), `${title}: CPU time`, hasTls ? null : UWS_BARS[method], ours.cpu, uws.cpu),
-    );
-    bench.report(ratioFigure(`${nameOf(method)}-rate`, `${title}: rate`, null, ours.rate, uws.rate));
+    const [ours, uws] = await Promise.all(servers.map((server) => measure(bench, method, server)));
+    const title = `built-in server, ${method}${hasTls ? ' with TLS' : ''}: CPU time`;
+    bench.report(ratioFigure(nameOf(method), title, hasTls ? null : UWS_BARS[method], ours!, uws!));
   }
   await Promise.all(servers.map(({ child }) => child.stop()));
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
   if (!isInstalled('wrk')) throw new Unavailable('an equal load on two servers needs wrk, found none');
-  if (findUws().library === null) bench.say('no build of uWebSockets.js runs here, so only node:http is compared');
-  else for (const hasTls of [false, true]) await compareWithUws(bench, hasTls);
-  if (!bench.wants('node-http-get')) return [];
-  const [ours, bare] = await measure(bench, 'GET', [await startFilled(bench, 'node', false), await startBare(bench)]);
-  return [ratioFigure('node-http-get', 'built-in server, GET: CPU time', BARE_BAR, ours.cpu, bare.cpu)];
+  if (findUws().library === null) throw new Unavailable('no build of uWebSockets.js runs on this Node.js');
+  for (const hasTls of [false, true]) await compareWithUws(bench, hasTls);
+  return [];
 }
 
 export const nodeHttpGet: Row = {
   name: 'node-http-get',
-  title: 'GETs and PUTs with --http-server node, also with TLS, against uWebSockets.js and bare node:http',
+  title: 'GETs and PUTs with --http-server node, also with TLS, against uWebSockets.js',
   run,
 };

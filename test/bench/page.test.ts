@@ -41,10 +41,10 @@ test('a table stays as it is if the run has none of its figures', () => {
 });
 
 test('the table of HTTP servers names both runtimes, and inverts a CPU time that has no bar', () => {
-  const builtIn = { name: 'Node.js 26, built-in server', unit: 'µs', rounds: [40] };
+  const builtIn = { name: 'Node.js 20, built-in server', unit: 'µs', rounds: [40] };
   const uws = { name: 'Node.js 20, uWebSockets.js', unit: 'µs', rounds: [20] };
-  const figure = ratioFigure('node-http-get-tls', '', null, builtIn, uws);
-  const block = '<!-- figures: http-servers -->\n<!-- end -->';
+  const figure = ratioFigure('node-http-get-tls-20', '', null, builtIn, uws);
+  const block = '<!-- figures: http-servers-20 -->\n<!-- end -->';
   const page = fillBlocks(block, null, (name) => (name === figure.name ? figure : undefined));
   assert.ok(page.includes(`| one node | ${builtIn.name} | ${uws.name} | ratio |`), page);
   assert.ok(page.includes('| CPU time of a GET, with TLS | 40.0 µs | 20.0 µs | **0.50** |'), page);
