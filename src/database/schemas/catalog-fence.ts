@@ -7,7 +7,6 @@
 // can therefore declare all its indexes and schemas at once, without conflicts.
 
 import { CairnError, errorOrThrow } from '../../base/errors.js';
-import { bugPlanted } from '../../base/mutations.js';
 import { schemaOf, type SchemaSet } from './schema-set.js';
 
 /** The fence of a client that repeats its requests. */
@@ -36,7 +35,7 @@ export async function withCatalogFence<T>(
     return await change((set, lostEpoch) => {
       isUncertain ||= lostEpoch !== null;
       const epoch = fence?.epoch ?? lostEpoch;
-      if (epoch === null || set === null || bugPlanted('catalog-fence-ignored')) return;
+      if (epoch === null || set === null) return;
       if (!isUnchangedSince(set, prefix, epoch)) throw conflict;
     });
   } catch (error) {

@@ -10,7 +10,6 @@
 
 import { CairnError, errorOrThrow, isVerdict, type ErrorCode } from '../../base/errors.js';
 import type { KeyFailure } from '../../base/filtered-write-json.js';
-import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
 import type { FilterNode } from '../../encoding/json/filter/filter.js';
 import { Matcher } from '../../encoding/json/filter/matcher.js';
@@ -124,9 +123,7 @@ export class MatchWrites {
     const revisions = [match.revision];
     const first = this.#slotOf?.(match);
     const sessionOf = (offset: number): { retry?: SessionCall } =>
-      first === undefined || bugPlanted('filtered-write-unrecorded')
-        ? {}
-        : { retry: { ...first, by: 'session', slot: first.slot + offset, isRepeated: true } };
+      first === undefined ? {} : { retry: { ...first, by: 'session', slot: first.slot + offset, isRepeated: true } };
     let outcome = await this.#write({ ...change, key, condition: { revisions }, ...sessionOf(0) });
     // A filter can be long, and few keys need it.
     if (isConflict(outcome) && unchangedSince === null) {
