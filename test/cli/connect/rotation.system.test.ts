@@ -137,7 +137,9 @@ test('a watch survives the rotation of a client certificate, and half a rotation
   const connectAfter = async (file: string, text: string): Promise<void> => {
     const client = new CairnClient({ endpoints: [endpoint], ...clientTls({ tlsCa, tlsCert, tlsKey }) });
     writeFileSync(file, text);
-    await client.get('k').finally(() => client.close());
+    t.after(() => client.close());
+    await client.get('k');
+    await client.close();
   };
   const rotate = async (): Promise<void> => {
     await connectAfter(tlsCa, '');
