@@ -41,6 +41,7 @@ import { RecordCopies } from './record-copies.js';
 import { isUserScan, type RowBounds, type ScanRange } from './range-cursors.js';
 import { seekLimits, SeekMemory } from './seek-memory.js';
 import { firstMorsel } from './morsel.js';
+import { estimateRows } from './row-estimate.js';
 import { shareTable, type SharedScan } from './shared-scan.js';
 import type { ReplicaSplits } from './split/replica-splits.js';
 import { StoredReplicas } from './stored-replicas.js';
@@ -355,6 +356,15 @@ export class Engine {
         pinned.release();
       },
     };
+  }
+
+  /** Estimates the number of rows in a range without I/O. `rowBytes` is their mean size. */
+  estimateRows(range: Omit<ScanRange, 'at'>, rowBytes: number): number {
+    const pinned = new PinnedSources(this.#memtables, this.#versions);
+    const memtables = pinned.held.map(({ memtable }) => memtable);
+    const rows = estimateRows(memtables, pinned.view.levels.flat(), range, rowBytes);
+    pinned.release();
+    return rows;
   }
 
   // --- Maintenance.
