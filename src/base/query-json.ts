@@ -46,8 +46,14 @@ export interface PlanJson {
   readonly indexes?: readonly string[];
   /** Absent for an aggregate. */
   readonly sortsInMemory?: boolean;
-  /** How many keys under the prefix were examined. Absent in the result of `explain`. */
+  /** How many keys under the prefix were examined. Absent if `explain` has not run the query. */
   readonly examined?: number;
+  /** How many rows of a shared index were read, including those of other prefixes. Only administrators see it. */
+  readonly indexRows?: number;
+  /** The shared index that the query gave up for a scan. Only administrators see it. */
+  readonly abandonedIndex?: string;
+  /** True if `explain` stopped the query before its end, so that the counts are lower bounds. */
+  readonly isPartial?: boolean;
 }
 
 export interface GroupJson {

@@ -499,7 +499,8 @@ export class BinaryClient {
   }
 
   /**
-   * The plan of a query, or of an aggregate if there is `groupBy` or `compute`. It runs nothing.
+   * The plan of a query, or of an aggregate if there is `groupBy` or `compute`. For an administrator, a query
+   * under an index with a shorter prefix runs for up to a second, and the plan reports what was read.
    *
    * @example
    * const { plan, suggestedIndex } = await cairn.explain({ prefix: 'order:', filter: { status: 'open' } });

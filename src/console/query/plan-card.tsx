@@ -38,7 +38,7 @@ export function PlanCard({ form, run, onAgain }: PlanCardProps): JSX.Element | n
 
   const building = indexes.filter(({ state, prefix }) => state === 'building' && form.prefix.startsWith(prefix));
   const suggested = indexes.some((index) => isSame(index, wanted)) ? undefined : wanted;
-  const better = used?.index === null ? (explained?.plan ?? null) : null;
+  const better = used?.index === null && used.abandonedIndex === undefined ? (explained?.plan ?? null) : null;
   const rejected = (explained?.rejected ?? []).filter(({ index }) => !building.some(({ name }) => name === index));
   return (
     <section class="card plan" aria-labelledby="plan-title">
@@ -99,7 +99,7 @@ function isSame(a: IndexDefinitionJson, b: IndexDefinitionJson | undefined): boo
 }
 
 function PlanSentence({ plan, form }: { readonly plan: PlanJson; readonly form: QueryForm }): JSX.Element {
-  const { index, sortsInMemory = false, examined } = plan;
+  const { index, sortsInMemory = false, examined, indexRows = 0, abandonedIndex } = plan;
   return (
     <>
       {index !== null ? (
@@ -115,6 +115,9 @@ function PlanSentence({ plan, form }: { readonly plan: PlanJson; readonly form: 
       )}
       {sortsInMemory && ' and sorts in memory'}.{' '}
       {examined !== undefined && <span class="note">{count(examined, 'key')} examined.</span>}
+      {indexRows > 0 && <span class="note"> {count(indexRows, 'index row')} read.</span>}
+      {abandonedIndex !== undefined && <span class="note"> A scan proved cheaper than {abandonedIndex}.</span>}
+      {plan.isPartial === true && <span class="note"> The counts are incomplete.</span>}
     </>
   );
 }

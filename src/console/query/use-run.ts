@@ -75,5 +75,6 @@ async function answerOf(form: QueryForm, earlier: Answer | null, signal: AbortSi
 async function withNextPage(form: QueryForm, earlier: ItemPage, signal: AbortSignal): Promise<ItemPage> {
   const { items, cursor, plan } = await readItems(requestOf(form, { cursor: earlier.cursor! }), signal);
   const examined = (earlier.plan.examined ?? 0) + (plan.examined ?? 0);
-  return { items: [...earlier.items, ...items], cursor, plan: { ...plan, examined } };
+  const indexRows = (earlier.plan.indexRows ?? 0) + (plan.indexRows ?? 0);
+  return { items: [...earlier.items, ...items], cursor, plan: { ...plan, examined, indexRows } };
 }

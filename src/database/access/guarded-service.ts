@@ -34,6 +34,7 @@ export interface UserRights {
   readonly principal: Principal;
   keyRefusal(right: 'read' | 'write', bytes: Uint8Array, start?: number, length?: number): CairnError | null;
   rangeRefusal(right: 'read' | 'write', range: KeyRange): CairnError | null;
+  clusterRefusal(right: 'admin'): CairnError | null;
   maySeeIndex(prefix: Uint8Array): boolean;
   follow(watch: FollowedWatch): void;
 }
@@ -125,7 +126,8 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     const before = refusal();
     if (before !== null) return Promise.reject(before);
     const maySee = (prefix: Uint8Array): boolean => identity.maySeeIndex(prefix);
-    return this.service.query(request, { ...options, user: identity.principal, refusal, maySee });
+    const isAdmin = (): boolean => identity.clusterRefusal('admin') === null;
+    return this.service.query(request, { ...options, user: identity.principal, refusal, maySee, isAdmin });
   }
 
   async openWatch(options: WatchOptions): Promise<Watch> {

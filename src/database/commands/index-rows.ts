@@ -10,7 +10,7 @@
 // The Bloom filters of tables depend on this layout (storage/lsm/table/index-prefixes.ts).
 
 import { createHash } from 'node:crypto';
-import { compareRanges, copyBytes, copyInto } from '../../base/bytes.js';
+import { compareRanges, copyBytes, copyInto, equalRanges, startsWith } from '../../base/bytes.js';
 import type { IndexDefinitionJson } from '../../base/query-json.js';
 import { MAX_ORDER_KEY_BYTES, NULL_KEY, writeOrderKey, writeSortKey } from '../../encoding/json/filter/order-key.js';
 import { PathReader } from '../../encoding/json/filter/path-reader.js';
@@ -277,6 +277,16 @@ export function indexRowPayload(key: Uint8Array): Uint8Array {
 }
 
 type StoredRow = Pick<Cursor, 'key' | 'keyStart' | 'keyLength' | 'value' | 'valueStart' | 'valueLength'>;
+
+/** Whether the user's key of the row begins with the prefix. For a short key, this allocates nothing. */
+export function hasKeyPrefix(row: StoredRow, prefix: Uint8Array): boolean {
+  const { value, valueStart, valueLength } = row;
+  const payload = recordPayloadStart(value, valueStart, valueLength);
+  if (valueStart + valueLength - payload !== KEY_LENGTH_BYTES) return startsWith(keyOfIndexRow(row), prefix);
+  const length = (value[payload]! << 8) | value[payload + 1]!;
+  const start = row.keyStart + row.keyLength - length;
+  return length >= prefix.length && equalRanges(row.key, start, prefix, 0, prefix.length);
+}
 
 /** Returns the user's key of the row at which a cursor stands, as a view. */
 export function keyOfIndexRow(row: StoredRow): Uint8Array {

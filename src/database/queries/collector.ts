@@ -24,6 +24,8 @@ export interface Task {
 }
 
 interface Collects extends Sink {
+  /** The items of the page, or the values in all groups. */
+  readonly count: number;
   /** About the size of the partial result. */
   readonly bytes: number;
   /** Returns the partial result, for `merge` of another collector of the task. This consumes the collector. */
@@ -91,6 +93,10 @@ export class PageCollector implements Collects {
     return this.#request.limit - this.items.count;
   }
 
+  get count(): number {
+    return this.items.count;
+  }
+
   get bytes(): number {
     return this.items.bytes;
   }
@@ -147,6 +153,10 @@ export class GroupCollector implements Collects {
     const reader = new PathReader();
     this.#groups = new Accumulator(request, reader);
     this.#matcher = new Matcher(request.filter, reader);
+  }
+
+  get count(): number {
+    return this.#groups.count;
   }
 
   get bytes(): number {

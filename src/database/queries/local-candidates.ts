@@ -3,7 +3,8 @@ import type { TimeSlice } from '../../ports/slice.js';
 import type { RequestedReplicas, ReplicaReadServerOptions } from '../reads/replica-reads/replica-read-server.js';
 import type { Gate } from '../transactions/intent-gate.js';
 import type { Collector, Task } from './collector.js';
-import type { Candidates, Planner } from './plan.js';
+import { BudgetedCandidates } from './index-reads/budgeted-candidates.js';
+import type { Candidates, IndexWork, Planner } from './plan.js';
 import { ScanCandidates, type ScanCandidatesOptions } from './scan-candidates.js';
 
 export interface LocalCandidatesOptions extends ScanCandidatesOptions, Omit<ReplicaReadServerOptions, 'pool'> {
@@ -27,6 +28,7 @@ export function openCandidates(
   options: LocalCandidatesOptions,
   { task, revision, partitions, indexes, position }: Part,
   sink: Collector,
+  work: IndexWork,
   slice: TimeSlice,
   isLaterStep: boolean,
 ): Candidates {
@@ -48,8 +50,11 @@ export function openCandidates(
     position,
     slice,
     sink,
+    work,
     task,
     isLaterStep,
   };
-  return plan.index === null ? new ScanCandidates(options, read) : planner.open(plan.index, read);
+  if (plan.index === null) return new ScanCandidates(options, read);
+  const candidates = planner.open(plan.index, read);
+  return plan.isTentative === true ? new BudgetedCandidates(candidates, read) : candidates;
 }

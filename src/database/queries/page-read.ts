@@ -19,7 +19,8 @@ import {
 } from '../reads/replica-reads/replica-reads.js';
 import { withoutBound } from './best-items.js';
 import { collectorOf, mergePartial, PageCollector, type Collector, type Task } from './collector.js';
-import type { Candidates } from './plan.js';
+import { SCAN_IS_CHEAPER } from './index-reads/budgeted-candidates.js';
+import type { Candidates, IndexWork } from './plan.js';
 import type { QueryStats } from './query-options.js';
 import { RankView } from './rank.js';
 import { KEYS_AT_ONCE, openCandidates, type Part, type LocalCandidatesOptions } from './local-candidates.js';
@@ -62,6 +63,8 @@ export class PageRead {
   readonly #open = new Set<Candidates>();
   /** The first read of each node. Together they usually fill the page. */
   readonly #firstReads: Promise<unknown>[] = [];
+  readonly #works: IndexWork[] = [];
+  #rowsElsewhere = 0;
   #partitionCount = 0;
   #examinedElsewhere = 0;
   #isClosed = false;
@@ -76,6 +79,10 @@ export class PageRead {
 
   get examined(): number {
     return this.collector.examined + this.#examinedElsewhere;
+  }
+
+  get indexRows(): number {
+    return this.#works.reduce((sum, { rows }) => sum + rows, this.#rowsElsewhere);
   }
 
   /** Resolves when the collector has all that it needs of these partitions, or this is closed. */
@@ -134,7 +141,9 @@ export class PageRead {
   async #readHere(part: Part, progress: Progress): Promise<void> {
     // The page's own collector would admit the items of a share a second time.
     const sink = part.task === this.#task ? this.collector : collectorOf(part.task, this.collector.bound);
-    const candidates = openCandidates(this.#options, part, sink, this.#reader.slice, false);
+    const work = { rows: 0, lookups: 0, misses: 0 };
+    this.#works.push(work);
+    const candidates = openCandidates(this.#options, part, sink, work, this.#reader.slice, false);
     this.#open.add(candidates);
     try {
       for (let isFirst = true; !candidates.done && this.#shouldContinue(); isFirst = false) {
@@ -212,6 +221,8 @@ export class PageRead {
     const { ask, replicaReads } = this.#options;
     const response = await ask(QUERY_STEP, nodeId, { ...step, user: this.#reader.user }, replicaReads.responseMs);
     this.#examinedElsewhere += response.examined;
+    this.#rowsElsewhere += response.indexRows;
+    if (response.prefersScan) throw SCAN_IS_CHEAPER;
     return response;
   }
 

@@ -36,6 +36,8 @@ export interface Plan {
   readonly index: IndexPlan | null;
   readonly order: Order;
   readonly sortsInMemory: boolean;
+  /** True if the read may give up its index (index-reads/budgeted-candidates.ts). Earlier releases ignore this. */
+  readonly isTentative?: boolean;
 }
 
 export interface Planning {
@@ -80,6 +82,15 @@ export interface PlanRead extends ReadReplicas {
   readonly position: Uint8Array;
   readonly slice: TimeSlice;
   readonly sink: Sink;
+  readonly work: IndexWork;
+}
+
+/** What a read has done in indexes. The rows include those of other prefixes. */
+export interface IndexWork {
+  rows: number;
+  lookups: number;
+  /** The lookups that have waited for the disk. */
+  misses: number;
 }
 
 export interface Sink {
@@ -107,14 +118,20 @@ export interface Candidates {
   readonly done: boolean;
   /** The position just after the last offered candidate, even after an error. It is valid on every replica. */
   readonly position: Uint8Array;
+  /** Estimates how many index rows remain, if the page does not fill earlier. */
+  rowsLeft?(): number;
   /** May be called while a read is in progress. */
   close(): void;
 }
 
-/** The indexes of a plan, as a response names them. */
-export function indexNamesOf({ index }: Plan): Pick<PlanJson, 'index' | 'indexes'> {
-  if (index?.union === undefined) return { index: index?.name ?? null };
-  return { index: index.name, indexes: index.union.indexes.map(({ name }) => name) };
+export function scanPlanOf(order: Order): Plan {
+  return { index: null, order, sortsInMemory: order.length > 0 };
+}
+
+/** A plan as a response describes it. */
+export function planJsonOf({ index, sortsInMemory }: Plan, { kind }: AnyRequest): PlanJson {
+  const indexes = index?.union?.indexes.map(({ name }) => name);
+  return { index: index?.name ?? null, ...(indexes && { indexes }), ...(kind === 'query' && { sortsInMemory }) };
 }
 
 /** Returns the error that makes the query plan the page again without this index (rule only-whole-indexes). */

@@ -17,6 +17,8 @@ export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevi
   readonly refusal?: () => CairnError | null;
   /** Whether the user may know of an index with this prefix. Without it, all may be known. */
   readonly maySee?: (prefix: Uint8Array) => boolean;
+  /** Whether the user may see counts that depend on the keys of other prefixes. The default is true. */
+  readonly isAdmin?: () => boolean;
 }
 
 /** Counts since the start of the node. */

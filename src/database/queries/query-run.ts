@@ -1,8 +1,9 @@
+import { startsWith } from '../../base/bytes.js';
 import { prefixRange, type KeyRange } from '../../base/key-ranges.js';
 import { CairnError } from '../../base/errors.js';
 import { partitionOfRange } from '../../base/placement.js';
 import type { Principal } from '../../base/principal.js';
-import type { IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
+import type { ExplanationJson, IndexDefinitionJson, PlanJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
 import { pathsOfFilter } from '../../encoding/json/filter/filter.js';
@@ -10,16 +11,18 @@ import { positionWarnings, wildcardWarning } from '../../encoding/json/filter/po
 import { timeWarning } from '../../encoding/json/filter/time-warnings.js';
 import { pathsOfRequest } from '../../encoding/json/query/request-paths.js';
 import type { AnyRequest, QueryRequest } from '../../encoding/json/query/request.js';
+import { succeedsWithin } from '../../ports/backoff.js';
 import { DiskError } from '../../ports/disk.js';
 import type { TimeSlice } from '../../ports/slice.js';
 import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { readAt, type TimestampPins } from '../reads/timestamp-pins.js';
 import type { PinnedTimestamp } from '../reads/timestamps/read-timestamps.js';
+import { AdaptiveRead } from './adaptive-read.js';
 import type { BestItems } from './best-items.js';
-import { GroupCollector, type PageCollector } from './collector.js';
+import { GroupCollector, type PageCollector, type Task } from './collector.js';
 import { PointQuery, type PointQueryOptions } from './index-reads/point-query.js';
 import { PageRead, type RunningQuery, type PageReadOptions } from './page-read.js';
-import { indexNamesOf, type Plan, type Planning } from './plan.js';
+import { planJsonOf, type Plan, type Planning } from './plan.js';
 import { pointPlanOf } from './planner/point-plan.js';
 import { decodeQueryCursor, encodeQueryCursor, wrapQueryCursor, type QueryCursor } from './query-cursor.js';
 import type { QueryOptions } from './query-options.js';
@@ -34,6 +37,8 @@ export interface QueryRunOptions extends Omit<PageReadOptions, 'gate'>, Pick<Poi
 
 /** A query that has timed out waits this long for a suggested index. */
 const SUGGESTION_MS = 500;
+/** `explain` runs a query for at most this long. */
+const MAX_TRIAL_MS = 1000;
 
 /** One request of a client: it pins a read timestamp, has the page planned and read, and answers. */
 export class QueryRun implements RunningQuery {
@@ -47,7 +52,7 @@ export class QueryRun implements RunningQuery {
   readonly #partitions: readonly number[];
   #pointQuery: PointQuery | null = null;
   #planning: Planning | null = null;
-  #page: PageRead | null = null;
+  #page: AdaptiveRead | null = null;
   #ending: CairnError | null = null;
   #isAnswered = false;
   #reject: ((error: CairnError) => void) | null = null;
@@ -115,7 +120,7 @@ export class QueryRun implements RunningQuery {
       throw new CairnError('unavailable', 'the query was cancelled, because the client has disconnected');
     const refusal = this.#client.refusal?.() ?? null;
     if (refusal !== null) throw refusal;
-    this.#client.memory?.growTo(this.#page?.collector.bytes ?? 0);
+    this.#client.memory?.growTo(this.#page?.bytes ?? 0);
   }
 
   #stop(reason: CairnError): void {
@@ -170,7 +175,7 @@ export class QueryRun implements RunningQuery {
     const planning = (this.#planning = this.#planningAt(timestamp, unreadable));
     this.check();
     if (request.explain) {
-      return Buffer.from(JSON.stringify({ ...(await planner.explain(planning)), warnings: this.#warnings() }));
+      return Buffer.from(JSON.stringify({ ...(await this.#explain(planning, timestamp)), warnings: this.#warnings() }));
     }
     for (;;) {
       const plan = await planner.choose(planning);
@@ -221,24 +226,43 @@ export class QueryRun implements RunningQuery {
 
   async #answerBy(plan: Plan, timestamp: PinnedTimestamp): Promise<Uint8Array> {
     const { stats } = this.#options;
-    const task = { request: this.#request, plan, after: this.#after() };
-    const page = (this.#page = new PageRead(this.#options, this, task, timestamp));
-    try {
-      await page.read(this.#partitions);
-    } finally {
-      page.close();
-    }
+    const page = this.#pageBy(plan, timestamp);
+    const collector = await page.read();
     this.check();
-    if (plan.index === null) stats.byScan++;
+    if (page.plan.index === null) stats.byScan++;
     else stats.byIndex++;
-    const { collector, examined } = page;
     const { revision } = timestamp;
-    const names = indexNamesOf(plan);
+    // A change of plan depends on the keys of other prefixes, and so does the number of keys that each plan examines.
+    const isHidden = plan.isTentative === true && this.#client.isAdmin?.() === false;
+    const json = isHidden ? { ...planJsonOf(plan, this.#request), examined: collector.count } : page.json;
     if (collector instanceof GroupCollector) {
-      return collector.json('{"groups":[', endOf(revision, null, { ...names, examined }, this.#warnings()), this.slice);
+      return collector.json('{"groups":[', endOf(revision, null, json, this.#warnings()), this.slice);
     }
-    const { order, sortsInMemory } = plan;
-    return this.#pageJson(collector.items, order, revision, { ...names, sortsInMemory, examined });
+    return this.#pageJson(collector.items, plan.order, revision, json);
+  }
+
+  #pageBy(plan: Plan, timestamp: PinnedTimestamp): AdaptiveRead {
+    const task = { request: this.#request, plan, after: this.#after() };
+    const open = (attempt: Task): PageRead => new PageRead(this.#options, this, attempt, timestamp);
+    return (this.#page = new AdaptiveRead(this.#options.clock, task, this.#partitions, open));
+  }
+
+  /** Only a read shows what a shared index costs, so an administrator's `explain` runs such a query briefly. */
+  async #explain(planning: Planning, timestamp: PinnedTimestamp): Promise<ExplanationJson> {
+    const { planner, indexes, clock } = this.#options;
+    const explanation = await planner.explain(planning);
+    const { startKey } = this.#range;
+    const isShared = indexes.known.some(
+      ({ prefix }) => prefix.length < startKey.length && startsWith(startKey, prefix),
+    );
+    if (!isShared || this.#client.isAdmin?.() === false) return explanation;
+    const page = this.#pageBy(await planner.choose(planning), timestamp);
+    const isComplete = await succeedsWithin(clock, page.read(), Math.min(MAX_TRIAL_MS, this.#request.timeoutMs / 4));
+    page.close();
+    return {
+      ...explanation,
+      plan: { ...page.json, indexRows: page.indexRows, ...(!isComplete && { isPartial: true }) },
+    };
   }
 
   #pageJson(items: BestItems, order: Order, revision: Revision, plan: PlanJson): Uint8Array {

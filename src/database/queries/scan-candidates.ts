@@ -91,7 +91,7 @@ export class ScanCandidates implements Candidates {
 }
 
 /** The key of a cursor may lie outside of the prefix, as a client can make one. */
-function startOf({ range, order, after, position }: PlanRead): Uint8Array {
+export function startOf({ range, order, after, position }: PlanRead): Uint8Array {
   const behind = order.length === 0 && after !== null ? keyAfter(after.key) : range.startKey;
   return [behind, position].reduce((a, b) => (compareBytes(a, b) < 0 ? b : a), range.startKey);
 }

@@ -18,6 +18,9 @@ export interface StepResponse {
   /** What the candidates between the two positions have given. */
   readonly partial: Uint8Array;
   readonly examined: number;
+  readonly indexRows: number;
+  /** True if the step has given up a tentative plan. Only its counts are valid then. */
+  readonly prefersScan: boolean;
   /** Null: nothing is left that the page needs. */
   readonly position: Uint8Array | null;
 }
@@ -68,8 +71,12 @@ export const QUERY_STEP: Rpc<StepRequest, StepResponse> = {
   response: {
     encode: (response) => peerWire.QueryStepAnswer.encode(response).finish(),
     decode(bytes) {
-      const { partial, examined, position } = decodePeerMessage(peerWire.QueryStepAnswer, bytes);
-      return { partial: partial ?? NO_BYTES, examined, position: position ? new Uint8Array(position) : null };
+      const { partial, examined, indexRows, prefersScan, position } = decodePeerMessage(
+        peerWire.QueryStepAnswer,
+        bytes,
+      );
+      const next = position ? new Uint8Array(position) : null;
+      return { partial: partial ?? NO_BYTES, examined, indexRows, prefersScan, position: next };
     },
   },
 };

@@ -4,6 +4,7 @@ import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import { readReplicas } from '../reads/replica-reads/replica-read-server.js';
 import { PinCache } from '../reads/replica-reads/pin-cache.js';
 import { collectorOf, GroupCollector, type Collector } from './collector.js';
+import { SCAN_IS_CHEAPER } from './index-reads/budgeted-candidates.js';
 import type { QueryStats } from './query-options.js';
 import type { QuerySlices } from './query-slices.js';
 import { KEYS_AT_ONCE, openCandidates, type LocalCandidatesOptions } from './local-candidates.js';
@@ -76,7 +77,8 @@ export class StepServer {
     const untilMs = clock.monotonicMs() + STEP_MS;
     const isFull = (): boolean => collector.examined >= maxKeys || collector.bytes >= this.#limits.stepBytes;
     const slice = slices.slice(isLater);
-    const candidates = openCandidates(this.#options, step, collector, slice, isLater);
+    const work = { rows: 0, lookups: 0, misses: 0 };
+    const candidates = openCandidates(this.#options, step, collector, work, slice, isLater);
     try {
       while (!candidates.done) {
         if (this.#isClosed) throw new CairnError('shutting_down', 'this node is shutting down');
@@ -86,7 +88,11 @@ export class StepServer {
       if (isLater && !candidates.done) this.#pins.keep(step.revision);
       const position = candidates.done ? null : candidates.position;
       const partial = collector instanceof GroupCollector ? await collector.slicedPartial(slice) : collector.partial();
-      return { partial, examined: collector.examined, position };
+      return { partial, examined: collector.examined, indexRows: work.rows, prefersScan: false, position };
+    } catch (error) {
+      if (error !== SCAN_IS_CHEAPER) throw error;
+      const partial = new Uint8Array(0);
+      return { partial, examined: collector.examined, indexRows: work.rows, prefersScan: true, position: null };
     } finally {
       candidates.close();
     }

@@ -18,6 +18,7 @@ function calls(): Call[] {
   const requests = selections.flatMap((selection): Call[] =>
     [false, true].flatMap((explain): Call[] => [
       ['POST', 'query', { ...selection, explain, limit: 2, ...(explain && { sort: ['-id'] }) }],
+      ['POST', 'query', { ...selection, explain, limit: 2, sort: ['kind'] }],
       ['POST', 'aggregate', { ...selection, explain, groupBy: ['kind'], compute: { most: { $max: 'id' } } }],
     ]),
   );
@@ -98,5 +99,8 @@ test('a reader of one prefix gets the same bytes, whatever values and indexes ot
   await fill('other:', (id) => ({ id, kind: 'usual', secret: 1 }));
   await createIndex('foreign', 'other:', 'secret');
   await createIndex('neighbour', 'mine;', 'id');
+  await fill('a:', () => ({ kind: 'early' }));
   assert.deepEqual(await answers(), alone);
+  const switching: Call = ['POST', 'query', { prefix: 'mine:', limit: 2, sort: ['kind'] }];
+  assert.match(await send(root, switching), /"abandonedIndex":"everywhere"/);
 });

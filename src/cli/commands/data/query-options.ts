@@ -33,7 +33,7 @@ export function addSelectionOptions(command: Command): Command {
     .option('--index <name>', 'use this index; fail if it cannot serve the query')
     .addOption(new Option('--any-index', 'fail if no index can serve the query').conflicts('index'))
     .option('--no-index', 'scan the prefix without using an index')
-    .option('--explain', 'print the query plan without running the query')
+    .option('--explain', 'print the query plan instead of the results')
     .option('--timeout <duration>', 'time limit for each page of results: 10s by default, at most 5m', positiveSeconds);
 }
 
@@ -74,8 +74,12 @@ export async function withSelection(
 export function printExplanation(terminal: Terminal, output: OutputFormat, answer: Explanation): Promise<void> {
   if (output === 'json') return write(terminal, `${JSON.stringify(answer)}\n`);
   const { plan, rejected, suggestedIndex } = answer;
+  const { abandonedIndex, indexRows, examined } = plan;
+  const atLeast = plan.isPartial === true ? 'at least ' : '';
   const lines = [
     `plan: ${describeAccess(plan)}${plan.sortsInMemory === true ? ', then sort in memory' : ''}`,
+    ...(abandonedIndex === undefined ? [] : [`abandoned ${abandonedIndex}: a scan proved cheaper`]),
+    ...(indexRows === undefined ? [] : [`read: ${atLeast}${indexRows} index rows and ${examined} keys`]),
     ...rejected.map(({ index, reason }) => `rejected ${index}: ${reason}`),
     ...(suggestedIndex === undefined ? [] : [`suggested: ${createCommand(terminal, suggestedIndex)}`]),
   ];

@@ -5,13 +5,13 @@
 // and that the access path admits (rule rows-are-hints). That needs no memory of the keys that were
 // seen, so it holds across steps, replicas and pages.
 
-import { compareRanges, copyBytes, startsWith } from '../../../base/bytes.js';
+import { compareRanges, copyBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { xxHash32 } from '../../../base/hash.js';
 import { immediateSuccessor } from '../../../base/key-ranges.js';
 import { partitionOf } from '../../../base/placement.js';
 import type { ItemView } from '../../../encoding/codec/versions.js';
-import { IndexRows, keyOfIndexRow, type Index } from '../../commands/index-rows.js';
+import { hasKeyPrefix, IndexRows, keyOfIndexRow, type Index } from '../../commands/index-rows.js';
 import { BLOCKED, FOUND } from '../../../storage/engine/engine.js';
 import type { Indexes } from '../../indexes/indexes.js';
 import type { Cursor } from '../../../storage/lsm/cursor.js';
@@ -23,6 +23,7 @@ import { InvisibleRun } from '../../reads/invisible-run.js';
 import { passIntents, readableSpaces } from '../../reads/replica-checks.js';
 import { indexUnreadable, type Candidates, type IndexPlan, type PlanRead } from '../plan.js';
 import { AccessPath, joined, wantedOf } from '../planner/access-path.js';
+import { rowsLeft } from './rank-edges.js';
 import { RowCursor } from './row-cursor.js';
 import { rankOf, rowsProve } from './row-proof.js';
 import { WaitingRows, type RecordLocation, type RowLocation } from './waiting-rows.js';
@@ -35,6 +36,8 @@ const MAX_WAITING_ROWS = 64;
 const MAX_BYTES_IN_FLIGHT = 1 << 20;
 /** A cursor keeps memtables and tables, so a long read opens a new one after this many rows. */
 const MAX_ROWS_OF_CURSOR = 65_536;
+/** Among rows of other prefixes, the position is saved and the clock is read only once for this many rows. */
+const OTHER_ROWS_PER_STEP = 32;
 
 export interface IndexCandidatesOptions {
   readonly indexes: Pick<Indexes, 'known' | 'latest' | 'isWhole'>;
@@ -80,7 +83,7 @@ export class IndexCandidates implements Candidates {
   }
 
   async read(maxKeys: number): Promise<void> {
-    const { sink, slice } = this.#read;
+    const { sink, slice, work } = this.#read;
     if (this.#spaces === null) await this.#begin();
     else this.#mustHaveSameReplicas();
     for (let count = 0; count < maxKeys && !this.#isClosed;) {
@@ -103,8 +106,11 @@ export class IndexCandidates implements Candidates {
         this.#leaveRange();
         continue;
       }
-      this.#take(cursor);
+      const isWanted = this.#isWanted(cursor);
       count++;
+      this.#rowsOfCursor++;
+      if (work.rows++ % OTHER_ROWS_PER_STEP !== 0 && !isWanted && this.#path!.meetsOtherKeys) continue;
+      this.#take(cursor, isWanted);
       if (this.#waiting.rows.length > 0 && this.#waitsForEnough()) await this.#offerWaiting();
       if (slice.step()) {
         await slice.turn();
@@ -113,6 +119,15 @@ export class IndexCandidates implements Candidates {
     }
     if (this.#waiting.rows.length > 0) await this.#offerWaiting();
     if (this.#rowsOfCursor >= MAX_ROWS_OF_CURSOR) this.#closeCursor();
+  }
+
+  rowsLeft(): number {
+    const { engine, after, sink } = this.#read;
+    const path = this.#path!;
+    return path.ranges.slice(this.#range).reduce((sum, range, i) => {
+      const rows = rowsLeft(path, range, { from: i === 0 ? this.#edge() : null, after, bound: sink.bound });
+      return sum + engine.estimateRows({ spaces: this.#spaces!, ...rows }, this.#lastRow.length);
+    }, 0);
   }
 
   close(): void {
@@ -164,13 +179,18 @@ export class IndexCandidates implements Candidates {
     const path = this.#path!;
     const source = { engine, spaces: this.#spaces!, at: revision };
     for (; this.#range < path.ranges.length; this.#leaveRange()) {
-      const last = this.#lastRow.view();
-      const from = last.length === 0 ? null : path.isBackward ? copyBytes(last) : immediateSuccessor(last);
+      const from = this.#edge();
       const rows = RowCursor.open(source, path, path.ranges[this.#range]!, { from, after, bound: sink.bound });
       if (rows !== null) return rows;
     }
     this.done = true;
     return null;
+  }
+
+  /** The edge up to which the current range has been read. */
+  #edge(): Uint8Array | null {
+    const last = this.#lastRow.view();
+    return last.length === 0 ? null : this.#path!.isBackward ? copyBytes(last) : immediateSuccessor(last);
   }
 
   async #stopBehind(row: Uint8Array): Promise<void> {
@@ -192,16 +212,17 @@ export class IndexCandidates implements Candidates {
   }
 
   /** Offers the key of the current row, or has it wait. Keys are offered in the order of their rows. */
-  #take(cursor: Cursor): void {
-    const { engine, revision } = this.#read;
+  #take(cursor: Cursor, isWanted: boolean): void {
+    const { engine, revision, work } = this.#read;
     const key = keyOfIndexRow(cursor);
-    this.#rowsOfCursor++;
     let record: RecordLocation | null = null;
-    if (this.#isWanted(cursor, key)) {
+    if (isWanted) {
+      work.lookups++;
       const { groups } = this.#options;
       const hash = xxHash32(key, 0, key.length);
       const space = spaceOf(groups[partitionOf(key, 0, key.length, hash, groups.length)]!.replicaId, USER_DATA);
       const found = engine.lookup(space, key, 0, key.length, hash, revision);
+      if (found === BLOCKED) work.misses++;
       if (found === BLOCKED) return this.#waiting.addReading(cursor, key, engine.read(space, key, hash, revision));
       if (found === FOUND) record = engine.hit;
     }
@@ -214,8 +235,8 @@ export class IndexCandidates implements Candidates {
     this.#lastRow.keep(cursor);
   }
 
-  /** Keys of other prefixes are skipped uncounted, so that no statistic reveals them. */
-  #isWanted(cursor: Cursor, key: Uint8Array): boolean {
+  /** Keys of other prefixes do not count as examined, because every user sees that count. */
+  #isWanted(cursor: Cursor): boolean {
     const path = this.#path!;
     const { sink } = this.#read;
     if (this.#rows!.skipScan?.visit(cursor, sink.bound) === false) {
@@ -223,7 +244,7 @@ export class IndexCandidates implements Candidates {
       if (!path.meetsOtherKeys) sink.examined++;
       return false;
     }
-    return !path.meetsOtherKeys || startsWith(key, this.#read.range.startKey);
+    return !path.meetsOtherKeys || hasKeyPrefix(cursor, this.#read.range.startKey);
   }
 
   #readsRegularRows(): boolean {

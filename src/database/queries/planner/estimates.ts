@@ -39,6 +39,10 @@ const MIN_SAMPLE_KEYS = 64;
 /** With fewer rows, one partition is too small as a sample to compare two indexes. */
 const MIN_SAMPLE_ROWS = 4;
 const VALUES_AT_EACH_END = 32;
+const MIN_SAMPLE_MATCHES = 3;
+/** A scan of this size costs about as much as estimating and opening a shared index. */
+const MAX_SHORT_SCAN_KEYS = 640;
+const MAX_SHORT_SCAN_BYTES = 256 << 10;
 
 export interface Contest extends Demand {
   readonly paths: readonly AccessPath[];
@@ -88,6 +92,8 @@ export async function rankPlans(narrow: Sample, rivals: Contest): Promise<Priced
   const paths = [...rivals.paths, ...rivals.unions.flatMap((union) => union.paths)];
   const contest = { ...rivals, paths };
   const hasRivalIndexes = rivals.paths.length + rivals.unions.length > 1;
+  const mayEndEarly = contest.scanIsInOrder === true && contest.limit < Infinity;
+  if (mayEndEarly && mayPreferScan(contest) && (await fillsPageSoon(narrow, contest))) return scanFirst(paths);
   let sample = narrow;
   let maxRows = FIRST_MAX_ROWS;
   let counts = await count(sample, contest, maxRows);
@@ -98,6 +104,8 @@ export async function rankPlans(narrow: Sample, rivals: Contest): Promise<Priced
     if (isSmall) maxRows *= MAX_ROWS_GROWTH;
     counts = await count(sample, contest, maxRows);
   }
+  const isTiny = sample.scale === 1 && counts.keys < MIN_SAMPLE_KEYS && isShortScan(counts.keys, sample.itemBytes);
+  if (isTiny && mayPreferScan(contest)) return scanFirst(paths);
   for (let shares: Shares | null = null; ; counts = await count(sample, contest, maxRows)) {
     const bounded = priced(paths, counts, contest);
     if (bounded[0]!.isExact) return bounded;
@@ -107,6 +115,39 @@ export async function rankPlans(narrow: Sample, rivals: Contest): Promise<Priced
     const { path, cost } = plans[0]!;
     if (maxRows > LAST_MAX_ROWS || cost < COST_PER_COUNTED_ROW * maxRows || path?.meetsOtherKeys === true) return plans;
   }
+}
+
+/**
+ * A short scan wins against shared indexes, whose cost is unknown. A `$regex` keeps its index, because it may fail on a
+ * value that the index omits.
+ */
+function mayPreferScan({ paths, filter, scanIsInOrder }: Contest): boolean {
+  const areShared = paths.every(({ meetsOtherKeys }) => meetsOtherKeys);
+  return areShared && scanIsInOrder !== null && !JSON.stringify(filter).includes('"$regex"');
+}
+
+function isShortScan(keys: number, itemBytes: number): boolean {
+  return keys > 0 && keys <= MAX_SHORT_SCAN_KEYS && keys * itemBytes <= MAX_SHORT_SCAN_BYTES;
+}
+
+function scanFirst(paths: readonly AccessPath[]): PricedPlan[] {
+  return [{ path: null, cost: 0, isExact: true }, ...paths.map((path) => ({ path, cost: Infinity, isExact: false }))];
+}
+
+/** Whether so many keys match that a scan in key order soon fills the page. */
+async function fillsPageSoon(sample: Sample, contest: Contest): Promise<boolean> {
+  const ends = await sample.values(VALUES_AT_EACH_END);
+  const valueBytes = ends.first.reduce((sum, { json }) => sum + (json?.length ?? 0), 0) / ends.first.length;
+  if (ends.last.length === 0 && sample.scale === 1) return isShortScan(ends.first.length, valueBytes);
+  const { values, matches } = await sharesOf(ends, { ...contest, paths: [] }, sample.slice);
+  if (matches < MIN_SAMPLE_MATCHES) return false;
+  const scanned = (contest.limit * values) / matches;
+  if (isShortScan(scanned, valueBytes)) return true;
+  if (contest.paths.some(({ ordering }) => ordering !== 'none')) return false;
+  // An index in another order reads all matches for each page, so it loses if the prefix has enough keys.
+  const costPerKey = rowsCost({ ...noRows(true), regular: matches, admitted: matches }) / values;
+  const enough = Math.ceil(scanned / costPerKey / sample.scale);
+  return enough <= LAST_MAX_ROWS && (await sample.countKeys(enough)) === enough;
 }
 
 async function count(sample: Sample, { paths, unions, countRows }: Contest, maxRows: number): Promise<Counts> {

@@ -14,7 +14,8 @@ import { indexNotFound } from '../../index-catalog/index-definitions.js';
 import { IndexCandidates, type IndexCandidatesOptions } from '../index-reads/index-candidates.js';
 import { UnionCandidates } from '../index-reads/union-candidates.js';
 import {
-  indexNamesOf,
+  planJsonOf,
+  scanPlanOf,
   type Candidates,
   type IndexPlan,
   type Plan,
@@ -54,7 +55,8 @@ export class IndexPlanner implements Planner {
     const choice = await this.#chooseOrRefuse(planning);
     const plan = planOf(choice, planning);
     if (choice.path !== null) this.#paths.set(plan.index!, choice.path);
-    return plan;
+    const isShared = pathsOf(choice).some(({ meetsOtherKeys }) => meetsOtherKeys);
+    return isShared && planning.request.index === null ? { ...plan, isTentative: true } : plan;
   }
 
   async explain(planning: Planning): Promise<ExplanationJson> {
@@ -63,11 +65,9 @@ export class IndexPlanner implements Planner {
     const building = (await indexes.list()).filter(({ state }) => state === 'building').map(({ name }) => name);
     const hasAll = planning.groups.length === planning.partitions.length;
     const choice = await this.#chooseOrRefuse(hasAll ? planning : { ...planning, unreadable: new Set(building) });
-    const plan = planOf(choice, planning);
-    const { sortsInMemory } = plan;
     const suggestedIndex = await this.suggest(planning);
     return {
-      plan: { ...indexNamesOf(plan), ...(planning.request.kind === 'query' && { sortsInMemory }) },
+      plan: planJsonOf(planOf(choice, planning), planning.request),
       rejected: Array.from(choice.rejected, ([{ name }, reason]) => ({ index: name, reason: reason() })).sort((a, b) =>
         a.index < b.index ? -1 : 1,
       ),
@@ -201,13 +201,13 @@ function choiceOf([winner, ...losers]: readonly PricedPlan[], rejected: Map<Inde
   return { path: winner!.path, union: winner!.union, rejected };
 }
 
-function pathsOf({ path, union }: PricedPlan): readonly AccessPath[] {
+function pathsOf({ path, union }: PricedPlan | Choice): readonly AccessPath[] {
   return union?.paths ?? (path === null ? [] : [path]);
 }
 
 function planOf({ path, union }: Choice, { order }: Planning): Plan {
   if (union !== undefined) return unionPlanOf(union);
-  if (path === null) return { index: null, order: order ?? [], sortsInMemory: order !== null && order.length > 0 };
+  if (path === null) return scanPlanOf(order ?? []);
   const { name, id } = path.index;
   return { index: { name, id }, order: path.order, sortsInMemory: path.ordering !== 'whole' };
 }
@@ -227,6 +227,7 @@ function describePlan({ path, union }: PricedPlan): string {
 }
 
 function whyCostlier(loser: PricedPlan, winner: PricedPlan): string {
+  if (loser.cost === Infinity) return 'it also covers other prefixes, and a scan reads few keys';
   const other = describePlan(winner);
   if (loser.cost === winner.cost) return `${other} costs no more, and fits the query at least as well`;
   const costs = `${loser.isExact ? 'about' : 'at least'} ${Math.ceil(loser.cost)} against ${Math.floor(winner.cost)}`;

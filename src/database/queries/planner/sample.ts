@@ -61,8 +61,11 @@ export class Sample {
   /** The ratio of the full data to this sample. */
   readonly scale: number;
   readonly slice: TimeSlice;
+  /** The mean size of a key with its value, in the last `countKeys`. */
+  itemBytes = 0;
   readonly #options: SampleOptions;
   readonly #groups: SampleOptions['groups'];
+  #values: { readonly max: number; readonly ends: Promise<SampledValues> } | undefined;
 
   /** It has one partition, unless it is `wide`. */
   constructor(options: SampleOptions, isWide = false) {
@@ -79,7 +82,12 @@ export class Sample {
 
   async countKeys(max: number): Promise<number> {
     let count = 0;
-    await this.#walk(USER_DATA, this.#options.range, false, () => ++count < max);
+    let bytes = 0;
+    await this.#walk(USER_DATA, this.#options.range, false, ({ keyLength, valueLength }) => {
+      bytes += keyLength + valueLength;
+      return ++count < max;
+    });
+    this.itemBytes = bytes / Math.max(1, count);
     return count;
   }
 
@@ -106,7 +114,12 @@ export class Sample {
   }
 
   /** Up to `max` values from each end of the prefix. */
-  async values(max: number): Promise<SampledValues> {
+  values(max: number): Promise<SampledValues> {
+    if (this.#values?.max !== max) this.#values = { max, ends: this.#readValues(max) };
+    return this.#values.ends;
+  }
+
+  async #readValues(max: number): Promise<SampledValues> {
     const { range } = this.#options;
     const first = await this.#copyValues(range, false, max);
     if (first.isAll) return { first: first.values, last: [] };

@@ -47,6 +47,11 @@ export class Accumulator {
     return this.#bytes;
   }
 
+  /** The sum of the counts of all groups. */
+  get count(): number {
+    return this.#table.groups.reduce((sum, { count }) => sum + count, 0);
+  }
+
   /** Adds the value that the reader has read last. Throws `too_large`. */
   add(): void {
     const key = this.#key;

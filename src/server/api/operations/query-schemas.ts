@@ -35,7 +35,7 @@ export const SELECTION: Readonly<Record<'prefix' | 'filter' | 'at' | 'index' | '
       'or false to scan the keys without an index',
     examples: [false],
   },
-  explain: { ...boolean, description: 'returns the query plan without running the query', examples: [false] },
+  explain: { ...boolean, description: 'returns the query plan instead of the results', examples: [false] },
   timeout: {
     type: 'number',
     description: 'the time limit of the request, in seconds',
@@ -136,6 +136,9 @@ const plan = object(
     indexes: { ...array(string), description: 'for a filter with $or: the index that each alternative uses' },
     sortsInMemory: boolean,
     examined: integer,
+    indexRows: { ...integer, description: 'for administrators: the rows read in an index with a shorter prefix' },
+    abandonedIndex: { ...string, description: 'for administrators: the index that the query gave up for a scan' },
+    isPartial: { ...boolean, description: 'true if `explain` stopped the query, so that the counts are lower bounds' },
   },
   ['index'],
 );

@@ -184,15 +184,16 @@ test('the keys of other prefixes under a wider index change no plan, count or re
   await createIndexes(own, { user: { prefix: '', fields: ['user'] }, status: { prefix: '', fields: ['status', 'n'] } });
   const requests = [
     { filter: { user: 10, status: 'open' } },
-    { filter: { status: 'open' }, limit: 3 },
+    { filter: { status: 'open' }, sort: ['n'], limit: 3 },
     { sort: ['-user'], limit: 3 },
   ];
+  const user = { isAdmin: () => false };
   const answers = async (): Promise<unknown[]> => {
     const all = [];
     for (const request of requests) {
-      const page = await own.run(query(own.service, { prefix, ...request }));
+      const page = await own.run(query(own.service, { prefix, ...request }, user));
       assert.notEqual(page.plan.index, null);
-      all.push([keysOf(page), page.plan, await explain(own, { prefix, ...request })]);
+      all.push([keysOf(page), page.plan, await explain(own, { prefix, ...request }, user)]);
     }
     return all;
   };

@@ -1,0 +1,77 @@
+// A *shared index* has a shorter prefix than the query, so the rows of other keys lie among the wanted rows. No sample
+// of the query's keys shows how many they are. So the read itself weighs its work against a scan of the same replicas.
+// It gives up once it has cost a part of that scan, unless its remaining rows cost less than the scan.
+
+import { CairnError } from '../../../base/errors.js';
+import { spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
+import type { Candidates, PlanRead } from '../plan.js';
+import { Sample } from '../planner/sample.js';
+import { startOf } from '../scan-candidates.js';
+
+/** The query catches this error and scans, so no client sees it. */
+export const SCAN_IS_CHEAPER: CairnError = new CairnError('index_refused', 'a scan is cheaper than the index');
+
+/** The unit of these costs is the work for one byte of a value. */
+const ROW_COST = 110;
+const KEY_COST = 150;
+const LOOKUP_COST = 600;
+const MISS_COST = 4000;
+/** A read that gives up has wasted this share of a scan. */
+const MAX_SCAN_SHARE = 0.3;
+/** An estimate costs about as much as this many rows, so a shorter read needs none. */
+const MIN_ROWS = 256;
+const SAMPLED_KEYS = 16;
+
+export class BudgetedCandidates implements Candidates {
+  readonly #source: Candidates;
+  readonly #read: PlanRead;
+  #checkAtRows = MIN_ROWS;
+  #itemBytes: number | undefined;
+
+  constructor(source: Candidates, read: PlanRead) {
+    this.#source = source;
+    this.#read = read;
+  }
+
+  get done(): boolean {
+    return this.#source.done;
+  }
+
+  get position(): Uint8Array {
+    return this.#source.position;
+  }
+
+  async read(maxKeys: number): Promise<void> {
+    const { work } = this.#read;
+    if (work.rows >= this.#checkAtRows) {
+      const itemBytes = (this.#itemBytes ??= await this.#sampleItemBytes());
+      const spent = work.rows * ROW_COST + work.lookups * (LOOKUP_COST + itemBytes) + work.misses * MISS_COST;
+      const scan = this.#keysToScan(itemBytes) * (KEY_COST + itemBytes);
+      const left = (): number => ((this.#source.rowsLeft?.() ?? Infinity) * spent) / work.rows;
+      if (spent >= MAX_SCAN_SHARE * scan && left() > scan) throw SCAN_IS_CHEAPER;
+      this.#checkAtRows = work.rows + Math.max(MIN_ROWS, work.rows >> 2);
+    }
+    await this.#source.read(Math.min(maxKeys, this.#checkAtRows - work.rows));
+  }
+
+  close(): void {
+    this.#source.close();
+  }
+
+  async #sampleItemBytes(): Promise<number> {
+    const sample = new Sample({ ...this.#read, partitions: this.#read.groups.length }, true);
+    await sample.countKeys(SAMPLED_KEYS);
+    return sample.itemBytes;
+  }
+
+  /** A scan in key order reads only the keys between the cursor and the page's bound. */
+  #keysToScan(itemBytes: number): number {
+    const { engine, groups, range, order, sink } = this.#read;
+    const spaces = groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
+    const page = {
+      startKey: startOf({ ...this.#read, position: range.startKey }),
+      endKey: sink.bound?.key ?? range.endKey,
+    };
+    return engine.estimateRows({ spaces, ...(order.length === 0 ? page : range) }, itemBytes);
+  }
+}
