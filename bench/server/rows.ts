@@ -33,6 +33,7 @@ import { infer, predict } from './plugins/models.js';
 import { pluginRoute } from './plugins/plugin-route.js';
 import { againstMongo } from './queries/against-mongodb.js';
 import { besideScan } from './queries/beside-scan.js';
+import { sharedIndex } from './queries/shared-index.js';
 import { indexedPut } from './queries/indexed-put.js';
 import { queryMemory } from './queries/query-memory.js';
 import { busyTransactions } from './busy-transactions.js';
@@ -64,6 +65,7 @@ export const rows: readonly Row[] = [
   againstMongo,
   indexedPut,
   besideScan,
+  sharedIndex,
   queryMemory,
   engine,
   ...besideWork,
