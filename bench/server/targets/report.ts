@@ -127,7 +127,7 @@ export function targetsReadmeLines(targets: TargetsByRuntime): string[] {
   const { cpuMicroseconds } = figureOf('read', 'http-lean').load;
   return [
     `- The TypeScript client reaches ${ratesText('binary')}`,
-    `- HTTP reaches ${ratesText('http-lean')}`,
+    `- A lean HTTP load generator reaches ${ratesText('http-lean')}`,
     `- An HTTP read takes ${numberText(cpuMicroseconds)} µs of the node's CPU time (${runtime}).`,
   ];
 }
