@@ -399,15 +399,16 @@ function refuseForeign([first = '', second = '']: readonly string[], { environme
 export async function run(commandLine: readonly string[], streams: Terminal): Promise<number> {
   const terminal = guardTerminal(streams);
   let context: string | undefined;
+  let hasTokenFile = false;
   try {
     checkArguments(commandLine, terminal);
     const words = inOrder(commandLine);
     refuseForeign(words, terminal);
     const program = await buildProgram(words, terminal);
-    program.hook(
-      'preAction',
-      (_, command) => void (context = command.getOptionValue('usedContext') as string | undefined),
-    );
+    program.hook('preAction', (_, command) => {
+      context = command.getOptionValue('usedContext') as string | undefined;
+      hasTokenFile = command.getOptionValueSource('tokenFile') === 'cli';
+    });
     await program.parseAsync(words, { from: 'user' });
     return 0;
   } catch (error) {
@@ -415,11 +416,11 @@ export async function run(commandLine: readonly string[], streams: Terminal): Pr
     const isReported = error instanceof ReportedError || (error instanceof Error && error.name === 'CommanderError');
     if (!isReported) say(terminal, `${colour(terminal, 'red', 'error')}: ${messageOf(error)}`);
     if (error instanceof AuthError && error.code === 'unauthenticated') {
-      const login = `${commandName(terminal.environment)} auth login --user NAME`;
-      say(
-        terminal,
-        `Log in: ${context === undefined ? `export CAIRN_TOKEN=$(${login})` : `${login} --context ${context} --save`}`,
-      );
+      const cairn = commandName(terminal.environment);
+      const login = `${cairn} auth login --user NAME`;
+      if (hasTokenFile) say(terminal, `Replace the token in --token-file: ${cairn} token create --user NAME`);
+      else if (context === undefined) say(terminal, `Log in: export CAIRN_TOKEN=$(${login})`);
+      else say(terminal, `Log in: ${login} --context ${context} --save`);
     }
     return exitCodeOf(error);
   }

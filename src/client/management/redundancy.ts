@@ -7,7 +7,9 @@ import type { NodeProblem } from './node-problems.js';
 export function redundancyProblem(redundancy: Redundancy | undefined): Omit<NodeProblem, 'kind'> | null {
   if (redundancy === undefined || redundancy.missingCopies === 0) return null;
   const { copies, replicationFactor } = redundancy;
-  const remedy = `Add or undrain nodes until ${replicationFactor} are active, and wait for the data to move.`;
+  const remedy =
+    `Start, add or undrain nodes until ${replicationFactor} are active, and wait for the data to move. ` +
+    '`cairn node list` shows the drained nodes.';
   return { summary: `Data has ${copiesText(copies, replicationFactor)}`, advice: `${nextFailure(copies)} ${remedy}` };
 }
 

@@ -157,7 +157,7 @@ function ChangeDialog({ planned: { what, node }, state, onClose }: ChangeDialogP
   const texts = {
     drain: {
       title: `Drain ${id}`,
-      text: `${id} moves its ${replicas} to other nodes and stays in the cluster without data. The cluster remains available. Undrain it to take the data back.`,
+      text: `${id} gives up its ${replicas} and stays in the cluster without data. Undrain it to take the data back.`,
       call: calls.changeNode({ id, state: 'draining' }),
     },
     undrain: {
@@ -167,7 +167,7 @@ function ChangeDialog({ planned: { what, node }, state, onClose }: ChangeDialogP
     },
     remove: {
       title: `Remove ${id} from the cluster`,
-      text: `${id} moves its ${replicas} to other nodes and then leaves. To rejoin, it needs an empty data directory.`,
+      text: `${id} gives up its ${replicas} and then leaves. To rejoin, it needs an empty data directory.`,
       call: calls.removeNode(id),
     },
   }[what];

@@ -47,6 +47,7 @@ export async function clusterFindings(call: ManagementPort): Promise<Finding[]> 
       versionFinding(overview),
       ...zones,
       ...encryptionFindings(overview),
+      ...outageFindings(overview),
       ...nodeFindings(overview),
       ...redundancyFindings(overview),
     ];
@@ -61,6 +62,15 @@ function versionFinding(overview: Overview): Finding {
   const state = upgradeState(overview);
   if (state === null) return { check, status: 'warn', detail: 'the nodes run an earlier release than this command' };
   return { check, status: state.step === 'done' ? 'ok' : 'warn', detail: state.sentence };
+}
+
+function outageFindings({ nodes, withoutLeader }: Overview): Finding[] {
+  const down = nodes.filter(({ state }) => state === 'not_reached').map(({ id }) => id);
+  const details = [
+    ...(down.length > 0 ? [`Unreachable: ${down.join(', ')}. Start or remove these nodes.`] : []),
+    ...(withoutLeader.length > 0 ? ['Some partitions have no leader. Each needs a majority of its replicas.'] : []),
+  ];
+  return details.map((detail) => ({ check: 'nodes', status: 'warn', detail }));
 }
 
 function nodeFindings({ nodes }: Overview): Finding[] {

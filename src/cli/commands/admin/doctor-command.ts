@@ -88,6 +88,8 @@ The exit code is 1 when something would keep a node from running. A port that is
 only: the node may be running already.
 
 With --management, the command also warns about these problems of a running cluster:
+  - unreachable nodes, partitions without a leader, or missing copies
+  - a token in use that expires soon
   - an unfinished upgrade
   - a zone whose outage would make data unavailable
   - too few or unequal zones, or round trips above 150 ms between zones

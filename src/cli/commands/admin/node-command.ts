@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { setTimeout as after } from 'node:timers/promises';
-import type { ClusterStatus, MemberEntry } from '../../../base/cluster-json.js';
+import type { ClusterStatus, MemberEntry, MembersStatus } from '../../../base/cluster-json.js';
 import type { NodeChange } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import { redundancyWithout } from '../../../client/management/redundancy.js';
@@ -63,8 +63,8 @@ Examples:
       await confirmCopies(terminal, options, status, 'Drain', [id]);
       await change(terminal, options, { id, state: 'draining' });
     });
-  add('undrain <node>', 'let a drained node hold data again').action((id: string, options: Options) =>
-    change(terminal, options, { id, state: 'active' }),
+  add('undrain <node>', 'let a drained node hold data again, or cancel a removal').action(
+    (id: string, options: Options) => change(terminal, options, { id, state: 'active' }),
   );
   add('remove <node...>', 'move all data to other nodes, then remove the nodes from the cluster')
     .option('--no-wait', 'do not wait for the data to move; the move continues in the background')
@@ -110,11 +110,13 @@ async function remove(terminal: Terminal, options: Options, given: readonly stri
   if (options.wait !== false) {
     say(terminal, `moving the data of ${ids.join(', ')} to other nodes; Ctrl-C does not stop this`);
     let said = '';
+    const leavingEpochs = new Map<string, number>();
     while (ids.some(isMember)) {
       await after(POLL_MS);
       try {
         const current = await callManagement(options, calls.getCluster);
         nodes = current.members!.nodes;
+        throwIfCancelled(current.members!, ids, leavingEpochs);
         const awaited = awaitedByRemoval(current, ids.filter(isMember));
         if (awaited !== said && ids.some(isMember)) say(terminal, `waiting for ${awaited}`);
         said = awaited;
@@ -127,6 +129,19 @@ async function remove(terminal: Terminal, options: Options, given: readonly stri
     for (const id of ids) say(terminal, `${id} has left the cluster`);
   }
   await show(terminal, options, nodes);
+}
+
+/** A response may have an outdated map. So only a map counts that is newer than a map in which the node was leaving. */
+export function throwIfCancelled(
+  { nodes, epoch }: MembersStatus,
+  ids: readonly string[],
+  leavingEpochs: Map<string, number>,
+): void {
+  for (const { id, state } of nodes.filter((node) => ids.includes(node.id))) {
+    if (state === 'leaving') leavingEpochs.set(id, epoch);
+    else if (epoch > (leavingEpochs.get(id) ?? Infinity))
+      throw new Error(`the removal of ${id} was cancelled: the node is ${state}`);
+  }
 }
 
 /** Says how many copies remain without these nodes. If the change costs a copy, a user at a terminal must agree. */
@@ -149,6 +164,8 @@ async function confirmCopies(
   const { isReduced, text } = redundancyWithout(ids, running, factor);
   (isReduced ? warn : say)(terminal, text);
   for (const id of down) if (staying.includes(id)) warn(terminal, `${id} is already unreachable`);
+  if (down.length > 0 && status.partitions.some(({ leader }) => leader === null))
+    warn(terminal, `some data has no leader, and this change needs a majority; start ${down.join(' or ')} first`);
   const isAtTerminal = [terminal.stdin, terminal.stdout, terminal.stderr].every(({ isTTY }) => isTTY === true);
   if (isReduced && staying.length < active.length && isAtTerminal)
     await confirm(terminal, options, `${verb} ${ids.join(', ')}?`);
@@ -174,6 +191,7 @@ export function awaitedByRemoval(
   if (splits?.split && splits.split.stage !== 'waiting') return 'a split to finish; `cairn cluster status` shows it';
   if (targets.length > 0) return `the data to be copied to ${names(targets)}${unreachable}`;
   if (members!.moving > 0) return `the other replicas to take over${unreachable}`;
+  if (ids.every((id) => down.some((node) => node.id === id))) return 'the other nodes to confirm the removal';
   return `${ids.join(', ')} to finish the last requests, after any --shutdown-notice${unreachable}`;
 }
 

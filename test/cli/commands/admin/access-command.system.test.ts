@@ -162,7 +162,7 @@ test('users, roles and tokens from the first administrator to a lost password, a
   assert.match(await admin.done('token list'), new RegExp(`${id} +ann +\\S+ +\\S+ +nightly`));
   await ann.done(`token revoke ${id}`);
   await ann.fails(`token revoke ${id}`, 3, /there is no token/);
-  await stranger.fails(`get orders/1 --token-file ${file}`, 5, /revoked/);
+  await stranger.fails(`get orders/1 --token-file ${file}`, 5, /revoked.*Replace the token in --token-file/s);
   const current = join(dataDir, 'current');
   writeFileSync(current, ANNS_PASSWORD);
   await ann.fails('user password', 2, /--current-password-file/, PASSWORD);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterStatus, NodeEntry } from '../../../../src/base/cluster-json.js';
-import { awaitedByRemoval } from '../../../../src/cli/commands/admin/node-command.js';
+import type { ClusterStatus, MembersStatus, NodeEntry } from '../../../../src/base/cluster-json.js';
+import { awaitedByRemoval, throwIfCancelled } from '../../../../src/cli/commands/admin/node-command.js';
 
 function awaited(target: Partial<NodeEntry>, leader: string | null = 'n1'): string {
   const members = {
@@ -19,4 +19,14 @@ test('a removal that waits names the obstacle', () => {
   assert.match(awaited({ state: 'not_reached' }), /start or remove n4/);
   assert.match(awaited({ slow: { cause: 'disk_full', isRecovering: false } }), /free disk space on n4/);
   assert.match(awaited({ state: 'not_reached' }, null), /leader.*unreachable: n4/);
+});
+
+test('an undrain ends the wait for a removal, but an outdated map does not', () => {
+  const leavingEpochs = new Map<string, number>();
+  const poll = (epoch: number, state: string): void =>
+    throwIfCancelled({ epoch, nodes: [{ id: 'n3', state }] } as unknown as MembersStatus, ['n3'], leavingEpochs);
+  poll(1, 'active');
+  poll(2, 'leaving');
+  poll(1, 'active');
+  assert.throws(() => poll(3, 'active'), /removal of n3 was cancelled/);
 });
