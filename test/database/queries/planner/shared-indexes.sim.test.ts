@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { SimRandom } from '../../../../sim/ports/sim-random.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import { prefixRange } from '../../../../src/base/key-ranges.js';
+import { ScanCandidates } from '../../../../src/database/queries/scan-candidates.js';
 import { spaceOf, USER_DATA } from '../../../../src/storage/lsm/row-key.js';
 import type { Filter } from '../../../../src/base/query-json.js';
 import { COSTLY_PATTERN, irregularText } from '../../../encoding/json/costly-pattern.js';
@@ -32,6 +34,21 @@ async function addOthers(world: QueryWorld): Promise<QueryWorld> {
   const others = valuesOf(OTHERS, (n) => ({ at: 140 + n, kind: n % 2 }), 't:other:');
   await fill(world, others);
   return world;
+}
+
+/** Each scan waits until it is closed, and then ends without its keys. Returns the waiting scans. */
+function stallScans(t: TestContext): ReadonlyMap<ScanCandidates, unknown> {
+  const waiting = new Map<ScanCandidates, () => void>();
+  const close = Reflect.get(ScanCandidates.prototype, 'close');
+  t.mock.method(ScanCandidates.prototype, 'read', function (this: ScanCandidates) {
+    return new Promise<void>((resolve) => waiting.set(this, resolve));
+  });
+  t.mock.method(ScanCandidates.prototype, 'close', function (this: ScanCandidates) {
+    close.call(this);
+    waiting.get(this)?.();
+    waiting.delete(this);
+  });
+  return waiting;
 }
 
 for (const nodes of [1, 3]) {
@@ -106,6 +123,39 @@ test('a query returns to its index if the scan fails on a value that the index o
   const { items, plan } = await world.run(query(world.service, request));
   assert.deepEqual([items.length, plan.index], [5, 'at']);
   assert.ok(plan.examined! > 70, 'the scan was not tried');
+});
+
+test('a query returns to its index if the scan is late, and closes the scan', async (t) => {
+  const world = await addOthers(await tenants(1));
+  const request = { prefix: 't:idle:', ...NEWEST };
+  const expected = await world.run(query(world.service, request));
+  const scans = stallScans(t);
+  const answer = query(world.service, request);
+  await world.until(() => scans.size === 1);
+  const { items, plan } = await world.run(answer);
+  assert.deepEqual([items, plan.index, plan.abandonedIndex, scans.size], [expected.items, 'at', undefined, 0]);
+});
+
+test('explain stops a slow query, and marks its counts as partial', async (t) => {
+  const world = await addOthers(await tenants(1));
+  const scans = stallScans(t);
+  const { plan } = await explain(world, { prefix: 't:idle:', ...NEWEST });
+  assert.deepEqual([plan.isPartial, plan.abandonedIndex, plan.examined, scans.size], [true, 'at', 0, 0]);
+});
+
+test('a query that is cancelled at any point of a change of plan returns no incomplete page', async () => {
+  const world = await addOthers(await tenants(3));
+  const request = { prefix: 't:idle:', ...NEWEST };
+  const expected = await world.run(query(world.service, request));
+  assert.equal(expected.plan.abandonedIndex, 'at');
+  const revoked = new CairnError('forbidden', 'the right was revoked');
+  for (let allowedChecks = 0; ; allowedChecks++) {
+    let checks = 0;
+    const refusal = (): CairnError | null => (checks++ < allowedChecks ? null : revoked);
+    const answer = query(world.service, request, { refusal }).catch((error: unknown) => assert.equal(error, revoked));
+    const page = await world.run(answer);
+    if (page) return assert.deepEqual(page.items, expected.items);
+  }
 });
 
 test('the engine estimates the keys of a prefix in memtables and in tables', async () => {
