@@ -59,10 +59,14 @@ export interface Planning {
   readonly slice: TimeSlice;
 }
 
+export interface ExplainedPlan extends Omit<ExplanationJson, 'plan'> {
+  readonly plan: Plan;
+}
+
 export interface Planner {
   /** Throws `index_not_found` or `index_refused` if the request names an index that cannot be used. */
   choose(planning: Planning): Plan | Promise<Plan>;
-  explain(planning: Planning): ExplanationJson | Promise<ExplanationJson>;
+  explain(planning: Planning): Promise<ExplainedPlan>;
   /** An index that would make the request faster. */
   suggest(planning: Planning): Promise<IndexDefinitionJson | null>;
   /** Reads replicas of this node by an index. */

@@ -250,18 +250,18 @@ export class QueryRun implements RunningQuery {
   /** Only a read shows what a shared index costs, so an administrator's `explain` runs such a query briefly. */
   async #explain(planning: Planning, timestamp: PinnedTimestamp): Promise<ExplanationJson> {
     const { planner, indexes, clock } = this.#options;
-    const explanation = await planner.explain(planning);
+    const { plan, ...reasons } = await planner.explain(planning);
     const { startKey } = this.#range;
     const isShared = indexes.known.some(
       ({ prefix }) => prefix.length < startKey.length && startsWith(startKey, prefix),
     );
-    if (!isShared || this.#client.isAdmin?.() === false) return explanation;
-    const page = this.#pageBy(await planner.choose(planning), timestamp);
+    if (!isShared || this.#client.isAdmin?.() === false) return { plan: planJsonOf(plan, this.#request), ...reasons };
+    const page = this.#pageBy(plan, timestamp);
     const isComplete = await succeedsWithin(clock, page.read(), Math.min(MAX_TRIAL_MS, this.#request.timeoutMs / 4));
     page.close();
     return {
-      ...explanation,
       plan: { ...page.json, indexRows: page.indexRows, ...(!isComplete && { isPartial: true }) },
+      ...reasons,
     };
   }
 

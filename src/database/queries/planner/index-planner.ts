@@ -4,7 +4,7 @@
 import { prefixRange } from '../../../base/key-ranges.js';
 import { startsWith } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
-import type { ExplanationJson, IndexDefinitionJson } from '../../../base/query-json.js';
+import type { IndexDefinitionJson } from '../../../base/query-json.js';
 import type { Features } from '../../../base/versions.js';
 import { conjuncts } from '../../../encoding/json/filter/filter.js';
 import type { Index } from '../../commands/index-rows.js';
@@ -14,9 +14,9 @@ import { indexNotFound } from '../../index-catalog/index-definitions.js';
 import { IndexCandidates, type IndexCandidatesOptions } from '../index-reads/index-candidates.js';
 import { UnionCandidates } from '../index-reads/union-candidates.js';
 import {
-  planJsonOf,
   scanPlanOf,
   type Candidates,
+  type ExplainedPlan,
   type IndexPlan,
   type Plan,
   type Planner,
@@ -52,22 +52,25 @@ export class IndexPlanner implements Planner {
   }
 
   async choose(planning: Planning): Promise<Plan> {
-    const choice = await this.#chooseOrRefuse(planning);
+    return this.#planToRead(await this.#chooseOrRefuse(planning), planning);
+  }
+
+  #planToRead(choice: Choice, planning: Planning): Plan {
     const plan = planOf(choice, planning);
     if (choice.path !== null) this.#paths.set(plan.index!, choice.path);
     const isShared = pathsOf(choice).some(({ meetsOtherKeys }) => meetsOtherKeys);
     return isShared && planning.request.index === null ? { ...plan, isTentative: true } : plan;
   }
 
-  async explain(planning: Planning): Promise<ExplanationJson> {
+  async explain(planning: Planning): Promise<ExplainedPlan> {
     const { indexes } = this.#options;
-    // Nothing is read, so no replica will refuse an index that only looks ready from here.
+    // An explained query is never planned again, so an index that only looks ready from here is excluded at once.
     const building = (await indexes.list()).filter(({ state }) => state === 'building').map(({ name }) => name);
     const hasAll = planning.groups.length === planning.partitions.length;
     const choice = await this.#chooseOrRefuse(hasAll ? planning : { ...planning, unreadable: new Set(building) });
     const suggestedIndex = await this.suggest(planning);
     return {
-      plan: planJsonOf(planOf(choice, planning), planning.request),
+      plan: this.#planToRead(choice, planning),
       rejected: Array.from(choice.rejected, ([{ name }, reason]) => ({ index: name, reason: reason() })).sort((a, b) =>
         a.index < b.index ? -1 : 1,
       ),

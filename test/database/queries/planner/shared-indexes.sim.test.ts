@@ -158,6 +158,16 @@ test('a query that is cancelled at any point of a change of plan returns no inco
   }
 });
 
+test('explain does not run an index that it rejects because another node still builds it', async (t) => {
+  const world = await addOthers(await tenants(3));
+  const { indexes } = world.nodes[0]!;
+  const building = (await world.run(indexes.list())).map((index) => ({ ...index, state: 'building' }));
+  t.mock.method(indexes, 'list', () => Promise.resolve(building));
+  const { plan, rejected } = await explain(world, { prefix: 't:other:', ...NEWEST });
+  assert.match(rejected[0]!.reason, /not ready/);
+  assert.deepEqual(plan, { index: null, sortsInMemory: true, examined: OTHERS, indexRows: 0 });
+});
+
 test('the engine estimates the keys of a prefix in memtables and in tables', async () => {
   const world = await addOthers(await tenants(1));
   const { engine, host } = world.nodes[0]!;
