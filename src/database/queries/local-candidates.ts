@@ -18,6 +18,8 @@ export interface Part extends RequestedReplicas {
   readonly task: Task;
   /** Empty at the start. Only the plan knows what it means. */
   readonly position: Uint8Array;
+  /** The index rows that earlier steps have read. They count against the budget of a tentative plan. */
+  readonly earlierRows?: number;
 }
 
 /** A query checks for cancellation after this many candidates. */
@@ -26,7 +28,7 @@ export const KEYS_AT_ONCE = 1024;
 /** Reads a part from the local replicas, by the plan of its task. The caller pins the timestamp. */
 export function openCandidates(
   options: LocalCandidatesOptions,
-  { task, revision, partitions, indexes, position }: Part,
+  { task, revision, partitions, indexes, position, earlierRows = 0 }: Part,
   sink: Collector,
   work: IndexWork,
   slice: TimeSlice,
@@ -56,5 +58,5 @@ export function openCandidates(
   };
   if (plan.index === null) return new ScanCandidates(options, read);
   const candidates = planner.open(plan.index, read);
-  return plan.isTentative === true ? new BudgetedCandidates(candidates, read) : candidates;
+  return plan.isTentative === true ? new BudgetedCandidates(candidates, read, earlierRows) : candidates;
 }

@@ -176,9 +176,10 @@ export class PageRead {
       await Promise.allSettled(this.#firstReads);
       if (!this.#admitsMore(progress.task)) return;
     }
-    while (this.#shouldContinue()) {
+    for (let earlierRows = 0; this.#shouldContinue();) {
       const step = { ...part, task: progress.task, position: progress.position, bound: this.collector.bound };
-      const { partial, position } = await this.#step(nodeId, step);
+      const { partial, position, indexRows } = await this.#step(nodeId, { ...step, earlierRows });
+      earlierRows += indexRows;
       await this.#merge(partial);
       if (position === null) return;
       progress.position = position;

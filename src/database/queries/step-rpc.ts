@@ -35,7 +35,7 @@ const TASK = jsonCodec<Omit<Task, 'after'>>(
 export const QUERY_STEP: Rpc<StepRequest, StepResponse> = {
   number: peerWire.Rpc.QUERY_STEP,
   request: {
-    encode: ({ task: { request, plan, after }, revision, partitions, indexes, position, bound, user }) =>
+    encode: ({ task: { request, plan, after }, revision, partitions, indexes, position, earlierRows, bound, user }) =>
       peerWire.QueryStep.encode({
         revision,
         partitions: [...partitions],
@@ -44,6 +44,7 @@ export const QUERY_STEP: Rpc<StepRequest, StepResponse> = {
         after,
         bound,
         position,
+        earlierRows: earlierRows ?? 0,
         user: userField(user),
         roles: rolesField(user),
       }).finish(),
@@ -63,6 +64,7 @@ export const QUERY_STEP: Rpc<StepRequest, StepResponse> = {
         partitions,
         indexes,
         position: new Uint8Array(step.position ?? NO_BYTES),
+        earlierRows: step.earlierRows,
         bound: rankOf(step.bound),
         user: step.user ? principalOf(step.user, step.roles) : undefined,
       };

@@ -25,12 +25,14 @@ const SAMPLED_KEYS = 16;
 export class BudgetedCandidates implements Candidates {
   readonly #source: Candidates;
   readonly #read: PlanRead;
+  readonly #earlierRows: number;
   #checkAtRows = MIN_ROWS;
   #itemBytes: number | undefined;
 
-  constructor(source: Candidates, read: PlanRead) {
+  constructor(source: Candidates, read: PlanRead, earlierRows: number) {
     this.#source = source;
     this.#read = read;
+    this.#earlierRows = earlierRows;
   }
 
   get done(): boolean {
@@ -45,9 +47,10 @@ export class BudgetedCandidates implements Candidates {
     const { work } = this.#read;
     if (work.rows >= this.#checkAtRows) {
       const itemBytes = (this.#itemBytes ??= await this.#sampleItemBytes());
-      const spent = work.rows * ROW_COST + work.lookups * (LOOKUP_COST + itemBytes) + work.misses * MISS_COST;
+      const costPerRow = ROW_COST + (work.lookups * (LOOKUP_COST + itemBytes) + work.misses * MISS_COST) / work.rows;
+      const spent = (this.#earlierRows + work.rows) * costPerRow;
       const scan = this.#keysToScan(itemBytes) * (KEY_COST + itemBytes);
-      const left = (): number => ((this.#source.rowsLeft?.() ?? Infinity) * spent) / work.rows;
+      const left = (): number => (this.#source.rowsLeft?.() ?? Infinity) * costPerRow;
       if (spent >= MAX_SCAN_SHARE * scan && left() > scan) throw SCAN_IS_CHEAPER;
       this.#checkAtRows = work.rows + Math.max(MIN_ROWS, work.rows >> 2);
     }

@@ -168,6 +168,21 @@ test('explain does not run an index that it rejects because another node still b
   assert.deepEqual(plan, { index: null, sortsInMemory: true, examined: OTHERS, indexRows: 0 });
 });
 
+test('a read gives up its index although each of its steps costs little', async () => {
+  const tuning = { ...ROOMY.tuning, queries: { stepKeys: 5 } };
+  const world = await QueryWorld.start(2, { ...ROOMY, replicationFactor: 1, tuning });
+  await createIndexes(world, { at: { prefix: 't:', fields: ['at'] } });
+  // A step ends after 5 keys of the tenant, which lie among 400 other rows.
+  const prefix = 't:{one}:large:';
+  const own = valuesOf(2000, (n) => ({ at: n % 25 === 0 ? (80 * n) / 25 : -1 }), prefix);
+  await fill(world, [...own, ...valuesOf(6400, (at) => ({ at }), 't:{one}:other:')]);
+  for (const { service } of world.nodes) {
+    const { groups, plan } = await world.run(aggregate(service, { prefix, filter: { at: { $gte: 0 } } }));
+    assert.equal(groups[0]!.count, 80);
+    assert.ok(plan.abandonedIndex === 'at' && plan.indexRows! < 2000, JSON.stringify(plan));
+  }
+});
+
 test('the engine estimates the keys of a prefix in memtables and in tables', async () => {
   const world = await addOthers(await tenants(1));
   const { engine, host } = world.nodes[0]!;
