@@ -141,6 +141,12 @@ async function fillsPageSoon(sample: Sample, contest: Contest): Promise<boolean>
   if (ends.last.length === 0 && sample.scale === 1) return isShortScan(ends.first.length, valueBytes);
   const { values, matches } = await sharesOf(ends, { ...contest, paths: [] }, sample.slice);
   if (matches < MIN_SAMPLE_MATCHES) return false;
+  // A few matches at the very ends, such as the oldest and the newest jobs, say nothing about the keys between them.
+  const outer = values >> 2;
+  if (matches <= outer) {
+    const inner = { first: ends.first.slice(outer), last: ends.last.slice(outer) };
+    if ((await sharesOf(inner, { ...contest, paths: [] }, sample.slice)).matches === 0) return false;
+  }
   const scanned = (contest.limit * values) / matches;
   if (isShortScan(scanned, valueBytes)) return true;
   if (contest.paths.some(({ ordering }) => ordering !== 'none')) return false;

@@ -183,6 +183,19 @@ test('a read gives up its index although each of its steps costs little', async 
   }
 });
 
+test('an unsorted query scans if its matches are spread, but not if they are only at both ends', async () => {
+  const world = await tenants(1);
+  const prefix = 't:{jobs}:';
+  await fill(
+    world,
+    valuesOf(1000, (at) => ({ at, kind: at < 4 || at >= 996 ? 'stuck' : at % 6 }), prefix),
+  );
+  const pageOf = (kind: string | number): Promise<Page> =>
+    world.run(query(world.service, { prefix, filter: { kind }, limit: 20 }));
+  assert.deepEqual((await pageOf('stuck')).plan, { index: 'kind', sortsInMemory: false, examined: 8, indexRows: 8 });
+  assert.equal((await pageOf(5)).plan.index, null);
+});
+
 test('the engine estimates the keys of a prefix in memtables and in tables', async () => {
   const world = await addOthers(await tenants(1));
   const { engine, host } = world.nodes[0]!;
