@@ -48,7 +48,7 @@ export async function writeUsers(nodes: Nodes): Promise<Users> {
 }
 
 export async function checkUsers(nodes: Nodes, users: Users): Promise<void> {
-  assert.deepEqual(await readLists(nodes), users.lists);
+  assert.deepEqual(storedPart(await readLists(nodes)), storedPart(users.lists));
   const login = await logIn(nodes, 'ann');
   for (const node of nodes.names) {
     const statusOf = async (token: string, key: string): Promise<number> => {
@@ -70,6 +70,12 @@ export async function checkUsers(nodes: Nodes, users: Users): Promise<void> {
 export async function checkRestoredUsers(nodes: Nodes, { lists }: Users): Promise<void> {
   assert.deepEqual(await readLists(nodes), { ...lists, tokens: { items: [] } });
   await logIn(nodes, 'ann');
+}
+
+/** A token's `state` is computed for each response, and only from 0.7.0 on. */
+function storedPart(lists: Users['lists']): Users['lists'] {
+  const { items } = lists.tokens as { items: { state?: string }[] };
+  return { ...lists, tokens: items.map(({ state: _, ...stored }) => stored) };
 }
 
 async function logIn(nodes: Nodes, user: string): Promise<string> {
