@@ -33,7 +33,9 @@ async function cluster(
   const ids = nodes.map((_, i) => `n${i + 1}`);
   const items = nodes.flatMap((runs, i) => {
     if (runs === 'silent') return [];
-    const peers = ids.toSpliced(i, 1).map((nodeId) => ({ nodeId, isUp: true, roundTripMs: 1 }));
+    const peers = ids
+      .toSpliced(i, 1)
+      .map((nodeId) => ({ nodeId, isUp: nodes[ids.indexOf(nodeId)] !== 'silent', roundTripMs: 1 }));
     const status = clusterStatus({ ...new MemoryService().status(), nodeId: ids[i]!, peers }, true, null);
     const isOld = runs === '0.1.1';
     const own = { ...status.nodes[0], version: isOld ? '0.1.0' : '0.2.0', highestVersion: isOld ? undefined : runs };
@@ -128,11 +130,12 @@ test('an old release that appears behind the status ends the upgrade with exit c
   assert.match(err, /expected cluster version 6 after the upgrade, found 5/);
 });
 
-test('doctor warns of an upgrade that is not finished', async (t) => {
+test('doctor warns of an upgrade that is not finished, and of an unreachable node', async (t) => {
   const cases: [number, Runs[], RegExp][] = [
     [5, ['0.1.1'], /^warn\tcluster version\tthe nodes run an earlier release/m],
     [5, [6, 6], /^warn\tcluster version\t.*all nodes can run 6: see `cairn cluster upgrade`$/m],
     [6, [6, 6], /^ok\tcluster version\tcluster version 6$/m],
+    [6, [6, 'silent'], /^warn\tnodes\tUnreachable: n2\./m],
   ];
   for (const [version, nodes, finding] of cases) {
     const { cairn } = await cluster(t, version, nodes);
