@@ -28,6 +28,8 @@ import { RowCursor } from './row-cursor.js';
 import { rankOf, rowsProve } from './row-proof.js';
 import { WaitingRows, type RecordLocation, type RowLocation } from './waiting-rows.js';
 
+/** An estimate for an index row without the prefix of its key. */
+const USUAL_ROW_BYTES = 24;
 /** The limit on concurrent disk reads of values. */
 const MAX_VALUES_IN_FLIGHT = 16;
 /** The limit on rows that wait for disk reads while the page has room. Once it is full, most rows are read in vain. */
@@ -121,12 +123,18 @@ export class IndexCandidates implements Candidates {
     if (this.#rowsOfCursor >= MAX_ROWS_OF_CURSOR) this.#closeCursor();
   }
 
+  /** A union also calls this for the branches that it has not begun to read. */
   rowsLeft(): number {
-    const { engine, after, sink } = this.#read;
-    const path = this.#path!;
+    const { engine, after, sink, groups, request, order } = this.#read;
+    const prefix = this.#read.range.startKey;
+    const index = this.#options.indexes.known.find(({ id }) => id === this.#plan.id);
+    const path = this.#path ?? (index && new AccessPath(index, wantedOf(prefix, request.filter, order)));
+    if (path === undefined) return Infinity;
+    const spaces = groups.map(({ replicaId }) => spaceOf(replicaId, INDEXES));
+    const rowBytes = this.#lastRow.length || prefix.length + USUAL_ROW_BYTES;
     return path.ranges.slice(this.#range).reduce((sum, range, i) => {
       const rows = rowsLeft(path, range, { from: i === 0 ? this.#edge() : null, after, bound: sink.bound });
-      return sum + engine.estimateRows({ spaces: this.#spaces!, ...rows }, this.#lastRow.length);
+      return sum + engine.estimateRows({ spaces, ...rows }, rowBytes);
     }, 0);
   }
 

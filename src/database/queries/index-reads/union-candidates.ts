@@ -23,7 +23,7 @@ export class UnionCandidates implements Candidates {
   readonly #read: PlanRead;
   readonly #branches: readonly OrBranch[];
   #branch: number;
-  #current: Candidates;
+  #current: IndexCandidates;
   #isClosed = false;
 
   constructor(options: IndexCandidatesOptions, plan: UnionPlan, read: PlanRead) {
@@ -61,14 +61,21 @@ export class UnionCandidates implements Candidates {
     this.#current = this.#openBranch(START);
   }
 
+  rowsLeft(): number {
+    let rows = this.#current.rowsLeft();
+    for (let branch = this.#branch + 1; branch < this.#branches.length; branch++) {
+      rows += this.#openBranch(START, branch).rowsLeft();
+    }
+    return rows;
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#current.close();
   }
 
-  #openBranch(position: Uint8Array): Candidates {
+  #openBranch(position: Uint8Array, branch: number = this.#branch): IndexCandidates {
     const read = this.#read;
-    const branch = this.#branch;
     const request = { ...read.request, filter: this.#branches[branch]!.filter };
     const sink = new FilteredSink(read.sink, new Matcher(firstMatchFilter(this.#branches, branch)));
     return new IndexCandidates(this.#options, this.#plan.indexes[branch]!, { ...read, request, sink, position }, null);

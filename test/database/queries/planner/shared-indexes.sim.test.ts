@@ -206,3 +206,23 @@ test('the engine estimates the keys of a prefix in memtables and in tables', asy
   assert.ok(estimate('t:other:') > OTHERS / 2);
   assert.equal(estimate('u:'), 0);
 });
+
+test('a union keeps its shared indexes while the rows of all remaining branches cost less than a scan', async () => {
+  const world = await tenants(1);
+  await fill(
+    world,
+    valuesOf(1000, (n) => ({ at: n, kind: n === 500 ? 77 : 5 }), 't:mid:'),
+  );
+  await fill(
+    world,
+    valuesOf(900, () => ({ at: 0, kind: 77 }), 't:other:'),
+  );
+  const request = { prefix: 't:mid:', filter: { $or: [{ kind: 77 }, { at: { $gt: 9000 } }] }, ...NEWEST };
+  const { plan } = await world.run(query(world.service, request));
+  assert.deepEqual([plan.abandonedIndex, plan.examined, plan.indexRows], [undefined, 1, 901]);
+  await fill(
+    world,
+    valuesOf(OTHERS, () => ({ at: 9999 }), 't:late:'),
+  );
+  assert.equal((await world.run(query(world.service, request))).plan.abandonedIndex, 'kind');
+});
