@@ -32,6 +32,9 @@ export class EncryptedDisks {
 
   /** To be called for every write to every disk. Finds a nonce that any of them has had before. */
   written(owner: string, path: string, offset: number, bytes: Uint8Array): InvariantViolation | null {
+    // The ballast is filled with random bytes, which can contain the 4 bytes of a key id by chance. An envelope that
+    // reaches the ballast from another file is still found, because it was noted when that file was written.
+    if (path.includes('/cairn.ballast')) return null;
     for (const key of this.#keyNames) {
       for (const { at, head } of envelopesIn(bytes, key)) {
         // The header of a log segment names its key too.
