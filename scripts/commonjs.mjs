@@ -53,6 +53,8 @@ export async function writeCommonJs(entries, folder) {
       platform: 'node',
       target: 'node20.19',
       format: 'cjs',
+      // Names and lines stay, so stack traces remain readable.
+      minifySyntax: true,
       metafile: true,
       inject: name === 'client' ? [TEXT_DECODER] : [],
       plugins: name === 'client' ? [builtinModules] : [builtinModules, usesClient],
