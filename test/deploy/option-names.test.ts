@@ -56,9 +56,12 @@ test('every option that pages for operators and deploy/ mention by its flag exis
     (page) => `docs/operate/${page}.md`,
   );
   const files = ['haproxy.cfg', 'haproxy-tls.cfg', 'nginx.conf', 'prometheus/prometheus.yml'];
+  // The page on security also names the credentials of commands.
+  const surface = read('test/surface/public-surface.txt');
+  const ofCommands = Array.from(surface.matchAll(/^flag cairn etcd import --([a-z-]+)/gm), ([, flag]) => flag);
   for (const file of [...pages, ...files.map((name) => `deploy/${name}`)]) {
     for (const [, flag = ''] of read(file).matchAll(/[`(:]\s?--([a-z-]+)/g)) {
-      assert.ok(FLAGS.includes(flag), `${file}: there is no option --${flag}`);
+      assert.ok(FLAGS.includes(flag) || ofCommands.includes(flag), `${file}: there is no option --${flag}`);
     }
   }
 });

@@ -155,7 +155,7 @@ test('the job of a crashed worker is due again in a minute', async (t) => {
 
 test('the guide to the client lists every method', () => {
   const table = /### Methods\n(.*?)\n###/s.exec(read('docs/guides/client.md'))![1]!;
-  const listed = Array.from(table.matchAll(/`(\w+)`/g), ([, name]) => name!);
+  const listed = Array.from(table.matchAll(/`(\w+)`/g), ([, name]) => name!).filter((name) => name !== 'null');
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(CairnClient.prototype));
   assert.deepEqual(new Set([...listed, 'constructor']), new Set(methods));
 });

@@ -42,8 +42,6 @@ class Nodes {
   async start(name: string, through?: string): Promise<void> {
     if (!this.#ports.has(name)) this.#ports.set(name, await this.#loopback.port());
     const flags = ['--node-id', name, '--peer-port', String(this.#ports.get(name)), ...PARTITIONS, ...SMALL];
-    // A removed node can serve nothing, and must end without this notice.
-    flags.push('--shutdown-notice', '1h');
     if (through !== undefined) flags.push('--join', `${this.#loopback.host}:${this.#ports.get(through)}`);
     const server = await startServer(this.directory(name), flags, {}, this.#loopback.host);
     this.servers.set(name, server);
