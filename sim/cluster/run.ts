@@ -118,6 +118,8 @@ const WATCH_CLIENT = 2000;
 const UNDONE_MS = 2_000;
 /** No event of a run takes longer than this in virtual time; a run that waits longer is stuck. */
 const STUCK_MS = 60_000;
+/** Each node lists all versions in small pages, one after the other, so a long run needs a longer check. */
+const VERSIONS_MS_PER_OPERATION = 50;
 
 export interface RunOptions {
   readonly seed: number;
@@ -529,7 +531,8 @@ async function live(
   await scheduler.runUntil(isQuiet, REPLACE_MS);
   await scheduler.run(checkSameState(cluster, workload.keys), STUCK_MS);
   if (etcd !== null) await scheduler.run(etcd.checkCopies(), STUCK_MS);
-  await scheduler.run(checkVersions(cluster, history.operations, reached), STUCK_MS);
+  const versionsMs = STUCK_MS + VERSIONS_MS_PER_OPERATION * history.operations.length;
+  await scheduler.run(checkVersions(cluster, history.operations, reached), versionsMs);
   if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
   await checkLogsShrink(cluster, scheduler);
   await checkSharesReleased(cluster, scheduler);
