@@ -16,7 +16,7 @@ export function redundancyProblem(redundancy: Redundancy | undefined): Omit<Node
 /** Says what remains after the nodes `ids` are drained or removed. A cluster always keeps its last active node. */
 export function redundancyWithout(
   ids: readonly string[],
-  members: readonly MemberEntry[],
+  members: readonly Pick<MemberEntry, 'id' | 'state'>[],
   replicationFactor: number,
 ): { readonly isReduced: boolean; readonly text: string } {
   const staying = members.filter(({ id, state }) => state === 'active' && !ids.includes(id));

@@ -145,14 +145,17 @@ export function throwIfCancelled(
 }
 
 /** Says how many copies remain without these nodes. If the change costs a copy, a user at a terminal must agree. */
-async function confirmCopies(
+export async function confirmCopies(
   terminal: Terminal,
   options: Options,
   status: ClusterStatus,
   verb: string,
   ids: readonly string[],
 ): Promise<void> {
-  const { nodes = [], redundancy } = status.members ?? {};
+  // A new cluster serves shortly before it has its first map, in which all founders are active.
+  const founders = status.nodes.map(({ id }) => ({ id, state: 'active' as const }));
+  const nodes: readonly Pick<MemberEntry, 'id' | 'state'>[] = status.members?.nodes ?? founders;
+  const redundancy = status.members?.redundancy;
   const active = nodes.filter(({ state }) => state === 'active').map(({ id }) => id);
   const staying = active.filter((id) => !ids.includes(id));
   // The cluster rejects an unknown name and its last active node, with a better message.

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
+import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import type { ClusterStatus, MembersStatus, NodeEntry } from '../../../../src/base/cluster-json.js';
-import { awaitedByRemoval, throwIfCancelled } from '../../../../src/cli/commands/admin/node-command.js';
+import { awaitedByRemoval, confirmCopies, throwIfCancelled } from '../../../../src/cli/commands/admin/node-command.js';
 
 function awaited(target: Partial<NodeEntry>, leader: string | null = 'n1'): string {
   const members = {
@@ -29,4 +30,13 @@ test('an undrain ends the wait for a removal, but an outdated map does not', () 
   poll(2, 'leaving');
   poll(1, 'active');
   assert.throws(() => poll(3, 'active'), /removal of n3 was cancelled/);
+});
+
+test('a removal says how many copies remain, also before the cluster has its first map', async () => {
+  const voters = ['n1', 'n2', 'n3'];
+  const nodes = voters.map((id) => ({ id, state: 'connected' }));
+  const status = { nodes, partitions: [{ leader: 'n1', voters }], members: null } as unknown as ClusterStatus;
+  const terminal = { stdin: new PassThrough(), stdout: new PassThrough(), stderr: new PassThrough(), environment: {} };
+  await confirmCopies(terminal, {} as never, status, 'Remove', ['n2', 'n3']);
+  assert.match(String(terminal.stderr.read()), /only 1 copy instead of 3/);
 });
