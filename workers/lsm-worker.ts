@@ -7,7 +7,7 @@ import { garbageCollector } from '../src/platform/process/garbage-collector.js';
 import { machineLimits } from '../src/platform/process/machine-limits.js';
 import { isAtLimit, isNearLimit } from '../src/platform/process/pressure-collection.js';
 import { gzipNow } from '../src/platform/backup/compressor.js';
-import { answerOf, type JobAnswer } from '../src/platform/threads/job-errors.js';
+import { jobAnswerOf, type JobAnswer } from '../src/platform/threads/job-errors.js';
 import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
 import { schemaJobs, type SchemaJobs } from '../src/encoding/json/schema/jobs.js';
 import { NodeRandom } from '../src/platform/node-random.js';
@@ -68,7 +68,7 @@ function collectAll(): void {
 async function answerOfSteps(steps: Generator<void, unknown>): Promise<JobAnswer> {
   clearTimeout(idleTimer);
   for (;;) {
-    const step = answerOf(() => steps.next());
+    const step = jobAnswerOf(() => steps.next());
     if (!step.ok) return collected(step);
     const { done, value } = step.output as IteratorResult<void, unknown>;
     if (done === true) return collected({ ok: true, output: value });
@@ -102,14 +102,14 @@ export function verifyTable({ input }: Task<'verifyTable'>): Promise<JobAnswer> 
 }
 
 export function sampleGarbage({ input }: Task<'sampleGarbage'>): JobAnswer {
-  return collected(answerOf(() => jobs.sampleGarbage(input)));
+  return collected(jobAnswerOf(() => jobs.sampleGarbage(input)));
 }
 
 const backupJobs = createBackupJobs(disk, gzipNow);
 
 /** No full collection: code that was just compiled would go with it, and each part would take twice as long. */
 function answerOfPart(work: () => unknown): JobAnswer {
-  const answer = answerOf(work);
+  const answer = jobAnswerOf(work);
   collectGarbage({ type: 'minor' });
   return answer;
 }
@@ -143,17 +143,17 @@ export function queryMorsel({ input }: { readonly input: QueryMorselInput }): Jo
 }
 
 export function checkValues({ input }: { readonly input: SchemaJobs['checkValues']['input'] }): JobAnswer {
-  return answerOf(() => schemaJobs.checkValues(input));
+  return jobAnswerOf(() => schemaJobs.checkValues(input));
 }
 
 export function convertSchema({ input }: { readonly input: SchemaJobs['convertSchema']['input'] }): JobAnswer {
-  return answerOf(() => schemaJobs.convertSchema(input));
+  return jobAnswerOf(() => schemaJobs.convertSchema(input));
 }
 
 export function compileSchema({ input }: { readonly input: SchemaJobs['compileSchema']['input'] }): JobAnswer {
-  return answerOf(() => schemaJobs.compileSchema(input));
+  return jobAnswerOf(() => schemaJobs.compileSchema(input));
 }
 
 export function prepareArena({ input }: Task<'prepareArena'>): JobAnswer {
-  return answerOf(() => jobs.prepareArena(input));
+  return jobAnswerOf(() => jobs.prepareArena(input));
 }

@@ -5,7 +5,7 @@
  * before in the same block, so each plain block with such a key shows the mark once. An envelope is known by the id of
  * a key at its beginning, which the nonce follows (src/encoding/codec/FORMAT.md).
  */
-import { keyName, PLAIN, type KeyId } from '../../src/base/key-id.js';
+import { keyIdText, PLAIN, type KeyId } from '../../src/base/key-id.js';
 import { ENVELOPE_BYTES } from '../../src/encoding/codec/cipher.js';
 import { MANIFEST_RECORD_HEADER_BYTES } from '../../src/storage/engine/manifest/format.js';
 import { FIRST_RECORD_OFFSET } from '../../src/storage/log/format.js';
@@ -23,7 +23,7 @@ export class EncryptedDisks {
   readonly #envelopes = new Map<string, { readonly where: string; readonly record: Buffer | null }>();
 
   constructor(keyIds: readonly KeyId[]) {
-    this.#keyNames = keyIds.map(keyName);
+    this.#keyNames = keyIds.map(keyIdText);
   }
 
   get envelopeCount(): number {
@@ -56,7 +56,7 @@ export class EncryptedDisks {
   /** Finds bytes that the node's status denies, also those that only a crash would bring back. */
   search(owner: string, disk: SimDisk, { key, neededKeys, bytesLeft }: EncryptionStatus): InvariantViolation | null {
     const denied = this.#keyNames.filter((name) => name !== key && (bytesLeft === 0 || !neededKeys.includes(name)));
-    const deniesPlain = bytesLeft === 0 && key !== keyName(PLAIN);
+    const deniesPlain = bytesLeft === 0 && key !== keyIdText(PLAIN);
     const found = (path: string, what: string): InvariantViolation => {
       const status = `key ${key}, needs [${neededKeys.join(', ')}] and has ${bytesLeft} bytes left`;
       return new InvariantViolation('no-plain-byte-stays', `${owner} has ${status}, but ${path} has ${what}`);

@@ -9,7 +9,7 @@ import type { PastItem } from '../../src/streams/backup/format/file-reader.js';
 import { PastState } from '../../src/streams/backup/restore/past-state.js';
 import { planRestore } from '../../src/streams/backup/restore/restore-plan.js';
 import { CairnError } from '../../src/base/errors.js';
-import { keyName, PLAIN, type KeyId } from '../../src/base/key-id.js';
+import { keyIdText, PLAIN, type KeyId } from '../../src/base/key-id.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { Prng } from '../prng.js';
 import { revisionToMs } from '../../src/base/times.js';
@@ -192,7 +192,7 @@ export class BackingUp {
 
   /** Retries until the cluster has accepted the setting. */
   async #set(address: string, baseEveryMs: number): Promise<void> {
-    const named = this.#options.key === undefined ? {} : { key: keyName(this.#keyId) };
+    const named = this.#options.key === undefined ? {} : { key: keyIdText(this.#keyId) };
     while (!(await this.#ask({ address, settings: {}, keep: KEEP, baseEveryMs, ...named }))) {
       await this.#options.scheduler.sleep(RETRY_MS);
     }

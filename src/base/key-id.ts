@@ -5,11 +5,11 @@ export type KeyId = number;
 export const PLAIN: KeyId = 0;
 
 /** The id as users see it: 8 hex digits, or `plain`. */
-export function keyName(id: KeyId): string {
+export function keyIdText(id: KeyId): string {
   return id === PLAIN ? 'plain' : id.toString(16).padStart(8, '0');
 }
 
-/** Null if `keyName` gives this text for no id. */
+/** Null if `keyIdText` gives this text for no id. */
 export function parseKeyName(name: string): KeyId | null {
   if (name === 'plain') return PLAIN;
   return /^[0-9a-f]{8}$/.test(name) ? Number.parseInt(name, 16) || null : null;

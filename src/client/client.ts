@@ -20,7 +20,7 @@ import {
   binaryOf,
   bytesOf,
   checkKeyCount,
-  conditionFields,
+  conditionMember,
   expiryFields,
   givenBytes,
   listOf,
@@ -115,7 +115,7 @@ import { TOLERANCES } from './tolerated-options.js';
 import type { ReadEntries, TransactionCalls, TransactionChanges } from './transaction-attempt.js';
 import { TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
-import { parsedAnswer, sendTxn, txnFields } from './txn.js';
+import { parsedAnswer, sendTxn, txnRequestFields } from './txn.js';
 import { parsedEvent, watchEvents, watchedRanges } from './watch.js';
 
 /**
@@ -253,7 +253,7 @@ export class BinaryClient {
     checkOptions(options, CALL_OPTIONS.patch);
     const change = patchFields(patch, options.ttlSeconds, 'patch');
     this.#calls.hint('CAIRN_UPDATE_SYNTAX', () => mergePatchHint(change.patch!));
-    const fields = { key: keyBytes, ...change, ...conditionFields(options) };
+    const fields = { key: keyBytes, ...change, ...conditionMember(options) };
     return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
       isRead: false,
       encode: (id, session) => encodeRequestFrame({ id, patch: fields, session }),
@@ -289,7 +289,7 @@ export class BinaryClient {
   /** Deletes a key. `deleted` is false if the key did not exist. */
   async delete(key: Key, options: WriteOptions = NO_OPTIONS): Promise<{ deleted: boolean; revision: number }> {
     options = this.#calls.tolerated(options, TOLERANCES.delete);
-    const fields = { key: bytesOf(key, 'key', this.#calls.isStrict), ...conditionFields(options) };
+    const fields = { key: bytesOf(key, 'key', this.#calls.isStrict), ...conditionMember(options) };
     return this.#calls.unary(options, this.#calls.routeTo(fields.key), {
       isRead: false,
       encode: (id, session) => encodeRequestFrame({ id, delete: fields, session }),
@@ -368,7 +368,7 @@ export class BinaryClient {
   /** Works like `txn`, but returns the stored bytes. */
   async txnRaw(request: TxnRequest, options: CallOptions = NO_OPTIONS): Promise<TxnAnswer<RawTxnResult>> {
     checkOptions(options, CALL_OPTIONS.call);
-    return sendTxn(this.#calls, txnFields(request), options);
+    return sendTxn(this.#calls, txnRequestFields(request), options);
   }
 
   /**
@@ -758,7 +758,8 @@ export class BinaryClient {
     return {
       isClosed: () => this.#calls.isClosed,
       clusterLeft: () => this.#calls.pool.cluster.left,
-      txn: async (request, options) => parsedAnswer(await sendTxn(this.#calls, txnFields(request), options, true)),
+      txn: async (request, options) =>
+        parsedAnswer(await sendTxn(this.#calls, txnRequestFields(request), options, true)),
       lastKey: async (startKey, endKey) => {
         let revision = 0;
         let key: string | null = null;
@@ -822,7 +823,7 @@ export class BinaryClient {
   }
 
   #put(key: Uint8Array, value: Uint8Array, contentType: string, options: PutOptions): Promise<{ revision: number }> {
-    const condition = conditionFields(options);
+    const condition = conditionMember(options);
     const isPlain =
       contentType === '' &&
       options.ttlSeconds === undefined &&

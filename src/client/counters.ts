@@ -5,7 +5,7 @@ import { invalid, withNameOf } from './errors.js';
 import { bytesOf } from './fields.js';
 import { found } from './found.js';
 import type { IncrementOptions, Key, TxnRequest } from './options.js';
-import { parsedAnswer, sendTxn, txnFields } from './txn.js';
+import { parsedAnswer, sendTxn, txnRequestFields } from './txn.js';
 
 /** Excludes `$.scores[0]` and `scores[0]`, which would silently become the names of new members. */
 const DOTTED_PATH = /^(?!\$\.)[^.[\]]+(?:\.[^.[\]]+)*$/;
@@ -15,7 +15,7 @@ export async function increment(calls: Calls, key: Key, options: IncrementOption
   checkMembers(options, CALL_OPTIONS.increment, 'options');
   const request = incrementRequest(keyBytes, counterPointer(options.path), options.by ?? 1, options.ttlSeconds);
   try {
-    return parsedAnswer(await sendTxn(calls, txnFields(request), options)).results[0]!.value as number;
+    return parsedAnswer(await sendTxn(calls, txnRequestFields(request), options)).results[0]!.value as number;
   } catch (error) {
     throw withNameOf(error, () => `the key ${found(Buffer.from(keyBytes).toString())}`);
   }

@@ -99,7 +99,7 @@ export function wireType(contentType: string): string {
   return contentType === JSON_TYPE ? '' : contentType;
 }
 
-export function conditionFields(options: WriteOptions): Pick<NonNullable<RequestFields['delete']>, 'condition'> {
+export function conditionMember(options: WriteOptions): Pick<NonNullable<RequestFields['delete']>, 'condition'> {
   const { ifRevision, ifExists, ifAbsent, ifUnchangedSince } = options;
   if (ifRevision === undefined && !ifExists && !ifAbsent && ifUnchangedSince === undefined) return {};
   return {

@@ -18,7 +18,7 @@ import { AuthError, CairnClient, type CallOptions, type RawEntry } from './index
 import { isUnmarkedEnvelope, withMark, withoutMark } from './keyv-envelope.js';
 import type { ClientOptions, Token } from './options.js';
 import { OutageGuard } from './outage-guard.js';
-import { expiryOf, putText, textOf } from './stored-text.js';
+import { putTtlOf, putText, entryText } from './stored-text.js';
 
 const SEPARATOR = ':';
 const LONG_SEPARATOR = '::';
@@ -138,7 +138,7 @@ export class KeyvCairn {
       Promise.all([
         // Otherwise the legacy value would come back when this one expires.
         this.#hideLegacy(legacy, call),
-        putText(this.#client, key, text, { ...call, ...expiryOf(Number(ttl) / 1000) }),
+        putText(this.#client, key, text, { ...call, ...putTtlOf(Number(ttl) / 1000) }),
       ]),
     );
     return true;
@@ -189,7 +189,7 @@ export class KeyvCairn {
     // Only this ping has the outage guard. The pages do not, because the program may pause between them.
     await this.#call((call) => this.#client.ping(call));
     for await (const item of this.#client.rangeRaw(keys)) {
-      const [key, text] = [Buffer.from(item.keyBytes).toString('utf8'), textOf(item)];
+      const [key, text] = [Buffer.from(item.keyBytes).toString('utf8'), entryText(item)];
       const isAdded = !!this.namespace && key.startsWith(added) && !isUnmarkedEnvelope(text);
       yield [isAdded ? key.slice(added.length) : key, withoutMark(text)];
     }
@@ -252,14 +252,14 @@ export class KeyvCairn {
       const found = await this.#client.getRaw(key, call);
       return found ?? this.#readLegacy(legacy, call);
     });
-    return entry === null ? undefined : withoutMark(textOf(entry));
+    return entry === null ? undefined : withoutMark(entryText(entry));
   }
 
   async #readLegacy(legacy: Legacy | null, call: CallOptions): Promise<RawEntry | null> {
     if (!legacy?.key || !this.#hasLegacyKeys) return null;
     try {
       const entry = await this.#client.getRaw(legacy.key, call);
-      if (entry === null || !isUnmarkedEnvelope(textOf(entry))) return null;
+      if (entry === null || !isUnmarkedEnvelope(entryText(entry))) return null;
       return (await this.#client.getRaw(tombstoneOf(legacy), call)) === null ? entry : null;
     } catch (error) {
       // The user may have rights for the namespace only.
@@ -278,7 +278,7 @@ export class KeyvCairn {
     // After the cluster's clock was set back, a revision is later than the time of its write.
     const writtenMs = Math.min(revisionToMs(entry.revision), new NodeClock().wallMs());
     const lifeMs = (entry.expiresAt?.getTime() ?? Infinity) - writtenMs;
-    await this.#client.put(tombstoneOf(legacy!), true, { ...call, ...expiryOf(lifeMs / 1000) });
+    await this.#client.put(tombstoneOf(legacy!), true, { ...call, ...putTtlOf(lifeMs / 1000) });
     return true;
   }
 

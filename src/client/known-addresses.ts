@@ -34,7 +34,7 @@ export class KnownAddresses {
   learn(members: readonly Member[]): void {
     // A node that is still joining has an empty map.
     if (members.length === 0) return;
-    this.#members = members.filter((member) => !this.#endpoints.some((each) => isSameAddress(each, member)));
+    this.#members = members.filter((member) => !this.#endpoints.some((each) => isSameEndpoint(each, member)));
     this.#updateIsOnly();
   }
 
@@ -73,7 +73,7 @@ export class KnownAddresses {
   }
 }
 
-export function isSameAddress(one: Endpoint, other: Endpoint): boolean {
+export function isSameEndpoint(one: Endpoint, other: Endpoint): boolean {
   return one.host === other.host && one.port === other.port;
 }
 

@@ -2,7 +2,7 @@ import type { Channel } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import { unavailable } from './errors.js';
 import type { Endpoint } from './first-channel.js';
-import { isSameAddress } from './known-addresses.js';
+import { isSameEndpoint } from './known-addresses.js';
 import { EndpointPool, type Channels, type PoolOptions } from './pool.js';
 
 /** After a refusal, calls for that node go to the given endpoints for this time. */
@@ -32,7 +32,7 @@ export class NodeRoute implements Channels {
   constructor(name: NodeName, options: PoolOptions, ports: ClientPorts, others: EndpointPool, onRefused: () => void) {
     this.name = name;
     this.#ports = ports;
-    const isGiven = options.endpoints.some((endpoint) => isSameAddress(endpoint, name));
+    const isGiven = options.endpoints.some((endpoint) => isSameEndpoint(endpoint, name));
     const origin = isGiven ? {} : { learnedIn: name.clusterId };
     this.pool = new EndpointPool({ ...options, ...origin, endpoints: [name] }, ports);
     this.#others = others;

@@ -9,7 +9,7 @@ const JSON_TYPE = 'application/json';
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 
 /** Keyv and unstorage accept any ttl. A key never expires if its ttl is not positive, or is above Cairn's limit. */
-export function expiryOf(seconds: number): Pick<PutOptions, 'ttlSeconds'> {
+export function putTtlOf(seconds: number): Pick<PutOptions, 'ttlSeconds'> {
   return seconds > 0 && seconds <= MAX_TTL_SECONDS ? { ttlSeconds: Math.max(seconds, MIN_TTL_SECONDS) } : {};
 }
 
@@ -31,7 +31,7 @@ export async function putText(client: BinaryClient, key: string, text: string, o
   await client.putRaw(key, bytes, { ...options, contentType: TEXT_TYPE });
 }
 
-export function textOf({ bytes }: Pick<RawEntry, 'bytes'>): string {
+export function entryText({ bytes }: Pick<RawEntry, 'bytes'>): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
 }
 

@@ -64,7 +64,7 @@ export function sendTxn(
   return calls.unary(options, calls.routeTo(firstKeyOf(txn)), request, runsWhileClosing);
 }
 
-export function txnFields(request: TxnRequest): TxnFields {
+export function txnRequestFields(request: TxnRequest): TxnFields {
   checkMembers(request, CALL_OPTIONS.txnRequest, 'request');
   const { compare = [], success = [], failure = [] } = request;
   return {

@@ -2,7 +2,7 @@
 import { CairnClient, HistoryGoneError } from './index.js';
 import type { ClientOptions, PutOptions, Token } from './options.js';
 import type { RawEntry } from './results.js';
-import { expiryOf, putText, textOf } from './stored-text.js';
+import { putTtlOf, putText, entryText } from './stored-text.js';
 
 export interface CairnDriverOptions extends ClientOptions<Token> {
   /** All keys of the storage begin with this and a colon. The cluster may have other data. */
@@ -54,7 +54,7 @@ export function cairnDriver(options: CairnDriverOptions): CairnDriver {
   const disposed = new AbortController();
   const read = (key: string): Promise<RawEntry | null> => client.getRaw(prefix + key);
   // A ttl that Nitro takes from a variable is text.
-  const expiry = (item?: ItemOptions): PutOptions => expiryOf(Number(item?.ttl ?? usualTtl));
+  const expiry = (item?: ItemOptions): PutOptions => putTtlOf(Number(item?.ttl ?? usualTtl));
   return {
     name: 'cairn',
     options,
@@ -62,7 +62,7 @@ export function cairnDriver(options: CairnDriverOptions): CairnDriver {
     hasItem: async (key) => (await read(key)) !== null,
     async getItem(key) {
       const entry = await read(key);
-      return entry === null ? null : textOf(entry);
+      return entry === null ? null : entryText(entry);
     },
     getItemRaw: async (key) => (await read(key))?.bytes ?? null,
     setItem: (key, value, item) => putText(client, prefix + key, value, expiry(item)),

@@ -16,7 +16,7 @@ import { Login } from './login.js';
 import { Button } from './parts/button.js';
 import { Logo } from './parts/icons.js';
 import { shortcuts } from './parts/shortcuts.js';
-import { sayError, Toasts } from './parts/toasts.js';
+import { showError, Toasts } from './parts/toasts.js';
 import { PluginsView } from './plugins/plugins-view.js';
 import { QueryView } from './query/query-view.js';
 import { followSchemas } from './schemas/current-schemas.js';
@@ -154,7 +154,7 @@ function Header({ onHelp }: { readonly onHelp: () => void }): JSX.Element {
           <span class="user-name" title={user}>
             {user}
           </span>
-          <Button kind="quiet" onClick={() => void logOut().catch(sayError)}>
+          <Button kind="quiet" onClick={() => void logOut().catch(showError)}>
             Log out
           </Button>
         </span>

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { EncryptedTarget } from '../../src/streams/backup/encrypted-target.js';
 import { changesName, MARKER } from '../../src/streams/backup/format/names.js';
 import { claim } from '../../src/streams/backup/ownership.js';
-import { keyName } from '../../src/base/key-id.js';
+import { keyIdText } from '../../src/base/key-id.js';
 import { run } from '../../src/cli/program.js';
 import { keyLine, type MasterKey } from '../../src/encoding/codec/encryption-keys.js';
 import { openTarget } from '../../src/platform/backup/open-target.js';
@@ -50,7 +50,7 @@ test('an encrypted backup is restored, listed and pruned with its key from a fil
   assert.equal(restored.code, 0, restored.err);
   assert.match((await runCli(['range', ...node])).out, /^\{"key":"b","value":2,.*\n\{"key":"c","value":3,.*\n$/);
   const listed = await runCli(['backup', 'list', folder, '-o', 'json', '--key-command', `cat '${keys[1]}'`]);
-  assert.equal((JSON.parse(listed.out) as { key: string }).key, keyName(KEY.id));
+  assert.equal((JSON.parse(listed.out) as { key: string }).key, keyIdText(KEY.id));
   assert.equal((await runCli(['backup', 'prune', folder, '--keep', '7d', ...keys])).out, '{"files":0,"bytes":0}\n');
 });
 
@@ -66,10 +66,13 @@ test('without the right key each command names the one that it needs, and speaks
   ]) {
     for (const [keys, found] of [
       [[], 'no key'],
-      [keyFile(t, OTHER), `key ${keyName(OTHER.id)}`],
+      [keyFile(t, OTHER), `key ${keyIdText(OTHER.id)}`],
     ] as const) {
       const { code, err } = await runCli([...words, ...keys]);
-      assert.ok(err.startsWith(`error: ${folder} is encrypted: expected key ${keyName(KEY.id)}, found ${found};`), err);
+      assert.ok(
+        err.startsWith(`error: ${folder} is encrypted: expected key ${keyIdText(KEY.id)}, found ${found};`),
+        err,
+      );
       assert.equal(code, 2);
     }
   }
@@ -140,5 +143,5 @@ test('verify keeps an encrypted backup in a node whose key is new, and in no fil
   assert.equal(await run(['backup', 'verify', folder, ...keys], terminal), 0, String(terminal.stderr.read()));
   assert.deepEqual(names, ['n1', 'n1.log', 'playground.json']);
   assert.match(identity, /"keysInUse":\s*\[\s*"[0-9a-f]{8}"/);
-  assert.ok(!identity.includes(keyName(KEY.id)), identity);
+  assert.ok(!identity.includes(keyIdText(KEY.id)), identity);
 });

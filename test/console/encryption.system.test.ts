@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { NodeStatuses } from '../../src/base/cluster-json.js';
-import { keyName } from '../../src/base/key-id.js';
+import { keyIdText } from '../../src/base/key-id.js';
 import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
 import { testKey } from '../encoding/codec/test-keys.js';
 import { NO_BROWSER, openConsole } from './console-page.js';
 
 test("the cluster page shows each node's key, and the bytes left of a rotation", { skip: NO_BROWSER }, async (t) => {
-  const id = keyName(testKey(1).id);
+  const id = keyIdText(testKey(1).id);
   const environment = { CAIRN_ENCRYPTION_KEY_COMMAND: `echo ${keyLine(testKey(1))}` };
   const { page, accessibilityFindings } = await openConsole(t, { environment, view: '#/cluster' });
   const card = page.getByRole('region', { name: 'Encryption at rest' });

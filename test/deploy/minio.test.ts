@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { localPort } from '../../bench/runner/loopback.js';
 import { claim, markerAtHead } from '../../src/streams/backup/ownership.js';
-import { keyName } from '../../src/base/key-id.js';
+import { keyIdText } from '../../src/base/key-id.js';
 import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
 import { claimFolder, FileSender } from '../../src/streams/feeds/sinks/file-sender.js';
 import { openTarget } from '../../src/platform/backup/open-target.js';
@@ -110,7 +110,7 @@ test('backups in MinIO', { skip }, async (suite) => {
   await suite.test('an encrypted backup in MinIO has no plain file, and is restored with its key', async (t) => {
     const [place, id, keys] = [
       `s3://${BUCKET}/encrypted`,
-      keyName(testKey(1).id),
+      keyIdText(testKey(1).id),
       path.join(temporaryDirectory(t), 'keys'),
     ];
     writeFileSync(keys, keyLine(testKey(1)), { mode: 0o600 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { keyName } from '../../src/base/key-id.js';
+import { keyIdText } from '../../src/base/key-id.js';
 import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
 import { readNodeKeys } from '../../src/platform/secrets/read-keys.js';
 import { runCli, type Ran } from '../cli/run-cli.js';
@@ -11,7 +11,7 @@ import { testKey } from '../encoding/codec/test-keys.js';
 import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
 import { refusal, startInProcess } from './node-in-process.js';
 
-const [A, B] = [keyName(testKey(1).id), keyName(testKey(2).id)];
+const [A, B] = [keyIdText(testKey(1).id), keyIdText(testKey(2).id)];
 const [LINE_A, LINE_B] = [keyLine(testKey(1)), keyLine(testKey(2))];
 
 function assertSays(text: string, advice: string): void {

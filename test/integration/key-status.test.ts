@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import test from 'node:test';
 import { localPort } from '../../bench/runner/loopback.js';
 import type { ClusterStatus, NodeStatuses } from '../../src/base/cluster-json.js';
-import { keyName } from '../../src/base/key-id.js';
+import { keyIdText } from '../../src/base/key-id.js';
 import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
 import type { RunningNode } from '../../src/main.js';
 import { runCli } from '../cli/run-cli.js';
@@ -13,7 +13,7 @@ import { afterwards, SMALL, temporaryDirectory, TIMEOUT_MS, until } from './data
 import { refusal, startInProcess } from './node-in-process.js';
 
 const KEY = testKey(1);
-const ID = keyName(KEY.id);
+const ID = keyIdText(KEY.id);
 
 async function textOf({ managementPort }: RunningNode, path: string): Promise<string> {
   return await (await fetch(`http://127.0.0.1:${managementPort}${path}`)).text();

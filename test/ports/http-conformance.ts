@@ -4,7 +4,7 @@ import { EventEmitter, once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { test, type TestContext } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import { addressText } from '../../src/server/api/client-address.js';
+import { ipAddressText } from '../../src/server/api/client-address.js';
 import { makeUserCertificate } from '../../src/cli/commands/admin/make-certificate.js';
 import {
   MAX_HEAD_BYTES,
@@ -235,7 +235,7 @@ export function httpConformance(server: TestedServer): void {
   });
 
   it('a handler sees the address of its client', async (t) => {
-    const tell: RouteHandler = (response) => response.end(addressText(response.getRemoteAddress()));
+    const tell: RouteHandler = (response) => response.end(ipAddressText(response.getRemoteAddress()));
     const pairs = [
       ['127.0.0.1', '127.0.0.1'],
       ...(HAS_IPV6

@@ -3,7 +3,7 @@ import test from 'node:test';
 import { importCycles } from './import-cycles.js';
 import { ruleNames, ruleNameViolations } from './rule-names.js';
 import {
-  ambiguousConstants,
+  ambiguousExports,
   arrowViolations,
   badNames,
   bannedUses,
@@ -216,10 +216,20 @@ test('the citation rule finds names that are not listed, and rules without a tes
 
 test('a constant that two files export is found, unless both define it by the same line', () => {
   const found = (a: string, b: string): string[] =>
-    ambiguousConstants(treeOf({ 'src/a.ts': `export const ${a}`, 'src/b.ts': `export const ${b}` }));
+    ambiguousExports(treeOf({ 'src/a.ts': `export const ${a}`, 'src/b.ts': `export const ${b}` }));
   const violation = ['src/a.ts and src/b.ts export MAX with different values; rename one'];
   assert.deepEqual(found('MAX = 1;', 'MAX: number = 2;'), violation);
   assert.deepEqual(found('MAX = {\n  keys: 1,\n};', 'MAX = {\n  keys: 2,\n};'), violation);
   assert.deepEqual(found('MAX = 1;', 'MAX: number = 1;'), []);
   assert.deepEqual(found('MAX = 1;', 'MAX_KEYS = 2;'), []);
+});
+
+test('a function or class that two files export is found, but an overload is not', () => {
+  const overloaded = 'export function open(): void;\nexport function open(name?: string): void {}';
+  assert.deepEqual(ambiguousExports(treeOf({ 'src/a.ts': overloaded, 'src/b.ts': 'function open() {}' })), []);
+  for (const other of ['async function* open() {}', 'abstract class open {}', 'const open = 1;']) {
+    assert.deepEqual(ambiguousExports(treeOf({ 'src/a.ts': overloaded, 'src/b.ts': `export ${other}` })), [
+      'src/a.ts and src/b.ts export open with different values; rename one',
+    ]);
+  }
 });

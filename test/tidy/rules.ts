@@ -259,20 +259,25 @@ export function strayTopLevel(entries: readonly string[]): string[] {
     .map((entry) => `${entry} does not belong into the top folder`);
 }
 
+/** These modules are imported as a namespace, so a use such as `calls.logIn` is unambiguous. */
+const NAMESPACES = new Set(['src/client/management/calls.ts', 'src/client/catalog.ts']);
+/** Captures the name, and the rest of the line after a constant's `=`. */
+const EXPORTED_VALUE = /^export (?:const (\w+)[^=]*=(.*)$|(?:async |abstract )?(?:function\*?|class|let) (\w+))/gm;
+
 /**
- * A reader who knows an exported constant must not meet its name with another value. A copy of a one-line definition
- * is allowed, because the console and the client cannot import from every folder.
+ * A reader who knows an exported constant, function or class must not meet its name with another value. A copy of a
+ * one-line constant is allowed, because the console and the client cannot import from every folder.
  */
-export function ambiguousConstants(tree: SourceTree): string[] {
+export function ambiguousExports(tree: SourceTree): string[] {
   const violations: string[] = [];
   const seen = new Map<string, { readonly file: string; readonly value: string }>();
   for (const [file, source] of tree) {
-    if (!file.startsWith('src/')) continue;
-    for (const match of source.matchAll(/^export const ([A-Z][A-Z\d_]*)\b[^=]*=(.*)$/gm)) {
-      const [name, value] = [match[1]!, match[2]!];
+    if (!file.startsWith('src/') || NAMESPACES.has(file)) continue;
+    for (const match of source.matchAll(EXPORTED_VALUE)) {
+      const [name, value] = [match[1] ?? match[3]!, match[2] ?? ''];
       const first = seen.get(name);
       if (first === undefined) seen.set(name, { file, value });
-      else if (first.value !== value || !value.endsWith(';')) {
+      else if (first.file !== file && (first.value !== value || !value.endsWith(';'))) {
         violations.push(`${first.file} and ${file} export ${name} with different values; rename one`);
       }
     }

@@ -4,7 +4,7 @@ import path from 'node:path';
 import test from 'node:test';
 import { importCycles } from './import-cycles.js';
 import {
-  ambiguousConstants,
+  ambiguousExports,
   arrowViolations,
   badNames,
   bannedUses,
@@ -43,8 +43,8 @@ test('files and folders have names in kebab-case that say what they hold', () =>
   assert.deepEqual(badNames(tree), []);
 });
 
-test('the name of an exported constant has one value', () => {
-  assert.deepEqual(ambiguousConstants(tree), []);
+test('an exported name has one value', () => {
+  assert.deepEqual(ambiguousExports(tree), []);
 });
 
 test('no test is focused, skipped or left to do', () => {

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { EncryptedTarget } from '../../src/streams/backup/encrypted-target.js';
 import { ownerOf } from '../../src/streams/backup/ownership.js';
-import { keyName } from '../../src/base/key-id.js';
+import { keyIdText } from '../../src/base/key-id.js';
 import { keyLine } from '../../src/encoding/codec/encryption-keys.js';
 import { Keyring } from '../../src/encoding/codec/keyring.js';
 import { openTarget } from '../../src/platform/backup/open-target.js';
@@ -12,7 +12,7 @@ import { NodeRandom } from '../../src/platform/node-random.js';
 import { testKey } from '../encoding/codec/test-keys.js';
 
 const KEY = testKey(11);
-export const FIXTURE_KEY_NAME = keyName(KEY.id);
+export const FIXTURE_KEY_NAME = keyIdText(KEY.id);
 const RECORD_HEADER_BYTES = 48;
 const SECTOR_BYTES = 512;
 

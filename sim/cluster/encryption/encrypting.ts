@@ -2,7 +2,7 @@
  * An operator who turns encryption on, rotates keys and turns it off, while all other faults continue. Each change is a
  * restart of one node, and does not wait for the end of the rotation before it. The disks are checked all the time.
  */
-import { keyName, PLAIN } from '../../../src/base/key-id.js';
+import { keyIdText, PLAIN } from '../../../src/base/key-id.js';
 import { Prng } from '../../prng.js';
 import type { KeyList } from '../../../src/encoding/codec/encryption-keys.js';
 import { EncryptedDisks } from '../../checkers/encrypted-disks.js';
@@ -184,7 +184,7 @@ export class Encrypting implements ClusterKeys {
       if (last?.claim === claim && nowMs < last.atMs + SEARCH_EVERY_MS * this.#slowness) continue;
       this.#searches.set(machine, { claim, atMs: nowMs });
       this.#judge(this.#disks.search(name, machine.disk, status));
-      const isEncrypted = status.bytesLeft === 0 && status.key !== keyName(PLAIN);
+      const isEncrypted = status.bytesLeft === 0 && status.key !== keyIdText(PLAIN);
       if (isEncrypted) this.#cluster.reached.count('disks searched for plain bytes');
     }
   }

@@ -1,5 +1,5 @@
 import { CairnError } from '../../../src/base/errors.js';
-import { keyName, PLAIN } from '../../../src/base/key-id.js';
+import { keyIdText, PLAIN } from '../../../src/base/key-id.js';
 import type { Prng } from '../../prng.js';
 import {
   KEY_BYTES,
@@ -50,7 +50,7 @@ export class KeyFiles {
     const { neededKeys } = host.running!.node.encryption.status();
     const { writingId, keys } = this.of(host);
     const kept = keys.filter(
-      (key) => key.id === writingId || key === this.backupKey || neededKeys.includes(keyName(key.id)),
+      (key) => key.id === writingId || key === this.backupKey || neededKeys.includes(keyIdText(key.id)),
     );
     this.#files.set(host, { writingId, keys: kept });
     return keys.length - kept.length;
@@ -59,8 +59,8 @@ export class KeyFiles {
   /** A file without the key that the running node writes with. Null if it writes in plain. */
   wrongFor(host: Host, prng: Prng): KeyList | null {
     const { key } = host.running!.node.encryption.status();
-    if (key === keyName(PLAIN)) return null;
-    const others = this.keys.filter(({ id }) => keyName(id) !== key);
+    if (key === keyIdText(PLAIN)) return null;
+    const others = this.keys.filter(({ id }) => keyIdText(id) !== key);
     return prng.pick([NO_KEYS, listOf(prng.pick(others), []), listOf(prng.pick(others), others)]);
   }
 }

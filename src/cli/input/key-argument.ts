@@ -28,7 +28,7 @@ export function addPrintedKeyOptions(command: Command, format?: OutputFormat): v
   addOutputOption(addKeyOptions(command), format);
 }
 
-export function keyOf(text: string, { keyBase64 }: KeyOptions): Buffer {
+export function keyArgument(text: string, { keyBase64 }: KeyOptions): Buffer {
   const key = keyBase64 === true ? fromBase64(text) : Buffer.from(text, 'utf8');
   if (key === null) throw new UsageError(`expected a key in base64, found ${JSON.stringify(text)}`);
   return key;

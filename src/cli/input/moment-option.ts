@@ -34,7 +34,7 @@ export function revisionOf(moment: Moment): number {
  * told so. A revision from that time belongs to another store, so the read rejects it. `probe` makes a small read that
  * the user has the right to.
  */
-export async function readAt(
+export async function resolveMoment(
   terminal: Terminal,
   moment: Moment | undefined,
   probe: (at: number) => Promise<unknown>,

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { AuthError } from '../../client/errors.js';
-import { decodeText } from '../../platform/disk/user-text.js';
+import { decodeUserText } from '../../platform/disk/user-text.js';
 import { codeOfSignal } from '../process/child-command.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../exit-code.js';
 import { readAll, sourceName } from '../input/input.js';
@@ -87,7 +87,7 @@ async function readPassword(terminal: Terminal, file: string | undefined, questi
   }
   const where = sourceName(file ?? '-');
   const bytes = await readAll(file ?? '-', terminal);
-  const text = decodeText(bytes, where).replace(/\n$/, '');
+  const text = decodeUserText(bytes, where).replace(/\n$/, '');
   const hasMark = bytes.toString('utf8').startsWith('\ufeff');
   if (text !== '' && !text.includes('\n')) return { text, withMark: hasMark ? `\ufeff${text}` : null };
   throw new UsageError(

@@ -7,7 +7,7 @@ import { Code } from '../code/code-block.js';
 import { Button } from '../parts/button.js';
 import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
-import { Segments } from '../parts/fields.js';
+import { SegmentedControl } from '../parts/fields.js';
 import { PageHead } from '../parts/page-head.js';
 import { PendingPage } from '../parts/states.js';
 import { go, route } from '../state/address.js';
@@ -66,7 +66,7 @@ export function AccessView(): JSX.Element {
       ) : (
         <>
           {isAdmin && (
-            <Segments
+            <SegmentedControl
               label="What to show"
               value={tab}
               options={TITLES}

@@ -2,11 +2,11 @@ import type { Role } from '../../base/roles.js';
 import type { AccessChange, User } from '../../client/management/bodies.js';
 import * as calls from '../../client/management/calls.js';
 import { ApiError, send } from '../api/request.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 
 /** Reports the change, and names the nodes on which it does not hold yet. */
 export function sayChanged(text: string, { pending = [] }: AccessChange): void {
-  say(pending.length === 0 ? text : `${text}. The change has not reached ${pending.join(', ')} yet.`);
+  showToast(pending.length === 0 ? text : `${text}. The change has not reached ${pending.join(', ')} yet.`);
 }
 
 /**

@@ -13,7 +13,7 @@ export function noteClockSteps(steps: ClockSteps = []): void {
   if (steps.at(-1)?.revision !== clockSteps.peek().at(-1)?.revision) clockSteps.value = steps;
 }
 
-export function timeOf(revision: number): number {
+export function timeMsOf(revision: number): number {
   const plainMs = EPOCH_MS + Math.floor(revision / PER_MS);
   const step = clockSteps.value.findLast((each) => each.revision <= revision);
   return step === undefined
@@ -48,5 +48,5 @@ export function noteClusterTime(revision: number): void {
 
 export function clusterNow(): number {
   const noted = latest;
-  return Date.now() + (noted === null ? 0 : untracked(() => timeOf(noted.revision)) - noted.atMs);
+  return Date.now() + (noted === null ? 0 : untracked(() => timeMsOf(noted.revision)) - noted.atMs);
 }

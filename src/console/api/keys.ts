@@ -118,7 +118,7 @@ export async function writeKey(key: string, value: string | Blob, options: PutOp
     headers: {
       'Content-Type': isJson ? 'application/json' : contentType,
       ...condition(ifRevision),
-      ...idempotent(idempotencyKey),
+      ...idempotencyHeader(idempotencyKey),
     },
     body: typeof value === 'string' && isJson ? `{"value":${value}${ttl}}` : value,
   });
@@ -143,13 +143,17 @@ export async function setExpiry(
 ): Promise<number> {
   const path = keyPath(key) + query({ ttl: ttlSeconds });
   const { revision } = await requestJson<{ revision: number }>('PATCH', path, {
-    headers: { 'Content-Type': 'application/json-patch+json', ...condition(ifRevision), ...idempotent(idempotencyKey) },
+    headers: {
+      'Content-Type': 'application/json-patch+json',
+      ...condition(ifRevision),
+      ...idempotencyHeader(idempotencyKey),
+    },
     body: '[]',
   });
   return revision;
 }
 
-export function idempotent(idempotencyKey: string | undefined): Record<string, string> {
+export function idempotencyHeader(idempotencyKey: string | undefined): Record<string, string> {
   return idempotencyKey === undefined ? {} : { 'Idempotency-Key': idempotencyKey };
 }
 

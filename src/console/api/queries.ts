@@ -31,7 +31,7 @@ export interface Groups {
   readonly plan: PlanJson;
 }
 
-export async function readItems(body: string, signal: AbortSignal): Promise<ItemPage> {
+export async function findItems(body: string, signal: AbortSignal): Promise<ItemPage> {
   const answer = members(await post(QUERY_PATHS.find, body, signal));
   return {
     items: elements(answer.get('items')!).map(foundItem),

@@ -12,7 +12,7 @@ import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { PageHead } from '../parts/page-head.js';
 import { Failure, PendingPage } from '../parts/states.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 import { duration } from '../parts/text.js';
 import { usePolledCall } from '../state/poll.js';
 import { session, useAccessBlocked } from '../state/session.js';
@@ -83,7 +83,7 @@ export function BackupsView(): JSX.Element {
           onConfirm={async () => {
             await send(calls.stopBackup);
             again();
-            say(`Stopped. The files stay in ${address}`);
+            showToast(`Stopped. The files stay in ${address}`);
           }}
         >
           <p>

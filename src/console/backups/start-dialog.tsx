@@ -7,7 +7,7 @@ import { startBackupSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field, Select } from '../parts/fields.js';
 import { S3Fields } from '../parts/s3-fields.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 
 interface StartDialogProps {
   /** The backup that runs, if any. The new plan replaces its plan. */
@@ -53,7 +53,7 @@ export function StartDialog({ backup, blocked, onStarted, onClose }: StartDialog
       onConfirm={async () => {
         await send(calls.startBackup(wanted));
         onStarted();
-        say(`The backup to ${wanted.address} has begun`);
+        showToast(`The backup to ${wanted.address} has begun`);
       }}
     >
       {running !== null && (

@@ -8,7 +8,7 @@ import { Card } from '../parts/card.js';
 import { Confirm } from '../parts/confirm.js';
 import { PageHead } from '../parts/page-head.js';
 import { PendingPage } from '../parts/states.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 import { duration } from '../parts/text.js';
 import { useBlocked } from '../state/session.js';
 import { AddNodeDialog } from './add-node-dialog.js';
@@ -22,7 +22,7 @@ import { LastHour } from './last-hour.js';
 import { MirrorState } from './mirror-state.js';
 import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
-import { SlowRequests } from './slow-requests.js';
+import { SlowRequestsCard } from './slow-requests.js';
 import { PlannedSplit, SplitState } from './split-state.js';
 import { ZoneTable } from './zone-table.js';
 
@@ -65,7 +65,7 @@ export function ClusterView(): JSX.Element {
       <IntegrityTable nodes={state.nodes} />
       <EtcdState />
       <BackupState />
-      <SlowRequests node={state.asked} />
+      <SlowRequestsCard node={state.asked} />
       {dialog === 'add' && <AddNodeDialog state={state} onClose={() => setDialog(null)} />}
       {dialog === 'compact' && (
         <Confirm
@@ -76,7 +76,7 @@ export function ClusterView(): JSX.Element {
           onClose={() => setDialog(null)}
           onConfirm={async () => {
             const { durationMs } = await send(calls.compactTables);
-            say(`Compacted in ${duration(durationMs)}`);
+            showToast(`Compacted in ${duration(durationMs)}`);
           }}
         >
           <p>

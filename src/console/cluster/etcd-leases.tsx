@@ -14,7 +14,7 @@ import { useLoaded, usePolledCall } from '../state/poll.js';
 const EVERY_MS = 5_000;
 const COLUMNS = { Lease: 'text', 'Granted ttl': 'number', 'Remaining ttl': 'number', Keys: 'number' } as const;
 
-export function EtcdLeases(): JSX.Element {
+export function EtcdLeaseList(): JSX.Element {
   // The cursors that have led to the current page.
   const [cursors, setCursors] = useState<readonly string[]>([]);
   const [openId, setOpenId] = useState<string | null>(null);

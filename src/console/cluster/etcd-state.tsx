@@ -4,7 +4,7 @@ import { Card } from '../parts/card.js';
 import { addressOf } from '../state/address.js';
 import { usePolledCall } from '../state/poll.js';
 import { useMissingRight } from '../state/session.js';
-import { EtcdLeases } from './etcd-leases.js';
+import { EtcdLeaseList } from './etcd-leases.js';
 
 const EVERY_MS = 5_000;
 const PREFIX = '{etcd}';
@@ -33,6 +33,6 @@ export function EtcdState(): JSX.Element | null {
 }
 
 function LeasesIfAllowed(): JSX.Element {
-  if (useMissingRight('read', { prefix: PREFIX }) === null) return <EtcdLeases />;
+  if (useMissingRight('read', { prefix: PREFIX }) === null) return <EtcdLeaseList />;
   return <p class="note">To see the leases, you need the right to read all keys under {PREFIX}.</p>;
 }

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import type { MirrorStatusJson } from '../../base/mirror-json.js';
-import { timeOf } from '../api/cluster-time.js';
+import { timeMsOf } from '../api/cluster-time.js';
 import { currentMirror } from '../api/mirror.js';
 import { Card } from '../parts/card.js';
 import { Table } from '../parts/table.js';
@@ -99,10 +99,10 @@ function Warning({ level, text }: { readonly level: string; readonly text: strin
 
 function lagSentence({ state, revision, stalenessMs }: MirrorStatusJson): string {
   if (revision === 0) return 'It serves nothing until the initial copy is complete.';
-  if (state === 'diverged') return `Its data is from ${clockTime(timeOf(revision))}.`;
+  if (state === 'diverged') return `Its data is from ${clockTime(timeMsOf(revision))}.`;
   const lag =
     stalenessMs === undefined ? '' : `, and is at most ${duration(Math.ceil(stalenessMs / 1000) * 1000)} behind`;
-  return `It has everything up to ${clockTime(timeOf(revision))}${lag}.`;
+  return `It has everything up to ${clockTime(timeMsOf(revision))}${lag}.`;
 }
 
 function Standbys({ standbys }: { readonly standbys: NonNullable<MirrorStatusJson['standbys']> }): JSX.Element {
@@ -115,7 +115,7 @@ function Standbys({ standbys }: { readonly standbys: NonNullable<MirrorStatusJso
         {standbys.map(({ name, revision, lagSeconds }) => (
           <tr key={name}>
             <th scope="row">{visible(name)}</th>
-            <td>{revision === 0 ? 'nothing yet' : clockTime(timeOf(revision))}</td>
+            <td>{revision === 0 ? 'nothing yet' : clockTime(timeMsOf(revision))}</td>
             <td class="number">{duration(lagSeconds * 1000)}</td>
           </tr>
         ))}

@@ -16,7 +16,7 @@ const COLUMNS = {
   'Request id': 'text',
 } as const;
 
-export function SlowRequests({ node }: { readonly node: string }): JSX.Element {
+export function SlowRequestsCard({ node }: { readonly node: string }): JSX.Element {
   const { value, error, again } = usePolledList(calls.listSlowRequests, EVERY_MS);
   return (
     <section class="card" aria-labelledby="slow-title">

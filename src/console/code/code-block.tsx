@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Segments } from '../parts/fields.js';
+import { SegmentedControl } from '../parts/fields.js';
 import { Icon } from '../parts/icons.js';
 import { settings, type Language } from '../state/settings.js';
 import type { Snippets } from './snippets.js';
@@ -12,7 +12,12 @@ const COPIED_MS = 1_500;
 export function LanguageSwitch(): JSX.Element {
   const choose = (language: Language): void => void (settings.language.value = language);
   return (
-    <Segments label="Language of the code" value={settings.language.value} options={LANGUAGES} onChange={choose} />
+    <SegmentedControl
+      label="Language of the code"
+      value={settings.language.value}
+      options={LANGUAGES}
+      onChange={choose}
+    />
   );
 }
 

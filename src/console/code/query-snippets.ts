@@ -1,4 +1,4 @@
-// Code for the query or aggregate of a form that has no `problemOf`.
+// Code for the query or aggregate of a form that has no `formProblemOf`.
 import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
 import { QUERY_PATHS } from '../api/queries.js';
 import { survivesDoubles } from '../json/order.js';

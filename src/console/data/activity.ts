@@ -1,5 +1,5 @@
 import { computed, signal, type ReadonlySignal } from '@preact/signals';
-import { clusterNow, revisionAt, timeOf } from '../api/cluster-time.js';
+import { clusterNow, revisionAt, timeMsOf } from '../api/cluster-time.js';
 import { historyBegin, type WatchTarget } from '../api/keys.js';
 import { watchKeys, type WatchState } from '../api/watch.js';
 import type { Mark } from './time-steps.js';
@@ -87,7 +87,9 @@ export function followActivity(target: WatchTarget): Activity {
     try {
       const { revision: first, isOfStore } = await historyBegin(stopped.signal);
       begin.value = first;
-      follow(isOfStore ? first : Math.min(revisionAt(timeOf(first) + MARGIN_MS), revisionAt(clusterNow() - MARGIN_MS)));
+      follow(
+        isOfStore ? first : Math.min(revisionAt(timeMsOf(first) + MARGIN_MS), revisionAt(clusterNow() - MARGIN_MS)),
+      );
     } catch {
       // Without a history there is nothing to slide through, but changes can still come.
       if (!stopped.signal.aborted) follow();

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { query } from '../../client/management/calls.js';
-import { clusterNow, timeOf } from '../api/cluster-time.js';
+import { clusterNow, timeMsOf } from '../api/cluster-time.js';
 import { deleteKey, keyPath, type Stored } from '../api/keys.js';
 import { violationsOf } from '../api/schemas.js';
 import { CopyButton } from '../code/code-block.js';
@@ -20,7 +20,7 @@ import { Diff } from '../json/diff.js';
 import { Editor } from '../json/editor.js';
 import { Button } from '../parts/button.js';
 import { Empty, Failure, Loading } from '../parts/states.js';
-import { say, sayError } from '../parts/toasts.js';
+import { showToast, showError } from '../parts/toasts.js';
 import { ago, bytes, clockTime, duration } from '../parts/text.js';
 import { shortcuts } from '../parts/shortcuts.js';
 import { change } from '../state/address.js';
@@ -67,7 +67,7 @@ export function KeyPane({ name, at: wantedAt, activity }: KeyPaneProps): JSX.Ele
     if (isLive && open.state.peek() !== 'loading') void open.load();
   }, [isLive]);
 
-  useEffect(() => shortcuts({ 'mod+s': () => void save(open).catch(sayError) }), [open]);
+  useEffect(() => shortcuts({ 'mod+s': () => void save(open).catch(showError) }), [open]);
 
   const stored = open.stored.value;
   const isPast = open.at !== undefined;
@@ -124,15 +124,15 @@ function WriteButtons({ open, blocked }: PartProps): JSX.Element {
   const isStored = open.stored.value !== null;
   const hasDraft = open.draft.value !== undefined;
   if (at !== undefined) {
-    const onClick = (): void => void restore(open, at).catch(sayError);
+    const onClick = (): void => void restore(open, at).catch(showError);
     return (
       <Button kind={isStored ? 'primary' : 'plain'} icon="restore" blocked={blocked} onClick={onClick}>
         {isStored ? 'Restore' : 'Delete it again'}
       </Button>
     );
   }
-  const onSave = (): void => void save(open).catch(sayError);
-  const onDelete = (): void => void remove(open).catch(sayError);
+  const onSave = (): void => void save(open).catch(showError);
+  const onDelete = (): void => void remove(open).catch(showError);
   const whyNot = blocked ?? whyNotSaved(open);
   return (
     <>
@@ -182,7 +182,7 @@ function Body({ open, blocked, isCompared }: PartProps & { readonly isCompared: 
 }
 
 function sayUndoable(open: OpenKey, text: string, change: Replacement, discarded?: Draft): void {
-  say(text, {
+  showToast(text, {
     label: 'Undo',
     async run() {
       await undo(open.key, change);
@@ -220,7 +220,7 @@ async function restore(open: OpenKey, at: number): Promise<void> {
   const restored = await restoreKey(open.key, at);
   void refreshTree();
   change({ at: undefined });
-  sayUndoable(open, `Restored ${open.key} to its state at ${clockTime(timeOf(at))}`, restored);
+  sayUndoable(open, `Restored ${open.key} to its state at ${clockTime(timeMsOf(at))}`, restored);
 }
 
 function whyNotSaved(open: OpenKey): string | null {
@@ -264,7 +264,7 @@ interface FactsProps extends PartProps {
 function Facts({ open, stored, blocked, onExpiry }: FactsProps): JSX.Element {
   const updates = open.updates.value;
   const now = useNow();
-  const changedAt = timeOf(stored.revision);
+  const changedAt = timeMsOf(stored.revision);
   const { expiresAtMs } = stored;
   const expiry =
     expiresAtMs === null

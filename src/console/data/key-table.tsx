@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
-import { timeOf } from '../api/cluster-time.js';
+import { timeMsOf } from '../api/cluster-time.js';
 import { readRange, type KeyPage, type ListedKey } from '../api/keys.js';
 import { isMirrored } from '../api/mirror.js';
 import { Button } from '../parts/button.js';
@@ -153,7 +153,7 @@ export function KeyTable({ prefix, at, activity, version, onRefresh, onNewKey }:
               {item.expiresAtMs !== null && at === undefined && (
                 <span class="expires">expires in {roughly(Math.max(0, item.expiresAtMs - now))}</span>
               )}
-              <span class="when">{ago(timeOf(item.revision), now)}</span>
+              <span class="when">{ago(timeMsOf(item.revision), now)}</span>
             </a>
           </div>
         )}

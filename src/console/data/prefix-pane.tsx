@@ -1,16 +1,16 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { timeOf } from '../api/cluster-time.js';
+import { timeMsOf } from '../api/cluster-time.js';
 import { countDeletable, countKeys, deletePrefix } from '../api/keys.js';
 import { CodeButton } from '../code/code-button.js';
 import { countSnippets, deletePrefixSnippets, rangeSnippets, watchSnippets } from '../code/snippets.js';
 import { Button } from '../parts/button.js';
 import { Confirm } from '../parts/confirm.js';
-import { Field, Segments } from '../parts/fields.js';
+import { Field, SegmentedControl } from '../parts/fields.js';
 import { Icon } from '../parts/icons.js';
 import { shortcuts } from '../parts/shortcuts.js';
 import { Failure } from '../parts/states.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 import { clockTime, count } from '../parts/text.js';
 import { addressOf, change } from '../state/address.js';
 import { useLoaded } from '../state/poll.js';
@@ -77,7 +77,7 @@ export function PrefixPane({ prefix, at, tab, activity }: PrefixPaneProps): JSX.
           </a>
           {at === undefined ? (
             <>
-              <Segments
+              <SegmentedControl
                 label="What to show"
                 value={isLive ? 'live' : 'keys'}
                 options={{ keys: 'Keys', live: 'Live' }}
@@ -171,7 +171,7 @@ function DeleteDialog({ prefix, onClose, onDeleted }: DeleteDialogProps): JSX.El
         if (found === null) return;
         const total = await deletePrefix(prefix, found.revision, setDeleted);
         onDeleted();
-        say(`Deleted ${count(total, 'key')}`, {
+        showToast(`Deleted ${count(total, 'key')}`, {
           label: 'See them as they were',
           run: () => change({ at: found.revision, prefix, key: undefined }),
         });
@@ -184,8 +184,8 @@ function DeleteDialog({ prefix, onClose, onDeleted }: DeleteDialogProps): JSX.El
       ) : (
         <p>
           This deletes <strong>{count(found.deleted, 'key')}</strong>, as they were at{' '}
-          {clockTime(timeOf(found.revision))}. Keys that are written after that stay. You can restore deleted keys with
-          the time slider while the nodes keep their history (10 minutes by default).
+          {clockTime(timeMsOf(found.revision))}. Keys that are written after that stay. You can restore deleted keys
+          with the time slider while the nodes keep their history (10 minutes by default).
         </p>
       )}
       <Field

@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
-import { clusterNow, timeOf } from '../api/cluster-time.js';
+import { clusterNow, timeMsOf } from '../api/cluster-time.js';
 import { readKey, readRange } from '../api/keys.js';
 import { requestJson } from '../api/request.js';
 import { Confirm } from '../parts/confirm.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 import { clockTime, count } from '../parts/text.js';
 import { Pending } from '../parts/states.js';
 import { change } from '../state/address.js';
@@ -28,7 +28,7 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
   const number = found?.length ?? 0;
   return (
     <Confirm
-      title={`Restore ${prefix === '' ? 'all keys' : prefix} to ${clockTime(timeOf(at))}`}
+      title={`Restore ${prefix === '' ? 'all keys' : prefix} to ${clockTime(timeMsOf(at))}`}
       action={number === 0 ? 'Restore' : `Restore ${count(number, 'key')}`}
       blocked={found === null ? 'Comparing the keys' : whyNotRestored(number)}
       onClose={onClose}
@@ -40,7 +40,7 @@ export function RestoreDialog({ prefix, at, onClose }: RestoreDialogProps): JSX.
           leftOut.length === 0
             ? ''
             : `. Left out, as they are not JSON or have expired: ${leftOut.slice(0, 3).join(', ')}`;
-        say(`Restored ${count(number - leftOut.length, 'key')}${rest}`);
+        showToast(`Restored ${count(number - leftOut.length, 'key')}${rest}`);
       }}
     >
       {found === null ? (

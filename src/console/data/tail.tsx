@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { timeOf } from '../api/cluster-time.js';
+import { timeMsOf } from '../api/cluster-time.js';
 import { watchKeys, type Change, type WatchState } from '../api/watch.js';
 import { Button } from '../parts/button.js';
 import { Empty } from '../parts/states.js';
@@ -113,7 +113,7 @@ export function Tail({ prefix }: { readonly prefix: string }): JSX.Element {
           attributes={{ role: 'list', 'aria-label': 'Changes, newest first' }}
           render={({ id, kind, key, revision, preview: beginning }) => (
             <div role="listitem" key={id} class={`tail-row ${kind}`}>
-              <time>{clockTime(timeOf(revision))}</time>
+              <time>{clockTime(timeMsOf(revision))}</time>
               <span class="kind">{kind}</span>
               <a href={addressOf({ view: 'data', prefix, key })}>{visible(key)}</a>
               <span class="preview">{beginning}</span>

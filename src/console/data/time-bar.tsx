@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { revisionAt, timeOf } from '../api/cluster-time.js';
+import { revisionAt, timeMsOf } from '../api/cluster-time.js';
 import { Button } from '../parts/button.js';
 import { ago, clockTime, duration } from '../parts/text.js';
 import { change } from '../state/address.js';
@@ -27,11 +27,11 @@ export function TimeBar({
   const marks = activity.marks.value;
   const from = beginOf(begin, marks, now);
   const span = Math.max(1, now - from);
-  const shownAt = at === undefined ? now : timeOf(at);
+  const shownAt = at === undefined ? now : timeMsOf(at);
   const bars = useMemo(() => heights(marks, from, span), [marks, Math.floor(now / 5_000), begin]);
   const hasEarlier = marks[0] !== undefined && marks[0].revision <= (at ?? Infinity);
   const gap = activity.gap.value;
-  const percent = (revision: number): number => Math.min(100, Math.max(0, ((timeOf(revision) - from) / span) * 100));
+  const percent = (revision: number): number => Math.min(100, Math.max(0, ((timeMsOf(revision) - from) / span) * 100));
   const isGone = at !== undefined && begin !== null && at < begin;
 
   const slide = (value: number): void => {
@@ -100,8 +100,8 @@ export function TimeBar({
 
 /** If the cluster has discarded no history yet, the time line starts shortly before the first change. */
 function beginOf(begin: number | null, marks: readonly Mark[], now: number): number {
-  if (begin !== null && begin > 1) return timeOf(begin);
-  const first = marks[0] === undefined ? now - EMPTY_MS : timeOf(marks[0].revision);
+  if (begin !== null && begin > 1) return timeMsOf(begin);
+  const first = marks[0] === undefined ? now - EMPTY_MS : timeMsOf(marks[0].revision);
   return Math.min(now - SHORTEST_MS, first - (now - first) / 20);
 }
 
@@ -109,7 +109,7 @@ function beginOf(begin: number | null, marks: readonly Mark[], now: number): num
 function heights(marks: readonly Mark[], from: number, span: number): number[] {
   const numbers = Array.from({ length: BARS }, () => 0);
   for (const { revision } of marks) {
-    const bar = Math.floor(((timeOf(revision) - from) / span) * BARS);
+    const bar = Math.floor(((timeMsOf(revision) - from) / span) * BARS);
     if (bar >= 0 && bar < BARS) numbers[bar]!++;
   }
   const most = Math.max(1, ...numbers);

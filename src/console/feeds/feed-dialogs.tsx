@@ -2,14 +2,14 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import * as calls from '../../client/management/calls.js';
 import type { Feed } from '../api/feeds.js';
-import { clusterNow, timeOf } from '../api/cluster-time.js';
+import { clusterNow, timeMsOf } from '../api/cluster-time.js';
 import { send } from '../api/request.js';
 import { deleteFeedSnippets, resumeFeedSnippets, skipBatchSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { clockTime } from '../parts/text.js';
-import { say } from '../parts/toasts.js';
-import { startOf, whyNoStart, type StartForm } from './feed-form.js';
-import { batchText } from './feed-row.js';
+import { showToast } from '../parts/toasts.js';
+import { feedStartOf, whyNoStart, type StartForm } from './feed-form.js';
+import { batchSummary } from './feed-row.js';
 import { StartFields } from './start-fields.js';
 
 interface FeedDialogProps {
@@ -26,8 +26,8 @@ export function ReplayDialog({ feed, onChanged, onClose }: FeedDialogProps): JSX
     since: '',
   });
   // The clock of this machine may be ahead of the cluster's, which refuses a time in its future.
-  const nowMs = revision === 0 ? clusterNow() : timeOf(revision) + lagSeconds * 1000;
-  const start = form.start === 'now' ? { since: new Date(nowMs).toISOString() } : startOf(form);
+  const nowMs = revision === 0 ? clusterNow() : timeMsOf(revision) + lagSeconds * 1000;
+  const start = form.start === 'now' ? { since: new Date(nowMs).toISOString() } : feedStartOf(form);
   const blocked = whyNoStart(form);
   return (
     <Confirm
@@ -40,11 +40,11 @@ export function ReplayDialog({ feed, onChanged, onClose }: FeedDialogProps): JSX
       onConfirm={async () => {
         await send(calls.resumeFeed(name, start));
         onChanged();
-        say(`The feed ${name} has restarted from the point that you chose`);
+        showToast(`The feed ${name} has restarted from the point that you chose`);
       }}
     >
       <p>
-        {revision > 0 && `The sink has all changes up to ${clockTime(timeOf(revision))}. `}
+        {revision > 0 && `The sink has all changes up to ${clockTime(timeMsOf(revision))}. `}
         If you choose a start before the feed's current position, changes are sent again. If you choose a later start,
         the changes in between are never delivered.
       </p>
@@ -66,10 +66,10 @@ export function SkipDialog({ feed: { name, failedBatch }, onChanged, onClose }: 
       onConfirm={async () => {
         await send(calls.skipBatch(name, batch.id));
         onChanged();
-        say(`The feed ${name} has skipped the batch`);
+        showToast(`The feed ${name} has skipped the batch`);
       }}
     >
-      <p>{batchText(batch)}</p>
+      <p>{batchSummary(batch)}</p>
       <p>The feed discards this batch, and continues with the next change.</p>
     </Confirm>
   );
@@ -86,7 +86,7 @@ export function DeleteFeedDialog({ feed: { name }, onChanged, onClose }: FeedDia
       onConfirm={async () => {
         await send(calls.deleteFeed(name));
         onChanged();
-        say(`Deleted the feed ${name}`);
+        showToast(`Deleted the feed ${name}`);
       }}
     >
       <p>

@@ -57,7 +57,7 @@ const KINDS: readonly (readonly [RegExp, SinkKind])[] = [
   [/^(?:file:\/\/)?\//i, 'folder'],
 ];
 
-export function kindOf(address: string): SinkKind | null {
+export function sinkKindOf(address: string): SinkKind | null {
   return KINDS.find(([pattern]) => pattern.test(address.trim()))?.[1] ?? null;
 }
 
@@ -67,14 +67,14 @@ export function isFiles(kind: SinkKind | null): boolean {
 
 /** A file sink supports neither the initial state nor a choice of content, so the dialog hides these fields. */
 export function asShown(form: FeedForm): FeedForm {
-  if (!isFiles(kindOf(form.to))) return form;
+  if (!isFiles(sinkKindOf(form.to))) return form;
   return { ...form, content: 'values', start: form.start === 'initial' ? 'now' : form.start };
 }
 
 /** Why the form is not ready to be sent, or null. The node checks the rest. */
 export function whyNotCreated(form: FeedForm, taken: readonly string[]): string | null {
   const { name, filter, to, subject, accessKeyId, secretAccessKey } = form;
-  const kind = kindOf(to);
+  const kind = sinkKindOf(to);
   if (!/^[A-Za-z0-9][\w.-]{0,63}$/.test(name)) return 'Type a name of up to 64 letters, digits and . _ -';
   if (taken.includes(name)) return `There is a feed ${name} already`;
   if (filter.trim() !== '' && syntaxProblem(fromRelaxedJson(filter).json) !== null)
@@ -90,7 +90,7 @@ export function whyNoStart({ start, since }: StartForm): string | null {
   return start === 'since' && since.trim() === '' ? 'Type a time or a revision first' : null;
 }
 
-export function startOf({ start, since }: StartForm): FeedStartJson {
+export function feedStartOf({ start, since }: StartForm): FeedStartJson {
   if (start !== 'since') return start === 'initial' ? { initial: true } : {};
   return { since: /^\s*\d+\s*$/.test(since) ? Number(since) : since.trim() };
 }
@@ -101,7 +101,7 @@ export function definitionOf(form: FeedForm): FeedDefinition {
     prefix,
     filter: fromRelaxedJson(filter).json.trim() || undefined,
     sink: sinkOf(form),
-    ...startOf(form),
+    ...feedStartOf(form),
     ...(content !== 'values' && { [content]: true }),
   };
 }
@@ -114,7 +114,7 @@ export function hasSecret(sink: SinkJson): boolean {
 
 function sinkOf(form: FeedForm): SinkJson {
   const { to, headerName, headerValue, subject, token, endpoint, region, accessKeyId, secretAccessKey } = form;
-  const [address, kind] = [to.trim(), kindOf(to)];
+  const [address, kind] = [to.trim(), sinkKindOf(to)];
   const headers = filled({ [headerName.trim()]: headerValue });
   if (kind === 'webhook') return { type: 'webhook', url: address, ...(headerValue !== '' && { headers }) };
   if (kind === 'nats') return { type: 'nats', url: address, subject: subject.trim(), ...filled({ token }) };

@@ -5,7 +5,7 @@ import type { Feed } from '../api/feeds.js';
 import { send } from '../api/request.js';
 import { Button } from '../parts/button.js';
 import { duration, visible } from '../parts/text.js';
-import { say, sayError } from '../parts/toasts.js';
+import { showToast, showError } from '../parts/toasts.js';
 
 export type FeedAction = 'replay' | 'skip' | 'delete';
 
@@ -30,7 +30,7 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
   const isCurrent = state === 'running' && lagSeconds < UP_TO_DATE_SECONDS;
   const change = (call: calls.Call, done: string): void =>
     void send(call)
-      .then(() => say(done), sayError)
+      .then(() => showToast(done), showError)
       .then(onChanged);
   return (
     <div role="listitem" class="feed">
@@ -42,7 +42,7 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
         </div>
         <p>{visible(routeText(feed))}</p>
         <p class="note">{visible(factsText(feed))}</p>
-        {failedBatch && <p>{batchText(failedBatch)}</p>}
+        {failedBatch && <p>{batchSummary(failedBatch)}</p>}
       </div>
       <div class="actions">
         {state === 'paused' && (
@@ -74,7 +74,7 @@ export function FeedRow({ feed, blocked, onChanged, onAsk }: FeedRowProps): JSX.
   );
 }
 
-export function batchText({ id, firstRevision, lastRevision, changes, keys }: FailedBatchJson): string {
+export function batchSummary({ id, firstRevision, lastRevision, changes, keys }: FailedBatchJson): string {
   const span =
     changes === 1
       ? `1 change at revision ${lastRevision}`

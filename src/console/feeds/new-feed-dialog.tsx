@@ -8,7 +8,7 @@ import { Notice } from '../parts/dialog.js';
 import { Field, Select } from '../parts/fields.js';
 import { S3Fields } from '../parts/s3-fields.js';
 import { visible } from '../parts/text.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 import { ApiError, send } from '../api/request.js';
 import {
   asShown,
@@ -16,7 +16,7 @@ import {
   EMPTY_FORM,
   hasSecret,
   isFiles,
-  kindOf,
+  sinkKindOf,
   whyNotCreated,
   type FeedForm,
   type SinkKind,
@@ -43,7 +43,7 @@ export function NewFeedDialog({ list, onCreated, onClose }: NewFeedDialogProps):
 
   const change = (members: Partial<FeedForm>): void => setTyped((last) => ({ ...last, ...members }));
   const field: Bind = (name) => ({ value: form[name], onInput: (value) => change({ [name]: value }) });
-  const kind = kindOf(form.to);
+  const kind = sinkKindOf(form.to);
   const definition = definitionOf(form);
   const taken = list.items.map(({ name }) => name);
   const blocked = whyNotCreated(form, taken);
@@ -57,7 +57,7 @@ export function NewFeedDialog({ list, onCreated, onClose }: NewFeedDialogProps):
       isSent.current = made !== undefined;
     }
     onCreated();
-    if (made === undefined) say(`Created the feed ${form.name}`);
+    if (made === undefined) showToast(`Created the feed ${form.name}`);
     else setSecret(made);
   };
   return (

@@ -6,7 +6,7 @@ import { send } from '../api/request.js';
 import { createIndexSnippets, deleteIndexSnippets } from '../code/admin-snippets.js';
 import { Confirm } from '../parts/confirm.js';
 import { Field } from '../parts/fields.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 import { parsePathList, pathListText } from '../query/paths.js';
 import { currentIndexes, readIndexesAgain } from './current-indexes.js';
 import { proposedName } from './index-name.js';
@@ -36,7 +36,7 @@ export function NewIndexDialog({ proposal, onClose }: NewIndexDialogProps): JSX.
       onConfirm={async () => {
         const { state } = await send(calls.createIndex(name, definition));
         await readIndexesAgain();
-        say(state === 'ready' ? `The index ${name} is ready` : `Created the index ${name}`);
+        showToast(state === 'ready' ? `The index ${name} is ready` : `Created the index ${name}`);
       }}
     >
       <Field
@@ -88,7 +88,7 @@ export function DeleteIndexDialog({ index, onClose }: DeleteIndexDialogProps): J
       onConfirm={async () => {
         await send(calls.deleteIndex(name));
         await readIndexesAgain();
-        say(`Deleted the index ${name}`, { label: 'Build it again', run: createAgain });
+        showToast(`Deleted the index ${name}`, { label: 'Build it again', run: createAgain });
       }}
     >
       <p>

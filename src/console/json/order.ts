@@ -6,7 +6,7 @@ export type JsonKind = 'null' | 'boolean' | 'number' | 'string' | 'nested';
 const KINDS: readonly JsonKind[] = ['null', 'boolean', 'number', 'string', 'nested'];
 
 /** `text` is valid JSON without spaces in front. */
-export function kindOf(text: string): JsonKind {
+export function jsonKindOf(text: string): JsonKind {
   const first = text[0];
   if (first === '"') return 'string';
   if (first === '{' || first === '[') return 'nested';
@@ -16,8 +16,8 @@ export function kindOf(text: string): JsonKind {
 
 /** As a query sorts: null, false, true, numbers, strings, and then objects and arrays, which tie. */
 export function compareJson(a: string, b: string): number {
-  const kind = kindOf(a);
-  if (kind !== kindOf(b)) return KINDS.indexOf(kind) - KINDS.indexOf(kindOf(b));
+  const kind = jsonKindOf(a);
+  if (kind !== jsonKindOf(b)) return KINDS.indexOf(kind) - KINDS.indexOf(jsonKindOf(b));
   if (kind === 'number') return compareNumbers(a, b);
   if (kind === 'string') return compareKeys(JSON.parse(a) as string, JSON.parse(b) as string);
   return kind === 'boolean' ? compareKeys(a, b) : 0;

@@ -91,7 +91,7 @@ export function Select<T extends string>(props: SelectProps<T>): JSX.Element {
 }
 
 /** A choice among a few options, all of which are in sight. */
-export function Segments<T extends string>({ label, value, options, onChange }: SelectProps<T>): JSX.Element {
+export function SegmentedControl<T extends string>({ label, value, options, onChange }: SelectProps<T>): JSX.Element {
   return (
     <div class="segments" role="group" aria-label={label}>
       {Object.entries<string>(options).map(([name, text]) => (

@@ -16,11 +16,11 @@ const SHOWN_MS = 6_000;
 const WITH_ACTION_MS = 20_000;
 let lastId = 0;
 
-export function say(text: string, action?: Toast['action']): void {
+export function showToast(text: string, action?: Toast['action']): void {
   add({ text, isError: false, ...(action === undefined ? {} : { action }) });
 }
 
-export function sayError(error: unknown): void {
+export function showError(error: unknown): void {
   const { title, text } = describedError(error);
   add({ text: `${title}: ${text}`, isError: true });
 }
@@ -46,7 +46,7 @@ export function Toasts(): JSX.Element {
               kind="quiet"
               onClick={() => {
                 remove(id);
-                void (async () => action.run())().catch(sayError);
+                void (async () => action.run())().catch(showError);
               }}
             >
               {action.label}

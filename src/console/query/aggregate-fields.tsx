@@ -10,7 +10,7 @@ import {
   NEW_COMPUTATION,
   NEW_GROUPING,
   pathBelow,
-  pointerTo,
+  computationPointer,
   type FormProblem,
   type Grouping,
   type QueryForm,
@@ -84,7 +84,7 @@ export function AggregateFields({ form, problem, onEdit }: AggregateFieldsProps)
               label={`Path of computation ${i + 1}`}
               list={list}
               value={row.path}
-              isInvalid={isWrong(pointerTo(row))}
+              isInvalid={isWrong(computationPointer(row))}
               onInput={(path) => edit({ path })}
             />
             <Select
@@ -98,7 +98,7 @@ export function AggregateFields({ form, problem, onEdit }: AggregateFieldsProps)
               <Input
                 label={`Quantile of computation ${i + 1}`}
                 value={row.q}
-                isInvalid={isWrong(pointerTo(row))}
+                isInvalid={isWrong(computationPointer(row))}
                 onInput={(q) => edit({ q })}
               />
             )}

@@ -1,6 +1,6 @@
 // How JSON values become the columns and cells of a table.
 import { quotedIfAmbiguous } from '../../encoding/text/table-columns.js';
-import { kindOf, type JsonKind } from '../json/order.js';
+import { jsonKindOf, type JsonKind } from '../json/order.js';
 import { members } from '../json/text.js';
 import { visible } from '../parts/text.js';
 import { pathOf } from './paths.js';
@@ -14,7 +14,7 @@ const MAX_CELL_CHARACTERS = 240;
 
 /** A number keeps its digits, and a string loses its quotes where that misleads nobody. */
 export function cellOf(json: string): Cell {
-  const kind = kindOf(json);
+  const kind = jsonKindOf(json);
   if (kind === 'string') return { kind, text: quotedIfAmbiguous(shown(JSON.parse(json) as string)) };
   // JSON has line breaks and tabs only between its tokens.
   return { kind, text: shown(json.slice(0, 8 * MAX_CELL_CHARACTERS).replace(/[\n\r\t]\s*/g, ' ')) };
@@ -55,7 +55,7 @@ export function shapeOf(values: readonly (string | undefined)[]): ColumnShape {
   let characters = 0;
   for (const value of values) {
     if (value === undefined) continue;
-    const kind = kindOf(value);
+    const kind = jsonKindOf(value);
     if (kind !== 'null') kinds.add(kind);
     characters = Math.max(characters, Math.min(value.length, kind === 'number' ? WIDEST_NUMBER : WIDEST_TEXT));
   }

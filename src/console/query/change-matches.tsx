@@ -10,7 +10,7 @@ import { Confirm } from '../parts/confirm.js';
 import { Field } from '../parts/fields.js';
 import { Failure } from '../parts/states.js';
 import { count } from '../parts/text.js';
-import { say, sayError } from '../parts/toasts.js';
+import { showToast, showError } from '../parts/toasts.js';
 import { useLoaded } from '../state/poll.js';
 import { useBlocked } from '../state/session.js';
 import type { QueryForm } from './query-form.js';
@@ -96,7 +96,7 @@ function report(
   { changed, skipped, failed, failures: [first], mayHaveChangedMore, warnings = [] }: FilteredWriteResult,
 ): void {
   const summary = `${verb} ${mayHaveChangedMore ? 'at least ' : ''}${count(changed, 'key')}${skipped > 0 ? `, skipped ${count(skipped, 'key')}` : ''}`;
-  for (const warning of warnings) say(`Warning: ${warning}`);
-  if (first === undefined) say(summary);
-  else sayError(new Error(`${summary}. ${count(failed, 'key')} failed, such as ${first.key}: ${first.message}`));
+  for (const warning of warnings) showToast(`Warning: ${warning}`);
+  if (first === undefined) showToast(summary);
+  else showError(new Error(`${summary}. ${count(failed, 'key')} failed, such as ${first.key}: ${first.message}`));
 }

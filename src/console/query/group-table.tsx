@@ -8,14 +8,14 @@ import { directionOf, nextSort } from './paths.js';
 import { computationsOf, type Grouping, type QueryForm } from './query-form.js';
 import { JsonCell, ResultTable, type Column } from './result-table.js';
 
-interface GroupTableProps {
+interface GroupTableViewProps {
   /** The aggregate that has made the groups. */
   readonly form: QueryForm;
   readonly groups: readonly Group[];
 }
 
 /** A click on a column sorts the returned groups in the browser. The chart follows the order of the table. */
-export function GroupTable({ form, groups }: GroupTableProps): JSX.Element {
+export function GroupTableView({ form, groups }: GroupTableViewProps): JSX.Element {
   const [sort, setSort] = useState<readonly string[]>([]);
   const { heads, rows } = useMemo(() => layoutOf(form, groups), [form, groups]);
   const columns = heads.map((head): Column => ({

@@ -1,13 +1,13 @@
 import { useComputed, type Signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { timeOf } from '../api/cluster-time.js';
+import { timeMsOf } from '../api/cluster-time.js';
 import { CodeButton } from '../code/code-button.js';
 import { queryActions } from '../code/query-snippets.js';
 import { currentIndexes } from '../indexes/current-indexes.js';
 import { Editor } from '../json/editor.js';
 import { Button } from '../parts/button.js';
-import { Field, Segments, Select } from '../parts/fields.js';
+import { Field, SegmentedControl, Select } from '../parts/fields.js';
 import { Icon } from '../parts/icons.js';
 import { clockTime, duration, visible } from '../parts/text.js';
 import { readable } from '../state/session.js';
@@ -16,7 +16,7 @@ import {
   DEFAULT_TIMEOUT_SECONDS,
   MAX_TIMEOUT_SECONDS,
   pathBelow,
-  problemOf,
+  formProblemOf,
   type FormProblem,
   type QueryForm,
 } from './query-form.js';
@@ -45,7 +45,7 @@ export function QueryBar({ draft, asked, problem: askedProblem, run, onAsk }: Qu
   };
   const submit = (event?: Event): void => {
     event?.preventDefault();
-    const found = problemOf(draft.peek());
+    const found = formProblemOf(draft.peek());
     setUnsent(found);
     if (found === null) onAsk(draft.peek());
   };
@@ -129,7 +129,7 @@ export function QueryBar({ draft, asked, problem: askedProblem, run, onAsk }: Qu
         </div>
       )}
       <div class="query-options">
-        <Segments
+        <SegmentedControl
           label="Kind of query"
           value={form.mode}
           options={{ find: 'Find', aggregate: 'Aggregate' }}
@@ -145,7 +145,7 @@ export function QueryBar({ draft, asked, problem: askedProblem, run, onAsk }: Qu
         />
         {form.at !== undefined && (
           <span class="moment">
-            As it was at {clockTime(timeOf(form.at))}
+            As it was at {clockTime(timeMsOf(form.at))}
             <Button icon="close" label="Query the present" onClick={() => choose({ at: undefined })} />
           </span>
         )}
@@ -159,7 +159,7 @@ export function QueryBar({ draft, asked, problem: askedProblem, run, onAsk }: Qu
             Run
           </Button>
           <CodeButton
-            blocked={problemOf(form) === null ? null : 'Correct the query first'}
+            blocked={formProblemOf(form) === null ? null : 'Correct the query first'}
             actions={() => queryActions(form)}
           />
         </div>

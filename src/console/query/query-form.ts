@@ -122,7 +122,7 @@ function computationOf(text: string): Computation[] {
   });
 }
 
-/** The form has no `problemOf`. The fields of the other mode stay, so that it can be opened again. */
+/** The form has no `formProblemOf`. The fields of the other mode stay, so that it can be opened again. */
 export function parametersOf(form: QueryForm): QueryParameters {
   const { mode, prefix, filter, sort, fields, groupSort, limit, index, timeout, at } = form;
   const groupBy = form.groupBy.filter(isWhole).map(groupingJson);
@@ -150,7 +150,7 @@ export interface FormProblem {
 }
 
 /** Why no request can be made of the form. The node checks everything else. */
-export function problemOf({ mode, filter, groupBy, compute, limit }: QueryForm): FormProblem | null {
+export function formProblemOf({ mode, filter, groupBy, compute, limit }: QueryForm): FormProblem | null {
   const syntax = filter.trim() === '' ? null : syntaxProblem(fromRelaxedJson(filter).json);
   if (syntax !== null) return { path: '/filter', message: `the filter is not valid JSON: ${syntax.message}` };
   if (mode === 'find') return null;
@@ -163,7 +163,7 @@ export function problemOf({ mode, filter, groupBy, compute, limit }: QueryForm):
   }
   const quantile = compute.find((each) => !isWhole(each));
   if (quantile === undefined) return null;
-  return { path: pointerTo(quantile), message: 'expected a quantile from 0 to 1, such as 0.99' };
+  return { path: computationPointer(quantile), message: 'expected a quantile from 0 to 1, such as 0.99' };
 }
 
 function isWhole(row: Grouping | Computation): boolean {
@@ -180,18 +180,18 @@ function computationJson({ operator, path, q }: Computation): string {
 }
 
 /** The name of its result in the request, and the title of its column. */
-export function nameOf({ operator, path, q }: Computation): string {
+export function computationName({ operator, path, q }: Computation): string {
   return `${operator}(${operator === 'quantile' ? [path, q.trim()].filter((part) => part !== '').join(', ') : path})`;
 }
 
 /** Where the request has this computation. */
-export function pointerTo(computation: Computation): string {
-  return `/compute/${nameOf(computation).replaceAll('~', '~0').replaceAll('/', '~1')}`;
+export function computationPointer(computation: Computation): string {
+  return `/compute/${computationName(computation).replaceAll('~', '~0').replaceAll('/', '~1')}`;
 }
 
 /** The computations by name, each once. */
 export function computationsOf({ compute }: QueryForm): Map<string, Computation> {
-  return new Map(compute.map((computation) => [nameOf(computation), computation]));
+  return new Map(compute.map((computation) => [computationName(computation), computation]));
 }
 
 /** The `sort` of the request, in either mode. */
@@ -199,7 +199,7 @@ export function sortOf({ mode, sort, groupSort }: QueryForm): string[] {
   return parsePathList(mode === 'find' ? sort : groupSort);
 }
 
-/** The body of `POST /query` or `POST /aggregate`. The form has no `problemOf`. */
+/** The body of `POST /query` or `POST /aggregate`. The form has no `formProblemOf`. */
 export function requestOf(form: QueryForm, more: { readonly cursor?: string; readonly explain?: true } = {}): string {
   const { mode, prefix, filter, groupBy, index, timeout, at } = form;
   const sort = sortOf(form);

@@ -7,8 +7,8 @@ import { shortcuts } from '../parts/shortcuts.js';
 import { addressOf, go, route, type Route } from '../state/address.js';
 import { PlanCard } from './plan-card.js';
 import { QueryBar } from './query-bar.js';
-import { formOf, parametersOf, problemOf, type FormProblem, type QueryForm } from './query-form.js';
-import { Results } from './results.js';
+import { formOf, parametersOf, formProblemOf, type FormProblem, type QueryForm } from './query-form.js';
+import { ResultsView } from './results.js';
 import { useRun } from './use-run.js';
 
 /** The address has the query that runs, if it has a prefix. The bar has a draft until the user runs it. */
@@ -17,7 +17,7 @@ export function QueryView(): JSX.Element {
   const [attempt, setAttempt] = useState(0);
   const form = useMemo(() => formOf(address), [address, attempt]);
   const draft = useSignal(form);
-  const ownProblem = useMemo(() => problemOf(form), [form]);
+  const ownProblem = useMemo(() => formProblemOf(form), [form]);
   const isAsked = address.prefix !== undefined && ownProblem === null;
   const run = useRun(isAsked ? form : null);
   const problem = useMemo(() => ownProblem ?? refusalOf(run.error), [ownProblem, run.error]);
@@ -34,7 +34,7 @@ export function QueryView(): JSX.Element {
       <h1 class="hidden">Query</h1>
       <QueryBar draft={draft} asked={form} problem={problem} run={run} onAsk={ask} />
       {isAsked && <PlanCard form={form} run={run} onAgain={() => ask(form)} />}
-      <Results form={form} run={run} isRefused={problem !== null} onAsk={ask} />
+      <ResultsView form={form} run={run} isRefused={problem !== null} onAsk={ask} />
     </main>
   );
 }

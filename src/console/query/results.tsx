@@ -4,12 +4,12 @@ import { Button } from '../parts/button.js';
 import { Empty, Failure, Loading } from '../parts/states.js';
 import { count } from '../parts/text.js';
 import { ChangeMatches } from './change-matches.js';
-import { GroupTable } from './group-table.js';
+import { GroupTableView } from './group-table.js';
 import { ItemTable } from './item-table.js';
 import { MAX_TIMEOUT_SECONDS, type QueryForm } from './query-form.js';
 import type { Answer, QueryControls } from './use-run.js';
 
-interface ResultsProps {
+interface ResultsViewProps {
   readonly form: QueryForm;
   readonly run: QueryControls;
   /** The bar says what is wrong with the query. */
@@ -21,7 +21,7 @@ interface ResultsProps {
 const MAX_ITEMS = 10_000;
 const OPERATORS = '$eq $ne $gt $gte $lt $lte $in $nin $all $size $exists $regex $not $elemMatch $and $or';
 
-export function Results(props: ResultsProps): JSX.Element {
+export function ResultsView(props: ResultsViewProps): JSX.Element {
   const { form, run, onAsk } = props;
   const { answer, status, error } = run;
   const hasMore = answer !== null && 'items' in answer && answer.cursor !== null;
@@ -37,7 +37,7 @@ export function Results(props: ResultsProps): JSX.Element {
       ) : 'items' in answer ? (
         <ItemTable form={answer.form} items={answer.items} onSort={(sort) => onAsk({ ...form, sort })} />
       ) : (
-        <GroupTable form={answer.form} groups={answer.groups} />
+        <GroupTableView form={answer.form} groups={answer.groups} />
       )}
       {answer !== null && error !== null && <Failure error={error} isSmall />}
       <footer class={answer === null ? 'hidden' : ''}>
@@ -71,7 +71,7 @@ function summaryOf(answer: Answer): string {
   return `${mayHaveMore ? `The first ${size}` : size} in ${took}`;
 }
 
-function NoAnswer({ form, run, isRefused, onAsk }: ResultsProps): JSX.Element {
+function NoAnswer({ form, run, isRefused, onAsk }: ResultsViewProps): JSX.Element {
   if (run.status === 'running') return <Loading what="the results" />;
   if (isRefused) {
     return (

@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { readGroups, readItems, type Groups, type ItemPage } from '../api/queries.js';
+import { readGroups, findItems, type Groups, type ItemPage } from '../api/queries.js';
 import { requestOf, type QueryForm } from './query-form.js';
 
 export type Answer = (ItemPage | Groups) & {
@@ -68,12 +68,12 @@ async function answerOf(form: QueryForm, earlier: Answer | null, signal: AbortSi
       ? await readGroups(requestOf(form), signal)
       : earlier !== null && 'items' in earlier
         ? await withNextPage(form, earlier, signal)
-        : await readItems(requestOf(form), signal);
+        : await findItems(requestOf(form), signal);
   return { ...found, form, tookMs: performance.now() - beganMs };
 }
 
 async function withNextPage(form: QueryForm, earlier: ItemPage, signal: AbortSignal): Promise<ItemPage> {
-  const { items, cursor, plan } = await readItems(requestOf(form, { cursor: earlier.cursor! }), signal);
+  const { items, cursor, plan } = await findItems(requestOf(form, { cursor: earlier.cursor! }), signal);
   const examined = (earlier.plan.examined ?? 0) + (plan.examined ?? 0);
   const indexRows = (earlier.plan.indexRows ?? 0) + (plan.indexRows ?? 0);
   return { items: [...earlier.items, ...items], cursor, plan: { ...plan, examined, indexRows } };

@@ -13,6 +13,6 @@ export const {
 } = poller(readSchemas, () => EVERY_MS);
 
 /** Returns the schema that applies to a key or a group: the schema with the longest matching prefix. */
-export function schemaOf(name: string): PrefixSchema | undefined {
+export function schemaForKey(name: string): PrefixSchema | undefined {
   return currentSchemas.value?.findLast(({ prefix }) => name.startsWith(prefix));
 }

@@ -8,7 +8,7 @@ import { deleteSchemaSnippets, setSchemaSnippets } from '../code/admin-snippets.
 import { Confirm } from '../parts/confirm.js';
 import { Select } from '../parts/fields.js';
 import { count, visible } from '../parts/text.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 import { go } from '../state/address.js';
 import { currentSchemas, readSchemasAgain } from './current-schemas.js';
 
@@ -44,7 +44,9 @@ export function SetSchemaDialog(props: SetSchemaDialogProps): JSX.Element {
         const done = await send(calls.setSchema(prefix, text, mode));
         await readSchemasAgain();
         onSaved?.();
-        say(sentenceOf(`The schema of ${visible(prefix)} ${mode === 'warn' ? 'only warns' : 'is enforced'}`, done));
+        showToast(
+          sentenceOf(`The schema of ${visible(prefix)} ${mode === 'warn' ? 'only warns' : 'is enforced'}`, done),
+        );
       }}
     >
       {blocked !== null && <p class="warning">{blocked}.</p>}
@@ -87,7 +89,7 @@ export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: Dele
         await readSchemasAgain();
         onDeleted();
         go({ view: 'schemas' });
-        say(sentenceOf(`Deleted the schema of ${visible(prefix)}`, done), { label: 'Undo', run: undo });
+        showToast(sentenceOf(`Deleted the schema of ${visible(prefix)}`, done), { label: 'Undo', run: undo });
       }}
     >
       <p>

@@ -3,11 +3,11 @@ import type { SchemaMode } from '../../client/management/bodies.js';
 import type { PrefixSchema } from '../api/schemas.js';
 import { visible } from '../parts/text.js';
 import { addressOf } from '../state/address.js';
-import { schemaOf } from './current-schemas.js';
+import { schemaForKey } from './current-schemas.js';
 
 /** The tree shows this mark beside a key or a group that a schema checks. */
 export function SchemaMark({ name }: { readonly name: string }): JSX.Element | null {
-  const schema = schemaOf(name);
+  const schema = schemaForKey(name);
   if (schema === undefined) return null;
   return (
     <span class={`schema-mark ${schema.mode}`} role="img" aria-label={sentenceOf(schema)} title={sentenceOf(schema)}>
@@ -18,7 +18,7 @@ export function SchemaMark({ name }: { readonly name: string }): JSX.Element | n
 
 /** Leads from an open key or group to its schema. */
 export function SchemaLink({ name }: { readonly name: string }): JSX.Element | null {
-  const schema = schemaOf(name);
+  const schema = schemaForKey(name);
   if (schema === undefined) return null;
   return (
     <a

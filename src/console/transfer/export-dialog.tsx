@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { timeOf } from '../api/cluster-time.js';
+import { timeMsOf } from '../api/cluster-time.js';
 import { countKeys, readQuery } from '../api/keys.js';
 import { exportSnippets } from '../code/snippets.js';
 import { Confirm } from '../parts/confirm.js';
@@ -39,7 +39,7 @@ export function ExportDialog({ prefix, at, onClose }: ExportDialogProps): JSX.El
       {error !== null && <Failure error={error} isSmall />}
       <p>
         Your browser saves <code>{name}</code>, with one key in each line. It shows the keys{' '}
-        {at === undefined ? 'at one point in time' : `as they were at ${clockTime(timeOf(at))}`}, with their content
+        {at === undefined ? 'at one point in time' : `as they were at ${clockTime(timeMsOf(at))}`}, with their content
         types and expiry times.
       </p>
       <p>

@@ -5,7 +5,7 @@ import { ApiError } from '../api/request.js';
 import { Confirm } from '../parts/confirm.js';
 import { Failure } from '../parts/states.js';
 import { count, visible } from '../parts/text.js';
-import { say } from '../parts/toasts.js';
+import { showToast } from '../parts/toasts.js';
 import { useBlocked } from '../state/session.js';
 import { FileError, MAX_FILE_BYTES } from './file-text.js';
 import { planImport, type ImportPlan } from './import-plan.js';
@@ -44,10 +44,10 @@ export function ImportDialog({ prefix, onClose, onWritten }: ImportDialogProps):
     const writer = new ImportWriter((written) => setProgress({ written, isRunning: true }), closed.signal);
     try {
       await writer.write(file, { prefix, isPrepended });
-      say(`Imported ${count(writer.written, 'key')}`);
+      showToast(`Imported ${count(writer.written, 'key')}`);
     } catch (error) {
       if (!closed.signal.aborted) throw error;
-      say(`The import was stopped after ${count(writer.written, 'key')}`);
+      showToast(`The import was stopped after ${count(writer.written, 'key')}`);
     } finally {
       setProgress({ written: writer.written, isRunning: false });
       onWritten();

@@ -45,7 +45,7 @@ export async function planImport(
     const entry = withTargetKey(found, destination);
     if (entry === null) plan.outside++;
     else if (reservedKind(entry.key, entry.value) !== null) plan.reserved++;
-    else if (hasExpired(entry, nowMs)) plan.expired++;
+    else if (isExpiredEntry(entry, nowMs)) plan.expired++;
     else {
       if (hasExtendedJson(entry.value)) plan.wrapped++;
       if (plan.keys++ < SHOWN_KEYS) plan.first.push({ key: entry.key, preview: previewOf(entry) });
@@ -69,7 +69,7 @@ export function withTargetKey(entry: Entry, { prefix, isPrepended }: Destination
   return { ...entry, key };
 }
 
-export function hasExpired({ expiresAtMs }: Entry, nowMs: number): boolean {
+export function isExpiredEntry({ expiresAtMs }: Entry, nowMs: number): boolean {
   return expiresAtMs !== null && expiresAtMs <= nowMs;
 }
 

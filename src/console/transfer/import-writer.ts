@@ -1,11 +1,11 @@
 import { reservedKind } from '../../encoding/import/reserved-keys.js';
 import { clusterNow } from '../api/cluster-time.js';
-import { idempotent, writeKey } from '../api/keys.js';
+import { idempotencyHeader, writeKey } from '../api/keys.js';
 import { ApiError, requestJson } from '../api/request.js';
 import type { Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';
 import { fileText } from './file-text.js';
-import { fitsBatch, hasExpired, withTargetKey, type Destination } from './import-plan.js';
+import { fitsBatch, isExpiredEntry, withTargetKey, type Destination } from './import-plan.js';
 
 const CHUNK_KEYS = 1_000;
 const CHUNK_LENGTH = 1 << 20;
@@ -74,7 +74,7 @@ export class ImportWriter {
     const body = `{${entries.map(({ key, value }) => `${JSON.stringify(key)}:${value}`).join()}}`;
     try {
       await this.#withRetries(async (idempotencyKey) => {
-        const headers = idempotent(idempotencyKey);
+        const headers = idempotencyHeader(idempotencyKey);
         const { results } = await requestJson<BatchResults>('POST', '/api/v1/kv/batch', { body, headers });
         const failed = left.filter(({ key }) => results[key]!.error !== undefined);
         this.#count(left.length - failed.length);
@@ -93,7 +93,7 @@ export class ImportWriter {
   async #put(entry: Entry): Promise<void> {
     const { key, value, contentType, expiresAtMs } = entry;
     const nowMs = clusterNow();
-    if (hasExpired(entry, nowMs)) return;
+    if (isExpiredEntry(entry, nowMs)) return;
     const ttlSeconds = expiresAtMs === null ? entry.ttlSeconds : (expiresAtMs - nowMs) / 1000;
     const body = typeof value === 'string' ? value : new Blob([value]);
     try {

@@ -26,7 +26,7 @@ import {
   type SigningKey,
 } from './auth-config.js';
 import { Authenticator, type AuthenticatorOptions } from './authenticator.js';
-import { Freshness } from './freshness.js';
+import { AccessFreshness } from './freshness.js';
 import { ACCESS, type AccessResponse, type AccessRequest } from './requests.js';
 import type { ClusterRight } from '../../base/roles.js';
 import { UsersMark } from './users-mark.js';
@@ -75,7 +75,7 @@ export class Access {
   readonly #options: AccessOptions;
   readonly #endpoint: RpcEndpoint<AccessRequest, AccessResponse>;
   readonly #setting: Setting<AuthConfig>;
-  readonly #freshness: Freshness;
+  readonly #freshness: AccessFreshness;
   /** Concurrent updates of this node would only conflict with each other. */
   readonly #updating = new Semaphore(1);
   #keyRotation: Timer | null = null;
@@ -85,7 +85,7 @@ export class Access {
     this.#options = options;
     this.#setting = setting;
     this.#endpoint = new RpcEndpoint(options, ACCESS, ASK_MS, (request) => this.handle(request));
-    this.#freshness = new Freshness({ ...options, setting, known });
+    this.#freshness = new AccessFreshness({ ...options, setting, known });
   }
 
   /** Reads the users and roles that this node has, and follows their changes. */

@@ -15,7 +15,7 @@ import {
   ed25519PublicKey,
   issuerOf,
   parseToken,
-  quoted,
+  claimText,
   refusedToken,
   signerOf,
   signToken,
@@ -229,7 +229,7 @@ export class Authenticator implements IdentitySource {
     if (keys.length === 0 && iss !== issuerOf(clusterId)) {
       const problem = `this node accepts only tokens of this cluster${foreign === null ? '' : ' or of --jwt-issuer'}`;
       throw refusedToken(
-        `${problem}, but the token was issued by ${iss.startsWith(issuerOf('')) ? 'another cluster' : quoted(iss)}`,
+        `${problem}, but the token was issued by ${iss.startsWith(issuerOf('')) ? 'another cluster' : claimText(iss)}`,
       );
     }
     const signer = signerOf(token, keys, true);
@@ -332,7 +332,7 @@ export class Authenticator implements IdentitySource {
 
 function noUser(name: string, { roles }: Proof): CairnError {
   const claim =
-    roles === undefined ? '' : `, and the token names none of its roles (--jwt-roles-claim): found ${quoted(roles)}`;
+    roles === undefined ? '' : `, and the token names none of its roles (--jwt-roles-claim): found ${claimText(roles)}`;
   return new CairnError('unauthenticated', `there is no user "${name}" in this cluster${claim}`);
 }
 

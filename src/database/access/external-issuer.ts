@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import { FOREIGN_USER_NAME } from './auth-config.js';
 import type { Proof } from './identity.js';
-import { quoted, refusedToken, signerOf, type Claims, type Token } from './jwt.js';
+import { claimText, refusedToken, signerOf, type Claims, type Token } from './jwt.js';
 import type { VerifyingKey } from '../../encoding/codec/jwks.js';
 
 /** Who else may sign tokens: an identity provider of the operator. */
@@ -32,7 +32,7 @@ export function externalUser(foreign: ExternalIssuer, token: Token, nowMs: numbe
   mustBeCurrent(claims, nowMs);
   const user = `${iss}#${sub}`;
   if (!FOREIGN_USER_NAME.test(user)) {
-    const found = `found ${iss.length} and ${sub.length} characters: ${quoted(sub)}`;
+    const found = `found ${iss.length} and ${sub.length} characters: ${claimText(sub)}`;
     throw refusedToken(`expected printable ASCII, at most 200 characters in "iss" and 255 in "sub", ${found}`);
   }
   const { rolesClaim } = foreign;
@@ -51,7 +51,7 @@ function mustBeSigned({ keys, refresh }: ExternalIssuer, token: Token): void {
   const named = keys().find(({ id }) => id === keyId);
   if (named !== undefined) {
     const found = named.algorithm === algorithm ? 'the signature is wrong' : `the signature uses ${algorithm}`;
-    throw refusedToken(`it is not signed by the key ${quoted(keyId)} (${named.algorithm}) that it names: ${found}`);
+    throw refusedToken(`it is not signed by the key ${claimText(keyId)} (${named.algorithm}) that it names: ${found}`);
   }
   if (refresh?.() === true) {
     throw new CairnError(
@@ -59,14 +59,14 @@ function mustBeSigned({ keys, refresh }: ExternalIssuer, token: Token): void {
       'the token is signed by an unknown key, so this node is reloading --jwt-keys; retry',
     );
   }
-  const found = keyId === undefined ? 'no "kid"' : `the "kid" ${quoted(keyId)}`;
+  const found = keyId === undefined ? 'no "kid"' : `the "kid" ${claimText(keyId)}`;
   const hint = keys().length === 0 ? '; this node has no usable key of the issuer: see its log' : '';
   throw refusedToken(`it is not signed by a key in --jwt-keys (the token has ${found})${hint}`);
 }
 
 function mustBeFor(audience: string, { aud }: Claims): void {
   if (aud === audience || (Array.isArray(aud) && aud.includes(audience))) return;
-  throw refusedToken(`expected ${quoted(audience)} in "aud" (--jwt-audience), found ${quoted(aud)}`);
+  throw refusedToken(`expected ${claimText(audience)} in "aud" (--jwt-audience), found ${claimText(aud)}`);
 }
 
 function mustBeCurrent({ exp, nbf = 0 }: Claims, nowMs: number): void {

@@ -11,7 +11,7 @@ import type { AuthConfig } from './auth-config.js';
 import type { Authenticator } from './authenticator.js';
 import { ACCESS } from './requests.js';
 
-export interface FreshnessOptions extends Pick<ClusterContext, 'clock' | 'others' | 'ask'> {
+export interface AccessFreshnessOptions extends Pick<ClusterContext, 'clock' | 'others' | 'ask'> {
   readonly setting: Pick<Setting<AuthConfig>, 'latest'>;
   readonly known: Authenticator;
 }
@@ -28,8 +28,8 @@ const CONFIRM_MS = 5000;
 const ROUND_MS = 1000;
 
 /** Confirms regularly that this node has applied all changes of users, roles and tokens. */
-export class Freshness {
-  readonly #options: FreshnessOptions;
+export class AccessFreshness {
+  readonly #options: AccessFreshnessOptions;
   #timer: Timer | null = null;
   #confirmedMs = -Infinity;
   #isConfirming = false;
@@ -39,7 +39,7 @@ export class Freshness {
   #peerCalls = 0;
   #isClosed = false;
 
-  constructor(options: FreshnessOptions) {
+  constructor(options: AccessFreshnessOptions) {
     this.#options = options;
   }
 

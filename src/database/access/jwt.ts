@@ -89,7 +89,7 @@ export function parseToken(text: string): Token {
     throw refusedToken('it is not a signed JWT; check that the whole token was copied');
   const { alg, kid: keyId } = header;
   if (typeof alg !== 'string' || !Object.hasOwn(ALGORITHMS, alg)) {
-    throw refusedToken(`expected one of ${Object.keys(ALGORITHMS).join(', ')} in "alg", found ${quoted(alg)}`);
+    throw refusedToken(`expected one of ${Object.keys(ALGORITHMS).join(', ')} in "alg", found ${claimText(alg)}`);
   }
   // `crit` lists extensions that a verifier must understand. Cairn supports none.
   if ('crit' in header) throw refusedToken('its header has "crit", which is not supported');
@@ -120,7 +120,7 @@ export function refusedToken(reason: string): CairnError {
 }
 
 /** Formats a part of a token for an error message. The input is untrusted, so nested values are left out. */
-export function quoted(value: unknown): string {
+export function claimText(value: unknown): string {
   if (value === undefined) return 'none';
   const isPlain = (each: unknown): boolean => typeof each !== 'object' || each === null;
   const isFlat = Array.isArray(value) ? value.every(isPlain) : isPlain(value);
@@ -141,6 +141,6 @@ function checkClaimTypes(claims: Readonly<Record<string, unknown>>): void {
     const value = claims[name];
     const fits = type === 'string' ? typeof value === 'string' && value !== '' : Number.isFinite(value);
     if (fits || (value === undefined && !isRequired)) continue;
-    throw refusedToken(`expected a ${type} in the claim "${name}", found ${quoted(value)}`);
+    throw refusedToken(`expected a ${type} in the claim "${name}", found ${claimText(value)}`);
   }
 }

@@ -7,13 +7,13 @@ import type { Batch, BatchOperation, Outcome } from './command.js';
 import { exceedsEntry } from './write-limits.js';
 
 /** Operations with the same placement hash are never split apart. */
-export function placementOf({ key: { bytes, hash } }: BatchOperation): number {
+export function placementHashOf({ key: { bytes, hash } }: BatchOperation): number {
   return placementHash(bytes, 0, bytes.length, hash);
 }
 
 export function hasSeveralPlacements({ operations }: Batch): boolean {
-  const first = operations.length === 0 ? 0 : placementOf(operations[0]!);
-  return operations.some((operation) => placementOf(operation) !== first);
+  const first = operations.length === 0 ? 0 : placementHashOf(operations[0]!);
+  return operations.some((operation) => placementHashOf(operation) !== first);
 }
 
 /**

@@ -46,6 +46,6 @@ export function answerFields(kind: Command['kind'], answer: Answer, id = 0): Res
 }
 
 /** Returns null if the response does not belong to this command. */
-export function outcomeOf(command: Command, response: ResponseFields): Outcome | null {
+export function commandOutcomeOf(command: Command, response: ResponseFields): Outcome | null {
   return response.error ? errorFromWire(response.error) : specOf(command).decodeAnswer(command, response);
 }

@@ -101,11 +101,11 @@ export function txnAnswerOf(txn: Txn, { revision, succeeded, results }: TxnAnswe
 function resultOf({ kind }: TxnOperation, { revision, deleted, found }: ResultFields): Answer {
   const answer = { revision: revision ?? 0 };
   if (kind === 'delete') return { ...answer, deleted: deleted ?? false };
-  return kind === 'get' || kind === 'increment' ? { ...answer, found: found ? versionOf(found) : null } : answer;
+  return kind === 'get' || kind === 'increment' ? { ...answer, found: found ? storedVersionOf(found) : null } : answer;
 }
 
 /** The value is a view of the message, unless `keep` copies it. */
-export function versionOf(
+export function storedVersionOf(
   fields: NonNullable<ResponseFields['get']>,
   keep = (view: Uint8Array) => view,
 ): StoredVersion {

@@ -17,7 +17,7 @@ interface GrowingPart extends TxnPart {
 type List = 'success' | 'failure';
 
 /** Splits a transaction by partition. The first part is that of the primary partition. */
-export function partsOf(whole: Txn, primary: number): readonly TxnPart[] {
+export function txnPartsOf(whole: Txn, primary: number): readonly TxnPart[] {
   const parts = [emptyPart(primary)];
   for (const compare of whole.compares) partIn(parts, compare.key.partition).txn.compares.push(compare);
   addOperations(parts, 'success', whole.success);

@@ -11,7 +11,7 @@ import { Lessor } from './leases/lessor.js';
 import { RangeReads } from './range-reads.js';
 import type { RequestHandler, ResponseStream } from './streams.js';
 import { QuietPeriods } from './watch/quiet-periods.js';
-import { WatchStream, type WatchStreamOptions } from './watch/watch-stream.js';
+import { EtcdWatchStream, type WatchStreamOptions } from './watch/watch-stream.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 
 export interface EtcdOptions extends EtcdKeyspaceOptions, LeaseTermOptions {
@@ -53,7 +53,7 @@ export class Etcd {
 
   /** One call of the service Watch. The bytes of a request must not change until `receive` has handled it. */
   watchStream(identity: Identity | null, stream: ResponseStream<WatchResponse>): RequestHandler<WatchRequest> {
-    return new WatchStream({ ...this.#watching, service: identity?.over(this.#service) ?? this.#service }, stream);
+    return new EtcdWatchStream({ ...this.#watching, service: identity?.over(this.#service) ?? this.#service }, stream);
   }
 
   /** The service Lease with the rights of a user. */

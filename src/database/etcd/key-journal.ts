@@ -17,7 +17,7 @@ import { isTombstone, recordEtcdFields } from '../../storage/lsm/record.js';
 import { USER_DATA } from '../../storage/lsm/row-key.js';
 import { RESTORED_POSITION } from '../commands/etcd/restore.js';
 
-/** The bounds of a range as `textOf` returns them. */
+/** The bounds of a range as `latin1Of` returns them. */
 export interface TextRange {
   readonly start: string;
   readonly end: string;
@@ -38,7 +38,7 @@ const PREFIX = ETCD_KEYS.startKey;
 const rows = new RowReader();
 
 /** These strings sort as their keys do, and compare faster. */
-export function textOf({ buffer, byteOffset, length }: Uint8Array): string {
+export function latin1Of({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString('latin1');
 }
 
@@ -91,7 +91,7 @@ export class KeyJournal implements AppliedListener {
       if (rows.revision !== 0 || position === RESTORED_POSITION) return this.gap();
       const isDeletion = isTombstone(data, recordStart);
       if (!isDeletion && createRevision !== revision) continue;
-      const key = textOf(data.subarray(keyStart, recordStart));
+      const key = latin1Of(data.subarray(keyStart, recordStart));
       this.#changes.push({ revision, key, difference: isDeletion ? -1 : 1 });
       this.#bytes += CHANGE_BYTES + key.length;
     }

@@ -7,7 +7,7 @@
 import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
-import { KeyJournal, textOf, type TextRange } from './key-journal.js';
+import { KeyJournal, latin1Of, type TextRange } from './key-journal.js';
 
 interface KnownCount extends TextRange {
   revision: Revision;
@@ -111,5 +111,5 @@ export class RangeCounts {
 }
 
 function knownCount({ startKey, endKey }: KeyRange, revision: Revision, count: number): KnownCount {
-  return { start: textOf(startKey), end: textOf(endKey!), revision, count, scanning: null, wasUsed: false };
+  return { start: latin1Of(startKey), end: latin1Of(endKey!), revision, count, scanning: null, wasUsed: false };
 }

@@ -3,7 +3,7 @@
 
 import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
 import type { ItemView } from '../../encoding/codec/versions.js';
-import { Matcher, withKey } from '../../encoding/json/filter/matcher.js';
+import { Matcher, errorAtKey } from '../../encoding/json/filter/matcher.js';
 import { MAX_ORDER_KEY_BYTES, writeSortKey } from '../../encoding/json/filter/order-key.js';
 import { PathReader } from '../../encoding/json/filter/path-reader.js';
 import type { PathValues } from '../../encoding/json/filter/path-values.js';
@@ -222,6 +222,6 @@ export function matches(matcher: Matcher, item: ItemView): boolean {
   try {
     return item.contentType === '' && matcher.matches(item.bytes, item.start, item.start + item.length);
   } catch (error) {
-    throw withKey(error, item.key.subarray(item.keyStart, item.keyStart + item.keyLength), item.revision);
+    throw errorAtKey(error, item.key.subarray(item.keyStart, item.keyStart + item.keyLength), item.revision);
   }
 }

@@ -49,7 +49,7 @@ export function ruleFor(rules: readonly PrefixRule[], key: Uint8Array): PrefixRu
 }
 
 /** Takes unchanged rules from `known`, as they are compiled. */
-export function rulesOf(schemas: readonly PrefixSchema[], known: readonly PrefixRule[] = []): PrefixRule[] {
+export function prefixRulesOf(schemas: readonly PrefixSchema[], known: readonly PrefixRule[] = []): PrefixRule[] {
   const rules = schemas.map((each) => known.find(({ source }) => isSame(source, each)) ?? new PrefixRule(each));
   return rules.sort((a, b) => b.prefix.length - a.prefix.length);
 }

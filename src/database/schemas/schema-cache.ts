@@ -9,7 +9,7 @@ import { systemKey, type Key } from '../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State, type Version } from '../commands/state.js';
 import { NOT_BEGUN, writeProgress } from '../index-catalog/index-progress.js';
 import type { LongChecks } from './long-checks.js';
-import { ruleFor, rulesOf, type PrefixRule } from './prefix-rule.js';
+import { ruleFor, prefixRulesOf, type PrefixRule } from './prefix-rule.js';
 import type { SchemaSet } from './schema-set.js';
 
 /** A row in each partition has the epoch of the schemas that check its writes, in digits. */
@@ -52,7 +52,7 @@ export class SchemaCache {
 
   changed({ epoch, schemas, indexes }: SchemaSet): void {
     this.epoch = epoch;
-    this.#rules = rulesOf(schemas, this.#rules);
+    this.#rules = prefixRulesOf(schemas, this.#rules);
     this.indexes = new IndexSet(indexes, this.indexes);
     this.hasHadIndexes = indexes !== undefined;
     this.onChanged();

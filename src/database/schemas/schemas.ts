@@ -19,7 +19,7 @@ import { withCatalogFence, type CatalogFence } from './catalog-fence.js';
 import type { SchemaJobs } from '../../encoding/json/schema/jobs.js';
 import { LongChecks } from './long-checks.js';
 import { SchemaCache } from './schema-cache.js';
-import { rulesOf } from './prefix-rule.js';
+import { prefixRulesOf } from './prefix-rule.js';
 import { SCHEMAS_RPC, type SchemaResponse, type SchemaRequest } from './requests.js';
 import { SCHEMA_SET, withoutSchema, withSchema, schemaOf, type PrefixSchema, type SchemaSet } from './schema-set.js';
 import { Trial } from './trial.js';
@@ -145,7 +145,7 @@ export class Schemas {
   async trial(wanted: Omit<PrefixSchema, 'version'>): Promise<Trial> {
     const { schema, unchecked } = await this.#compile(wanted.schema);
     const others = (await this.list()).filter(({ prefix }) => prefix !== wanted.prefix);
-    const rules = rulesOf([...others, { ...wanted, schema, version: 0 }]);
+    const rules = prefixRulesOf([...others, { ...wanted, schema, version: 0 }]);
     const rule = rules.find(({ source }) => source.prefix === wanted.prefix)!;
     return new Trial(rules, rule, unchecked, this.known.longChecks);
   }

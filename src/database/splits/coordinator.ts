@@ -7,9 +7,9 @@ import { pendingSplit, type SplitState } from '../../replication/cluster/members
 import type { Setting, Settings } from '../../replication/cluster/settings.js';
 import type { SplitPolicy } from './policy.js';
 import type { NodeReport } from './requests.js';
-import { askNode, askNodes, prepareAll, type SwitchAttemptOptions } from './switch-attempt.js';
+import { askNode, askNodes, prepareSwitch, type SwitchAttemptOptions } from './switch-attempt.js';
 
-export interface CoordinatorOptions extends SwitchAttemptOptions, Pick<ClusterContext, 'logger'> {
+export interface SplitCoordinatorOptions extends SwitchAttemptOptions, Pick<ClusterContext, 'logger'> {
   readonly clusterMap: Setting<ClusterMap>;
   readonly settings: Pick<Settings, 'role'>;
   readonly membership: Pick<Membership, 'moves'>;
@@ -34,10 +34,10 @@ const STALL_FACTOR = 6;
  * Moves a split from stage to stage. It runs on the leader of the meta group, and keeps nothing that the next leader
  * would need: each decision is a compare-and-swap of the cluster map.
  */
-export class Coordinator {
+export class SplitCoordinator {
   /** Counts the attempts to switch that this node has aborted. */
   abortedAttempts = 0;
-  readonly #options: CoordinatorOptions;
+  readonly #options: SplitCoordinatorOptions;
   /** When a problem first interrupted the copy. */
   #problemSinceMs: number | null = null;
   /** The previous report of each unfinished copy, and since when it stands still. Empty while no replica waits to move. */
@@ -45,7 +45,7 @@ export class Coordinator {
   #failures = 0;
   #restUntilMs = -Infinity;
 
-  constructor(options: CoordinatorOptions) {
+  constructor(options: SplitCoordinatorOptions) {
     this.#options = options;
   }
 
@@ -164,7 +164,7 @@ export class Coordinator {
     }));
     failpoint('split-sealing');
     try {
-      await prepareAll(this.#options, sealing!, this.#failures < DRAINING_ATTEMPTS);
+      await prepareSwitch(this.#options, sealing!, this.#failures < DRAINING_ATTEMPTS);
       // Any other change of the map aborts the attempt, so no node can have joined without preparing.
       await clusterMap.change((current) => {
         if (current!.epoch !== sealing!.epoch) throw new CairnError('split_refused', 'the cluster map has changed');

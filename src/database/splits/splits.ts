@@ -14,13 +14,13 @@ import {
   type SplitState,
 } from '../../replication/cluster/members/split-state.js';
 import { bytesForCopy } from './children.js';
-import { Coordinator, MIRROR_PROBLEM, type CoordinatorOptions } from './coordinator.js';
+import { SplitCoordinator, MIRROR_PROBLEM, type SplitCoordinatorOptions } from './coordinator.js';
 import { Participant, type ParticipantOptions } from './participant.js';
 import { findLargePartitions } from './partition-sizes.js';
 import { SplitPolicy } from './policy.js';
 import { SPLIT_RPC, SPLIT_STEP, type SplitRequest } from './requests.js';
 
-export type SplitsOptions = ParticipantOptions & Omit<CoordinatorOptions, 'steps' | 'policy'>;
+export type SplitsOptions = ParticipantOptions & Omit<SplitCoordinatorOptions, 'steps' | 'policy'>;
 
 const REQUEST_MS = 5000;
 /** The policy runs this many times within `stableMs`. */
@@ -31,7 +31,7 @@ const USUAL_FACTOR = 4;
 /** The splits of partitions, on one node. README.md describes the steps. */
 export class Splits {
   readonly participant: Participant;
-  readonly coordinator: Coordinator;
+  readonly coordinator: SplitCoordinator;
   /** Undefined unless more nodes would need an automatic split. */
   space?: SplitSpace | undefined;
   readonly #options: SplitsOptions;
@@ -45,7 +45,7 @@ export class Splits {
     this.participant = new Participant(options);
     const steps = new RpcEndpoint(options, SPLIT_STEP, REQUEST_MS, (request) => this.participant.handle(request));
     this.#policy = new SplitPolicy({ ...options, replicationFactor: options.identity.replicationFactor });
-    this.coordinator = new Coordinator({ ...options, steps, policy: this.#policy });
+    this.coordinator = new SplitCoordinator({ ...options, steps, policy: this.#policy });
     this.#endpoint = new RpcEndpoint(options, SPLIT_RPC, REQUEST_MS, (request) => this.#handle(request));
   }
 

@@ -24,7 +24,7 @@ const ROUND_TRIPS = 8;
  * `sealing`. Resolves when all its nodes are prepared, and otherwise rejects with the reason. With `mustDrain`, it also
  * rejects if a request of a client is still in progress.
  */
-export async function prepareAll(options: SwitchAttemptOptions, map: ClusterMap, mustDrain: boolean): Promise<void> {
+export async function prepareSwitch(options: SwitchAttemptOptions, map: ClusterMap, mustDrain: boolean): Promise<void> {
   const { host, clock, roundTrips, splitTuning } = options;
   const attempt = map.epoch;
   const time = new Backoff(clock, splitTuning.attemptMs + ROUND_TRIPS * roundTrips.longestMs, ...SEAL_PAUSES_MS);

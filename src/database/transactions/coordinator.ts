@@ -43,7 +43,7 @@ import { isUnknown, notAnswered, prepareAll, type NotPrepared } from './prepare-
 import { recordKey } from './records.js';
 import { COORDINATE, type AttemptOutcome, type CoordinateRequest } from './rpcs.js';
 import { isQueueRefusal, TxnQueue } from './txn-queue.js';
-import { partsOf, type TxnPart } from '../commands/txn-parts.js';
+import { txnPartsOf, type TxnPart } from '../commands/txn-parts.js';
 
 /** The longest pause before a transaction is retried. It doubles each time. */
 const FIRST_PAUSE_MS = 10;
@@ -259,7 +259,7 @@ export class Coordinator {
     const isPipelined = txn.retry?.by === 'session';
     const release = await this.queue.enter({ keys, timeoutMs: deadlineMs - clock.monotonicMs(), isPipelined });
     if (release instanceof CairnError) return (await this.#earlierAnswer(group, txn)) ?? release;
-    const [primary, ...others] = partsOf(txn, group.partition);
+    const [primary, ...others] = txnPartsOf(txn, group.partition);
     const memory = new ResponseMemory(this.#options.memory.share('response'));
     const run: CoordinatedTxn = {
       group,

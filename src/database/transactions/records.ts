@@ -109,7 +109,7 @@ export function decodeIntent(bytes: Uint8Array, partitionCount: number): Intent 
   const { age, keys, success, failure, indexEpoch } = decodePeerMessage(peerWire.LockRecord, bytes);
   const changeOf = ({ key, content }: LockedChangeFields): Change => ({
     key: hashKey(key!, partitionCount),
-    content: content ? contentOf(content) : null,
+    content: content ? contentOfFields(content) : null,
   });
   return { age: ageOf(age), keys, success: success.map(changeOf), failure: failure.map(changeOf), indexEpoch };
 }
@@ -155,7 +155,7 @@ class DecodedContent implements FoundContent {
   }
 }
 
-export function contentOf(fields: ContentFields): FoundContent {
+export function contentOfFields(fields: ContentFields): FoundContent {
   return new DecodedContent(fields);
 }
 

@@ -21,7 +21,7 @@ import { recordedAnswer } from '../writes/idempotency/recorded-answer.js';
 import { retryFields, retryOf } from '../writes/idempotency/retry-codec.js';
 import { ALLOWANCES } from './allowance.js';
 import { isPrepared, type PrepareStepOptions, type FoundBranch, type Vote } from './prepare-step.js';
-import { ageFields, ageOf, contentFields, contentOf } from './records.js';
+import { ageFields, ageOf, contentFields, contentOfFields } from './records.js';
 import type { TxnAnswerFields, TxnFields } from '../commands/txn-codec.js';
 import { WRITTEN } from '../commands/txn-view.js';
 import type { OperationResult } from '../commands/content.js';
@@ -237,7 +237,7 @@ function branchOf({ error, results }: FoundBranchFields): FoundBranch {
   return {
     problem: error ? decodeError(error) : null,
     results: (results ?? []).map(({ deleted, found }): OperationResult =>
-      found ? { kind: 'found', found: contentOf(found) } : { kind: 'deleted', deleted: deleted ?? false },
+      found ? { kind: 'found', found: contentOfFields(found) } : { kind: 'deleted', deleted: deleted ?? false },
     ),
   };
 }

@@ -86,7 +86,7 @@ export interface ListRequest {
 }
 
 /** Returns the event type of a write. A value that has already expired when it is written counts as an expiry. */
-export function kindOfRecord(bytes: Uint8Array, recordStart: number, revision: Revision): ChangeKind {
+export function changeKindOf(bytes: Uint8Array, recordStart: number, revision: Revision): ChangeKind {
   if (isTombstone(bytes, recordStart)) return 'delete';
   return isAbsentAt(bytes, recordStart, revision) ? 'expire' : 'put';
 }
@@ -95,14 +95,14 @@ export function keyOf({ bytes, keyStart, keyLength }: Change): Uint8Array {
   return bytes.subarray(keyStart, keyStart + keyLength);
 }
 
-export function bytesOf({ keyLength, recordLength, previous }: Change): number {
+export function bytesOfChange({ keyLength, recordLength, previous }: Change): number {
   return keyLength + recordLength + (previous?.value.length ?? 0);
 }
 
 /** The approximate memory of changes whose keys and values exist in this many copies. */
 export function memoryOf(changes: readonly Change[], copies = 1): number {
   let bytes = 0;
-  for (const change of changes) bytes += CHANGE_OVERHEAD_BYTES + copies * bytesOf(change);
+  for (const change of changes) bytes += CHANGE_OVERHEAD_BYTES + copies * bytesOfChange(change);
   return bytes;
 }
 

@@ -3,8 +3,8 @@ import type { Revision } from '../../base/times.js';
 import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.js';
 import type { Rpc } from '../../replication/peers/rpc.js';
 import { checkIndexes } from '../../encoding/codec/part-protocol.js';
-import { versionOf } from '../commands/txn-codec.js';
-import { kindOfRecord, type Change, type ChangeList } from './change.js';
+import { storedVersionOf } from '../commands/txn-codec.js';
+import { changeKindOf, type Change, type ChangeList } from './change.js';
 import type { ChangesRequest } from './change-reader.js';
 
 export interface ChangesPoll extends ChangesRequest {
@@ -89,7 +89,7 @@ function changeOf({ revision, partition, key, record, place, previous }: ChangeF
   bytes.set(recordBytes, keyBytes.length);
   const recordStart = keyBytes.length;
   return {
-    kind: recordBytes.length === 0 ? 'expire' : kindOfRecord(bytes, recordStart, revision ?? 0),
+    kind: recordBytes.length === 0 ? 'expire' : changeKindOf(bytes, recordStart, revision ?? 0),
     revision: revision ?? 0,
     partition: partition ?? 0,
     bytes,
@@ -98,7 +98,7 @@ function changeOf({ revision, partition, key, record, place, previous }: ChangeF
     recordStart,
     recordLength: recordBytes.length,
     position: orNull(place),
-    ...(previous && { previous: previous.revision ? versionOf(previous) : null }),
+    ...(previous && { previous: previous.revision ? storedVersionOf(previous) : null }),
   };
 }
 

@@ -7,7 +7,7 @@ import {
   writeOwnHead,
   type RowReader,
 } from '../../replication/groups/rows.js';
-import { kindOfRecord, MAX_LOOKED_AT, type Change, type ChangeList, type ListRequest } from './change.js';
+import { changeKindOf, MAX_LOOKED_AT, type Change, type ChangeList, type ListRequest } from './change.js';
 import { ChangeSlabs, type SpareSlabs } from './change-slabs.js';
 import { isInRanges } from './range-index.js';
 import { firstAbove, RevisionMerge } from './revision-merge.js';
@@ -243,6 +243,6 @@ function changeAt(bytes: Uint8Array, start: number, partition: number, revision:
   const keyLength = keyLengthOfRow(bytes, start);
   const recordStart = keyStart + keyLength;
   const recordLength = recordLengthOfRow(bytes, start);
-  const kind = kindOfRecord(bytes, recordStart, revision);
+  const kind = changeKindOf(bytes, recordStart, revision);
   return { kind, revision, partition, bytes, keyStart, keyLength, recordStart, recordLength, position: null };
 }

@@ -3,7 +3,7 @@ import { Fifo } from '../../base/fifo.js';
 import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
 import { nextTurn, SLICE_MS } from '../../ports/slice.js';
-import { bytesOf, LIST_BYTES, type Change, type ChangeList, type IsAbandoned } from './change.js';
+import { bytesOfChange, LIST_BYTES, type Change, type ChangeList, type IsAbandoned } from './change.js';
 import type { ChangesRequest, IndexOf } from './change-reader.js';
 import { RangeIndex } from './range-index.js';
 import type { Topic } from './topic.js';
@@ -219,7 +219,7 @@ class FoundChanges {
           'too_large',
           'the changes for these watches need too much memory to be read in one shared pass',
         );
-      const bytes = bytesOf(change);
+      const bytes = bytesOfChange(change);
       this.#bytes += bytes;
       this.index.find(change.bytes, change.keyStart, change.keyLength, (topic) => {
         topic.changes.push(change);

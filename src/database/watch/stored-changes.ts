@@ -31,7 +31,7 @@ import { historyGone } from '../reads/history-gone.js';
 import { storedVersion } from '../reads/record-view.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { Slice } from '../../ports/slice.js';
-import { bytesOf, keyOf, kindOfRecord, type Change, type ChangeList, type IsAbandoned } from './change.js';
+import { bytesOfChange, keyOf, changeKindOf, type Change, type ChangeList, type IsAbandoned } from './change.js';
 import { firstRangeFrom, isInRanges } from './range-index.js';
 import type { IndexedVersion, VersionIndex } from './version-index.js';
 import { readAbandoned, VersionIndexes } from './version-indexes.js';
@@ -152,7 +152,7 @@ export class StoredChanges {
           recordLength: found.record.length,
         };
         changes.push({
-          kind: kindOfRecord(found.record, 0, revision),
+          kind: changeKindOf(found.record, 0, revision),
           revision,
           partition,
           bytes,
@@ -388,7 +388,7 @@ export class StoredChanges {
         if (!isLeftOut && batch.length === 0) batch = await this.#readBatch(list.changes, changes.length, -1);
         const found = batch.shift() ?? null;
         changes.push(isLeftOut ? change : this.#addPrevious(change, found, asRecords));
-        bytes += bytesOf(changes.at(-1)!);
+        bytes += bytesOfChange(changes.at(-1)!);
         if (slice.step()) await slice.turn();
       }
     });
@@ -511,7 +511,7 @@ function moveTo(memory: PayloadSlabs, version: IndexedVersion, record: Uint8Arra
   version.keyStart = keyStart;
   version.recordStart = recordStart;
   version.recordLength = recordLength;
-  version.kind = kindOfRecord(bytes, recordStart, version.revision);
+  version.kind = changeKindOf(bytes, recordStart, version.revision);
 }
 
 /** Estimates the uncompressed size of the block that a lookup needs. */

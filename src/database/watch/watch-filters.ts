@@ -1,6 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import type { ItemView, VersionView } from '../../encoding/codec/versions.js';
-import { Matcher, withKey } from '../../encoding/json/filter/matcher.js';
+import { Matcher, errorAtKey } from '../../encoding/json/filter/matcher.js';
 import { parseFilterText } from '../../encoding/json/filter/parse-filter.js';
 import type { SchedulerClock } from '../../ports/slice-scheduler.js';
 import { RecordView } from '../reads/record-view.js';
@@ -117,7 +117,7 @@ export class WatchFilter {
           if (each !== undefined && next < all.length) return true;
           resolve(picked);
         } catch (error) {
-          reject(withKey(error, key(each!), each!.revision));
+          reject(errorAtKey(error, key(each!), each!.revision));
         }
         // An idle filter must not keep a large value in memory.
         this.#matcher.release();

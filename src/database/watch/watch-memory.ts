@@ -78,7 +78,7 @@ export class ReaderMemory {
   hold(keys: ReadKeys, list: ChangeList): ChangeList | null {
     const { changes } = list;
     const { lists, budget } = this.#node;
-    if (!isLarge(changes) || this.#isClosed) {
+    if (!isLargeList(changes) || this.#isClosed) {
       this.releaseList();
       return list;
     }
@@ -146,7 +146,7 @@ export class ReaderMemory {
   }
 }
 
-export function isLarge(changes: readonly Change[]): boolean {
+export function isLargeList(changes: readonly Change[]): boolean {
   return memoryOf(changes) > SMALL_MESSAGE_BYTES;
 }
 

@@ -9,7 +9,7 @@ import { LIST_BYTES, memoryOf, type Change, type ChangeList, type IsAbandoned, t
 import type { StateScan } from './state-scan.js';
 import type { Topic, Waiting } from './topic.js';
 import type { WatchFilter } from './watch-filters.js';
-import { isLarge, ReaderMemory, type WatchMemory } from './watch-memory.js';
+import { isLargeList, ReaderMemory, type WatchMemory } from './watch-memory.js';
 
 /** What a watch delivers to its client. */
 export type WatchEvent =
@@ -426,7 +426,7 @@ export class Watch implements Waiting {
 
   /** Returns false if the list must be read again when there is memory. Consumers are few, and have fixed limits. */
   #take(found: ChangeList): boolean {
-    const isFree = this.#topic.isConsumer || (this.#memory === null && !isLarge(found.changes));
+    const isFree = this.#topic.isConsumer || (this.#memory === null && !isLargeList(found.changes));
     const list = isFree ? found : this.memory.hold(this.#topic, found);
     if (list === null) return false;
     this.#after = list.to;

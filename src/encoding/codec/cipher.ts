@@ -15,7 +15,7 @@
 import { createCipheriv, createDecipheriv, createHmac, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto';
 import { writeUint32 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
-import { keyName, readKeyId, writeKeyId, type KeyId } from '../../base/key-id.js';
+import { keyIdText, readKeyId, writeKeyId, type KeyId } from '../../base/key-id.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Random } from '../../ports/random.js';
 import { KEY_BYTES, type MasterKey } from './encryption-keys.js';
@@ -73,7 +73,8 @@ export class FileCipher {
   /** Decrypts an envelope into a new buffer. Throws a CorruptionError that names `where`. */
   decrypt(envelope: Uint8Array, associated: Uint8Array, where: string): Uint8Array {
     const keyId = keyIdOfEnvelope(envelope, where);
-    if (keyId !== this.keyId) throw new CorruptionError(where, `key ${keyName(this.keyId)}`, `key ${keyName(keyId)}`);
+    if (keyId !== this.keyId)
+      throw new CorruptionError(where, `key ${keyIdText(this.keyId)}`, `key ${keyIdText(keyId)}`);
     const tagAt = envelope.length - TAG_BYTES;
     const decipher = createDecipheriv(ALGORITHM, this.#key, envelope.subarray(NONCE_AT, CIPHERTEXT_AT));
     decipher.setAAD(associated);
@@ -82,7 +83,7 @@ export class FileCipher {
     try {
       decipher.final();
     } catch {
-      throw new CorruptionError(where, `the AES-GCM tag of key ${keyName(keyId)}`, 'another one');
+      throw new CorruptionError(where, `the AES-GCM tag of key ${keyIdText(keyId)}`, 'another one');
     }
     // Hot loops over the result are faster when all arrays have one class.
     return new Uint8Array(plain.buffer, plain.byteOffset, plain.length);

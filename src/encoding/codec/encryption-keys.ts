@@ -4,7 +4,7 @@
  */
 import { createHmac } from 'node:crypto';
 import { CairnError } from '../../base/errors.js';
-import { keyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.js';
 
 export const KEY_BYTES = 32;
 /** The maximum number of keys in one key list. */
@@ -50,7 +50,7 @@ export function parseKeys(text: string, source: string): KeyList {
   for (const [index, whole] of text.split('\n').entries()) {
     const line = whole.replace(/(^|\s)#.*/s, '').trim();
     if (line === '') continue;
-    const key = line === keyName(PLAIN) ? null : keyOfLine(line);
+    const key = line === keyIdText(PLAIN) ? null : keyOfLine(line);
     if (key === undefined) {
       throw refuse(
         `line ${index + 1}: expected a key from \`cairn key new\` or the word "plain", found ${shapeOf(line)}`,

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { keyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.js';
 import { FileCipher } from './cipher.js';
 import { NO_KEYS, type KeyList } from './encryption-keys.js';
 
@@ -64,5 +64,5 @@ export function missingKeys(what: string, needed: readonly KeyId[], { keys }: Ke
 }
 
 function keysText(ids: readonly KeyId[]): string {
-  return `${ids.length === 1 ? 'key' : 'keys'} ${ids.map(keyName).join(', ')}`;
+  return `${ids.length === 1 ? 'key' : 'keys'} ${ids.map(keyIdText).join(', ')}`;
 }

@@ -40,7 +40,7 @@ export function compareNumbers(a: string, b: string): number {
  * The number if it is whole and a double holds it exactly, else null: `1.0` and `1e2` are whole,
  * 9007199254740993 and 0.99999999999999999999 are not, though the nearest doubles are.
  */
-export function wholeNumber(source: string): number | null {
+export function safeIntegerOf(source: string): number | null {
   const number = Number(source);
   return Number.isSafeInteger(number) && sameNumber(source, String(number)) ? number : null;
 }

@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { wholeNumber } from './decimal.js';
+import { safeIntegerOf } from './decimal.js';
 import { findValue } from './find.js';
 import { JsonPatch } from './json-patch.js';
 import { JsonText } from './json-text.js';
@@ -76,7 +76,7 @@ function creationOf(text: JsonText, { text: path, steps }: Pointer, number: numb
 
 function numberAt(path: string, text: JsonText, node: number): number {
   const source = text.source(node);
-  const number = text.isNumber(node) ? wholeNumber(source) : null;
+  const number = text.isNumber(node) ? safeIntegerOf(source) : null;
   if (number !== null) return number;
   throw failed(path, `a whole number with a magnitude below 2^53, found ${source.slice(0, 40)}`);
 }

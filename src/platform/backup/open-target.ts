@@ -6,7 +6,7 @@ import { NodeClock } from '../node-clock.js';
 import { NodeRandom } from '../node-random.js';
 import { AwsProfile, type Environment } from './aws-profile.js';
 import { FolderTarget } from './folder-target.js';
-import { locate, shown, wrongTarget } from './s3-address.js';
+import { locate, quotedAddress, wrongTarget } from './s3-address.js';
 import { AwsCredentials } from './s3-credentials.js';
 import { S3Target } from './s3-target.js';
 
@@ -26,30 +26,31 @@ export function openTarget(
 ): BackupTarget {
   if (/^s3:\/\//i.test(address)) return openBucket(address, settings, environment, clock);
   const unused = SETTINGS.find((name) => settings[name]);
-  if (unused !== undefined) throw wrongTarget(`${unused} to be given only with s3://bucket/prefix`, shown(address));
+  if (unused !== undefined)
+    throw wrongTarget(`${unused} to be given only with s3://bucket/prefix`, quotedAddress(address));
   return new FolderTarget(folderOf(address), clock);
 }
 
 function folderOf(address: string): string {
   const [scheme] = /^[a-z][a-z0-9+.-]*:/i.exec(address) ?? [];
   if (address.trim() === '' || address.includes('\0') || (scheme !== undefined && !/^file:\/\//i.test(address)))
-    throw wrongTarget('s3://bucket/prefix or a folder', shown(address));
+    throw wrongTarget('s3://bucket/prefix or a folder', quotedAddress(address));
   if (scheme === undefined) return path.resolve(address);
   try {
     return path.resolve(fileURLToPath(address));
   } catch {
-    throw wrongTarget('file:///folder, without a host', shown(address));
+    throw wrongTarget('file:///folder, without a host', quotedAddress(address));
   }
 }
 
 function openBucket(address: string, settings: TargetSettings, environment: Environment, clock: Clock): S3Target {
   const [, bucket, rest] = /^s3:\/\/([a-z0-9][a-z0-9._-]{1,61}[a-z0-9])(?:\/([^?#]*))?$/i.exec(address) ?? [];
   if (bucket === undefined)
-    throw wrongTarget('s3://bucket/prefix, without credentials or options in the URL', shown(address));
+    throw wrongTarget('s3://bucket/prefix, without credentials or options in the URL', quotedAddress(address));
   const prefix = (rest ?? '').replaceAll(/^\/+|\/+$/g, '');
   // A URL with such parts would name another key, or another bucket.
   if (prefix.split('/').some((part) => part === '.' || part === '..') || /\/\/|\p{Cc}/u.test(prefix))
-    throw wrongTarget('a prefix without empty parts, "." and ".."', shown(address));
+    throw wrongTarget('a prefix without empty parts, "." and ".."', quotedAddress(address));
 
   return new S3Target({
     bucket,

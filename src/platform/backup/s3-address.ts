@@ -32,7 +32,8 @@ export function bucketUrl(bucket: string, location: S3Location): string {
   // A certificate for `*.s3.region.amazonaws.com` does not cover a bucket with dots.
   const usual = location.endpoint === undefined && !bucket.includes('.') ? 'virtual' : 'path';
   if ((location.addressing ?? usual) === 'path') return `${endpoint}/${bucket}`;
-  if (hasIpAddress(endpoint)) throw wrongTarget('an endpoint with a host name for virtual addressing', shown(endpoint));
+  if (hasIpAddress(endpoint))
+    throw wrongTarget('an endpoint with a host name for virtual addressing', quotedAddress(endpoint));
   const { protocol, host, pathname } = new URL(endpoint);
   return `${protocol}//${bucket}.${host}${pathname.replace(/\/$/, '')}`;
 }
@@ -46,11 +47,14 @@ function checkEndpoint(endpoint: string): void {
   const url = URL.canParse(endpoint) ? new URL(endpoint) : null;
   const isPlain = url !== null && url.username === '' && url.password === '' && url.search === '' && url.hash === '';
   if (isPlain && /^https?:$/.test(url.protocol)) return;
-  throw wrongTarget('an endpoint such as https://minio.example:9000, without credentials and options', shown(endpoint));
+  throw wrongTarget(
+    'an endpoint such as https://minio.example:9000, without credentials and options',
+    quotedAddress(endpoint),
+  );
 }
 
 /** Quotes an address for a message, and hides the credentials that may stand before an @. */
-export function shown(address: string): string {
+export function quotedAddress(address: string): string {
   return JSON.stringify(address.replace(/^([a-z0-9+.-]*:?\/*).*@/i, '$1(hidden)@'));
 }
 

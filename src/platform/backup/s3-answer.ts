@@ -71,7 +71,7 @@ export function errorCode({ body }: S3Answer): string {
 }
 
 /** Whether the same request may succeed soon. */
-export function isTransient(answer: S3Answer): boolean {
+export function isTransientAnswer(answer: S3Answer): boolean {
   return TRANSIENT_STATUS.has(answer.status) || (answer.status >= 400 && TRANSIENT_CODES.has(errorCode(answer)));
 }
 
@@ -88,7 +88,7 @@ export function s3Error(target: S3ErrorContext, answer: S3Answer, nowMs: number)
   const isFull = status === 507 || /Full|Quota/.test(code);
   const problem = isFull ? 'the store is full, or its quota is used up' : problemOf(target, answer, code, nowMs);
   const text = `${target.address}: ${problem} (${found})`;
-  return new CairnError(isFull ? 'disk_full' : 'unavailable', text, { extra: { mayPass: isTransient(answer) } });
+  return new CairnError(isFull ? 'disk_full' : 'unavailable', text, { extra: { mayPass: isTransientAnswer(answer) } });
 }
 
 /**

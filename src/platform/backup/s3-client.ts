@@ -5,7 +5,7 @@ import { backOffMs, sleep } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
 import { bucketUrl, DEFAULT_REGION, type S3Location } from './s3-address.js';
-import { type S3Answer, isTransient, s3Error, type S3ErrorContext } from './s3-answer.js';
+import { type S3Answer, isTransientAnswer, s3Error, type S3ErrorContext } from './s3-answer.js';
 import type { CredentialSource, S3Credentials } from './s3-credentials.js';
 import { errorMessage } from '../../base/error-message.js';
 
@@ -93,7 +93,7 @@ export class S3Client {
       });
       if (answer !== null) {
         if (failures < attempts && REFUSED.has(answer.status) && (await credentials.renew(used))) continue;
-        if (failures === attempts || !isTransient(answer)) return answer;
+        if (failures === attempts || !isTransientAnswer(answer)) return answer;
       }
       await sleep(clock, backOffMs(random, FIRST_PAUSE_MS, LAST_PAUSE_MS, failures));
     }

@@ -39,24 +39,24 @@ export function rereader<T>(paths: readonly (string | undefined)[], last: T, rea
   };
 }
 
-/** The text of a file, as `decodeText` gives it. */
+/** The text of a file, as `decodeUserText` gives it. */
 export function readTextFile(path: string): string {
-  return decodeText(readUserBytes(path), path);
+  return decodeUserText(readUserBytes(path), path);
 }
 
 /**
- * Works like `decodeText`, for ASCII formats such as PEM. Invalid UTF-8 can occur only in the comments of such a file,
- * so it is replaced by U+FFFD and not rejected.
+ * Works like `decodeUserText`, for ASCII formats such as PEM. Invalid UTF-8 can occur only in the comments of such a
+ * file, so it is replaced by U+FFFD and not rejected.
  */
 export function decodeAsciiFormat(bytes: Uint8Array, name: string): string {
-  return decodeText(encodingOf(bytes).encoding === 'UTF-8' ? Buffer.from(bufferOf(bytes).toString()) : bytes, name);
+  return decodeUserText(encodingOf(bytes).encoding === 'UTF-8' ? Buffer.from(bufferOf(bytes).toString()) : bytes, name);
 }
 
 /**
  * The text, in which every line ends with \n, also one that ended with \r\n or \r. Throws a
  * NotTextError.
  */
-export function decodeText(bytes: Uint8Array, name: string): string {
+export function decodeUserText(bytes: Uint8Array, name: string): string {
   return utf8Bytes(bytes, name).toString('utf8').replace(/\r\n?/g, '\n');
 }
 

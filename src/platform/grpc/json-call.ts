@@ -14,7 +14,7 @@ import { percentEncoded } from './framing.js';
 import { Http1Stream } from './http1-stream.js';
 import type { CallWindows } from './call-windows.js';
 import { Http2Call, MIN_STEP_BYTES, type CallHost, type CallStream, type UnreadMessage } from './http2-call.js';
-import { JsonSplitter } from './json-splitter.js';
+import { JsonMessageSplitter } from './json-splitter.js';
 import { UNCOUNTED_BYTES } from './limits.js';
 import { lineOf, SharedLine, type LineSource } from './shared-line.js';
 
@@ -42,7 +42,7 @@ export class NodeJsonCall extends Http2Call implements JsonCall {
   readonly #memory: MemoryBudget;
 
   constructor(host: CallHost, stream: CallStream, headers: IncomingHttpHeaders, windows: CallWindows | null) {
-    super(host, stream, headers, windows, new JsonSplitter());
+    super(host, stream, headers, windows, new JsonMessageSplitter());
     this.#memory = host.service.memory;
     this.headerNames = Object.keys(headers);
   }

@@ -7,7 +7,7 @@ const [QUOTE, BACKSLASH, OPEN_BRACE, CLOSE_BRACE] = [0x22, 0x5c, 0x7b, 0x7d];
 const WHITE_SPACE: ReadonlySet<number> = new Set(Buffer.from(' \t\r\n'));
 
 /** Splits a request body into JSON objects. It finds the end of each object, and leaves validation to the parser. */
-export class JsonSplitter extends MessageSplitter {
+export class JsonMessageSplitter extends MessageSplitter {
   /** The scan of an incomplete object continues here, so each byte is scanned once. */
   #scannedBytes = 0;
   #depth = 0;

@@ -15,7 +15,7 @@ import { NodeRequest } from './node-request.js';
 import { NodeResponse, type ResponseConnection } from './node-response.js';
 import { MalformedRequest, type RequestHead } from './request-head.js';
 import { RequestParser } from './request-parser.js';
-import type { Router } from './router.js';
+import type { HttpRouter } from './router.js';
 import { SocketOutput } from './socket-output.js';
 
 /** After so many pipelined requests, other connections and Raft get their turn. */
@@ -30,7 +30,7 @@ export class NodeHttpConnection implements ResponseConnection {
   /** A socket that is closed has no address any more. */
   readonly address: string;
   readonly #socket: Socket;
-  readonly #router: Router;
+  readonly #router: HttpRouter;
   /** Null if a request is never held. */
   readonly #input: InputScheduler | null;
   readonly #parser = new RequestParser();
@@ -50,7 +50,7 @@ export class NodeHttpConnection implements ResponseConnection {
   #prober: NodeJS.Timeout | undefined;
 
   /** A socket with the option `onread` emits no data. Its owner calls `receive` instead. */
-  constructor(socket: Socket, router: Router, input: InputScheduler | null) {
+  constructor(socket: Socket, router: HttpRouter, input: InputScheduler | null) {
     this.#input = input;
     this.#socket = socket;
     this.#router = router;

@@ -7,7 +7,7 @@ import { secureServer } from '../network/secure-sockets.js';
 import type { HttpOptions } from './http-options.js';
 import { NodeHttpConnection } from './node-http-connection.js';
 import { portTaken } from './port-taken.js';
-import { Router } from './router.js';
+import { HttpRouter } from './router.js';
 
 const SWEEP_MS = 1000;
 const BACKLOG = 1024;
@@ -29,7 +29,7 @@ export class NodeHttp implements Http {
 
   async listen(host: string, port: number, routes: readonly HttpRoute[]): Promise<HttpListener> {
     if (!this.#options.certificate) await probeHandles();
-    const listener = new NodeHttpListener(this.#options, new Router(routes));
+    const listener = new NodeHttpListener(this.#options, new HttpRouter(routes));
     await listener.open(host, port);
     return listener;
   }
@@ -42,11 +42,11 @@ class NodeHttpListener implements HttpListener {
   readonly #sockets = new Set<net.Socket>();
   readonly #connections = new Set<NodeHttpConnection>();
   readonly #input: InputScheduler | null;
-  readonly #router: Router;
+  readonly #router: HttpRouter;
   readonly #admits: ConnectionGate | undefined;
   #sweeper: NodeJS.Timeout | undefined;
 
-  constructor({ certificate = null, descriptors, isUrgent = false }: HttpOptions, router: Router) {
+  constructor({ certificate = null, descriptors, isUrgent = false }: HttpOptions, router: HttpRouter) {
     this.#input = isUrgent ? null : clientInput;
     this.#router = router;
     this.#admits = descriptors?.gate();

@@ -15,7 +15,7 @@ interface Candidate extends HttpRoute {
 const NO_PARAMETERS: readonly string[] = [];
 
 /** Finds the route of a request, in the order that `HttpRoute` states. */
-export class Router {
+export class HttpRouter {
   /** The routes of a method, followed by those for any method. */
   readonly #byMethod = new Map<string, readonly Candidate[]>();
 

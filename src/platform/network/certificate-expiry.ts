@@ -31,7 +31,7 @@ export function certificatesIn(pem: string): X509Certificate[] {
   });
 }
 
-export function expiryOf(certificate: X509Certificate, file: string, what: string, remedy: string): Expiry {
+export function certificateExpiry(certificate: X509Certificate, file: string, what: string, remedy: string): Expiry {
   return { file, subject: certificate.subject, expiresAtMs: endOf(certificate), what, remedy };
 }
 
@@ -58,7 +58,7 @@ export function authorityExpiries(
   const remedy = 'replace it, or remove it from the file if it is no longer used (docs/operate/tls.md)';
   return current
     .filter((ca) => isValid(ca) || needed.has(ca) || !current.some(isValid))
-    .map((ca) => expiryOf(ca, file, 'a CA certificate', remedy));
+    .map((ca) => certificateExpiry(ca, file, 'a CA certificate', remedy));
 }
 
 function endOf(certificate: X509Certificate): number {

@@ -5,7 +5,7 @@ import { createSecureContext, TLSSocket, type DetailedPeerCertificate } from 'no
 import { CairnError } from '../../base/errors.js';
 import { ANY_NODE, type Certified } from '../../ports/network.js';
 import { decodeAsciiFormat, readUserBytes } from '../disk/user-text.js';
-import { authorityExpiries, certificatesIn, expiryOf, type Expiry } from './certificate-expiry.js';
+import { authorityExpiries, certificatesIn, certificateExpiry, type Expiry } from './certificate-expiry.js';
 
 export interface CertificateFiles {
   readonly certFile: string;
@@ -231,7 +231,7 @@ function checked(
   const remedy =
     nodesOf(certificate).length > 0 ? 'renew it with `cairn cert renew`' : 'get a new certificate from its CA';
   const expiries: Expiries = [
-    expiryOf(certificate, certFile, 'the certificate of this node', remedy),
+    certificateExpiry(certificate, certFile, 'the certificate of this node', remedy),
     ...authorityExpiries(chain.slice(1), certFile, [certificate]),
     ...authorityExpiries(certificatesIn(ca), caFile, chain),
   ];

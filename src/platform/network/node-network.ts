@@ -8,8 +8,8 @@ import type { DescriptorReserve, PortUsers } from '../disk/descriptor-reserve.js
 import { clientInput } from './input-scheduler.js';
 import { continueOutput } from './output-budget.js';
 import { sendQueueBytes } from './send-queues.js';
-import { ChunkReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
-import { reasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
+import { SocketReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
+import { tlsReasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.js';
 import { errorMessage } from '../../base/error-message.js';
 import { clearTimeout, nextTick, setImmediate, setTimeout } from '../real-timers.js';
@@ -73,12 +73,12 @@ export class NodeNetwork implements Network {
   async listen(host: string, port: number, onConnection: (connection: Connection) => void): Promise<Listener> {
     const { tls } = this.#options;
     if (tls === undefined) await probeHandles();
-    const accept = (socket: net.Socket, reader?: ChunkReader): void =>
+    const accept = (socket: net.Socket, reader?: SocketReader): void =>
       onConnection(new NodeConnection(socket, this.#writes, reader));
     const admits = this.#options.descriptors?.gate(this.#options.users);
     const secure = tls === undefined ? null : secureServer(tls, accept);
     const begin = (accepted: net.Socket): void => {
-      const reader = new ChunkReader();
+      const reader = new SocketReader();
       const socket = secure === null ? withReader(accepted, reader) : accepted;
       if (admits?.(socket) === false) return;
       clientInput.accepted();
@@ -114,7 +114,7 @@ export class NodeNetwork implements Network {
   #connect(host: string, port: number, tls: NetworkTls | null): Promise<Connection> {
     const { connectTimeoutMs = 5000, connectsInBackground = false } = this.#options;
     return new Promise((resolve, reject) => {
-      const reader = new ChunkReader();
+      const reader = new SocketReader();
       const plain = net.connect({ ...SOCKET_OPTIONS, host, port, ...(tls === null && { onread: reader }) });
       let socket = tls === null ? plain.pause() : plain;
       const timeout = setTimeout(() => {
@@ -128,7 +128,7 @@ export class NodeNetwork implements Network {
       }
       const refuse = (error: Error): void => {
         clearTimeout(timeout);
-        if (isAboutTls(error, tls)) tls?.onRefused?.(`${host}:${port}`, reasonOf(error));
+        if (isAboutTls(error, tls)) tls?.onRefused?.(`${host}:${port}`, tlsReasonOf(error));
         reject(networkError(error));
       };
       const established = (): void => {
@@ -239,7 +239,7 @@ class NodeConnection implements Connection {
   #error: NetworkError | undefined;
 
   /** A socket that does not use the `reader` emits 'data'. */
-  constructor(socket: net.Socket, writes: WriteCollector, reader?: ChunkReader) {
+  constructor(socket: net.Socket, writes: WriteCollector, reader?: SocketReader) {
     this.#socket = socket;
     this.#descriptor = descriptorOf(socket);
     this.#writes = writes;
@@ -342,7 +342,7 @@ class NodeConnection implements Connection {
     return this.#socket.writableLength > 0;
   }
 
-  #startReading(reader: ChunkReader | undefined): void {
+  #startReading(reader: SocketReader | undefined): void {
     const socket = this.#socket;
     this.#isReading = true;
     // After `destroy` the owner hears only of the close.

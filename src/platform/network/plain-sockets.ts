@@ -29,7 +29,7 @@ interface WithHandle {
 const READ_BUFFER = new Uint8Array(64 << 10);
 
 /** The option `onread` of one socket. The socket must stay paused until `onChunk` is set. */
-export class ChunkReader implements OnReadOpts {
+export class SocketReader implements OnReadOpts {
   readonly buffer = READ_BUFFER;
   /** Gets a copy, which it may keep. */
   onChunk: (chunk: Uint8Array) => void = () => undefined;
@@ -102,7 +102,7 @@ async function echoesThroughHandle(): Promise<boolean> {
     await once(server.listen({ host: PROBE_HOST, port: 0, exclusive: true }), 'listening', { signal });
     const client = own(connect((server.address() as AddressInfo).port, PROBE_HOST)).on('close', fail);
     const [accepted] = (await once(server, 'connection', { signal })) as [Socket];
-    const reader = new ChunkReader();
+    const reader = new SocketReader();
     const socket = own(withReader(accepted, reader));
     const descriptor = descriptorOf(socket);
     // A socket that reads before its owner has set `onChunk` would lose bytes.

@@ -74,7 +74,7 @@ function handshakes(
     const reason = authorizationError?.toString();
     // A port check closes its connection at once, and is not worth a report.
     if (reason === undefined && error.code === 'ECONNRESET') return;
-    onRefused?.(remoteAddress, reason ?? reasonOf(error));
+    onRefused?.(remoteAddress, reason ?? tlsReasonOf(error));
   });
   const secure = (socket: Socket): void => {
     const latest = credentials();
@@ -105,12 +105,12 @@ export function problemOfCredentials(credentials: Partial<Credentials>): string 
     tls.createSecureContext(credentials);
     return null;
   } catch (error) {
-    return reasonOf(error as Error);
+    return tlsReasonOf(error as Error);
   }
 }
 
 /** The library puts the name of its function and its file into the message. */
-export function reasonOf(error: Error): string {
+export function tlsReasonOf(error: Error): string {
   return (error as { reason?: string }).reason ?? error.message;
 }
 

@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { decodeText, readTextFile } from '../disk/user-text.js';
+import { decodeUserText, readTextFile } from '../disk/user-text.js';
 
 const MAX_TOKEN_BYTES = 16 << 10;
 
@@ -18,7 +18,7 @@ export function readTokenFile(file: string, option: string, expected?: string): 
 export async function loadTokenFile(file: string, option: string): Promise<string> {
   let text: string;
   try {
-    text = decodeText(await readFile(file), file);
+    text = decodeUserText(await readFile(file), file);
   } catch (error) {
     throw unreadable(file, option, error);
   }

@@ -74,7 +74,7 @@ export class WebhookSink implements MessageSink {
       advice = '; the receiver accepts no more batches, so delete the feed, or fix the receiver and resume';
     if (status === TOO_LARGE) advice = `; let the receiver accept larger bodies, ${LARGE_BATCH_REMEDY}`;
     return new SinkError(`${this.#name}: the webhook responded with status ${status}${advice}`, {
-      retryAfterMs: retryAfterMs(headers.get('retry-after'), headers.get('date'), this.#clock.wallMs()),
+      retryAfterMs: parseRetryAfter(headers.get('retry-after'), headers.get('date'), this.#clock.wallMs()),
       isGone: status === GONE,
     });
   }
@@ -94,7 +94,7 @@ function headOf(url: URL, own: WebhookSpec['headers']): string {
 export const MAX_RETRY_AFTER_MS = 3_600_000;
 
 /** The pause that `Retry-After` asks for, in seconds or as a date. Null without a valid one. */
-export function retryAfterMs(text: string | undefined, date: string | undefined, nowMs: number): number | null {
+export function parseRetryAfter(text: string | undefined, date: string | undefined, nowMs: number): number | null {
   if (text === undefined) return null;
   // The receiver means the date by its own clock, which its header `Date` shows.
   const pauseMs = /^\d+$/.test(text) ? Number(text) * 1000 : dateMs(text) - (dateMs(date ?? '') || nowMs);

@@ -20,7 +20,7 @@ interface JobFailure {
   readonly extra: ErrorExtra | undefined;
 }
 
-export function answerOf(work: () => unknown): JobAnswer {
+export function jobAnswerOf(work: () => unknown): JobAnswer {
   try {
     return { ok: true, output: work() };
   } catch (error) {

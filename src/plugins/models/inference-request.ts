@@ -3,7 +3,7 @@
 // `invalid_input`. Whether the tensors fit the model is checked when it runs.
 
 import { parseJsonBytes } from './body.js';
-import { found, invalidInput, isObject, Refusal } from './refusal.js';
+import { foundText, invalidInput, isObject, Refusal } from './refusal.js';
 import { DATATYPES, isDatatype, shapeText, tensorOf, type Tensor, type Tensors } from './tensor.js';
 
 /** This bounds the depth to which nested data is read. NumPy has the same limit. */
@@ -91,7 +91,7 @@ function flatten(data: readonly unknown[], shape: readonly number[], path: strin
     if (!Array.isArray(list) || list.length !== shape[depth]) {
       const at = indexes.slice(0, depth).map((index) => `[${index}]`);
       const expected = `an array of length ${shape[depth]} for the shape ${shapeText(shape)}`;
-      throw invalidInput(path + at.join(''), `expected ${expected}, found ${found(list)}`);
+      throw invalidInput(path + at.join(''), `expected ${expected}, found ${foundText(list)}`);
     }
     for (let i = 0; i < list.length; i++) {
       indexes[depth] = i;
@@ -112,9 +112,9 @@ function isShape(value: unknown): value is readonly number[] {
 function wrongShape(path: string, shape: unknown): Refusal {
   const isShort = Array.isArray(shape) && shape.length <= MAX_DIMENSIONS && shape.every(Number.isFinite);
   const expected = `an array of up to ${MAX_DIMENSIONS} whole numbers from 0`;
-  return malformed(path, expected, shape, isShort ? JSON.stringify(shape) : found(shape));
+  return malformed(path, expected, shape, isShort ? JSON.stringify(shape) : foundText(shape));
 }
 
-function malformed(path: string, expected: string, value: unknown, text = found(value)): Refusal {
+function malformed(path: string, expected: string, value: unknown, text = foundText(value)): Refusal {
   return new Refusal('invalid_request', `${path}: expected ${expected}, found ${text}`, { path });
 }

@@ -1,7 +1,7 @@
 import type { CairnClient } from '../../client/index.js';
 import type { InputSpec } from './model-json.js';
 import { hasIndependentRows } from './predict/row-independence.js';
-import { found, invalidInput, Refusal } from './refusal.js';
+import { foundText, invalidInput, Refusal } from './refusal.js';
 import type { ModelFile } from './runtime/lane.js';
 import type { Runtime } from './runtime/runtime.js';
 import type { StoredVersion } from './store/keys.js';
@@ -78,10 +78,10 @@ function checkInputs(specs: readonly TensorSpec[], inputs: Tensors): void {
 
 function checkName(kind: 'input' | 'output', specs: readonly TensorSpec[], name: string): void {
   if (specs.some((spec) => spec.name === name)) return;
-  throw invalidInput(name, `the model has no ${kind} named ${found(name)} (available: ${namesText(specs)})`);
+  throw invalidInput(name, `the model has no ${kind} named ${foundText(name)} (available: ${namesText(specs)})`);
 }
 
 export function namesText(specs: readonly TensorSpec[]): string {
-  const names = specs.slice(0, 20).map(({ name }) => found(name));
+  const names = specs.slice(0, 20).map(({ name }) => foundText(name));
   return [...names, ...(specs.length > names.length ? ['...'] : [])].join(', ');
 }

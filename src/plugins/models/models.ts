@@ -3,12 +3,12 @@
 
 import type { CairnClient } from '../../client/index.js';
 import { Model, type Caller } from './model.js';
-import { isRefusal } from './refusal.js';
+import { isRefusalWith } from './refusal.js';
 import { MAX_LOADED_MODELS, type ModelFile } from './runtime/lane.js';
 import type { Runtime } from './runtime/runtime.js';
 import { readModel } from './store/catalog.js';
 import {
-  checkedName,
+  checkedModelName,
   checkedVersion,
   notFound,
   type StoredVersion,
@@ -16,10 +16,10 @@ import {
   currentOf,
   damaged,
   partsPrefix,
-  storedVersionOf,
+  modelVersionOf,
   versionKey,
 } from './store/keys.js';
-import { readFile } from './store/parts.js';
+import { readModelFile } from './store/parts.js';
 
 export class Models {
   readonly #runtime: Runtime;
@@ -35,11 +35,11 @@ export class Models {
   describe({ cairn }: Caller, name: string, version?: string): Promise<StoredVersion> {
     let reader = this.#readers.get(cairn);
     if (reader === undefined) this.#readers.set(cairn, (reader = new VersionReader(cairn)));
-    return reader.read(checkedName(name), version === undefined ? undefined : checkedVersion(version));
+    return reader.read(checkedModelName(name), version === undefined ? undefined : checkedVersion(version));
   }
 
   async versionsOf({ cairn }: Caller, name: string): Promise<number[]> {
-    const model = await readModel(cairn, checkedName(name));
+    const model = await readModel(cairn, checkedModelName(name));
     if (model === null) throw notFound(name);
     return model.versions.map(({ version }) => version);
   }
@@ -51,7 +51,7 @@ export class Models {
       try {
         return new Model(name, stored, await this.#file(caller, name, stored), this.#runtime, caller);
       } catch (error) {
-        if (!isRefusal(error, 'model_damaged')) throw error;
+        if (!isRefusalWith(error, 'model_damaged')) throw error;
         // Parts are also missing if the version was deleted while they were read.
         const now = await this.describe(caller, name, version);
         if (now.upload === stored.upload) throw error;
@@ -64,13 +64,13 @@ export class Models {
     // The id has the name, so that a key of one model can't stand for the file of another.
     const id = `${name}/${stored.version}/${stored.upload}`;
     const cached = this.#files.get(id);
-    const file = cached ?? this.#load(id, readFile(caller.cairn, name, stored));
+    const file = cached ?? this.#load(id, readModelFile(caller.cairn, name, stored));
     this.#files.delete(id);
     this.#files.set(id, file);
     if (this.#files.size > MAX_LOADED_MODELS) this.#files.delete(this.#files.keys().next().value!);
     if (cached === undefined) return file;
     return cached.catch((error: unknown) => {
-      if (isRefusal(error, 'model_damaged')) throw error;
+      if (isRefusalWith(error, 'model_damaged')) throw error;
       // The shared read may have failed because of another caller's token. The failed read has left the cache.
       return this.#file(caller, name, stored);
     });
@@ -131,7 +131,7 @@ export class VersionReader {
       const [again, value] = await this.#cairn.getMany([key, versionKey(name, version), partsPrefix(name)]);
       if (again?.revision !== entry.revision) continue;
       if (!value) throw damaged(name, `its current version ${version} is missing`);
-      const stored = storedVersionOf(name, version, value.value);
+      const stored = modelVersionOf(name, version, value.value);
       if (this.#known.size >= MAX_KNOWN_KEYS) this.#known.clear();
       this.#known.set(key, { revision: entry.revision, stored });
       return stored;

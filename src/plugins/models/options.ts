@@ -2,7 +2,7 @@
 // with a message that `cairn plugin list` shows.
 
 import { OptionsError, type PluginOptions } from '../runtime/index.js';
-import { found, isObject } from './refusal.js';
+import { foundText, isObject } from './refusal.js';
 import { EXPECTED_NAME, isModelName, MODELS_PREFIX } from './store/keys.js';
 
 /** This timeout, one second in the fast lane and a thread start together stay below the default `--request-timeout`. */
@@ -29,10 +29,10 @@ export interface ModelsOptions {
 export function checkedOptions(options: PluginOptions): ModelsOptions {
   const { timeoutMs = DEFAULT_TIMEOUT_MS, score = [] } = membersOf(options, ['score', 'timeoutMs'], 'options');
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= MIN_TIMEOUT_MS && timeoutMs <= MAX_TIMEOUT_MS)) {
-    throw wrong('options.timeoutMs', `a number from ${MIN_TIMEOUT_MS} to ${MAX_TIMEOUT_MS}`, found(timeoutMs));
+    throw wrong('options.timeoutMs', `a number from ${MIN_TIMEOUT_MS} to ${MAX_TIMEOUT_MS}`, foundText(timeoutMs));
   }
   if (!Array.isArray(score) || score.length > MAX_SCORES) {
-    throw wrong('options.score', `a list of up to ${MAX_SCORES} { model, prefix, into }`, found(score));
+    throw wrong('options.score', `a list of up to ${MAX_SCORES} { model, prefix, into }`, foundText(score));
   }
   const scores = score.map((entry: unknown, i) => checkedScore(entry, `options.score[${i}]`));
   scores.forEach((entry, i) => checkOverlaps(entry, scores.slice(0, i), `options.score[${i}].into`));
@@ -41,9 +41,9 @@ export function checkedOptions(options: PluginOptions): ModelsOptions {
 
 function checkedScore(entry: unknown, where: string): ScoreOptions {
   const { model, prefix, into } = membersOf(entry, ['model', 'prefix', 'into'], where);
-  if (!isModelName(model)) throw wrong(`${where}.model`, EXPECTED_NAME, found(model));
-  if (typeof prefix !== 'string' || prefix === '') throw wrong(`${where}.prefix`, 'a prefix', found(prefix));
-  if (typeof into !== 'string' || into === '') throw wrong(`${where}.into`, 'a prefix', found(into));
+  if (!isModelName(model)) throw wrong(`${where}.model`, EXPECTED_NAME, foundText(model));
+  if (typeof prefix !== 'string' || prefix === '') throw wrong(`${where}.prefix`, 'a prefix', foundText(prefix));
+  if (typeof into !== 'string' || into === '') throw wrong(`${where}.into`, 'a prefix', foundText(into));
   return { model, prefix, into };
 }
 
@@ -52,7 +52,7 @@ function checkOverlaps({ prefix, into }: ScoreOptions, earlier: readonly ScoreOp
   const written = into + prefix;
   const taken = [...RESERVED_PREFIXES, ...earlier.flatMap((other) => [other.prefix, other.into + other.prefix])];
   const clash = overlap(into, prefix) ? prefix : taken.find((other) => overlap(written, other));
-  if (clash !== undefined) throw wrong(where, `a prefix that does not overlap ${found(clash)}`, found(into));
+  if (clash !== undefined) throw wrong(where, `a prefix that does not overlap ${foundText(clash)}`, foundText(into));
 }
 
 function overlap(a: string, b: string): boolean {
@@ -61,9 +61,9 @@ function overlap(a: string, b: string): boolean {
 
 function membersOf(value: unknown, members: readonly string[], where: string): Readonly<Record<string, unknown>> {
   const expected = `the members ${members.join(', ')}`;
-  if (!isObject(value)) throw wrong(where, `an object with ${expected}`, found(value));
+  if (!isObject(value)) throw wrong(where, `an object with ${expected}`, foundText(value));
   const unknown = Object.keys(value).find((member) => !members.includes(member));
-  if (unknown !== undefined) throw wrong(where, expected, found(unknown));
+  if (unknown !== undefined) throw wrong(where, expected, foundText(unknown));
   return value;
 }
 

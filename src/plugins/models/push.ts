@@ -5,11 +5,11 @@ import type { RouteRequest } from '../runtime/types.js';
 import type { InputSpec, PushJson, VersionJson } from './model-json.js';
 import { namesText } from './model.js';
 import { stepsOf } from './predict/features.js';
-import { found, isRefusal, Refusal, invalidRequest } from './refusal.js';
+import { foundText, isRefusalWith, Refusal, badRequest } from './refusal.js';
 import type { Signature } from './runtime/messages.js';
 import type { Runtime } from './runtime/runtime.js';
-import { checkedName, MAX_MODEL_BYTES, versionJson } from './store/keys.js';
-import { writeVersion } from './store/write-version.js';
+import { checkedModelName, MAX_MODEL_BYTES, versionJson } from './store/keys.js';
+import { writeModelVersion } from './store/write-version.js';
 import type { TensorSpec } from './tensor.js';
 
 const ZIPMAP = 'For a classifier of scikit-learn, export with the option zipmap=False';
@@ -31,9 +31,9 @@ const OTHER_FORMATS: readonly (readonly [start: string, what: string])[] = [
 
 export async function push(runtime: Runtime, request: RouteRequest): Promise<PushJson> {
   const { params, query, body, cairn, signal } = request;
-  const name = checkedName(params['name']);
+  const name = checkedModelName(params['name']);
   const unknown = Object.keys(query).find((parameter) => parameter !== 'input');
-  if (unknown !== undefined) throw invalidRequest(`expected only the parameter "input", found ${found(unknown)}`);
+  if (unknown !== undefined) throw badRequest(`expected only the parameter "input", found ${foundText(unknown)}`);
   const file = fileOf(body);
   let warnings: string[] = [];
   const signatureOf = async (): Promise<Pick<VersionJson, 'inputs' | 'outputs'>> => {
@@ -41,7 +41,7 @@ export async function push(runtime: Runtime, request: RouteRequest): Promise<Pus
     warnings = unfitOutputs.map((problem) => `the output ${withRemedy(`${problem}, so it is left out`)}`);
     return { inputs: mappedInputs(inputs, [query['input'] ?? []].flat()), outputs };
   };
-  const stored = await writeVersion(cairn, name, file, signatureOf, signal);
+  const stored = await writeModelVersion(cairn, name, file, signatureOf, signal);
   return { name, ...versionJson(stored), warnings };
 }
 
@@ -61,7 +61,7 @@ function fileOf(body: unknown): Uint8Array {
 
 async function inspect(runtime: Runtime, request: RouteRequest, id: string, bytes: Uint8Array): Promise<Signature> {
   const signature = await runtime.inspect({ id, bytes }, request).catch((error: unknown) => {
-    if (!isRefusal(error, 'invalid_model')) throw error;
+    if (!isRefusalWith(error, 'invalid_model')) throw error;
     if (/external data/i.test(error.message)) throw new Refusal('invalid_model', EXTERNAL_WEIGHTS);
     throw new Refusal('invalid_model', `the ONNX runtime cannot load this file: ${error.message}`);
   });
@@ -87,11 +87,11 @@ function mappedInputs(inputs: readonly TensorSpec[], mappings: readonly string[]
   for (const mapping of mappings) {
     const name = inputs.find((input) => mapping.startsWith(`${input.name}=`))?.name;
     if (name === undefined) {
-      throw invalidRequest(
-        `input: expected NAME=PATH,PATH for an input (${namesText(inputs)}), found ${found(mapping)}`,
+      throw badRequest(
+        `input: expected NAME=PATH,PATH for an input (${namesText(inputs)}), found ${foundText(mapping)}`,
       );
     }
-    if (paths.has(name)) throw invalidRequest(`input: ${found(name)} is given twice; put all its paths into one list`);
+    if (paths.has(name)) throw badRequest(`input: ${foundText(name)} is given twice; put all its paths into one list`);
     paths.set(name, pathsOf(mapping.slice(name.length + 1)));
   }
   return inputs.map((input) => ({ ...input, paths: paths.get(input.name) ?? [ownPath(input.name)] }));
@@ -101,7 +101,7 @@ function mappedInputs(inputs: readonly TensorSpec[], mappings: readonly string[]
 function pathsOf(list: string): string[] {
   const paths = list.split(',').map((path) => path.trim());
   if (paths.length > 1 && paths.includes('')) {
-    throw invalidRequest(`input: expected a path before and after each comma, found ${found(list)}`);
+    throw badRequest(`input: expected a path before and after each comma, found ${foundText(list)}`);
   }
   for (const path of paths) stepsOf(path);
   return paths;

@@ -38,7 +38,7 @@ export class Refusal extends Error {
   }
 }
 
-export function invalidRequest(message: string): Refusal {
+export function badRequest(message: string): Refusal {
   return new Refusal('invalid_request', message);
 }
 
@@ -46,12 +46,12 @@ export function invalidInput(path: string, message: string): Refusal {
   return new Refusal('invalid_input', path === '' ? message : `${shortened(path)}: ${message}`, { path });
 }
 
-export function isRefusal(error: unknown, code: RefusalCode): error is Refusal {
+export function isRefusalWith(error: unknown, code: RefusalCode): error is Refusal {
   return error instanceof Refusal && error.code === code;
 }
 
 /** Names a value in a message, in a few words however large it is. */
-export function found(value: unknown): string {
+export function foundText(value: unknown): string {
   if (value === undefined) return 'nothing';
   if (typeof value === 'string') return JSON.stringify(shortened(value));
   if (typeof value === 'number' || typeof value === 'boolean' || value === null) return String(value);

@@ -8,7 +8,7 @@ import { push } from './push.js';
 import { addRoute } from './refusal.js';
 import type { Runtime } from './runtime/runtime.js';
 import { deleteModel, deleteVersion, listModels, useVersion } from './store/catalog.js';
-import { checkedName, checkedVersion } from './store/keys.js';
+import { checkedModelName, checkedVersion } from './store/keys.js';
 import { deleteOrphanParts } from './store/parts.js';
 
 const MODEL = '/v2/models/:name';
@@ -20,7 +20,7 @@ export function addModelRoutes(plugin: Plugin, models: Models, runtime: Runtime)
   /** A change can leave orphaned parts, whether it fails or not. A failure to remove them does not fail the call. */
   const addChange = (method: RouteMethod, path: string, change: ModelChange): void =>
     addRoute(plugin, method, path, async (request) => {
-      const name = checkedName(request.params['name']);
+      const name = checkedModelName(request.params['name']);
       try {
         return await change(request, name);
       } finally {
@@ -40,7 +40,7 @@ export function addModelRoutes(plugin: Plugin, models: Models, runtime: Runtime)
   });
   addChange('POST', `${MODEL}/versions`, (request) => push(runtime, request));
   addRoute(plugin, 'PUT', `${MODEL}/current`, async ({ params, body, cairn }) => {
-    const name = checkedName(params['name']);
+    const name = checkedModelName(params['name']);
     const version = checkedVersion(objectOf(body, ['version'])['version']);
     await useVersion(cairn, name, version);
     return { name, version };

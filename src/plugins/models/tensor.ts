@@ -4,7 +4,7 @@
 
 import { HALF_OVERFLOW, halfBitsOf, halfOfBits } from './half-float.js';
 import type { Datatype, TensorSpec } from './model-json.js';
-import { found, invalidInput } from './refusal.js';
+import { foundText, invalidInput } from './refusal.js';
 
 export type { Datatype, TensorSpec };
 
@@ -157,7 +157,7 @@ export function elementOf(datatype: Datatype, value: unknown, path: string, inde
   const element = read(value);
   if (element !== undefined) return element;
   const location = index === undefined ? '' : ` as element ${index}`;
-  throw invalidInput(path, `expected ${expected}${location}, found ${found(value)}`);
+  throw invalidInput(path, `expected ${expected}${location}, found ${foundText(value)}`);
 }
 
 /** Makes a tensor of a flat list of JSON elements. Throws `invalid_input`. */

@@ -6,7 +6,7 @@ import { answerJson } from './answer-json.js';
 import { Call, CallRequest } from './call.js';
 import type { CallerClients } from './caller-clients.js';
 import { RouteError } from './route-error.js';
-import { Router } from './router.js';
+import { PluginRouter } from './router.js';
 
 const MAX_ANSWER_BYTES = 16 << 20;
 
@@ -19,7 +19,7 @@ const CANCELLED: PluginProblem = { status: 504, code: 'deadline_exceeded', messa
 
 /** Runs the handler of each call once, and sends exactly one answer, whatever the handler does. */
 export class RouteCalls {
-  readonly router = new Router();
+  readonly router = new PluginRouter();
   readonly #clients: CallerClients;
   readonly #log: Logger;
   readonly #send: (answer: AnswerMessage) => void;

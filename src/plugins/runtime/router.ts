@@ -27,7 +27,7 @@ export interface Match {
  * Finds the route of a call. If several fit, a fixed segment wins over a parameter, from the left.
  * So the order in which a plugin adds its routes has no meaning.
  */
-export class Router {
+export class PluginRouter {
   readonly #names: string[] = [];
   /** The routes by their number of segments, each list in the order of precedence. */
   readonly #byLength = new Map<number, Route[]>();

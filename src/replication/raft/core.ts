@@ -4,7 +4,7 @@ import { failpoint } from '../../base/failpoints.js';
 import type { Configuration } from './configuration.js';
 import { Durability } from './durability.js';
 import { NO_MEMBER, type Entry, type EntryKind, type MemberId } from './entry.js';
-import { Membership } from './membership.js';
+import { RaftMembership } from './membership.js';
 import type { Message, SnapshotMeta } from './message.js';
 import type { RaftEnvironment, RaftOptions, RaftStart } from './options.js';
 import { RaftLog } from './raft-log.js';
@@ -45,7 +45,7 @@ export class Core {
   readonly environment: RaftEnvironment;
   readonly options: RaftOptions;
   readonly log: RaftLog;
-  readonly membership: Membership;
+  readonly membership: RaftMembership;
   readonly durability: Durability;
   term: number;
   vote: MemberId;
@@ -89,7 +89,7 @@ export class Core {
     this.environment = environment;
     this.options = options;
     this.log = new RaftLog(start.log);
-    this.membership = new Membership(start.configuration);
+    this.membership = new RaftMembership(start.configuration);
     for (const entry of start.log.entries) {
       // The log may still hold applied entries, for members that are behind.
       if (entry.kind === 'config' && entry.index > start.configuration.index) this.membership.append(entry);

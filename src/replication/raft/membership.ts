@@ -17,7 +17,7 @@ export interface ConfigurationAt {
  * truncation may take configurations back, but never below the commit index. So the newest applied
  * one and all later ones are kept.
  */
-export class Membership {
+export class RaftMembership {
   /** Ascending by index; the last one is in force. */
   #history: ConfigurationAt[];
   /** The last configuration of `#history`. Cached, because each message needs it several times. */

@@ -1,7 +1,7 @@
 /**
  * The text of an address of 4 or 16 bytes, as `node:net` writes it, but IPv4 always as `10.0.0.7`.
  */
-export function addressText(buffer: ArrayBuffer): string {
+export function ipAddressText(buffer: ArrayBuffer): string {
   const bytes = new Uint8Array(buffer);
   const start = bytes.length === 16 && isMapped(bytes) ? 12 : 0;
   if (bytes.length - start === 4) {

@@ -6,7 +6,7 @@
 import { createRequire } from 'node:module';
 import { homedir } from 'node:os';
 import { CairnError } from '../../base/errors.js';
-import { decodeAsciiFormat, decodeText, NotTextError, readUserBytes } from '../../platform/disk/user-text.js';
+import { decodeAsciiFormat, decodeUserText, NotTextError, readUserBytes } from '../../platform/disk/user-text.js';
 import type { OptionDefinition } from './option-definition.js';
 import { inSetting, isMapping, readPluginSettings, type PluginSettings } from './plugins.js';
 
@@ -117,7 +117,7 @@ function earlierValues(bytes: Buffer): FileValues | null {
 
 function encodingProblem(bytes: Buffer, path: string): string | null {
   try {
-    decodeText(bytes, path);
+    decodeUserText(bytes, path);
     return null;
   } catch (error) {
     return `--config ${(error as Error).message}`;

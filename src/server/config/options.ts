@@ -11,7 +11,7 @@ import {
   checkAllowed,
   durationMs,
   host,
-  integer,
+  integerIn,
   matching,
   mebibytes,
   oneOf,
@@ -172,7 +172,7 @@ export const OPTIONS = {
     help:
       'number of nodes that store a copy of each partition, if the cluster has that many nodes; ' +
       'fixed when the data directory is created (default: 3)',
-    parse: integer(1, 7),
+    parse: integerIn(1, 7),
     unset: 0,
   },
   memtableSizeBytes: {
@@ -226,7 +226,7 @@ export const OPTIONS = {
     help:
       'number of threads for compactions and backups; the same number of additional threads runs scans (counts, ' +
       'exports, queries). 0 picks 1 to 4, depending on the available cores',
-    parse: integer(0, 64),
+    parse: integerIn(0, 64),
   },
   shutdownNoticeMs: {
     flag: 'shutdown-notice',

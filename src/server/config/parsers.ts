@@ -10,7 +10,7 @@ const MEBIBYTE = 1 << 20;
 
 type Parser<T> = (text: string) => T;
 
-export function integer(min: number, max: number): Parser<number> {
+export function integerIn(min: number, max: number): Parser<number> {
   return (text) => {
     const value = Number(text);
     if (/^-?\d+$/.test(text) && value >= min && value <= max) return value;
@@ -19,7 +19,7 @@ export function integer(min: number, max: number): Parser<number> {
 }
 
 export function mebibytes(min: number, max: number): Parser<number> {
-  const parse = integer(min, max);
+  const parse = integerIn(min, max);
   return (text) => parse(text) * MEBIBYTE;
 }
 
@@ -55,10 +55,10 @@ export function checkAllowed(entry: string): string {
   return entry;
 }
 
-export const port = integer(0, 65_535);
+export const port = integerIn(0, 65_535);
 
 export function parsePartitionCount(text: string): number {
-  const value = integer(1, 256)(text);
+  const value = integerIn(1, 256)(text);
   if ((value & (value - 1)) === 0) return value;
   throw new Error('expected a power of two from 1 to 256');
 }

@@ -6,7 +6,7 @@ import { homedir } from 'node:os';
 import { commaList } from '../../base/comma-list.js';
 import type { PluginDefinition } from '../../ports/plugins.js';
 import { nearestOption } from './option-names.js';
-import { integer } from './parsers.js';
+import { integerIn } from './parsers.js';
 
 const MAX_PLUGINS = 32;
 const DEFAULT_MEMORY_MB = 256;
@@ -14,7 +14,7 @@ const DEFAULT_MEMORY_MB = 256;
 const NAME = /^[A-Za-z][A-Za-z0-9_-]{0,62}$/;
 const BUILT_IN: readonly string[] = ['models'];
 const SETTINGS = ['module', 'options', 'token-file', 'memory-mb'];
-const parseMemoryMb = integer(32, 65_536);
+const parseMemoryMb = integerIn(32, 65_536);
 
 /** The plugins of the configuration file, by name. */
 export type PluginSettings = ReadonlyMap<string, PluginDefinition>;

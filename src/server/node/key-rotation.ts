@@ -8,7 +8,7 @@
  * gone for good (rule no-plain-byte-stays). It stores no progress. Each file names its key, so a start
  * finds what is left, also after a crash or with yet another first key.
  */
-import { keyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.js';
 import type { Logger } from '../../base/logger.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { every } from '../../replication/cluster/jobs.js';
@@ -71,7 +71,7 @@ export class KeyRotation {
 
   status(): EncryptionStatus {
     return {
-      key: keyName(this.#writingId),
+      key: keyIdText(this.#writingId),
       neededKeys: namesOfKeys([this.#writingId, ...this.#oldIds]),
       // Until `#finish` has synced the directories, a crash can bring back files under old keys.
       bytesLeft: Math.max(this.#oldKeyBytes, this.#oldIds.length > 0 ? 1 : 0),
@@ -104,7 +104,7 @@ export class KeyRotation {
     const directories = [dataDir, ...STORAGE_DIRECTORIES.map((name) => `${dataDir}/${name}`)];
     if (!bugPlanted('rotation-removals-unsynced')) for (const path of directories) await disk.syncDirectory(path);
     keepOnlyKey(disk.blocking, dataDir, this.#writingId);
-    const fields = { key: keyName(this.#writingId), formerKeys: namesOfKeys(this.#oldIds) };
+    const fields = { key: keyIdText(this.#writingId), formerKeys: namesOfKeys(this.#oldIds) };
     this.#oldIds = [];
     this.#stop();
     logger.info(fields, 'the change of encryption has finished: all data files are rewritten');
@@ -117,5 +117,5 @@ export class KeyRotation {
 }
 
 function namesOfKeys(ids: readonly KeyId[]): string[] {
-  return ids.filter((id) => id !== PLAIN).map(keyName);
+  return ids.filter((id) => id !== PLAIN).map(keyIdText);
 }

@@ -5,7 +5,7 @@
  * refused before it touches a file (rule wrong-key-is-not-damage).
  */
 import { CairnError, CorruptionError } from '../../base/errors.js';
-import { keyName, parseKeyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { keyIdText, parseKeyName, PLAIN, type KeyId } from '../../base/key-id.js';
 import { bugPlanted } from '../../base/mutations.js';
 import {
   changeIdentity,
@@ -53,12 +53,12 @@ export function enterFirstKey(
     return identity;
   }
   const format = Math.max(identity.format, ENCRYPTED_FORMAT);
-  const entered = { ...identity, format, keysInUse: [...listed, writingId].map(keyName) };
+  const entered = { ...identity, format, keysInUse: [...listed, writingId].map(keyIdText) };
   try {
     writeIdentity(disk, dataDir, entered);
   } catch (cause) {
     if (!isOutOfSpace(cause)) throw cause;
-    const problem = `${dataDir}: the disk is too full to change the first encryption key to ${keyName(writingId)}`;
+    const problem = `${dataDir}: the disk is too full to change the first encryption key to ${keyIdText(writingId)}`;
     throw new CairnError('disk_full', `${problem}; free some space, or put the previous key first again`, { cause });
   }
   return entered;
@@ -66,5 +66,5 @@ export function enterFirstKey(
 
 /** Durably takes all keys but this one off the list. */
 export function keepOnlyKey(disk: SyncDisk, dataDir: string, keyId: KeyId): void {
-  changeIdentity(disk, dataDir, (stored) => ({ ...stored, keysInUse: [keyName(keyId)] }));
+  changeIdentity(disk, dataDir, (stored) => ({ ...stored, keysInUse: [keyIdText(keyId)] }));
 }

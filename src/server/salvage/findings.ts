@@ -55,6 +55,6 @@ export function keyMember(name: string, key: Uint8Array): Record<string, string>
     : { [`${name}Base64`]: Buffer.from(key).toString('base64') };
 }
 
-export function keyText(key: Uint8Array): string {
+export function shownKey(key: Uint8Array): string {
   return isUtf8(key) ? JSON.stringify(Buffer.from(key).toString()) : `${Buffer.from(key).toString('base64')} (base64)`;
 }

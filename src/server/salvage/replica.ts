@@ -8,7 +8,7 @@ import type { Entry } from '../../replication/raft/entry.js';
 import type { LoggedEntry } from '../../storage/log/entry-reader.js';
 import { CLUSTER_DATA, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { GroupState } from '../../storage/lsm/version/version-edit.js';
-import { readRows } from '../node/format-1/rewrite-log.js';
+import { readOldRows } from '../node/format-1/rewrite-log.js';
 import { isOfFormat1 } from '../node/format-1/upgrade.js';
 import type { CheckedTable } from './checked-table.js';
 import type { Row } from './rows.js';
@@ -144,7 +144,7 @@ export function* rowsOfEntry({ kind, data, revision, replica }: FoundEntry): Gen
   if (kind !== 'normal') return;
   if (isOfFormat1(replica.identity)) {
     const namespace = replica.state.groupId === META_GROUP ? CLUSTER_DATA : USER_DATA;
-    for (const row of readRows(data, replica.path)) yield { ...row, revision, namespace };
+    for (const row of readOldRows(data, replica.path)) yield { ...row, revision, namespace };
     return;
   }
   const row = new RowReader().open(data, 0, data.length, revision);

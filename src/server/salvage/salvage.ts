@@ -22,13 +22,13 @@ import { completeName, partName, settingsName } from '../../streams/backup/forma
 import { DEFAULT_TUNING } from '../../streams/backup/write/tuning.js';
 import { MIRROR_STATE, servedPrefixes } from '../../streams/mirror/state.js';
 import { refuseCopies } from './copies.js';
-import { finding, keyMember, keyText, type Finding, type FindingKind } from './findings.js';
+import { finding, keyMember, shownKey, type Finding, type FindingKind } from './findings.js';
 import { differentClusters, GroupLog } from './group-log.js';
 import { GroupRows, type FoundRow } from './group-rows.js';
 import type { Replica } from './replica.js';
 import { mergeRows, valueOf, type Row } from './rows.js';
-import { readLog, readTables, withPartitions, type StoppedDirectory } from './stopped-directory.js';
-import { Transactions } from './transactions.js';
+import { readLog, readReplicaTables, withPartitions, type StoppedDirectory } from './stopped-directory.js';
+import { SalvagedTransactions } from './transactions.js';
 
 /** Limits the memory for flushed log entries, of which a node retains gigabytes for a lagging follower. */
 const MAX_FLUSHED_BYTES = 256 << 20;
@@ -57,7 +57,7 @@ export class Salvage {
   readonly #findings: Finding[] = [];
   /** The groups that have a replica, by ascending id. */
   readonly #logs = new Map<number, GroupLog>();
-  readonly #resolved: Transactions['rows'];
+  readonly #resolved: SalvagedTransactions['rows'];
   readonly #revision: Revision;
   #outdated = 0;
 
@@ -81,7 +81,7 @@ export class Salvage {
     const stepsRow = meta && settingRow(new GroupRows(meta, CLUSTER_DATA), CLOCK_STEPS.name);
     // Steps are only ever added, so an outdated row is better than none.
     this.clockSteps = stepsRow === undefined ? NO_STEPS : CLOCK_STEPS.decode(valueOf(stepsRow)).steps;
-    const transactions = new Transactions(this.#logs, partitions);
+    const transactions = new SalvagedTransactions(this.#logs, partitions);
     this.#resolved = transactions.rows;
     this.#findings = this.#findings.concat(
       findingsOfLogs(this.#logs, partitions, this.clockSteps),
@@ -155,7 +155,7 @@ export class Salvage {
 
 /** Returns the replicas that have data. */
 function readReplicas(directories: readonly StoppedDirectory[], findings: Finding[]): Replica[] {
-  const byDirectory = directories.map((directory) => readTables(directory, findings));
+  const byDirectory = directories.map((directory) => readReplicaTables(directory, findings));
   const replicas = byDirectory.flat();
   const groupsWithHoles = new Set(replicas.filter(hasHoles).map(({ state }) => state.groupId));
   const affected = replicas.filter(({ state }) => groupsWithHoles.has(state.groupId));
@@ -287,8 +287,8 @@ function lostRange(groupId: number, { startKey, endKey }: KeyRange, keepsOutdate
 }
 
 function rangeText({ startKey, endKey }: KeyRange): string {
-  if (startKey.length === 0) return endKey === null ? 'any key' : `keys before ${keyText(endKey)}`;
-  return `keys from ${keyText(startKey)} ${endKey === null ? 'onwards' : `to ${keyText(endKey)}`}`;
+  if (startKey.length === 0) return endKey === null ? 'any key' : `keys before ${shownKey(endKey)}`;
+  return `keys from ${shownKey(startKey)} ${endKey === null ? 'onwards' : `to ${shownKey(endKey)}`}`;
 }
 
 function timeOf(revision: Revision, steps: ClockSteps): string {

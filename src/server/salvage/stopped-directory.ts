@@ -1,5 +1,5 @@
 import { CairnError, CorruptionError } from '../../base/errors.js';
-import { keyName, PLAIN } from '../../base/key-id.js';
+import { keyIdText, PLAIN } from '../../base/key-id.js';
 import { SILENT_LOGGER } from '../../base/logger.js';
 import { HIGHEST_VERSION, versionOfFormat } from '../../base/versions.js';
 import { correctCheckedJson, readCheckedJson } from '../../encoding/codec/checked-json.js';
@@ -17,7 +17,7 @@ import { readRepairBounds } from '../../replication/groups/recovery/repairs.js';
 import { initialConfiguration } from '../../replication/raft/configuration.js';
 import { decodeConfiguration } from '../../replication/raft/configuration-codec.js';
 import { parseManifestName } from '../../storage/engine/manifest/format.js';
-import { readCurrent, readVersion } from '../../storage/engine/manifest/manifest.js';
+import { readCurrent, replayManifest } from '../../storage/engine/manifest/manifest.js';
 import { ManifestKeys } from '../../storage/engine/manifest/manifest-keys.js';
 import { TABLES_DIRECTORY } from '../../storage/engine/open-tree.js';
 import { tableName } from '../../storage/engine/tree/table-name.js';
@@ -54,7 +54,7 @@ export async function openDirectory(
     const findings: Finding[] = [];
     const identity = usableIdentity(disk, path, findings);
     const needed = keysInUse(path, identity).filter((id) => id !== PLAIN);
-    const missing = needed.filter((id) => keys.keys.every((key) => key.id !== id)).map(keyName);
+    const missing = needed.filter((id) => keys.keys.every((key) => key.id !== id)).map(keyIdText);
     if (missing.length > 0)
       throw refusal(path, `is encrypted; pass key ${missing.join(' and key ')} with --key-file or --key-command`);
     const keyring = new Keyring({ ...keys, incarnation: identity.incarnation });
@@ -86,7 +86,7 @@ async function readManifest(
       findings.push(damagedFile(path, error.message));
       return numbers[0]!;
     });
-    const version = await readVersion(disk, path, number, keys);
+    const version = await replayManifest(disk, path, number, keys);
     // A start that finds neither a manifest nor a table creates an empty manifest, and then fails.
     if (version.nextReplicaId === 1) throw new CorruptionError(path, 'a manifest with replicas', 'an empty manifest');
     return version;
@@ -138,7 +138,7 @@ function refusal(path: string, problem: string): CairnError {
 }
 
 /** Verifies all tables, and returns the directory's replicas without their entries. Returns the position at which the log ends. */
-export function readTables(
+export function readReplicaTables(
   { disk, path, identity, keyring, version, hasManifest }: StoppedDirectory,
   findings: Finding[],
 ): Replica[] {

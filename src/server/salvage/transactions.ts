@@ -13,7 +13,7 @@ import {
 import { META_GROUP } from '../../replication/groups/group-ids.js';
 import { isTombstone, recordHeaderBytes, TOMBSTONE_RECORD, writeRecordHeader } from '../../storage/lsm/record.js';
 import { TRANSACTIONS, USER_DATA } from '../../storage/lsm/row-key.js';
-import { finding, keyMember, keyText, type Finding } from './findings.js';
+import { finding, keyMember, shownKey, type Finding } from './findings.js';
 import type { GroupLog } from './group-log.js';
 import { GroupRows } from './group-rows.js';
 import { rowsOfEntry } from './replica.js';
@@ -34,7 +34,7 @@ interface Trace {
   readonly keys: Uint8Array[];
 }
 
-export class Transactions {
+export class SalvagedTransactions {
   readonly findings: Finding[] = [];
   /** The rows of committed intents, by group id. */
   readonly rows: Map<number, Row[]> = new Map();
@@ -138,7 +138,7 @@ export class Transactions {
       !this.#damaged.has(groupId) && this.#logs.get(groupId)?.meetsEveryQuorum === true;
     if (openIntents.size === 0 || groupIds.every(isComplete)) return;
     const keys = [...openIntents.values()].flatMap((row) => decodeIntent(valueOf(row), this.#partitionCount).keys);
-    const text = `the outcome of transaction ${id} is unknown, so it is not applied to ${keys.map(keyText).join(', ')}`;
+    const text = `the outcome of transaction ${id} is unknown, so it is not applied to ${keys.map(shownKey).join(', ')}`;
     this.findings.push(finding('open-transaction', groupIds, text, { keys: keys.map((key) => keyMember('key', key)) }));
   }
 
@@ -153,7 +153,7 @@ export class Transactions {
     // A partition without a replica lacks its part of every transaction, and is reported once.
     const groupIds = lacking.filter((groupId) => this.#logs.has(groupId)).sort((a, b) => a - b);
     if (groupIds.length === 0) return;
-    const saved = keys.length === 0 ? '' : `, but its changes to ${keys.map(keyText).join(', ')} are saved`;
+    const saved = keys.length === 0 ? '' : `, but its changes to ${keys.map(shownKey).join(', ')} are saved`;
     const text = `transaction ${id} at revision ${revision} is missing here${saved}`;
     this.findings.push(
       finding('partial-transaction', groupIds, text, { revision, keys: keys.map((key) => keyMember('key', key)) }),

@@ -17,7 +17,7 @@ import {
   recordBodyBytes,
   recordClockBound,
   recordItemCount,
-  writeRecordHeader,
+  writeLogRecordHeader,
 } from './format.js';
 import { finishEncryptedRecord, recordItems, recordOverheadBytes, segmentCipher } from './record-cipher.js';
 import type { RecoveredLog } from './recovery.js';
@@ -61,7 +61,7 @@ export function copyRecords(
     const at = to.end;
     const recordBytes = recordOverheadBytes(to.keyId) + items.length;
     const bodyBytes = recordBytes - RECORD_HEADER_BYTES;
-    writeRecordHeader(
+    writeLogRecordHeader(
       bytes,
       at,
       RECORD_MAGIC,

@@ -71,7 +71,7 @@ export function checksumSeed(logId: Uint8Array): number {
 }
 
 /** Writes a record's header without durable offset and checksum, which `finishRecord` adds. */
-export function writeRecordHeader(
+export function writeLogRecordHeader(
   bytes: Uint8Array,
   at: number,
   magic: number,
@@ -174,7 +174,7 @@ export function writeSegmentHeader(
   keyId: KeyId = PLAIN,
 ): void {
   const bodyBytes = SEGMENT_HEADER_BYTES - RECORD_HEADER_BYTES;
-  writeRecordHeader(bytes, at, SEGMENT_MAGIC, bodyBytes, 0, segment, 0, header.clockBound);
+  writeLogRecordHeader(bytes, at, SEGMENT_MAGIC, bodyBytes, 0, segment, 0, header.clockBound);
   writeUint32(bytes, at + AT_FORMAT_VERSION, keyId === PLAIN ? PLAIN_FORMAT : ENCRYPTED_FORMAT);
   writeKeyId(bytes, at + AT_KEY_ID, keyId);
   bytes.set(header.logId, at + AT_LOG_ID);

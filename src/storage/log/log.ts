@@ -25,7 +25,7 @@ import {
   SEGMENT_HEADER_BYTES,
   writeItemHeader,
   writePrevious,
-  writeRecordHeader,
+  writeLogRecordHeader,
   writeSegmentHeader,
 } from './format.js';
 import { type LogOptions, type LogSizes, logSizes } from './log-options.js';
@@ -571,7 +571,7 @@ export class Log {
     if (this.#recordAt < 0) return;
     const bytes = this.#recordEnd - this.#recordAt;
     const segment = this.#segments.current;
-    writeRecordHeader(
+    writeLogRecordHeader(
       this.bytes,
       this.#ring.offset(this.#recordAt),
       RECORD_MAGIC,

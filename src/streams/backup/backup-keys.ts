@@ -2,7 +2,7 @@
 // its own key list. Any node may have to take over the backup, so `backup start` checks all nodes. A node that later
 // lacks the key refuses to run the backup, and the job moves to another node (rule backups-keep-their-key).
 import { CairnError } from '../../base/errors.js';
-import { keyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { keyIdText, PLAIN, type KeyId } from '../../base/key-id.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { NO_KEYS, type KeyList, type MasterKey } from '../../encoding/codec/encryption-keys.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
@@ -51,7 +51,7 @@ export class BackupKeys {
   /** Throws `backup_refused` if this node is encrypted and the plan chooses neither a key nor `plain`. */
   requireChoice(plan: Choice): void {
     if (!this.#isPlainByDefault(plan)) return;
-    const choice = `--key ${keyName(this.#list.writingId)} encrypts it, and --key plain does not ("key" in the API)`;
+    const choice = `--key ${keyIdText(this.#list.writingId)} encrypts it, and --key plain does not ("key" in the API)`;
     const text =
       `node ${this.#options.nodeId} is encrypted, so you must choose an encryption key for the backup; ` + `${choice}`;
     throw new CairnError('backup_refused', text);
@@ -81,7 +81,7 @@ export class BackupKeys {
     const { nodeId } = this.#options;
     const keyId = keyIdOf(plan);
     if (!this.has(keyId)) return lacking([nodeId], keyId);
-    return this.#isPlainByDefault(plan) ? plainByDefault(nodeId, keyName(this.#list.writingId)) : null;
+    return this.#isPlainByDefault(plan) ? plainByDefault(nodeId, keyIdText(this.#list.writingId)) : null;
   }
 
   #isPlainByDefault({ key }: Choice): boolean {
@@ -105,8 +105,8 @@ export class BackupKeys {
 
 /** Adds the backup's key to `neededKeys`, so that an operator does not remove that key. */
 export function withBackupKey(status: EncryptionStatus, keyId: KeyId = PLAIN): EncryptionStatus {
-  if (keyId === PLAIN || status.neededKeys.includes(keyName(keyId))) return status;
-  return { ...status, neededKeys: [...status.neededKeys, keyName(keyId)] };
+  if (keyId === PLAIN || status.neededKeys.includes(keyIdText(keyId))) return status;
+  return { ...status, neededKeys: [...status.neededKeys, keyIdText(keyId)] };
 }
 
 export function plainByDefault(nodeId: string, key: string): string {
@@ -116,5 +116,5 @@ export function plainByDefault(nodeId: string, key: string): string {
 
 function lacking(nodes: readonly string[], keyId: KeyId): string {
   const who = nodes.length === 1 ? `node ${nodes[0]} lacks` : `nodes ${nodes.join(', ')} lack`;
-  return `every node needs encryption key ${keyName(keyId)} to run the backup, and ${who} it; ${REMEDY}`;
+  return `every node needs encryption key ${keyIdText(keyId)} to run the backup, and ${who} it; ${REMEDY}`;
 }

@@ -5,13 +5,13 @@
 // time slices. The derived key binds a piece to its file, and the associated data binds the piece to its position.
 // Decryption therefore detects truncated, reordered and exchanged pieces.
 import { CorruptionError } from '../../base/errors.js';
-import { keyName } from '../../base/key-id.js';
+import { keyIdText } from '../../base/key-id.js';
 import { ENVELOPE_BYTES, FileCipher } from '../../encoding/codec/cipher.js';
 import type { MasterKey } from '../../encoding/codec/encryption-keys.js';
 import type { BackupFile, BackupTarget } from '../../ports/backup-target.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
-import { excerpt } from './format/file-reader.js';
+import { quotedExcerpt } from './format/file-reader.js';
 import { LEASE, MARKER } from './format/names.js';
 import { markerAtHead, markerOf, type Owner } from './ownership.js';
 import { Slice } from '../../ports/slice.js';
@@ -82,9 +82,10 @@ export class EncryptedTarget implements BackupTarget {
 
   async #decrypt(name: string, stored: Uint8Array): Promise<Uint8Array> {
     if (!this.#head.equals(stored.subarray(0, this.#head.length))) {
-      const expected = `a file of this backup, encrypted with key ${keyName(this.#options.key.id)}`;
+      const expected = `a file of this backup, encrypted with key ${keyIdText(this.#options.key.id)}`;
       const other = markerAtHead(stored);
-      const found = other === null ? 'a file without the encryption header' : `a file that begins ${excerpt(other)}`;
+      const found =
+        other === null ? 'a file without the encryption header' : `a file that begins ${quotedExcerpt(other)}`;
       throw new CorruptionError(name, expected, found);
     }
     const cipher = this.#cipherOf(name);

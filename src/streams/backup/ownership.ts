@@ -2,9 +2,9 @@
 // ids, and every writer checks that file before it begins. The marker also names the key of an encrypted backup, which
 // stays the same for as long as the target has files.
 import { CairnError } from '../../base/errors.js';
-import { keyName, parseKeyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { keyIdText, parseKeyName, PLAIN, type KeyId } from '../../base/key-id.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
-import { excerpt, objectIn } from './format/file-reader.js';
+import { quotedExcerpt, objectIn } from './format/file-reader.js';
 import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from './format/names.js';
 
 const ENCRYPTION = 'aes-256-gcm';
@@ -21,7 +21,7 @@ export interface Owner {
 
 export function markerOf({ clusterId, id, keyId = PLAIN }: Owner): Uint8Array {
   // Earlier releases reject version 2 and quote the start of the marker, so `encryption` comes early.
-  const format = keyId === PLAIN ? { version: 1 } : { version: 2, encryption: ENCRYPTION, key: keyName(keyId) };
+  const format = keyId === PLAIN ? { version: 1 } : { version: 2, encryption: ENCRYPTION, key: keyIdText(keyId) };
   return Buffer.from(JSON.stringify({ ...format, clusterId, id }));
 }
 
@@ -53,8 +53,8 @@ export async function refuseOtherFiles(target: BackupTarget, owner: Owner): Prom
  */
 export function refuseOtherRun({ address }: BackupTarget, running: KeyId, wanted: KeyId): void {
   if (running === wanted) return;
-  const found = `the backup to ${address} runs with --key ${keyName(running)}, and the encryption key of a backup target cannot change`;
-  const remedy = `choose another folder or prefix for --key ${keyName(wanted)}, or stop the backup and empty the target`;
+  const found = `the backup to ${address} runs with --key ${keyIdText(running)}, and the encryption key of a backup target cannot change`;
+  const remedy = `choose another folder or prefix for --key ${keyIdText(wanted)}, or stop the backup and empty the target`;
   throw new CairnError('backup_refused', `${found}; ${remedy}`);
 }
 
@@ -75,8 +75,8 @@ export function checkOwner(target: BackupTarget, marker: Uint8Array | null, expe
 
 function checkKey({ address }: BackupTarget, found: KeyId, wanted: KeyId): void {
   if (found === wanted) return;
-  const kind = found === PLAIN ? 'an unencrypted backup' : `a backup encrypted with key ${keyName(found)}`;
-  const remedy = `continue with --key ${keyName(found)}, or choose another folder or prefix for --key ${keyName(wanted)}`;
+  const kind = found === PLAIN ? 'an unencrypted backup' : `a backup encrypted with key ${keyIdText(found)}`;
+  const remedy = `continue with --key ${keyIdText(found)}, or choose another folder or prefix for --key ${keyIdText(wanted)}`;
   throw new CairnError(
     'backup_refused',
     `${address} has ${kind}, and the encryption key of a backup target cannot change; ${remedy}`,
@@ -106,6 +106,6 @@ export function ownerIn(marker: Uint8Array): Owner {
   const expected = 'the id of a cluster, and version 1 or version 2 with a key';
   throw new CairnError(
     'backup_refused',
-    `${MARKER} is damaged or from a newer release: expected ${expected}, found ${excerpt(marker)}`,
+    `${MARKER} is damaged or from a newer release: expected ${expected}, found ${quotedExcerpt(marker)}`,
   );
 }

@@ -25,7 +25,7 @@ import {
   type FeedStart,
   FEED_NAME,
 } from './definition.js';
-import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter, userOf } from './rights.js';
+import { isDenial, mustControl, prefixRefusal, readRefusal, userAfter, feedUserOf } from './rights.js';
 import { claimFolder } from './sinks/file-sender.js';
 import { parseSink } from './sinks/sink-spec.js';
 import { pathsOfFilter } from '../../encoding/json/filter/filter.js';
@@ -86,9 +86,9 @@ export class FeedEdits {
     const { definitions, logger } = this.#context;
     const paused = { state: 'paused', error: `its user "${user}" was deleted` } as const;
     const feeds = (await definitions.read())?.feeds ?? [];
-    for (const { name } of feeds.filter((feed) => userOf(feed) === user)) {
+    for (const { name } of feeds.filter((feed) => feedUserOf(feed) === user)) {
       await this.#edit(name, (feed) => {
-        if (feed === null || userOf(feed) !== user) return Promise.resolve({ feed });
+        if (feed === null || feedUserOf(feed) !== user) return Promise.resolve({ feed });
         const halt = feed.halt?.state === 'lost' ? feed.halt : paused;
         return Promise.resolve({ feed: { ...feed, version: this.#newId(), user, claim: undefined, halt } });
       });

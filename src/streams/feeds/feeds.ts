@@ -16,7 +16,7 @@ import { FEED_DEFINITIONS, feedNamed, type Feed, type FeedRequest, type FeedStar
 import { controlled, FeedEdits, noFeed, type Stored } from './feed-edits.js';
 import { FeedRuns } from './feed-runs.js';
 import { FEEDS_RPC, type FeedsRequest, type FeedsResponse } from './requests.js';
-import { statusOf, type FeedCounters, type FeedStatus } from './status.js';
+import { feedStatusOf, type FeedCounters, type FeedStatus } from './status.js';
 import type { FeedsContext, FeedsOptions } from './context.js';
 import { DEFAULT_FEED_TUNING } from './tuning.js';
 
@@ -241,7 +241,7 @@ export class Feeds {
   #statusOf(feed: Feed, owner: FeedsResponse | null): FeedStatus {
     const { host, settings, checkpoints } = this.#context;
     const shown = settings.role.isMirror ? { ...feed, halt: feed.halt ?? SUSPENDED } : feed;
-    return statusOf(shown, checkpoints.current?.feeds, owner, host.now());
+    return feedStatusOf(shown, checkpoints.current?.feeds, owner, host.now());
   }
 
   /** Null if the owner does not respond. */

@@ -14,10 +14,10 @@ type FeedUser = Pick<Feed, 'user' | 'claim'>;
 export function readRefusal(known: Authenticator, feed: Feed): CairnError | null {
   if (feed.user !== null) {
     const ended = whyClaimEnded(known, feed);
-    const refusal = prefixRefusal(known.ofUser(ended === null ? feed.user : userOf(feed)!), feed);
+    const refusal = prefixRefusal(known.ofUser(ended === null ? feed.user : feedUserOf(feed)!), feed);
     if (ended === null || !isDenial(refusal)) return refusal;
     const text =
-      `the feed cannot read its keys: it used the roles from a token of user "${userOf(feed)}", ` +
+      `the feed cannot read its keys: it used the roles from a token of user "${feedUserOf(feed)}", ` +
       `which no longer apply, because ${ended}`;
     return new CairnError('unauthenticated', `${text}; resume the feed with a valid token of this user`);
   }
@@ -52,17 +52,17 @@ export function isDenial(error: CairnError | null): boolean {
   return error?.code === 'forbidden' || error?.code === 'unauthenticated';
 }
 
-export function userOf({ user }: FeedUser): string | null {
+export function feedUserOf({ user }: FeedUser): string | null {
   return userField(user ?? undefined);
 }
 
 /** Throws `forbidden` unless the caller is the feed's user or an administrator. */
 export function mustControl(by: Identity | null, feed: Feed): void {
-  if (by === null || by.user === userOf(feed)) return;
+  if (by === null || by.user === feedUserOf(feed)) return;
   const refusal = by.clusterRefusal('admin');
   if (refusal === null) return;
   if (refusal.code !== 'forbidden') throw refusal;
-  const who = feed.user === null ? 'an administrator' : `user "${userOf(feed)}" or an administrator`;
+  const who = feed.user === null ? 'an administrator' : `user "${feedUserOf(feed)}" or an administrator`;
   throw new CairnError(
     'forbidden',
     `user "${by.user}" is not allowed to change the feed "${feed.name}": only ${who} may`,
@@ -77,7 +77,8 @@ export function mustControl(by: Identity | null, feed: Feed): void {
  * user's token. A feed without a user takes the caller as its user.
  */
 export function userAfter(known: Authenticator, by: Identity | null, feed: FeedUser): FeedUser {
-  if (by === null || (feed.user !== null && by.user !== userOf(feed))) return { user: feed.user, claim: feed.claim };
+  if (by === null || (feed.user !== null && by.user !== feedUserOf(feed)))
+    return { user: feed.user, claim: feed.claim };
   const claim = { tokenId: by.proof.tokenId, wasUserStored: isStored(known, by.user) };
   return { user: by.principal, claim: rolesField(by.principal) === null ? undefined : claim };
 }

@@ -4,7 +4,7 @@ import type { Revision } from '../../base/times.js';
 import { checkpointOf, lagMs, positionOf, type Checkpoint } from './checkpoints.js';
 import type { Feed } from './definition.js';
 import type { FeedsResponse } from './requests.js';
-import { prefixRefusal, userOf } from './rights.js';
+import { prefixRefusal, feedUserOf } from './rights.js';
 import { showSink, type ShownSink } from './sinks/sink-spec.js';
 
 /** A feed as users see it. It has no secrets. */
@@ -31,7 +31,7 @@ export interface FeedCounters {
 const IDLE_STEP_MS = 3000;
 
 /** Without a report from the job owner, the status and the lag are based on the stored checkpoint. */
-export function statusOf(
+export function feedStatusOf(
   feed: Feed,
   stored: readonly Checkpoint[] | undefined,
   owner: FeedsResponse | null,
@@ -57,7 +57,7 @@ export function statusOf(
     prev,
     keysOnly,
     maxBytes,
-    user: userOf(feed),
+    user: feedUserOf(feed),
     node: owner?.node ?? null,
   };
 }

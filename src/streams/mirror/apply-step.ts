@@ -43,7 +43,7 @@ import {
 import { CLUSTER_DATA, EXPIRIES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { isWorthCleaning } from '../../database/writes/expiry-cleanup.js';
 import { Step, type Evaluation } from '../../database/writes/step.js';
-import { readRows } from './row-list.js';
+import { openRows } from './row-list.js';
 
 interface SourceChange {
   readonly key: Key;
@@ -97,7 +97,7 @@ export function readPartitionRow(state: State): { generation: number; highest: R
 }
 
 /** The highest source revision that a replica has applied. */
-export async function highestRevisionIn(engine: Pick<Engine, 'read'>, { replicaId }: Group): Promise<Revision> {
+export async function readHighestRevision(engine: Pick<Engine, 'read'>, { replicaId }: Group): Promise<Revision> {
   const found = await engine.read(spaceOf(replicaId, CLUSTER_DATA), PARTITION_ROW.bytes, PARTITION_ROW.hash, LATEST);
   return found === null ? 0 : readUint53(found.record, recordPayloadStart(found.record, 0, found.record.length) + 8);
 }
@@ -116,7 +116,7 @@ export async function lastStepIn(
 /** Returns the highest revision of the rows that have a record. Throws a CorruptionError. */
 export function checkRows(bytes: Uint8Array): Revision {
   let highest = 0;
-  for (const rows = readRows(bytes); rows.next();) {
+  for (const rows = openRows(bytes); rows.next();) {
     if (rows.recordLength === 0) continue;
     recordPayloadStart(bytes, rows.recordStart, rows.recordLength);
     highest = Math.max(highest, rows.revision);

@@ -9,7 +9,7 @@ import { copyBytes } from '../../base/bytes.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { decodeResponse } from '../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../encoding/codec/frame.js';
-import { encodeCommandFrame, outcomeOf } from '../../database/commands/command-codec.js';
+import { encodeCommandFrame, commandOutcomeOf } from '../../database/commands/command-codec.js';
 import type { Command, Done, Outcome } from '../../database/commands/command.js';
 import { AdmissionQueue, WAIT_SHARE } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
@@ -105,7 +105,7 @@ export class Forwarding {
 
 function decodeOutcome(command: Command, written: Uint8Array | null | undefined): Outcome {
   try {
-    const outcome = written ? outcomeOf(command, decodeResponse(written, 0, written.length)) : null;
+    const outcome = written ? commandOutcomeOf(command, decodeResponse(written, 0, written.length)) : null;
     return outcome ?? unknownOutcome('the source sent a response of the wrong type');
   } catch (error) {
     return unknownOutcome(`the source sent an unreadable response (${errorOrThrow(error).message})`);

@@ -5,12 +5,12 @@
 import { CairnError } from '../../base/errors.js';
 import { FEATURE_VERSIONS } from '../../base/versions.js';
 import { hasEtcdFields, withoutEtcdFields } from '../../storage/lsm/record.js';
-import { readRows, RowList } from './row-list.js';
+import { openRows, RowList } from './row-list.js';
 
 export function rowsForOlderEdge(bytes: Uint8Array): Uint8Array {
   if (!hasEtcdRecord(bytes)) return bytes;
   const plain = new RowList();
-  for (const row = readRows(bytes); row.next();) {
+  for (const row = openRows(bytes); row.next();) {
     const record = bytes.subarray(row.recordStart, row.recordStart + row.recordLength);
     const key = bytes.subarray(row.keyStart, row.recordStart);
     plain.add(key, row.revision, record.length === 0 ? record : withoutEtcdFields(record));
@@ -26,7 +26,7 @@ export function rowsForOlderStandby(bytes: Uint8Array): Uint8Array {
 }
 
 function hasEtcdRecord(bytes: Uint8Array): boolean {
-  for (const row = readRows(bytes); row.next();) {
+  for (const row = openRows(bytes); row.next();) {
     if (row.recordLength > 0 && hasEtcdFields(bytes, row.recordStart)) return true;
   }
   return false;

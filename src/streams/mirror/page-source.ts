@@ -7,7 +7,7 @@ import type { Revision } from '../../base/times.js';
 import { keyOf, type Change } from '../../database/watch/change.js';
 import type { Watch } from '../../database/watch/watch.js';
 import type { Page } from './page-queue.js';
-import { NO_ROWS, readRows, RowList } from './row-list.js';
+import { NO_ROWS, openRows, RowList } from './row-list.js';
 
 const PAGE_BYTES = 256 << 10;
 const PAGE_KEYS = 4000;
@@ -76,7 +76,7 @@ export class PageSource {
   #pagesOf(bytes: Uint8Array, before: Revision, upTo: Revision): Page[] {
     const pages: Page[] = [];
     let start = 0;
-    for (const row = readRows(bytes); bytes.length - start > this.#pageBytes && row.next();) {
+    for (const row = openRows(bytes); bytes.length - start > this.#pageBytes && row.next();) {
       const end = row.recordStart + row.recordLength;
       if (end - start < this.#pageBytes || end === bytes.length) continue;
       pages.push({ kind: 'changes', rows: bytes.subarray(start, end), revision: before });

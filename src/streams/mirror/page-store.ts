@@ -16,7 +16,7 @@ import type { MirrorFields } from './link.js';
 import type { Page, PageQueue } from './page-queue.js';
 import type { Applied } from './partitions.js';
 import { prefixesAfterCopy } from './prefix-change.js';
-import { readRows } from './row-list.js';
+import { openRows } from './row-list.js';
 import type { MirrorState, StoredWatermark } from './state.js';
 import type { MirrorContext } from './context.js';
 
@@ -187,7 +187,7 @@ export class PageStore {
 function keyAfterLast(pages: readonly Page[]): Uint8Array | null {
   const page = pages.findLast(({ rows }) => rows.length > 0);
   if (page === undefined) return null;
-  const rows = readRows(page.rows);
+  const rows = openRows(page.rows);
   while (rows.next());
   return immediateSuccessor(copyBytes(page.rows, rows.keyStart, rows.keyLength));
 }

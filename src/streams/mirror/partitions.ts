@@ -17,7 +17,7 @@ import type { MirrorView } from '../../database/reads/mirror-view.js';
 import type { OpenRecords } from '../../database/transactions/open-records.js';
 import type { Writer } from '../../database/writes/writer.js';
 import { ApplyStep, checkRows, type Application } from './apply-step.js';
-import { byPartition, NO_ROWS, readRows, RowList } from './row-list.js';
+import { byPartition, NO_ROWS, openRows, RowList } from './row-list.js';
 import { keyName } from '../../database/commands/key.js';
 import { TOMBSTONE_RECORD } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
@@ -215,7 +215,7 @@ async function* missingKeys(
   rows: Uint8Array,
 ): AsyncGenerator<Uint8Array> {
   const named = new Set<string>();
-  for (const row = readRows(rows); row.next();) named.add(keyName(rows.subarray(row.keyStart, row.recordStart)));
+  for (const row = openRows(rows); row.next();) named.add(keyName(rows.subarray(row.keyStart, row.recordStart)));
   const spaces = [spaceOf(group.replicaId, USER_DATA)];
   const cursor = engine.scan({ spaces, ...range, at: LATEST, expiryAt: revision });
   const slice = new Slice(clock);

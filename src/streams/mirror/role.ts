@@ -13,7 +13,7 @@ import type { MirrorView } from '../../database/reads/mirror-view.js';
 import type { Writer } from '../../database/writes/writer.js';
 import type { MirrorFrom } from './link.js';
 import { MIRROR_STATE, rangesOf, SOURCE, type MirrorState, servedPrefixes } from './state.js';
-import { highestRevisionIn, lastStepIn } from './apply-step.js';
+import { readHighestRevision, lastStepIn } from './apply-step.js';
 import { unlessDamaged } from '../../replication/groups/damage-refusal.js';
 import type { Group } from '../../replication/groups/group.js';
 
@@ -146,7 +146,7 @@ export class Role implements MirrorRole {
     // A former source has rows that no `ApplyStep` stored. It gets a watermark after all partitions account for them.
     if (this.state.mark === null && this.state.copy === null) return null;
     // A compaction here may have dropped values that expired before the watermark, which other replicas still have.
-    return Math.max(await highestRevisionIn(this.#options.engine, group), this.state.mark?.revision ?? 0);
+    return Math.max(await readHighestRevision(this.#options.engine, group), this.state.mark?.revision ?? 0);
   }
 
   async isSourceAt(group: Group, revision: Revision): Promise<boolean> {

@@ -37,7 +37,7 @@ export class RowList {
   }
 }
 
-export function readRows(bytes: Uint8Array): RowReader {
+export function openRows(bytes: Uint8Array): RowReader {
   return new RowReader().open(bytes, 0, bytes.length, 0);
 }
 
@@ -56,7 +56,7 @@ export function byPartition(lists: readonly Uint8Array[], partitionCount: number
       if (runs.get(last)?.push(run) === undefined) runs.set(last, [run]);
       start = end;
     };
-    for (const rows = readRows(bytes); rows.next(); end = rows.recordStart + rows.recordLength) {
+    for (const rows = openRows(bytes); rows.next(); end = rows.recordStart + rows.recordLength) {
       const { keyStart, keyLength } = rows;
       const partition = partitionOf(bytes, keyStart, keyLength, xxHash32(bytes, keyStart, keyLength), partitionCount);
       if (partition !== last) endRun();

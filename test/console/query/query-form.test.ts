@@ -4,8 +4,8 @@ import {
   formOf,
   parametersOf,
   pathBelow,
-  pointerTo,
-  problemOf,
+  computationPointer,
+  formProblemOf,
   requestOf,
   type QueryForm,
 } from '../../../src/console/query/query-form.js';
@@ -54,18 +54,18 @@ test('a request has the digits of the form, and only the fields of its mode', ()
 });
 
 test('text that is no JSON never gets into a request', () => {
-  assert.equal(problemOf(FORM), null);
-  assert.equal(problemOf({ ...FORM, filter: '{},"prefix":""' })?.path, '/filter');
-  assert.equal(problemOf({ ...FORM, limit: '1,"at":1' })?.path, '/limit');
+  assert.equal(formProblemOf(FORM), null);
+  assert.equal(formProblemOf({ ...FORM, filter: '{},"prefix":""' })?.path, '/filter');
+  assert.equal(formProblemOf({ ...FORM, limit: '1,"at":1' })?.path, '/limit');
   const groupBy = [{ path: 'a', by: 'chars', size: '1}' }] as const;
-  assert.equal(problemOf({ ...FORM, groupBy })?.path, '/groupBy/0');
-  assert.equal(problemOf({ ...FORM, groupBy, mode: 'find' }), null);
+  assert.equal(formProblemOf({ ...FORM, groupBy })?.path, '/groupBy/0');
+  assert.equal(formProblemOf({ ...FORM, groupBy, mode: 'find' }), null);
   assert.equal(parametersOf({ ...FORM, groupBy, mode: 'find' }).groupBy, undefined);
 });
 
 test('a filter without quotes around names is sent as JSON', () => {
   const form = { ...FORM, filter: "{n: {$gt: 1.10}, s: 'a b'}" };
-  assert.equal(problemOf(form), null);
+  assert.equal(formProblemOf(form), null);
   assert.ok(requestOf(form).includes('"filter":{"n":{"$gt":1.10},"s":"a b"}'));
 });
 
@@ -78,7 +78,8 @@ test("the node's error leads to the row that it is about", () => {
   const wrong = { operator: 'quantile', path: '/a~0b', q: '2' } as const;
   assert.throws(
     () => parseAggregate(Buffer.from(requestOf({ ...FORM, compute: [wrong] }))),
-    ({ extra }: { extra: { path: string } }) => pathBelow({ ...extra, message: '' }, pointerTo(wrong)) === '/q',
+    ({ extra }: { extra: { path: string } }) =>
+      pathBelow({ ...extra, message: '' }, computationPointer(wrong)) === '/q',
   );
   assert.equal(pathBelow({ path: '/groupBy/10', message: '' }, '/groupBy/1'), null);
 });

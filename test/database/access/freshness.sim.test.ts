@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { Freshness, type FreshnessOptions } from '../../../src/database/access/freshness.js';
+import { AccessFreshness, type AccessFreshnessOptions } from '../../../src/database/access/freshness.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
@@ -13,12 +13,12 @@ test('a node asks again at once when the leader changed while it looked for chan
   let isLed = true;
   const latest = (): Promise<null> =>
     isLed ? Promise.resolve(null) : Promise.reject(new CairnError('not_leader', 'no leader'));
-  const freshness = new Freshness({
+  const freshness = new AccessFreshness({
     known,
     clock,
     setting: { latest },
     others: () => [],
-  } as unknown as FreshnessOptions);
+  } as unknown as AccessFreshnessOptions);
   freshness.start();
   await scheduler.runFor(1500);
   assert.equal(known.problem, null);
@@ -44,7 +44,13 @@ async function refusalsBehind(epoch: number): Promise<number> {
     isLed ? Promise.resolve(null) : Promise.reject(new CairnError('not_leader', 'no leader'));
   const ask = (): Promise<object> => Promise.resolve({ epoch: known.epoch + epoch, ageMs: 500 });
   const others = (): string[] => ['n2', 'n3'];
-  const freshness = new Freshness({ known, clock, setting: { latest }, others, ask } as unknown as FreshnessOptions);
+  const freshness = new AccessFreshness({
+    known,
+    clock,
+    setting: { latest },
+    others,
+    ask,
+  } as unknown as AccessFreshnessOptions);
   freshness.start();
   await scheduler.runFor(1000);
   isLed = false;
@@ -68,12 +74,12 @@ test('with a short --auth-max-age, a single lost response does not make a node r
   const { known } = peopledAccess({ maxAgeMs: 1900, clock });
   let rounds = 0;
   const latest = (): Promise<null> => (++rounds === 3 ? new Promise(() => {}) : Promise.resolve(null));
-  const freshness = new Freshness({
+  const freshness = new AccessFreshness({
     known,
     clock,
     setting: { latest },
     others: () => [],
-  } as unknown as FreshnessOptions);
+  } as unknown as AccessFreshnessOptions);
   freshness.start();
   for (let i = 0; i < 500; i++) {
     await scheduler.runFor(10);

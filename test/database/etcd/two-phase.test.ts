@@ -7,7 +7,7 @@ import { etcdPartition } from '../../../src/base/etcd-keys.js';
 import { FEATURE_VERSIONS } from '../../../src/base/versions.js';
 import type { Txn, TxnOperation } from '../../../src/database/commands/command.js';
 import { LiveAttempt } from '../../../src/database/transactions/attempt.js';
-import { partsOf } from '../../../src/database/commands/txn-parts.js';
+import { txnPartsOf } from '../../../src/database/commands/txn-parts.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { EVERYTHING, keysIn, KvWorld, PARTITIONS } from './kv-world.js';
 
@@ -21,7 +21,7 @@ const farKey = (world: KvWorld): string => world.keysOf(OTHER_PARTITION, 1)[0]!;
 function prepareEtcdKey(world: KvWorld) {
   const attempt = { primary: OTHER_PARTITION, term: 1, number: 1000 };
   const live = new LiveAttempt(attempt, { ...attempt, timestamp: 1 });
-  const [, part] = partsOf(txnOf(set(farKey(world)), set('{etcd}a')), OTHER_PARTITION);
+  const [, part] = txnPartsOf(txnOf(set(farKey(world)), set('{etcd}a')), OTHER_PARTITION);
   return world.node.transactions.participants.prepare(live, part!, undefined, true, Infinity);
 }
 

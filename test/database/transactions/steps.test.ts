@@ -18,7 +18,7 @@ import { CleanupQueue } from '../../../src/database/transactions/cleanup-queue.j
 import type { LeaderLocks } from '../../../src/database/transactions/leader-locks.js';
 import { PrepareStep, type PreparedPart } from '../../../src/database/transactions/prepare-step.js';
 import type { OpenRecords } from '../../../src/database/transactions/open-records.js';
-import { partsOf } from '../../../src/database/commands/txn-parts.js';
+import { txnPartsOf } from '../../../src/database/commands/txn-parts.js';
 import { PLAIN_STATE } from '../commands/plain-state.js';
 import { PARTITIONS, txnOf } from './txn-world.js';
 
@@ -68,7 +68,7 @@ function at(revision: number, state: State, rows: RowWriter, limits = LIMITS): E
 }
 
 function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; readonly step: CommitStep } {
-  const [primary, other] = partsOf(TXN, TXN.success[0]!.key.partition);
+  const [primary, other] = txnPartsOf(TXN, TXN.success[0]!.key.partition);
   const live = new LiveAttempt(ATTEMPT, AGE);
   const branch = { problem: null, results: other!.txn.success.map(() => ({ kind: 'written' }) as const) };
   const found = {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytesOf, LIST_BYTES } from '../../../src/database/watch/change.js';
+import { bytesOfChange, LIST_BYTES } from '../../../src/database/watch/change.js';
 import { Watch } from '../../../src/database/watch/watch.js';
 import { WatchedNode } from '../../server/node/watched-node.js';
 
@@ -24,7 +24,7 @@ test('Rule watches-in-order: the previous values of one revision come in parts, 
   const news = await Promise.all(mock.calls.map(({ result }) => result!));
   const parts = news.filter((each) => each?.kind === 'changes');
   for (const [i, { changes, isWhole }] of parts.entries()) {
-    const bytes = changes.reduce((sum, change) => sum + bytesOf(change), 0);
+    const bytes = changes.reduce((sum, change) => sum + bytesOfChange(change), 0);
     assert.ok(bytes < LIST_BYTES + 2 * VALUE_BYTES, `${bytes} bytes at once`);
     assert.equal(isWhole, i === parts.length - 1);
   }

@@ -6,7 +6,7 @@ import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import type { EtcdClient } from '../../../bench/runner/etcd-client.js';
 import { ImportRun } from '../../../src/cli/commands/etcd/import/import-run.js';
-import { EVERY_KEY, Source } from '../../../src/cli/commands/etcd/import/source.js';
+import { EVERY_KEY, EtcdSource } from '../../../src/cli/commands/etcd/import/source.js';
 import { Target } from '../../../src/cli/commands/etcd/import/target.js';
 import { EXIT_CODES } from '../../../src/cli/exit-code.js';
 import { CairnClient } from '../../../src/client/index.js';
@@ -52,7 +52,7 @@ test('an import survives a kill and a compaction, and ends with the keys and lea
   await change(etcd, { expiring: '1' }, 7n);
 
   await t.test('a call that fails after more than a minute is repeated', async (t) => {
-    const reader = new Source(
+    const reader = new EtcdSource(
       { urls: [`http://127.0.0.1:${link.port}`], tls: () => ({}), login: () => null },
       TIMEOUT_MS,
     );
@@ -96,7 +96,7 @@ test('an import survives a kill and a compaction, and ends with the keys and lea
 
   await t.test('a write during the comparison keeps the keyspace closed, but the end of a lease does not', async () => {
     const client = new CairnClient({ endpoints: [`127.0.0.1:${target.server.clientPort}`] });
-    const reader = new Source({ urls: [source.url], tls: () => ({}), login: () => null }, TIMEOUT_MS);
+    const reader = new EtcdSource({ urls: [source.url], tls: () => ({}), login: () => null }, TIMEOUT_MS);
     afterwards(t, () => client.close().then(() => reader.close()));
     const finishDuring = (event: () => Promise<unknown>): Promise<unknown> => {
       const writer = new Target(client);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyName, parseKeyName, PLAIN } from '../../../src/base/key-id.js';
+import { keyIdText, parseKeyName, PLAIN } from '../../../src/base/key-id.js';
 import { Prng } from '../../../sim/prng.js';
 import { ENVELOPE_BYTES } from '../../../src/encoding/codec/cipher.js';
 import { keyLine, MAX_KEYS, parseKeys } from '../../../src/encoding/codec/encryption-keys.js';
@@ -42,7 +42,7 @@ test('a text of keys with a mistake is refused with its line, which is not quote
 });
 
 test('the name of a key id is read back', () => {
-  for (const id of [PLAIN, 1, a.id, 0xffff_ffff]) assert.equal(parseKeyName(keyName(id)), id);
+  for (const id of [PLAIN, 1, a.id, 0xffff_ffff]) assert.equal(parseKeyName(keyIdText(id)), id);
   for (const name of ['', '00000000', '3fa94c2', '3fa94c21a']) assert.equal(parseKeyName(name), null);
 });
 
@@ -81,6 +81,6 @@ test('clones that draw the same random bytes share a nonce only for equal envelo
 test('a file of a missing key names the ids (rule wrong-key-is-not-damage)', () => {
   assert.throws(() => new Keyring(directoryKeys(b)).forReading('table', 7, a.id), {
     code: 'configuration',
-    message: new RegExp(`^table 7 is encrypted: expected key ${keyName(a.id)}, found key ${keyName(b.id)};`),
+    message: new RegExp(`^table 7 is encrypted: expected key ${keyIdText(a.id)}, found key ${keyIdText(b.id)};`),
   });
 });

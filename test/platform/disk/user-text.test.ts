@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { decodeText, uncheckedUtf8Chunks, utf8Bytes, utf8Chunks } from '../../../src/platform/disk/user-text.js';
+import { decodeUserText, uncheckedUtf8Chunks, utf8Bytes, utf8Chunks } from '../../../src/platform/disk/user-text.js';
 
 const TEXT = '{"name":"Zoë 😀 €"}\r\nb\rc\n\ufeff';
 const little = (text: string): Buffer => Buffer.from(text, 'utf16le');
@@ -33,15 +33,15 @@ async function streamed(bytes: Buffer, size: number): Promise<{ text: string; er
 for (const [form, bytes] of Object.entries(FORMS)) {
   test(`${form} is read whole and in chunks of any size`, async () => {
     assert.equal(utf8Bytes(bytes, 'f').toString(), TEXT);
-    assert.equal(decodeText(bytes, 'f'), '{"name":"Zoë 😀 €"}\nb\nc\n\ufeff');
+    assert.equal(decodeUserText(bytes, 'f'), '{"name":"Zoë 😀 €"}\nb\nc\n\ufeff');
     for (let size = 1; size <= bytes.length; size++) assert.deepEqual(await streamed(bytes, size), { text: TEXT });
   });
 }
 
 test('texts shorter than a mark are read', async () => {
   for (const text of ['', '1', 'é', '[]\n']) assert.deepEqual(await streamed(Buffer.from(text), 1), { text });
-  assert.equal(decodeText(little('1'), 'f'), '1');
-  assert.equal(decodeText(Buffer.from('\ufeff'), 'f'), '');
+  assert.equal(decodeUserText(little('1'), 'f'), '1');
+  assert.equal(decodeUserText(Buffer.from('\ufeff'), 'f'), '');
 });
 
 test('UTF-8 is not copied', async () => {
@@ -61,14 +61,14 @@ test('a wrong byte is refused with its line, after the text before it', async ()
   ];
   for (const [bytes, reason] of cases) {
     const error = `f: line 4: ${reason}. Save the file as UTF-8`;
-    assert.throws(() => decodeText(bytes, 'f'), { name: 'NotTextError', message: error });
+    assert.throws(() => decodeUserText(bytes, 'f'), { name: 'NotTextError', message: error });
     for (let size = 1; size <= bytes.length; size++) assert.deepEqual(await streamed(bytes, size), { text, error });
   }
 });
 
 test('UTF-32 is refused by its name', () => {
-  assert.throws(() => decodeText(Buffer.of(0xff, 0xfe, 0, 0, 0x31, 0, 0, 0), 'f'), /found UTF-32/);
-  assert.throws(() => decodeText(Buffer.of(0x31, 0, 0, 0), 'f'), /found UTF-32/);
+  assert.throws(() => decodeUserText(Buffer.of(0xff, 0xfe, 0, 0, 0x31, 0, 0, 0), 'f'), /found UTF-32/);
+  assert.throws(() => decodeUserText(Buffer.of(0x31, 0, 0, 0), 'f'), /found UTF-32/);
 });
 
 test('unchecked chunks lose the mark and keep other bytes', async () => {

@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { CairnError } from '../../../src/base/errors.js';
 import { Http1Stream } from '../../../src/platform/grpc/http1-stream.js';
-import { JsonSplitter } from '../../../src/platform/grpc/json-splitter.js';
+import { JsonMessageSplitter } from '../../../src/platform/grpc/json-splitter.js';
 import type { GrpcLimits } from '../../../src/platform/grpc/limits.js';
 import { NodeGrpc } from '../../../src/platform/grpc/node-grpc.js';
 import { GRPC_CODES, type JsonCall } from '../../../src/ports/grpc.js';
@@ -60,7 +60,7 @@ test('JSON objects are found in chunks of any size', () => {
   const objects = ['{}', String.raw`{"a":"}\"{","b":"\\"}`, '{\n "a": [{"b": {}}]\n}'];
   const body = Buffer.from(` ${objects[0]}${objects[1]}\r\n${objects[2]}\n`);
   for (let size = 1; size <= body.length; size++) {
-    const splitter = new JsonSplitter();
+    const splitter = new JsonMessageSplitter();
     const found: string[] = [];
     for (let at = 0; at < body.length; at += size) {
       splitter.push(body.subarray(at, at + size));

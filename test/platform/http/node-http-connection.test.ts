@@ -6,7 +6,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Prng } from '../../../sim/prng.js';
 import { InputScheduler } from '../../../src/platform/network/input-scheduler.js';
 import { NodeHttpConnection } from '../../../src/platform/http/node-http-connection.js';
-import { Router } from '../../../src/platform/http/router.js';
+import { HttpRouter } from '../../../src/platform/http/router.js';
 import type { RouteHandler } from '../../../src/ports/http.js';
 import { echo, get } from '../../ports/http-conformance.js';
 
@@ -23,7 +23,7 @@ function connect(handler: RouteHandler = echo, isRead = true) {
     },
   });
   const input = new InputScheduler(() => 0);
-  const router = new Router([{ method: 'any', pattern: '/*', handler }]);
+  const router = new HttpRouter([{ method: 'any', pattern: '/*', handler }]);
   const connection = new NodeHttpConnection(socket as Socket, router, input);
   function send(text: string, flushes = true): void {
     connection.receive(Buffer.from(text), text.length);

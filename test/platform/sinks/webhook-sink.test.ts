@@ -7,7 +7,7 @@ import net from 'node:net';
 import { test } from 'node:test';
 import { Webhook } from 'standardwebhooks';
 import { localPort } from '../../../bench/runner/loopback.js';
-import { MAX_RETRY_AFTER_MS, retryAfterMs } from '../../../src/platform/sinks/webhook-sink.js';
+import { MAX_RETRY_AFTER_MS, parseRetryAfter } from '../../../src/platform/sinks/webhook-sink.js';
 import { SINK_TIMEOUT_MS, type WebhookSpec } from '../../../src/ports/sink.js';
 import { read } from '../../docs/pages.js';
 import { afterwards, until } from '../../integration/data-directory.js';
@@ -123,7 +123,7 @@ test('only 2xx is a success, no redirect is followed, and only 410 is gone', asy
 
 test("Retry-After is seconds or a date by the receiver's clock, and at most an hour", () => {
   const nowMs = Date.parse('2026-11-06T08:49:00Z');
-  const pauseMs = (text: string, date?: string): number | null => retryAfterMs(text, date, nowMs);
+  const pauseMs = (text: string, date?: string): number | null => parseRetryAfter(text, date, nowMs);
   for (const date of ['Fri, 06 Nov 2026 08:49:37 GMT', 'Friday, 06-Nov-26 08:49:37 GMT', 'Fri Nov  6 08:49:37 2026']) {
     assert.deepEqual([pauseMs(date), pauseMs(date, 'Fri, 06 Nov 2026 08:49:30 GMT')], [37_000, 7000], date);
   }

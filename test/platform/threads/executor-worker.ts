@@ -1,6 +1,6 @@
 import { threadId } from 'node:worker_threads';
 import { CairnError, CorruptionError } from '../../../src/base/errors.js';
-import { answerOf, type JobAnswer } from '../../../src/platform/threads/job-errors.js';
+import { jobAnswerOf, type JobAnswer } from '../../../src/platform/threads/job-errors.js';
 import { DiskError } from '../../../src/ports/disk.js';
 
 /** The worker of piscina-executor.test.ts. */
@@ -16,11 +16,11 @@ export type TestJobs = {
 type Task<Name extends keyof TestJobs> = { readonly input: TestJobs[Name]['input'] };
 
 export function echo({ input }: Task<'echo'>): JobAnswer {
-  return answerOf(() => input);
+  return jobAnswerOf(() => input);
 }
 
 export function append({ input }: Task<'append'>): JobAnswer {
-  return answerOf(() => {
+  return jobAnswerOf(() => {
     const words = new Int32Array(input.shared);
     Atomics.wait(words, 0, 0);
     words[1 + Atomics.add(words, 1, 1) + 1] = input.number;
@@ -29,7 +29,7 @@ export function append({ input }: Task<'append'>): JobAnswer {
 }
 
 export function fail({ input }: Task<'fail'>): JobAnswer {
-  return answerOf(() => {
+  return jobAnswerOf(() => {
     if (input === 'disk') throw new DiskError('ENOSPC', 'write', '/data/a: b.sst');
     if (input === 'corruption') throw new CorruptionError('table 7', 'a checksum', 'another');
     if (input === 'cairn') throw new CairnError('too_large', 'a message');
@@ -38,7 +38,7 @@ export function fail({ input }: Task<'fail'>): JobAnswer {
 }
 
 export function thread(_task: Task<'thread'>): JobAnswer {
-  return answerOf(() => threadId);
+  return jobAnswerOf(() => threadId);
 }
 
 export function die(_task: Task<'die'>): JobAnswer {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Router } from '../../../src/plugins/runtime/router.js';
+import { PluginRouter } from '../../../src/plugins/runtime/router.js';
 
 const handler = (): null => null;
 
-function routerOf(...routes: readonly string[]): Router {
-  const router = new Router();
+function routerOf(...routes: readonly string[]): PluginRouter {
+  const router = new PluginRouter();
   for (const route of routes) router.add(route.split(' ')[0], route.split(' ')[1], handler);
   return router;
 }
@@ -59,6 +59,6 @@ test('a route that is wrong or can never be called is refused, with the cause', 
   for (const [route, message] of refusals) {
     assert.throws(() => routerOf('GET /users/:id', route), { name: 'TypeError', message }, route);
   }
-  assert.throws(() => new Router().add('GET', '/a', {}), /a function that handles GET \/a, found an object/);
+  assert.throws(() => new PluginRouter().add('GET', '/a', {}), /a function that handles GET \/a, found an object/);
   assert.throws(() => routerOf(...Array.from({ length: 257 }, (_, i) => `GET /${i}`)), /at most 256 routes/);
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { keyName, type KeyId } from '../../../src/base/key-id.js';
+import { keyIdText, type KeyId } from '../../../src/base/key-id.js';
 import { SILENT_LOGGER, type Logger } from '../../../src/base/logger.js';
 import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
 import { Prng } from '../../../sim/prng.js';
@@ -18,7 +18,7 @@ import { PARTITIONS, writeOldDirectory } from './format-1/old-directory.js';
 import { SimNode } from './sim-node.js';
 
 const [A, B, C] = [testKey(1), testKey(2), testKey(3)];
-const [a, b, c] = [keyName(A.id), keyName(B.id), keyName(C.id)];
+const [a, b, c] = [keyIdText(A.id), keyIdText(B.id), keyIdText(C.id)];
 const MARK = 'marked';
 const KEY_COUNT = 24;
 const ROUND_MS = 100;
@@ -75,7 +75,7 @@ function filesWith(disk: SimDisk, bytes: string | Buffer): string[] {
 
 /** Each envelope begins with them. */
 function idBytes(id: KeyId): Buffer {
-  return Buffer.from(keyName(id), 'hex');
+  return Buffer.from(keyIdText(id), 'hex');
 }
 
 /** Also after a power loss at this moment. */
@@ -307,7 +307,7 @@ test('Rule no-plain-byte-stays: after any crash the listed keys open the directo
   assert.ok(images.length > 15);
   for (const [seed, image] of images.entries()) {
     const machine = SimMachine.first(new Prng(seed)).next(new Prng(seed), image);
-    const listed = [B, A].filter(({ id }) => identityOn(machine).keysInUse!.includes(keyName(id)));
+    const listed = [B, A].filter(({ id }) => identityOn(machine).keysInUse!.includes(keyIdText(id)));
     for (const { id } of [B, A].filter((key) => !listed.includes(key))) assertGone(machine, idBytes(id));
     const node = await machine.scheduler.run(open(machine, keys(listed[0]!, ...listed.slice(1))));
     await node.run(rotated(node));

@@ -7,7 +7,7 @@ import { changesName, LEASE, MARKER, partName } from '../../../src/streams/backu
 import { markerAtHead, ownerOf } from '../../../src/streams/backup/ownership.js';
 import { PastState } from '../../../src/streams/backup/restore/past-state.js';
 import { planRestore } from '../../../src/streams/backup/restore/restore-plan.js';
-import { keyName } from '../../../src/base/key-id.js';
+import { keyIdText } from '../../../src/base/key-id.js';
 import { Prng } from '../../../sim/prng.js';
 import { NO_KEYS, type KeyList } from '../../../src/encoding/codec/encryption-keys.js';
 import { NodeClock } from '../../../src/platform/node-clock.js';
@@ -23,7 +23,7 @@ import { drawSwarm } from '../../../sim/cluster/swarm.js';
 
 const LIMIT_MS = 60_000;
 const KEY = testKey(1);
-const ID = keyName(KEY.id);
+const ID = keyIdText(KEY.id);
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 86_400_000 };
 
 /** Three nodes. Only their backups get the keys, so that a test can take them away without a restart. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createDecipheriv, hkdfSync } from 'node:crypto';
 import { afterEach, test } from 'node:test';
 import { CorruptionError } from '../../../src/base/errors.js';
-import { keyName, PLAIN } from '../../../src/base/key-id.js';
+import { keyIdText, PLAIN } from '../../../src/base/key-id.js';
 import { MUTATIONS, plantMutations } from '../../../src/base/mutations.js';
 import type { DirectoryKeys } from '../../../src/encoding/codec/keyring.js';
 import { segmentPath } from '../../../src/storage/log/file-names.js';
@@ -83,14 +83,15 @@ function forge(world: World, { logId }: Log, recordAt: number, offset: number): 
 }
 
 function change(from: DirectoryKeys, to: DirectoryKeys): string {
-  const name = ({ writingId }: DirectoryKeys): string => (writingId === PLAIN ? 'plain' : `key ${keyName(writingId)}`);
+  const name = ({ writingId }: DirectoryKeys): string =>
+    writingId === PLAIN ? 'plain' : `key ${keyIdText(writingId)}`;
   return `from ${name(from)} to ${name(to)}`;
 }
 
 test('a record is decrypted as FORMAT.md says', async () => {
   const world = await unstated(2, 100, { keys: UNDER_A });
   const file = Buffer.from(readFile(world.disk, SEGMENT_1));
-  assert.deepEqual([file.readUInt32LE(48), file.toString('hex', 52, 56)], [3, keyName(A.id)]);
+  assert.deepEqual([file.readUInt32LE(48), file.toString('hex', 52, 56)], [3, keyIdText(A.id)]);
   const record = file.subarray(1024, 1024 + 48 + file.readUInt32LE(1024 + 8));
   const key = Buffer.from(hkdfSync('sha256', A.secret, UNDER_A.incarnation, 'cairn log 1', 32));
   const decipher = createDecipheriv('aes-256-gcm', key, record.subarray(52, 64));
@@ -140,9 +141,9 @@ test('Rule wrong-key-is-not-damage: a start without the key of a segment names i
   const before = files(world);
   for (const isRepairable of [false, true]) {
     for (const [keys, expected] of [
-      [directoryKeys('plain'), `expected key ${keyName(A.id)}, found no key`],
-      [directoryKeys(B), `expected key ${keyName(A.id)}, found key ${keyName(B.id)}`],
-      [directoryKeys(A), `expected key ${keyName(B.id)}, found key ${keyName(A.id)}`],
+      [directoryKeys('plain'), `expected key ${keyIdText(A.id)}, found no key`],
+      [directoryKeys(B), `expected key ${keyIdText(A.id)}, found key ${keyIdText(B.id)}`],
+      [directoryKeys(A), `expected key ${keyIdText(B.id)}, found key ${keyIdText(A.id)}`],
     ] as const) {
       const refusal = { code: 'configuration', message: new RegExp(expected) };
       assert.throws(() => world.start({ keys, isRepairable }), refusal);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type KeyId, keyName, PLAIN, readKeyId } from '../../../src/base/key-id.js';
+import { type KeyId, keyIdText, PLAIN, readKeyId } from '../../../src/base/key-id.js';
 import type { Prng } from '../../../sim/prng.js';
 import { RECORD_ALIGNMENT_BYTES, RECORD_HEADER_BYTES } from '../../../src/storage/log/format.js';
 import type { Log } from '../../../src/storage/log/log.js';
@@ -27,6 +27,6 @@ export function keysOnDisk(disk: SimDisk): Set<KeyId> {
 export function assertKeysAreKnown(log: Log, disk: SimDisk, prng: Prng): void {
   const { bytesByKey } = log;
   for (const id of keysOnDisk(disk.crashImage(prng, { shortTransferProbability: 0 }))) {
-    assert.ok(bytesByKey.has(id), `the disk has bytes under ${keyName(id)}, which the log does not name`);
+    assert.ok(bytesByKey.has(id), `the disk has bytes under ${keyIdText(id)}, which the log does not name`);
   }
 }

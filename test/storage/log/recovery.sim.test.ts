@@ -8,7 +8,7 @@ import {
   RECORD_HEADER_BYTES,
   RECORD_MAGIC,
   recordBodyBytes,
-  writeRecordHeader,
+  writeLogRecordHeader,
 } from '../../../src/storage/log/format.js';
 import { type LogRecoverySink, recoverSegments } from '../../../src/storage/log/recovery.js';
 import { DiskError } from '../../../src/ports/disk.js';
@@ -178,7 +178,7 @@ test('Rule torn-tail-or-corruption: a record that a user forged without the log 
   let end = 512;
   while (recordBodyBytes(bytes, end) > 0) end += 512;
   const at = end + 1024;
-  writeRecordHeader(bytes, at, RECORD_MAGIC, 0, 0, 2, at, 2 ** 52);
+  writeLogRecordHeader(bytes, at, RECORD_MAGIC, 0, 0, 2, at, 2 ** 52);
   finishRecord(bytes, at, at, checksumSeed(new Uint8Array(16)));
   writeFile(world.disk, SEGMENT_2, bytes);
   const life = world.start();

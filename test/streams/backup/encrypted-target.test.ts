@@ -5,7 +5,7 @@ import { EncryptedTarget, PIECE_BYTES } from '../../../src/streams/backup/encryp
 import { LEASE, MARKER } from '../../../src/streams/backup/format/names.js';
 import { claim, ownerIn, refuseOtherFiles } from '../../../src/streams/backup/ownership.js';
 import { SettingsCopier } from '../../../src/streams/backup/write/settings-copier.js';
-import { keyName, PLAIN } from '../../../src/base/key-id.js';
+import { keyIdText, PLAIN } from '../../../src/base/key-id.js';
 import { ENVELOPE_BYTES } from '../../../src/encoding/codec/cipher.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
 import type { Clock } from '../../../src/ports/clock.js';
@@ -14,7 +14,7 @@ import { MemoryTarget } from '../../../sim/ports/memory-target.js';
 
 const KEY = testKey(1);
 const OWNER = { clusterId: 'c1', id: 'b1', keyId: KEY.id };
-const HEAD = `{"version":2,"encryption":"aes-256-gcm","key":"${keyName(KEY.id)}","clusterId":"c1","id":"b1"}\n`;
+const HEAD = `{"version":2,"encryption":"aes-256-gcm","key":"${keyIdText(KEY.id)}","clusterId":"c1","id":"b1"}\n`;
 const NAME = 'settings/0000000000000001.json';
 const STORED_PIECE_BYTES = PIECE_BYTES + ENVELOPE_BYTES;
 
@@ -106,7 +106,7 @@ test('a target keeps its key, also when it has lost its marker', async () => {
     const [own, other] = [first, second].map((keyId) => ({ ...OWNER, keyId }));
     const refusal = {
       code: 'backup_refused',
-      message: new RegExp(`cannot change; continue with --key ${keyName(first)}`),
+      message: new RegExp(`cannot change; continue with --key ${keyIdText(first)}`),
     };
     await refuseOtherFiles(stored, other!);
     await claim(stored, own!);

@@ -14,7 +14,7 @@ import type { CairnError } from '../../../src/base/errors.js';
 import { FEATURE_VERSIONS, featuresOf, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { SettingDefinition, Versioned } from '../../../src/replication/cluster/settings.js';
 import { CopiedSettings } from '../../../src/streams/mirror/copied-settings.js';
-import { rulesOf } from '../../../src/database/schemas/prefix-rule.js';
+import { prefixRulesOf } from '../../../src/database/schemas/prefix-rule.js';
 import { withIndex, withoutIndex, withSchema, type SchemaSet } from '../../../src/database/schemas/schema-set.js';
 
 const NOW_MS = Date.UTC(2026, 0, 1);
@@ -279,7 +279,7 @@ test('the versions of schemas are those of the source, and go on rising after a 
 
 test('a schema of another source replaces a compiled one with the same version', () => {
   const schema = { prefix: '', version: 1, mode: 'enforce', schema: 'true' } as const;
-  assert.equal(rulesOf([{ ...schema, schema: 'false' }], rulesOf([schema]))[0]!.source.schema, 'false');
+  assert.equal(prefixRulesOf([{ ...schema, schema: 'false' }], prefixRulesOf([schema]))[0]!.source.schema, 'false');
 });
 
 test('text that is no export is refused as a whole, and the error shows none of it', async () => {

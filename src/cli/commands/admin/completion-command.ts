@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { complete, matching, wordsOf, type Candidate } from './completion/candidates.js';
+import { complete, startingWith, wordsOf, type Candidate } from './completion/candidates.js';
 import { SCRIPTS, type Shell } from './completion/scripts.js';
 import { write, type Terminal } from '../../terminal/output.js';
 import { readContexts } from '../../connect/contexts.js';
@@ -41,7 +41,7 @@ async function answer(terminal: Terminal, line: string, build: Build): Promise<s
   let found = complete(program, words, contexts);
   if (found === 'zones') {
     const { zoneCandidates } = await import('./completion/zones.js');
-    found = matching(await zoneCandidates(words.slice(0, -1), terminal, build), words.at(-1)!);
+    found = startingWith(await zoneCandidates(words.slice(0, -1), terminal, build), words.at(-1)!);
   }
   if (typeof found === 'string') return `${found}\n`;
   const lines = found.map(({ word, description }) => `${word}\t${description.replaceAll(/\s+/g, ' ')}\n`);

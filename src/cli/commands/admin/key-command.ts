@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import type { EncryptionProgress } from '../../../base/cluster-json.js';
-import { keyName, parseKeyName, PLAIN } from '../../../base/key-id.js';
+import { keyIdText, parseKeyName, PLAIN } from '../../../base/key-id.js';
 import { KEY_BYTES, keyLine, masterKey } from '../../../encoding/codec/encryption-keys.js';
 import { readKeyFile } from '../../../platform/secrets/read-keys.js';
 import { encryptionProgress } from '../../../server/api/management/encryption-progress.js';
@@ -56,13 +56,13 @@ async function printNewKey(terminal: Terminal): Promise<void> {
   let key = masterKey(randomBytes(KEY_BYTES));
   while (key.id === PLAIN) key = masterKey(randomBytes(KEY_BYTES));
   await write(terminal, `${keyLine(key)}\n`);
-  say(terminal, `The id of this key is ${keyName(key.id)}. Keep a copy of the key: without it the data is lost.`);
+  say(terminal, `The id of this key is ${keyIdText(key.id)}. Keep a copy of the key: without it the data is lost.`);
 }
 
 async function listKeys(terminal: Terminal, file: string, { output }: OutputOptions): Promise<void> {
   const { writingId, keys } = await readKeyFile(file, 'key file', (text) => warn(terminal, text)).catch(throwAsUsage);
   const ids = new Set([writingId, ...keys.map(({ id }) => id)]);
-  const items = [...ids].map((id) => ({ key: keyName(id), writes: id === writingId }));
+  const items = [...ids].map((id) => ({ key: keyIdText(id), writes: id === writingId }));
   const rows = items.map(({ key, writes }) => [key, writes ? 'writes and reads' : 'reads']);
   await writeRows(terminal, output, { items }, ['KEY', 'USE'], rows, items.map(({ key }) => `${key}\n`).join(''));
 }

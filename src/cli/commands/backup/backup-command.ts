@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { clockStepsIn } from '../../../streams/backup/restore/past-settings.js';
 import { bytesIn, listBackup } from '../../../streams/backup/format/names.js';
 import { DEFAULT_KEEP, parseKeep, prune, pruningMs } from '../../../streams/backup/write/retention.js';
-import { keyName, PLAIN } from '../../../base/key-id.js';
+import { keyIdText, PLAIN } from '../../../base/key-id.js';
 import { revisionToMs } from '../../../base/times.js';
 import { addOpenOptions, openBackup, type OpenOptions } from './backup-target.js';
 import { addClusterBackup } from './cluster-backup.js';
@@ -66,7 +66,7 @@ async function list(terminal: Terminal, name: string, options: ListOptions): Pro
     return { time: timeOf(revision, clockSteps), revision, whole: isComplete, bytes: bytesIn(parts) };
   });
   if (options.output === 'json') {
-    const key = keyId === PLAIN ? undefined : keyName(keyId);
+    const key = keyId === PLAIN ? undefined : keyIdText(keyId);
     const answer = { clusterId, key, restorable, bases, changes: { files: changes.length, bytes: bytesIn(changes) } };
     return write(terminal, `${JSON.stringify(answer)}\n`);
   }
@@ -78,7 +78,7 @@ async function list(terminal: Terminal, name: string, options: ListOptions): Pro
   await write(terminal, table(['RESTORABLE FROM', 'TO'], spanRows));
   await write(terminal, `\n${table(['BASE', 'REVISION', 'SIZE', ''], fullRows)}`);
   await write(terminal, `\n${changes.length} files of changes, ${sizeText(bytesIn(changes))}\n`);
-  if (keyId !== PLAIN) await write(terminal, `encrypted with key ${keyName(keyId)}\n`);
+  if (keyId !== PLAIN) await write(terminal, `encrypted with key ${keyIdText(keyId)}\n`);
   if (spans.length === 0) say(terminal, 'nothing can be restored yet: no full backup is complete');
 }
 

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { Option, type Command } from 'commander';
-import { keyName, type KeyId } from '../../../base/key-id.js';
+import { keyIdText, type KeyId } from '../../../base/key-id.js';
 import type { KeyList, MasterKey } from '../../../encoding/codec/encryption-keys.js';
 import { readKeys } from '../../../platform/secrets/read-keys.js';
 import { EncryptedTarget } from '../../../streams/backup/encrypted-target.js';
@@ -131,8 +131,8 @@ function keyOfBackup(address: string, keyId: KeyId, given: KeyList | undefined):
   const keys = given?.keys ?? [];
   const key = keys.find(({ id }) => id === keyId);
   if (key !== undefined) return key;
-  const ids = keys.map(({ id }) => keyName(id)).join(', ');
+  const ids = keys.map(({ id }) => keyIdText(id)).join(', ');
   const found = keys.length === 0 ? 'no key' : `${keys.length === 1 ? 'key' : 'keys'} ${ids}`;
   const remedy = 'give it with --key-file or --key-command';
-  throw new UsageError(`${address} is encrypted: expected key ${keyName(keyId)}, found ${found}; ${remedy}`);
+  throw new UsageError(`${address} is encrypted: expected key ${keyIdText(keyId)}, found ${found}; ${remedy}`);
 }

@@ -7,7 +7,7 @@ import { UsageError } from '../../exit-code.js';
 import { momentOption, pastMoment, type Moment } from '../../input/moment-option.js';
 import { addPrintedKeyOptions, ttlOption } from '../../input/key-argument.js';
 import type { Terminal } from '../../terminal/output.js';
-import { restoreKey, type RestoreKeyOptions } from './restore-key.js';
+import { runRestoreKey, type RestoreKeyOptions } from './restore-key.js';
 import { restorePrefix } from './restore-prefix.js';
 
 type Options = Omit<RestoreKeyOptions, 'at'> &
@@ -140,7 +140,7 @@ async function runRestore(terminal: Terminal, name: string, { at, to, ...options
     refuse(options, [...FOR_BACKUPS, 'dryRun', 'yes'], '--at, which restores a key');
     if (!options.schemas) throw new UsageError('--no-schemas cannot be used with --at, which restores a key');
     if (!options.indexes) throw new UsageError('--no-indexes cannot be used with --at, which restores a key');
-    await restoreKey(terminal, name, { ...options, at });
+    await runRestoreKey(terminal, name, { ...options, at });
     return;
   }
   if (to === undefined) {

@@ -9,7 +9,7 @@ import type { PastItem } from '../../../streams/backup/format/file-reader.js';
 import type { Difference } from '../../../streams/backup/restore/differences.js';
 import { missingRight, UsageError } from '../../exit-code.js';
 import type { Terminal } from '../../terminal/output.js';
-import { quoted } from '../etcd/import/target.js';
+import { quotedKey } from '../etcd/import/target.js';
 import { Spool } from '../transfer/spool.js';
 import { isSameContent, isSameValue, KeyCount } from './conditional-writes.js';
 import { LockFilter } from './lock-filter.js';
@@ -17,7 +17,7 @@ import { revisionNow } from './present-keys.js';
 import { report, sayIfNoKeys, sayKeys } from './restore-report.js';
 import type { SettingsOptions } from './restore-settings.js';
 import { writeCompared } from './write-compared.js';
-import { bytesOf } from './write-past.js';
+import { differenceBytes } from './write-past.js';
 
 export interface IntoOptions {
   readonly into?: string;
@@ -63,10 +63,10 @@ export async function restoreInto(
     for await (const page of copiesOf(source, options, expired)) {
       for (const copy of await locks.withoutLocks(await Promise.all(page.map(compare)))) {
         const { key } = copy.past;
-        if (!covers(writable, key)) obstacle ??= missingRight('write', `write the key ${quoted(key)}`);
+        if (!covers(writable, key)) obstacle ??= missingRight('write', `write the key ${quotedKey(key)}`);
         if (obstacle !== null && !isDry) throw obstacle;
         total++;
-        await copies.add(copy, bytesOf(copy));
+        await copies.add(copy, differenceBytes(copy));
       }
     }
     if ((await countTarget()) > present) throw occupied(into);
@@ -99,7 +99,7 @@ async function* copiesOf(
       }
       const key = Buffer.concat([head, original.subarray(prefixBytes)]);
       if (key.length > MAX_USER_KEY_BYTES) {
-        const problem = `the copy of ${quoted(original)} would have a key of ${key.length} bytes`;
+        const problem = `the copy of ${quotedKey(original)} would have a key of ${key.length} bytes`;
         throw new UsageError(`${problem}, and the limit is ${MAX_USER_KEY_BYTES}; pass a shorter prefix with --into`);
       }
       const expiresAt = ttl === undefined ? value.expiresAt : ttl > 0 && new Date(nowMs + ttl * 1000);

@@ -2,7 +2,7 @@ import { revisionOf, type Moment } from '../../input/moment-option.js';
 import type { CairnClient, PutRawOptions, RawEntry } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
-import { keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { say, timeOf, writeRecord, type Terminal } from '../../terminal/output.js';
 import { isSameValue } from './conditional-writes.js';
 import { LockFilter } from './lock-filter.js';
@@ -14,8 +14,8 @@ export type RestoreKeyOptions = PrintedKeyOptions & {
 };
 
 /** Writes the value that a key had at `options.at` again. */
-export async function restoreKey(terminal: Terminal, text: string, options: RestoreKeyOptions): Promise<void> {
-  const key = keyOf(text, options);
+export async function runRestoreKey(terminal: Terminal, text: string, options: RestoreKeyOptions): Promise<void> {
+  const key = keyArgument(text, options);
   const name = JSON.stringify(text);
   const { revision, message } = await withClient(options, async (client) => {
     const at = revisionOf(options.at);

@@ -16,7 +16,7 @@ import { HistoryGoneError, type CairnClient } from '../../../client/index.js';
 import { KeyCount } from './conditional-writes.js';
 import { presentKeys, revisionNow } from './present-keys.js';
 import { report, sayChanges, sayIfNoKeys, sayKeys } from './restore-report.js';
-import { bytesOf, type Written } from './write-past.js';
+import { differenceBytes, type Written } from './write-past.js';
 import { commandName } from '../../command-name.js';
 import { withClient } from '../../connect/connection.js';
 import type { SettingsOptions } from './restore-settings.js';
@@ -142,7 +142,7 @@ class PrefixRestore {
             if (dryRun !== true) throw this.obstacle;
           }
           this.#differing++;
-          await this.#differences.add(difference, bytesOf(difference));
+          await this.#differences.add(difference, differenceBytes(difference));
         }
       }
     } finally {

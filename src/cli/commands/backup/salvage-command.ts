@@ -3,7 +3,7 @@ import path from 'node:path';
 import type { Command } from 'commander';
 import { makePrivateDirectory } from '../../../platform/disk/user-files.js';
 import { CairnError } from '../../../base/errors.js';
-import { keyName, parseKeyName, PLAIN } from '../../../base/key-id.js';
+import { keyIdText, parseKeyName, PLAIN } from '../../../base/key-id.js';
 import { NO_KEYS, type KeyList, type MasterKey } from '../../../encoding/codec/encryption-keys.js';
 import { GzipCompressor } from '../../../platform/backup/compressor.js';
 import { FolderTarget } from '../../../platform/backup/folder-target.js';
@@ -129,7 +129,7 @@ async function salvage(terminal: Terminal, address: string, options: SalvageOpti
       keepsOutdated: options.keepOutdated === true,
       onProgress: (count) => progress.update(count),
     });
-    return { target: targetText(store), ...(key && { key: keyName(key.id) }), ...report };
+    return { target: targetText(store), ...(key && { key: keyIdText(key.id) }), ...report };
   } finally {
     progress.stop();
   }

@@ -84,7 +84,7 @@ export async function writeDifferences(
       }
       const operation = operationOf(mustCopy ? copyOf(difference.past) : difference.past);
       if (!isPlain) writes.expect(operation, difference.nowRevision);
-      const room = sender.add({ number, operation, bytes: bytesOf(difference) });
+      const room = sender.add({ number, operation, bytes: differenceBytes(difference) });
       if (room !== null) await room;
       if (sender.isStopped) break;
     }
@@ -171,7 +171,7 @@ function operationOf({ key, value }: PastItem): BatchOperation {
 
 async function* nothing(): AsyncGenerator<never> {}
 
-export function bytesOf({ past: { key, value } }: Difference): number {
+export function differenceBytes({ past: { key, value } }: Difference): number {
   return key.length + (value?.bytes.length ?? 0) + KEY_BYTES;
 }
 

@@ -4,7 +4,7 @@ import { withClient } from '../../connect/connection.js';
 import { UsageError } from '../../exit-code.js';
 import { writeRecord, type Terminal } from '../../terminal/output.js';
 import { withSelection } from './query-options.js';
-import { addKeysOptions, keysOf, type KeysOptions } from './range-command.js';
+import { addKeysOptions, selectKeys, type KeysOptions } from './range-command.js';
 
 type Options = KeysOptions & OutputOptions;
 
@@ -36,7 +36,7 @@ async function runCount(
     writeRecord(terminal, options.output, { count, revision });
   if (filter === undefined) {
     return print(
-      await withClient(options, async (client) => client.count(await keysOf(terminal, client, prefix, options))),
+      await withClient(options, async (client) => client.count(await selectKeys(terminal, client, prefix, options))),
     );
   }
   if (options.startKey !== undefined || options.endKey !== undefined) {

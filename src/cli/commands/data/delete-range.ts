@@ -6,7 +6,7 @@ import { keyCell, say, writeRecord, type Terminal } from '../../terminal/output.
 import { startProgress } from '../../terminal/progress.js';
 
 /** Counts the keys with a prefix, asks for confirmation, and deletes the counted keys. */
-export async function deleteRange(
+export async function runDeleteRange(
   terminal: Terminal,
   prefix: Uint8Array,
   options: ConnectionOptions & OutputOptions & { readonly yes?: true; readonly dryRun?: true },

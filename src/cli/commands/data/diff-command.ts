@@ -6,8 +6,8 @@ import type { CairnClient, RawEntry, RawKeyVersion } from '../../../client/index
 import { JsonText } from '../../../encoding/json/json-text.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
-import { pastMoment, readAt, revisionOf, type Moment } from '../../input/moment-option.js';
-import { addKeyOptions, keyOf, type KeyOptions } from '../../input/key-argument.js';
+import { pastMoment, resolveMoment, revisionOf, type Moment } from '../../input/moment-option.js';
+import { addKeyOptions, keyArgument, type KeyOptions } from '../../input/key-argument.js';
 import { nothingSince } from './log-command.js';
 import { colour, printable, say, textOf, timeOf, valueCell, write, type Terminal } from '../../terminal/output.js';
 
@@ -52,7 +52,7 @@ async function runDiff(
   second: string | undefined,
   options: KeyOptions,
 ): Promise<void> {
-  const key = keyOf(text, options);
+  const key = keyArgument(text, options);
   const moments = [first, second].flatMap((moment) => (moment === undefined ? [] : pastMoment(moment)));
   const [before, after] = await withClient(options, async (client) => {
     if (moments.length === 0) return lastChange(client, key, text);
@@ -101,7 +101,7 @@ async function stateAt(
   key: Uint8Array,
   moment: Moment | undefined,
 ): Promise<State> {
-  const entry = await client.getRaw(key, await readAt(terminal, moment, (at) => client.getRaw(key, { at })));
+  const entry = await client.getRaw(key, await resolveMoment(terminal, moment, (at) => client.getRaw(key, { at })));
   return entry === null
     ? absent(`no key ${moment === undefined ? 'now' : timeOf(revisionOf(moment))}`)
     : stateOf(entry);

@@ -22,7 +22,7 @@ type Flags = SelectionFlags & FilterFlags & { readonly ttl?: number; readonly ke
 type Send = (options: Partial<PatchManyOptions>) => Promise<FilteredWriteResult>;
 
 /** Deletes the matching keys if `patch` is null. */
-export async function writeByFilter(
+export async function runFilteredWrite(
   terminal: Terminal,
   prefix: string,
   patch: Buffer | null,

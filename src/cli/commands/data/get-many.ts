@@ -2,8 +2,8 @@
 
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
-import { keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
-import { readAt, type Moment } from '../../input/moment-option.js';
+import { keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { resolveMoment, type Moment } from '../../input/moment-option.js';
 import { entryLine, write, type Terminal } from '../../terminal/output.js';
 import { rawValue } from '../../terminal/raw-lines.js';
 import { printValueTable } from './value-table.js';
@@ -16,9 +16,9 @@ export async function runGetMany(terminal: Terminal, texts: readonly string[], o
   if (options.ttl === true) {
     throw new UsageError(`--ttl takes one key, not ${texts.length}. Without --ttl, the output has each expiry`);
   }
-  const keys = texts.map((text) => keyOf(text, options));
+  const keys = texts.map((text) => keyArgument(text, options));
   const entries = await withClient(options, async (client) =>
-    client.getManyRaw(keys, await readAt(terminal, options.at, (at) => client.getManyRaw(keys, { at }))),
+    client.getManyRaw(keys, await resolveMoment(terminal, options.at, (at) => client.getManyRaw(keys, { at }))),
   );
   const items = entries.flatMap((entry, i) => (entry === null ? [] : { ...entry, keyBytes: keys[i]! }));
   if (options.output === 'table') await printValueTable(terminal, items, { showsExpiry: true });

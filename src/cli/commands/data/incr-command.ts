@@ -10,7 +10,7 @@ import { JsonText } from '../../../encoding/json/json-text.js';
 import { parsePointer, pointerTo } from '../../../encoding/json/pointer.js';
 import { withClient } from '../../connect/connection.js';
 import { asUsage, UsageError } from '../../exit-code.js';
-import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { positiveSeconds } from '../../input/numbers.js';
 import { writeRecord, type Terminal } from '../../terminal/output.js';
 
@@ -55,7 +55,7 @@ async function runIncrement(
   amount: string | undefined,
   options: Options,
 ): Promise<void> {
-  const key = keyOf(text, options);
+  const key = keyArgument(text, options);
   const counter = { key, steps: stepsOf(options.path ?? ''), by: amountOf(amount ?? '1'), ttl: options.ttl };
   const result = await withClient(options, (client) => add(client, counter)).catch((error: unknown) => {
     throw withNameOf(error, () => JSON.stringify(text));

@@ -9,8 +9,8 @@ import { withClient } from '../../connect/connection.js';
 import { NotFoundError, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { QUOTING_HINT, readAll, sourceName } from '../../input/input.js';
-import { momentOption, readAt } from '../../input/moment-option.js';
-import { addPrintedKeyOptions, keyOf, ttlOption, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { momentOption, resolveMoment } from '../../input/moment-option.js';
+import { addPrintedKeyOptions, keyArgument, ttlOption, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { positiveSeconds, wholeNumber } from '../../input/numbers.js';
 import {
   entryLine,
@@ -126,10 +126,10 @@ transaction. Exit code 1 when some keys were rejected, for example by a schema.`
       if (options.filter === undefined)
         throw new UsageError("--filter is required; pass --filter '{}' to patch all JSON values");
       const bytes = await patchBytes(terminal, first, options);
-      const { writeByFilter } = await import('./filtered-write.js');
+      const { runFilteredWrite } = await import('./filtered-write.js');
       const { patchArgument } = await import('../../input/filter-argument.js');
       // The patch stands beside a filter, so it has the same relaxed syntax.
-      return writeByFilter(terminal, options.prefix ?? '', patchArgument(bytes.toString()), options);
+      return runFilteredWrite(terminal, options.prefix ?? '', patchArgument(bytes.toString()), options);
     });
   addPrintedKeyOptions(patch);
 }
@@ -152,7 +152,7 @@ Examples:
 }
 
 async function runTouch(terminal: Terminal, text: string, options: TouchOptions): Promise<void> {
-  const key = keyOf(text, options);
+  const key = keyArgument(text, options);
   const { revision } = await withClient(options, (client) =>
     client.touch(key, { ...writeOptions(options), ttlSeconds: options.ttl }),
   );
@@ -184,13 +184,13 @@ Nodes keep old versions for 10 minutes, or as long as their --history-window say
       checkSelection('del', key, options);
       if (key !== undefined) return runDelete(terminal, key, options);
       if (options.filter !== undefined) {
-        const { writeByFilter } = await import('./filtered-write.js');
-        return writeByFilter(terminal, options.prefix ?? '', null, options);
+        const { runFilteredWrite } = await import('./filtered-write.js');
+        return runFilteredWrite(terminal, options.prefix ?? '', null, options);
       }
-      const given = options.prefix === undefined ? new Uint8Array(0) : keyOf(options.prefix, options);
+      const given = options.prefix === undefined ? new Uint8Array(0) : keyArgument(options.prefix, options);
       // Loads a library for the progress that other commands have no use for.
-      const { deleteRange } = await import('./delete-range.js');
-      return deleteRange(terminal, given, options);
+      const { runDeleteRange } = await import('./delete-range.js');
+      return runDeleteRange(terminal, given, options);
     });
   addPrintedKeyOptions(del);
 }
@@ -239,9 +239,9 @@ function writeOptions(options: ConditionOptions & { readonly ttl?: number }): Pa
 }
 
 async function runGet(terminal: Terminal, text: string, options: GetOptions): Promise<void> {
-  const key = keyOf(text, options);
+  const key = keyArgument(text, options);
   const entry = await withClient(options, async (client) =>
-    client.getRaw(key, await readAt(terminal, options.at, (at) => client.getRaw(key, { at }))),
+    client.getRaw(key, await resolveMoment(terminal, options.at, (at) => client.getRaw(key, { at }))),
   );
   if (entry === null) throw new NotFoundError(`key_not_found: there is nothing under ${JSON.stringify(text)}`);
   if (options.ttl === true) await writeTtl(terminal, key, entry, options.output);
@@ -275,7 +275,7 @@ async function writeTtl(
 }
 
 async function runPut(terminal: Terminal, text: string, value: string | undefined, options: PutOptions): Promise<void> {
-  const key = keyOf(text, options);
+  const key = keyArgument(text, options);
   if (options.string && options.contentType !== undefined)
     throw new UsageError('--string and --content-type cannot be combined');
   if (options.contentType === '') warn(terminal, '--content-type is empty, so the value is stored as JSON');
@@ -318,7 +318,7 @@ async function runPatch(
   patch: string | undefined,
   options: PatchCommandOptions,
 ): Promise<void> {
-  const key = keyOf(text, options);
+  const key = keyArgument(text, options);
   const bytes = await patchBytes(terminal, patch, options);
   const problem = jsonProblem(bytes, 0, bytes.length);
   if (problem !== null) throw new UsageError(notJsonText('patch', problem, patch));
@@ -375,7 +375,7 @@ function checkSelection(command: 'patch' | 'del', key: string | undefined, optio
 }
 
 async function runDelete(terminal: Terminal, text: string, options: ConditionOptions): Promise<void> {
-  const key = keyOf(text, options);
+  const key = keyArgument(text, options);
   const { deleted, revision } = await withClient(options, (client) => client.delete(key, writeOptions(options)));
   await writeRecord(terminal, options.output, { deleted, revision }, key);
 }

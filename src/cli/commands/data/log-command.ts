@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { RawKeyVersion } from '../../../client/index.js';
 import { withClient } from '../../connect/connection.js';
 import { NotFoundError } from '../../exit-code.js';
-import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { entryMembers, jsonObject, keyMembers, say, timeOf, valueCell, type Terminal } from '../../terminal/output.js';
 import { printLines, printTable } from '../../terminal/streamed-output.js';
@@ -34,7 +34,7 @@ Examples:
 }
 
 async function runLog(terminal: Terminal, text: string, options: Options): Promise<void> {
-  const key = keyOf(text, options);
+  const key = keyArgument(text, options);
   const { output, limit } = options;
   await withClient(options, async (client) => {
     let count = 0;

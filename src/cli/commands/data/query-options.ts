@@ -12,7 +12,7 @@ import { readFilter } from '../../input/filter-argument.js';
 import { momentOption, type Moment } from '../../input/moment-option.js';
 import { positiveSeconds } from '../../input/numbers.js';
 import { printable, warn, write, type OutputFormat, type Terminal } from '../../terminal/output.js';
-import { keysOf } from './range-command.js';
+import { selectKeys } from './range-command.js';
 
 export type SelectionFlags = ConnectionOptions &
   OutputOptions & {
@@ -55,7 +55,7 @@ export async function withSelection(
   const index = flags.anyIndex ?? flags.index;
   try {
     await withClient(flags, async (client) => {
-      const { at = 0 } = await keysOf(terminal, client, prefix, flags);
+      const { at = 0 } = await selectKeys(terminal, client, prefix, flags);
       const given = {
         ...(json && { filter: json }),
         ...(index !== undefined && { index }),

@@ -16,7 +16,7 @@ import {
 } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
-import { momentOption, readAt, type Moment } from '../../input/moment-option.js';
+import { momentOption, resolveMoment, type Moment } from '../../input/moment-option.js';
 import { repeated } from '../../input/repeated-flags.js';
 import { wholeNumber } from '../../input/numbers.js';
 import {
@@ -123,7 +123,7 @@ async function runList(terminal: Terminal, prefix: string | undefined, options: 
     reverse: reverse ?? false,
   };
   await withClient(options, async (client) => {
-    const keys = await keysOf(terminal, client, prefix, options);
+    const keys = await selectKeys(terminal, client, prefix, options);
     const entries =
       also.length === 0
         ? client.list({ ...keys, ...request })
@@ -155,7 +155,7 @@ export function addKeysOptions(command: Command): Command {
     .addOption(momentOption('--at', 'read the range as it was at an earlier time'));
 }
 
-export async function keysOf(
+export async function selectKeys(
   terminal: Terminal,
   client: CairnClient,
   prefix: string | undefined,
@@ -171,7 +171,7 @@ export async function keysOf(
   const probe = async (at: number): Promise<void> => {
     for await (const _ of client.rangeKeys({ ...keys, at, limit: 1 })) return;
   };
-  const selected = { ...keys, ...(await readAt(terminal, moment, probe)) };
+  const selected = { ...keys, ...(await resolveMoment(terminal, moment, probe)) };
   if (prefix?.includes('*') === true) await warnOfWildcard(terminal, client, prefix, selected);
   return selected;
 }
@@ -192,7 +192,7 @@ async function runRange(terminal: Terminal, prefix: string | undefined, options:
   const { limit, after, reverse, keysOnly = false, output } = options;
   await withClient(options, async (client) => {
     const range: RangeOptions = {
-      ...(await keysOf(terminal, client, prefix, options)),
+      ...(await selectKeys(terminal, client, prefix, options)),
       ...(limit === undefined ? {} : { limit }),
       reverse: reverse ?? false,
     };

@@ -15,7 +15,7 @@ import { onEndSignals } from '../../process/end-signals.js';
 import { EXIT_CODES, UsageError } from '../../exit-code.js';
 import { addConsistencyOptions } from '../../input/consistency-options.js';
 import { momentOption, pastMoment, revisionOf, type Moment } from '../../input/moment-option.js';
-import { addPrintedKeyOptions, keyOf, type PrintedKeyOptions } from '../../input/key-argument.js';
+import { addPrintedKeyOptions, keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js';
 import { seconds, wholeNumber } from '../../input/numbers.js';
 import {
   cell,
@@ -126,7 +126,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
   }
   if (key !== undefined && prefixes.length > 0) throw new UsageError('pass either a prefix or --key, not both');
   if (options.until !== undefined && 'timeMs' in options.until) requireStart(options, options.until.timeMs);
-  const prefix = prefixes.length === 0 ? '' : prefixes.map((each) => keyOf(each, options));
+  const prefix = prefixes.length === 0 ? '' : prefixes.map((each) => keyArgument(each, options));
   const ended = new AbortController();
   const forgetSignals = onEndSignals(
     ['SIGINT', 'SIGTERM'],
@@ -137,7 +137,7 @@ async function runWatch(terminal: Terminal, prefixes: readonly string[], options
   const filter = options.filter === undefined ? undefined : filterArgument(options.filter);
   if (filter !== undefined) warnOfFilter(terminal, filter.toString());
   const request: FilteredWatchOptions = {
-    ...(key === undefined ? { prefix } : { key: keyOf(key, options) }),
+    ...(key === undefined ? { prefix } : { key: keyArgument(key, options) }),
     filter,
     initial: options.initial ?? false,
     previous: options.previous ?? false,

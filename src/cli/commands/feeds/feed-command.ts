@@ -21,7 +21,7 @@ import { momentOption, type Moment } from '../../input/moment-option.js';
 import { wholeNumber } from '../../input/numbers.js';
 import { printable, timeOf, warn, write, writeOutcome, type Terminal } from '../../terminal/output.js';
 import { batchText, printFeed, printList, sinkText, type FeedAnswer } from './print-feeds.js';
-import { addSinkOptions, changesSink, hasSecret, sinkOf, type SinkOptions } from './sink-options.js';
+import { addSinkOptions, changesSink, mayHaveSecret, sinkOf, type SinkOptions } from './sink-options.js';
 
 type StartOptions = ManagementOptions & { readonly since?: Moment; readonly initial?: true };
 type SkipOptions = ManagementOptions & { readonly batch?: string };
@@ -196,7 +196,7 @@ async function update(terminal: Terminal, name: string, options: UpdateOptions):
 }
 
 function put(options: ManagementOptions, name: string, change: FeedChange): Promise<FeedAnswer> {
-  const port = { ...options, ...(change.sink && hasSecret(change.sink) && { hasPassword: true as const }) };
+  const port = { ...options, ...(change.sink && mayHaveSecret(change.sink) && { hasPassword: true as const }) };
   return callFeed(port, name, calls.putFeed(name, change));
 }
 

@@ -20,7 +20,7 @@ import {
   type Terminal,
 } from '../../terminal/output.js';
 import { membersOf } from '../transfer/import/json-members.js';
-import { addressOf } from './sink-options.js';
+import { sinkAddress } from './sink-options.js';
 
 export type FeedAnswer = Answer<StoredFeedJson>;
 
@@ -85,5 +85,7 @@ function batchKeysText({ keys, changes }: FailedBatchJson): string | undefined {
 
 export function sinkText(sink: ShownSinkJson): string {
   if (sink.type === 'nats') return `${sink.url} ${sink.subject}`;
-  return sink.type === 'files' && sink.endpoint !== undefined ? `${sink.address} at ${sink.endpoint}` : addressOf(sink);
+  return sink.type === 'files' && sink.endpoint !== undefined
+    ? `${sink.address} at ${sink.endpoint}`
+    : sinkAddress(sink);
 }

@@ -91,7 +91,7 @@ export function changesSink(options: SinkOptions): boolean {
  */
 export function sinkOf(terminal: Terminal, options: SinkOptions, stored?: ShownSinkJson): SinkJson {
   const named = namedAddress(terminal, options);
-  const address = named ?? (stored && addressOf(stored));
+  const address = named ?? (stored && sinkAddress(stored));
   if (address === undefined) throw new UsageError(`--to is required: ${FORMS}`);
   const kind = kindOf(address);
   refuseOptionsOfOthers(options, kind);
@@ -121,11 +121,11 @@ export function sinkOf(terminal: Terminal, options: SinkOptions, stored?: ShownS
 }
 
 /** Whether the request for this sink, or its answer, may have a secret. */
-export function hasSecret(sink: SinkJson): boolean {
+export function mayHaveSecret(sink: SinkJson): boolean {
   return sink.type !== 'files' || sink.secretAccessKey !== undefined;
 }
 
-export function addressOf(sink: ShownSinkJson): string {
+export function sinkAddress(sink: ShownSinkJson): string {
   return sink.type === 'files' ? sink.address : sink.url;
 }
 

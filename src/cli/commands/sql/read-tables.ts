@@ -4,7 +4,7 @@ import { exportPages, currentReadTimestamp } from '../../../client/bulk.js';
 import type { CairnClient } from '../../../client/index.js';
 import type { Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
-import { keysOf, type KeysOptions } from '../data/range-command.js';
+import { selectKeys, type KeysOptions } from '../data/range-command.js';
 import { linesOf } from '../transfer/export-command.js';
 import { throwTemporaryFileError } from '../transfer/spool.js';
 import { TableLines } from './table-lines.js';
@@ -32,7 +32,7 @@ export async function readTables(
   options: KeysOptions,
 ): Promise<TableFile[]> {
   const first = tables[0]!.prefix;
-  const past = await keysOf(terminal, client, first, options);
+  const past = await selectKeys(terminal, client, first, options);
   const at = past.at ?? (await currentReadTimestamp(client, first));
   const progress = startProgress(terminal, 'reading keys', 0);
   let count = 0;

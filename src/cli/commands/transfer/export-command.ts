@@ -9,7 +9,7 @@ import { beforeEndBySignal } from '../../process/end-signals.js';
 import { FileTarget } from './file-target.js';
 import { say, warn, write, type Terminal } from '../../terminal/output.js';
 import { startProgress } from '../../terminal/progress.js';
-import { addKeysOptions, itemLine, keysOf, type KeysOptions } from '../data/range-command.js';
+import { addKeysOptions, itemLine, selectKeys, type KeysOptions } from '../data/range-command.js';
 import { printCsv } from './table/export-table.js';
 
 const LINE_FEED = Buffer.from('\n');
@@ -56,7 +56,7 @@ async function runExport(terminal: Terminal, prefix: string | undefined, options
     warn(terminal, `${file} gets JSON lines despite its name; pass --format csv to write CSV`);
   }
   await withClient({ ...options, isStream: true }, async (client) => {
-    const keys = await keysOf(terminal, client, prefix, options);
+    const keys = await selectKeys(terminal, client, prefix, options);
     const target = file === undefined ? null : await FileTarget.open(file);
     const forgetSignals = beforeEndBySignal(() => target?.removeAtOnce());
     const below = target?.stream ?? terminal.stdout;

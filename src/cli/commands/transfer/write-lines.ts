@@ -65,7 +65,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
         if (reserved !== null) {
           if (reserved === 'state') await (enabling ??= enableForImport(terminal, client));
           sender.skip(line);
-        } else if (input.skipsExpired && hasExpired(line)) {
+        } else if (input.skipsExpired && isExpiredLine(line)) {
           expired++;
           sender.skip(line);
         } else {
@@ -127,7 +127,7 @@ async function checkRights(client: CairnClient, input: LineInput): Promise<void>
     for await (const lines of input.read(true)) {
       for (const line of lines) {
         const key = keyBytesOf(line.operation);
-        if (covers(writable, key) || (input.skipsExpired && hasExpired(line)) || reservedKindOf(line) !== null)
+        if (covers(writable, key) || (input.skipsExpired && isExpiredLine(line)) || reservedKindOf(line) !== null)
           continue;
         throw missingRight('write', `write the key ${JSON.stringify(keyCell(key))} of ${input.positionOf(line)}`);
       }
@@ -138,7 +138,7 @@ async function checkRights(client: CairnClient, input: LineInput): Promise<void>
   }
 }
 
-export function hasExpired(line: Line): boolean {
+export function isExpiredLine(line: Line): boolean {
   if (line instanceof PlainLine) return false;
   const { operation } = line;
   return 'put' in operation && operation.expiresAt !== undefined && operation.expiresAt.getTime() <= Date.now();

@@ -40,7 +40,7 @@ export function restoreProblem(restored: RestoredKey, maxValueBytes: number): Ca
   );
 }
 
-export function restoreKey(restored: RestoredKey, evaluation: EtcdEvaluation): Outcome | NeedsFetch {
+export function restoreEtcdKey(restored: RestoredKey, evaluation: EtcdEvaluation): Outcome | NeedsFetch {
   const { state, revision } = evaluation;
   const { createRevision, version, lease, unchangedSince, isDry } = restored;
   const key = systemKey(userKeyOf(restored.key));

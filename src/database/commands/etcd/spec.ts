@@ -27,7 +27,7 @@ import {
 } from './layout.js';
 import { attachRefusal } from './lease-rights.js';
 import { grantLease, grantProblem, revokeLease } from './leases.js';
-import { restoreKey, restoreProblem, restoreRefusal } from './restore.js';
+import { restoreEtcdKey, restoreProblem, restoreRefusal } from './restore.js';
 import { TxnRun } from './txn-run.js';
 import { accessesOf, countPresent, txnProblem, usedValueBytes, type Access } from './validate.js';
 import { writeEtcdChanges, type EtcdEvaluation } from './write-changes.js';
@@ -111,7 +111,7 @@ function evaluateWrite({ write, user }: EtcdCommand, evaluation: EtcdEvaluation)
   const refusal = runRefusal(importRun, stored);
   if (refusal !== null) return refusal;
   if (txn) return evaluateTxn(txn, write.maxResponseBytes || Infinity, user, evaluation);
-  if (restore) return restoreKey(restore, evaluation);
+  if (restore) return restoreEtcdKey(restore, evaluation);
   if (grant) return grantLease(grant, user, evaluation);
   if (revoke) return revokeLease(revoke.ID, writable, evaluation);
   return evaluateCompact(compact!.revision, compactRevisionOf(stored), evaluation);

@@ -164,7 +164,7 @@ class Part {
     try {
       return this.#wasAbandoned ? [] : (await etcd.previous(changes, from)).toReversed();
     } catch (error) {
-      await pauseAfter(errorOrThrow(error), clock);
+      await pauseOrThrow(errorOrThrow(error), clock);
       return [];
     }
   }
@@ -190,7 +190,7 @@ export function decodedResponse({ encoded, ...fields }: Outgoing<WatchResponse>)
 }
 
 /** Waits before a failed call is repeated. Throws the error if another attempt cannot succeed. */
-export function pauseAfter(error: CairnError, clock: Clock): Promise<void> {
+export function pauseOrThrow(error: CairnError, clock: Clock): Promise<void> {
   if (error.code === 'history_gone' || error.code === 'shutting_down') throw error;
   return sleep(clock, PAUSE_MS);
 }

@@ -19,7 +19,7 @@ import type { Change, ChangeList, IsAbandoned } from '../../watch/change.js';
 import { MAX_PASS_RANGE_BYTES, MAX_PASS_RANGES, type ReadKeys } from '../../watch/shared-reads.js';
 import { ReaderMemory } from '../../watch/watch-memory.js';
 import type { Watches } from '../../watch/watches.js';
-import { byKey, pauseAfter } from './events.js';
+import { byKey, pauseOrThrow } from './events.js';
 import type { Watcher } from './watcher.js';
 
 export interface PassListener {
@@ -152,7 +152,7 @@ export class Passes {
         const error = await this.#deliverList(batch, keys, oldest.after, upTo);
         if (error === null) continue;
         const floor = Number(error.extra?.['minRevision'] ?? 0);
-        if (error.code !== 'history_gone') await pauseAfter(error, this.#watches.clock);
+        if (error.code !== 'history_gone') await pauseOrThrow(error, this.#watches.clock);
         else if (floor <= knownFloor) await this.#listener.cancel(oldest, error);
         else {
           knownFloor = floor;

@@ -26,7 +26,7 @@ import type { Watch } from '../../watch/watch.js';
 import type { Watches } from '../../watch/watches.js';
 import type { EtcdKeyspace, Position } from '../keyspace.js';
 import type { RequestHandler, ResponseStream } from '../streams.js';
-import { EventSender, pauseAfter } from './events.js';
+import { EventSender, pauseOrThrow } from './events.js';
 import { Passes } from './passes.js';
 import { MAX_PERIODS_AT_ONCE, type QuietPeriods } from './quiet-periods.js';
 import type { QuietPeriod } from './quiet-rows.js';
@@ -53,7 +53,7 @@ const EMPTY_RANGE = 'mvcc: watcher range is empty';
 const DUPLICATE_ID = 'mvcc: duplicate watch ID provided on the WatchStream';
 export const PERMISSION_DENIED = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
 
-export class WatchStream implements RequestHandler<WatchRequest> {
+export class EtcdWatchStream implements RequestHandler<WatchRequest> {
   readonly #options: WatchStreamOptions;
   readonly #stream: ResponseStream<WatchResponse>;
   readonly #events: EventSender;
@@ -141,7 +141,7 @@ export class WatchStream implements RequestHandler<WatchRequest> {
       } catch (error) {
         const failure = errorOrThrow(error);
         if (failure.code !== 'unavailable' || this.#isClosed) throw failure;
-        await pauseAfter(failure, watches.clock);
+        await pauseOrThrow(failure, watches.clock);
       }
     }
   }

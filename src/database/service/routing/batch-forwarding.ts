@@ -8,7 +8,7 @@ import { decodeResponse } from '../../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
 import { BATCH_SPEC, batchAnswer } from '../../commands/batch.js';
 import type { Batch, Done, Outcome } from '../../commands/command.js';
-import { encodeCommandFrame, outcomeOf } from '../../commands/command-codec.js';
+import { encodeCommandFrame, commandOutcomeOf } from '../../commands/command-codec.js';
 import type { CommandRoute } from '../../commands/command-spec.js';
 import { exceedsEntry } from '../../commands/write-limits.js';
 import type { BatchSplitting } from './batch-splitting.js';
@@ -99,7 +99,7 @@ export class BatchForwarding {
       return errorOrThrow(error);
     }
     try {
-      const outcome = outcomeOf(batch, decodeResponse(response, 0, response.length));
+      const outcome = commandOutcomeOf(batch, decodeResponse(response, 0, response.length));
       return outcome ?? unknownOutcome('the leader sent a response of the wrong type');
     } catch (error) {
       return unknownOutcome(`node ${nodeId} sent an unreadable response (${String(error)})`);

@@ -11,7 +11,7 @@
 import { createHash } from 'node:crypto';
 import { CairnError } from '../../../base/errors.js';
 import { batchAnswer, roomForResults } from '../../commands/batch.js';
-import { hasSeveralPlacements, isSplitPermission, placementOf } from '../../commands/batch-split.js';
+import { hasSeveralPlacements, isSplitPermission, placementHashOf } from '../../commands/batch-split.js';
 import type { Batch, BatchOperation, Command, Done, Outcome, Retry } from '../../commands/command.js';
 import { systemKey } from '../../commands/key.js';
 import { partsOf, withSender } from '../../commands/parts.js';
@@ -92,7 +92,7 @@ export class BatchSplitting {
 
 /** Each split uses the next digit of the hash, from the lowest on. Partitions use the highest digits. */
 function pieceOf(operation: BatchOperation, depth: number): number {
-  return Math.floor(placementOf(operation) / PIECES_PER_SPLIT ** depth) % PIECES_PER_SPLIT;
+  return Math.floor(placementHashOf(operation) / PIECES_PER_SPLIT ** depth) % PIECES_PER_SPLIT;
 }
 
 /** A partition keeps one record for each name, so each piece gets a name that is derived from the name of its batch. */

@@ -94,7 +94,7 @@ export abstract class RoutedCall {
 }
 
 /** Whether nothing was executed and another node may be able to. */
-export function isRefusal(error: CairnError): boolean {
+export function isRoutingRefusal(error: CairnError): boolean {
   return error.code === 'not_leader' || error.code === 'not_ready';
 }
 
@@ -103,7 +103,7 @@ export function isRefusal(error: CairnError): boolean {
  * over. If this node shuts down, the call ends.
  */
 export function isPeerRefusal(error: CairnError): boolean {
-  return isRefusal(error) || error.code === 'shutting_down';
+  return isRoutingRefusal(error) || error.code === 'shutting_down';
 }
 
 /** The error of a response without the body that the request asks for. */

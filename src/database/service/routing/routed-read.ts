@@ -10,12 +10,12 @@ import {
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import type { Key } from '../../commands/key.js';
-import { versionOf } from '../../commands/txn-codec.js';
+import { storedVersionOf } from '../../commands/txn-codec.js';
 import type { RemoteGet } from '../../reads/quorum-reads/remote-gets.js';
 import type { ReadOptions, VersionsOptions, VersionsPage } from '../../reads/scan.js';
 import type { LocalService } from '../service.js';
 import { isCorruption } from '../../../storage/engine/damage/read-errors.js';
-import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRefusal, type Refused } from './routed-call.js';
+import { ONLY_ID, RoutedCall, answerError, isPeerRefusal, isRoutingRefusal, type Refused } from './routed-call.js';
 
 /** Describes one kind of read of a single key: how to run it here, and how to ask another node. */
 export interface KeyRead<Options, T> {
@@ -86,7 +86,7 @@ export class RoutedRead<Options extends KeyReadOptions, T> extends RoutedCall {
     this.#read.run(local, this.#key, this.#options).then(
       (result) => this.#end(result),
       (error: CairnError) => {
-        if (isRefusal(error) || isCorruption(error)) refused(error);
+        if (isRoutingRefusal(error) || isCorruption(error)) refused(error);
         else this.fail(error);
       },
     );
@@ -123,7 +123,7 @@ export const GET_READ: KeyRead<ReadOptions, StoredVersion | null> = {
   decode({ get: found }, options, inTransitMs) {
     if (!found) return undefined;
     options.onStaleness?.((found.stalenessMs ?? 0) + Math.ceil(inTransitMs));
-    return found.revision ? versionOf(found, copyBytes) : null;
+    return found.revision ? storedVersionOf(found, copyBytes) : null;
   },
   asRemoteGet: ({ bytes }, { at, consistency, user = '' }, confirmed, unconfirmed) =>
     at === 0 && consistency !== 'stale' ? { bytes, user, confirmed, unconfirmed } : null,
@@ -136,7 +136,7 @@ export const VERSIONS_READ: KeyRead<VersionsOptions, VersionsPage> = {
   decode({ versions: page }) {
     if (!page) return undefined;
     const versions = (page.versions ?? []).map((version) => ({
-      ...versionOf(version, copyBytes),
+      ...storedVersionOf(version, copyBytes),
       deleted: version.deleted ?? false,
       expired: version.expired ?? false,
     }));

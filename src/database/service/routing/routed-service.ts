@@ -32,7 +32,7 @@ import type { LocalService, NodeStatus, Readiness, Service } from '../service.js
 import { BatchForwarding } from './batch-forwarding.js';
 import { BatchSplitting } from './batch-splitting.js';
 import { GET_READ, RoutedRead, VERSIONS_READ, type KeyRead, type KeyReadOptions } from './routed-read.js';
-import { isRefusal } from './routed-call.js';
+import { isRoutingRefusal } from './routed-call.js';
 import { RecentRefusals } from './recent-refusals.js';
 import { Router, type RouterOptions } from './router.js';
 import { SharedEntries } from './shared-entries.js';
@@ -150,7 +150,7 @@ export class RoutedService implements Service {
   #read<O extends KeyReadOptions, T>(read: KeyRead<O, T>, key: Key, options: O, tried?: ReadConfirmation): Promise<T> {
     return new Promise((resolve, reject) => {
       const error = tried?.error ?? null;
-      if (error !== null && !isRefusal(error)) return reject(error);
+      if (error !== null && !isRoutingRefusal(error)) return reject(error);
       const router = this.#router;
       // A get that has waited past its deadline for its client or for memory begins again.
       const continues = tried !== undefined && router.deadlineMs(tried.beganMs) > this.#options.clock.monotonicMs();
@@ -223,7 +223,7 @@ export class RoutedService implements Service {
       const taken = this.#local.writeNow(partition, command, done);
       if (taken === null) return;
       if (taken !== 'later') {
-        if (!isRefusal(taken)) {
+        if (!isRoutingRefusal(taken)) {
           queueMicrotask(() => done(taken));
           return;
         }

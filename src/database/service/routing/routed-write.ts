@@ -1,11 +1,11 @@
 import { CairnError } from '../../../base/errors.js';
 import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import { encodeCommandFrame, outcomeOf } from '../../commands/command-codec.js';
+import { encodeCommandFrame, commandOutcomeOf } from '../../commands/command-codec.js';
 import type { Command, Done, Outcome } from '../../commands/command.js';
 import { commandBytes, ownCommand } from '../../commands/command-table.js';
 import type { LocalService } from '../service.js';
-import { ONLY_ID, RoutedCall, isPeerRefusal, isRefusal, unknownOutcome, type Refused } from './routed-call.js';
+import { ONLY_ID, RoutedCall, isPeerRefusal, isRoutingRefusal, unknownOutcome, type Refused } from './routed-call.js';
 
 /** A command of one partition. */
 export class RoutedWrite extends RoutedCall {
@@ -30,7 +30,7 @@ export class RoutedWrite extends RoutedCall {
 
   runLocal(local: LocalService, refused: Refused): void {
     const take = (outcome: Outcome): void => {
-      if (outcome instanceof CairnError && isRefusal(outcome)) refused(outcome);
+      if (outcome instanceof CairnError && isRoutingRefusal(outcome)) refused(outcome);
       else this.#end(outcome);
     };
     const refusal = local.write(this.partition, this.command, take);
@@ -38,7 +38,8 @@ export class RoutedWrite extends RoutedCall {
   }
 
   answered(response: ResponseFields): CairnError | null {
-    const outcome = outcomeOf(this.command, response) ?? unknownOutcome('the leader sent a response of the wrong type');
+    const outcome =
+      commandOutcomeOf(this.command, response) ?? unknownOutcome('the leader sent a response of the wrong type');
     if (outcome instanceof CairnError && isPeerRefusal(outcome)) return outcome;
     this.#end(outcome);
     return null;

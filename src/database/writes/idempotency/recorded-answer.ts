@@ -7,7 +7,7 @@ import type { Revision } from '../../../base/times.js';
 import { decodeResponse, encodeResponseFrame, errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
 import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
-import { outcomeOf } from '../../commands/command-codec.js';
+import { commandOutcomeOf } from '../../commands/command-codec.js';
 import { specOf } from '../../commands/command-table.js';
 import type { Batch, Command, Outcome } from '../../commands/command.js';
 
@@ -57,13 +57,13 @@ export function recordedOutcome(command: Command, { bytes, revision }: RecordedA
   const response = decodeResponse(bytes, 0, bytes.length);
   const all = response.batch?.results ?? [];
   const isOfParent = command.kind === 'batch' && all.length > command.operations.length;
-  if (!isOfParent || bugPlanted('split-batch-repeated')) return outcomeOf(command, response);
+  if (!isOfParent || bugPlanted('split-batch-repeated')) return commandOutcomeOf(command, response);
   // The record is from before a split, and has the results for the keys of all children.
   const { finestPartitions } = decodePeerMessage(peerWire.RecordedBatch, bytes);
   const own = new Set(finestPartitionsOf(command));
   const results = all.filter((_, i) => own.has(finestPartitions[i] ?? -1));
   // A record of release 0.5.0 or earlier does not say where its keys belong.
-  return outcomeOf(command, { batch: { results } }) ?? answerNotKept('the partitions were split since');
+  return commandOutcomeOf(command, { batch: { results } }) ?? answerNotKept('the partitions were split since');
 }
 
 /** Tells the client that the write was already executed, but that its result is not known any more. */

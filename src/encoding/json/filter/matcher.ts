@@ -6,7 +6,7 @@ import { PathReader } from './path-reader.js';
 import type { PathValues } from './path-values.js';
 import { parsePath } from './path.js';
 import { compileRegex } from './regex.js';
-import { wordsOf } from './skip.js';
+import { cachedViewOf } from './skip.js';
 import { StringSearch } from './string-search.js';
 import { compareStrings } from './strings.js';
 import { compareValues, kindAt, Rank, rankAt } from './values.js';
@@ -54,7 +54,7 @@ export class Matcher {
 
   /** The value must be valid JSON. If it matches, the reader has read it. Throws `query_too_slow`. */
   matches(bytes: Uint8Array, start: number, end: number): boolean {
-    if (this.#required?.mayBeIn(bytes, wordsOf(bytes), start, end) === false) return false;
+    if (this.#required?.mayBeIn(bytes, cachedViewOf(bytes), start, end) === false) return false;
     const scale = end - start <= 1 << 20 ? 1 : (end - start) / (1 << 20);
     this.#regexStepsLeft = scale * MAX_REGEX_STEPS;
     this.#comparisonsLeft = scale * MAX_COMPARISONS;
@@ -235,7 +235,7 @@ function isAmong(operands: readonly Operand[]): SpanTest {
 }
 
 /** Adds the key and revision of the offending value to an error from `matches`. */
-export function withKey(error: unknown, key: Uint8Array, revision: number): Error {
+export function errorAtKey(error: unknown, key: Uint8Array, revision: number): Error {
   if (!(error instanceof CairnError)) return error as Error;
   const where = `key ${JSON.stringify(Buffer.from(key).toString())} at revision ${revision}`;
   return new CairnError(error.code, `${where}: ${error.message}`);

@@ -1,6 +1,6 @@
 import { errorOrThrow } from '../../../base/errors.js';
 import { validateJson } from '../../codec/json-scan.js';
-import { wholeNumber } from '../decimal.js';
+import { safeIntegerOf } from '../decimal.js';
 import { JsonText } from '../json-text.js';
 import { pointerTo, shortened } from '../pointer.js';
 import { allOf, type FilterNode, type Operand } from './filter.js';
@@ -155,7 +155,7 @@ class FilterParser {
   }
 
   #size(value: number, where: string): number {
-    const size = this.#text.isNumber(value) ? wholeNumber(this.#text.source(value)) : null;
+    const size = this.#text.isNumber(value) ? safeIntegerOf(this.#text.source(value)) : null;
     if (size === null || size < 0) throw this.#unexpected(value, where, 'a whole number of elements, 0 or more');
     return size;
   }

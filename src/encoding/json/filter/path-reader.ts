@@ -6,7 +6,7 @@
 import { equalRanges } from '../../../base/bytes.js';
 import { PathValues } from './path-values.js';
 import type { Path } from './path.js';
-import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, wordsOf } from './skip.js';
+import { quoteOrBackslash, skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from './skip.js';
 import { bytesOfString, unescapeInto } from './strings.js';
 
 const QUOTE = 0x22;
@@ -88,7 +88,7 @@ export class PathReader {
     const all = this.#all;
     if (all.length === 0) return;
     for (let i = 0; i < all.length; i++) all[i]!.reset(bytes);
-    this.#value(this.#root, bytes, words ?? wordsOf(bytes), skipSpace(bytes, start, end), end);
+    this.#value(this.#root, bytes, words ?? cachedViewOf(bytes), skipSpace(bytes, start, end), end);
   }
 
   /** Drops the last value and the buffers that grew for it. Call this before the reader becomes idle. */

@@ -19,7 +19,7 @@ let viewed: Uint8Array = new Uint8Array(0);
 let view: DataView = new DataView(viewed.buffer);
 
 /** A view of the same memory. Values mostly come from the same block as the one before. */
-export function wordsOf(bytes: Uint8Array): DataView {
+export function cachedViewOf(bytes: Uint8Array): DataView {
   if (bytes !== viewed) {
     viewed = bytes;
     view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);

@@ -11,7 +11,7 @@ import { textAt } from '../filter/values.js';
 import { byJson, isKey, KeyPart } from './group-key.js';
 import { orderGroups } from './group-order.js';
 import { GroupTable, type Group } from './group-table.js';
-import { type Measure, writeBytes, writeUnsigned } from './partial.js';
+import { type Measure, writeSized, writeUnsigned } from './partial.js';
 import type { AggregateRequest, GroupOrder } from './request.js';
 import { Results } from './results.js';
 
@@ -88,7 +88,7 @@ export class Accumulator {
     for (let i = from; i < groups.length; i++) {
       if (writer.length >= until) return i;
       const { key, count, measures } = groups[i]!;
-      writeBytes(writer, key);
+      writeSized(writer, key);
       writeUnsigned(writer, count);
       for (const measure of measures) measure.write(writer);
     }

@@ -3,7 +3,7 @@ import type { VarintReader } from '../../codec/varint.js';
 import { decimal } from '../decimal.js';
 import { compareValues, stringAt, textAt } from '../filter/values.js';
 import { numberText } from './number-text.js';
-import { type Measure, MEASURE_BYTES, writeBytes, writeUnsigned } from './partial.js';
+import { type Measure, MEASURE_BYTES, writeSized, writeUnsigned } from './partial.js';
 import { beginsNumber } from './short-number.js';
 
 const QUOTE = 0x22;
@@ -37,7 +37,7 @@ export class Extreme implements Measure {
 
   write(writer: ByteWriter): void {
     writeUnsigned(writer, this.bytes);
-    writeBytes(writer, this.#best, this.#length);
+    writeSized(writer, this.#best, this.#length);
   }
 
   merge(reader: VarintReader): void {

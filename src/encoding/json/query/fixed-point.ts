@@ -69,7 +69,7 @@ export function averageText(sum: FixedPoint, count: number): string {
  * The largest multiple of `step` that is not above `number`. `number` can have any number of decimal places, because
  * for digits beyond the precision of `step` it matters only whether they exist.
  */
-export function roundDown({ isNegative, digits, exponent }: Decimal, step: FixedPoint): FixedPoint {
+export function floorToStep({ isNegative, digits, exponent }: Decimal, step: FixedPoint): FixedPoint {
   if (digits === '') return FIXED_ZERO;
   const shift = exponent + step.places;
   const units = shift >= 0 ? BigInt(digits) * powerOfTen(shift) : BigInt(digits.slice(0, shift));

@@ -4,7 +4,7 @@ import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import { decimal } from '../decimal.js';
 import type { PathValues } from '../filter/path-values.js';
 import { compareValues, stringAt, textAt } from '../filter/values.js';
-import { type FixedPoint, fixedPoint, fixedText, MAX_PLACES, roundDown } from './fixed-point.js';
+import { type FixedPoint, fixedPoint, fixedText, MAX_PLACES, floorToStep } from './fixed-point.js';
 import { numberText, numberTooLarge } from './number-text.js';
 import type { GroupBy } from './request.js';
 import { beginsNumber, PART_PLACES, POWERS_OF_TEN, ShortNumber } from './short-number.js';
@@ -121,7 +121,7 @@ export class KeyPart {
     if (number.digits !== '' && number.digits.length + number.exponent > MAX_PLACES) {
       throw numberTooLarge(`numbers below 1e${MAX_PLACES} for "step"`, text);
     }
-    return fixedText(roundDown(number, this.#step));
+    return fixedText(floorToStep(number, this.#step));
   }
 }
 
@@ -129,7 +129,7 @@ export class KeyPart {
  * Compares value by value in the order of `sort`, but without truncating long strings and numbers. Bit n of
  * `descending` reverses the order of value n.
  */
-export function compareKeys(a: Uint8Array, b: Uint8Array, descending: number): number {
+export function compareGroupKeys(a: Uint8Array, b: Uint8Array, descending: number): number {
   for (let aStart = 0, bStart = 0, bit = 1; aStart < a.length; bit <<= 1) {
     const aEnd = lineEnd(a, aStart);
     const bEnd = lineEnd(b, bStart);

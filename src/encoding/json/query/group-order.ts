@@ -1,7 +1,7 @@
 // A group that is second on every node can be first overall. So `sort` and `limit` never apply to partial results: only
 // the node that received the aggregate orders the groups, after it has merged them all.
 
-import { byText, compareKeys } from './group-key.js';
+import { byText, compareGroupKeys } from './group-key.js';
 import type { Group } from './group-table.js';
 import type { GroupOrder, GroupSort } from './request.js';
 import type { Results } from './results.js';
@@ -56,7 +56,7 @@ function* firstByKey<T extends { readonly key: Uint8Array }>(
       while (at < keptEnd && left < middle && right < end) {
         const a = from[left]!.key;
         const b = from[right]!.key;
-        to[at++] = compareKeys(a, b, descending) <= 0 ? from[left++]! : from[right++]!;
+        to[at++] = compareGroupKeys(a, b, descending) <= 0 ? from[left++]! : from[right++]!;
         bytes += a.length + b.length;
         if (bytes < COMPARED_AT_ONCE_BYTES) continue;
         bytes = 0;

@@ -7,7 +7,7 @@ import type { Path } from '../filter/path.js';
 import { shortened } from '../pointer.js';
 import { fitsFixedPoint, MAX_PLACES } from './fixed-point.js';
 import { AGGREGATE_HINTS, COMPUTE_HINTS, QUERY_HINTS } from './hints.js';
-import { readRequest, type Member, type Members } from './request-object.js';
+import { readRequest, type Member, type RequestObject } from './request-object.js';
 import {
   DEFAULT_LIMIT,
   DEFAULT_TIMEOUT_SECONDS,
@@ -37,7 +37,7 @@ export function parseQuery(body: Uint8Array): QueryRequest {
 }
 
 /** Members that the request does not allow get their defaults. */
-export function queryOf(members: Members): QueryRequest {
+export function queryOf(members: RequestObject): QueryRequest {
   const [sort, after] = [members.get('sort'), members.get('after')];
   // List the fields explicitly, because mixing a spread with other fields takes V8's slow path.
   const { prefix, filter, at, index, explain, timeoutMs } = parseSelection(members);
@@ -87,7 +87,7 @@ export function parseAggregate(body: Uint8Array): AggregateRequest {
   };
 }
 
-function parseSelection(members: Members): Selection {
+function parseSelection(members: RequestObject): Selection {
   const [filter, index, timeout] = [members.get('filter'), members.get('index'), members.get('timeout')];
   return {
     prefix: members.required('prefix', 'Give a key prefix, as in "order:", or "" for all keys').prefix(),

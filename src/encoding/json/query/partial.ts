@@ -33,7 +33,7 @@ export function readSigned(reader: VarintReader): number {
   return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
 }
 
-export function writeBytes(writer: ByteWriter, bytes: Uint8Array, length = bytes.length): void {
+export function writeSized(writer: ByteWriter, bytes: Uint8Array, length = bytes.length): void {
   writeUnsigned(writer, length);
   writer.bytes(bytes, 0, length);
 }

@@ -5,7 +5,7 @@
 import { equalRanges } from '../../../base/bytes.js';
 import { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { Path } from '../filter/path.js';
-import { skipComma, skipMembers, skipSpace, skipString, skipValue, wordsOf } from '../filter/skip.js';
+import { skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from '../filter/skip.js';
 import { bytesOfString, unescapeInto } from '../filter/strings.js';
 
 const QUOTE = 0x22;
@@ -82,7 +82,7 @@ export class Projection {
   #writeValue(field: Field, bytes: Uint8Array, start: number, end: number): number {
     if (!field.isWhole && bytes[start] === OPEN_BRACE) return this.#writeObject(field, bytes, start, end);
     if (!field.isWhole && bytes[start] === OPEN_BRACKET) return this.#writeArray(field, bytes, start, end);
-    const after = skipValue(bytes, wordsOf(bytes), start, end);
+    const after = skipValue(bytes, cachedViewOf(bytes), start, end);
     this.#output.bytes(bytes, start, after - start);
     return after;
   }
@@ -98,7 +98,7 @@ export class Projection {
         if (output.length > emptyLength) output.ascii(',');
         at = this.#writeValue(field, bytes, at, end);
       } else {
-        at = skipValue(bytes, wordsOf(bytes), at, end);
+        at = skipValue(bytes, cachedViewOf(bytes), at, end);
       }
       at = skipComma(bytes, at, end);
     }
@@ -108,7 +108,7 @@ export class Projection {
 
   #writeObject(field: Field, bytes: Uint8Array, start: number, end: number): number {
     const output = this.#output;
-    const words = wordsOf(bytes);
+    const words = cachedViewOf(bytes);
     const object = ++this.#objects;
     output.ascii('{');
     const emptyLength = output.length;

@@ -2,7 +2,7 @@
 import { nameKey } from '../../../base/chosen-names.js';
 import { CairnError } from '../../../base/errors.js';
 import { validateJson } from '../../codec/json-scan.js';
-import { wholeNumber } from '../decimal.js';
+import { safeIntegerOf } from '../decimal.js';
 import { MAX_QUERY_BYTES } from '../filter/parse-filter.js';
 import { parsePath, type Path } from '../filter/path.js';
 import { invalidQuery } from '../filter/refusal.js';
@@ -69,7 +69,7 @@ export class Member {
   }
 
   wholeNumber(min: number, max: number, expected = `a whole number from ${min} to ${max}`): number {
-    const number = wholeNumber(this.number(expected));
+    const number = safeIntegerOf(this.number(expected));
     if (number === null || number < min || number > max) throw this.wrong(expected);
     return number;
   }
@@ -110,10 +110,10 @@ export class Member {
   }
 
   /** An object that has no other members than `names`, which are ASCII without "/" and "~". */
-  object(names: readonly string[], hints?: Hints): Members {
+  object(names: readonly string[], hints?: Hints): RequestObject {
     const members = this.#knownMembers(names);
     if (members === null) throw this.#wrongObject(names, hints);
-    return new Members(this, names, members);
+    return new RequestObject(this, names, members);
   }
 
   /** The member for each of `names`. Null if this is no object, or has a name that is unknown or repeated. */
@@ -148,7 +148,7 @@ export class Member {
   }
 }
 
-export class Members {
+export class RequestObject {
   readonly #object: Member;
   readonly #names: readonly string[];
   /** The member for each name, by position. */

@@ -9,7 +9,7 @@ import { parsePointer, pointerTo, shortened } from '../pointer.js';
 import { MAX_VIOLATIONS } from './check-run.js';
 import { invalidSchema, MAX_SCHEMA_BYTES } from './compile.js';
 import { DIALECT, VALIDATING_KEYWORDS } from './meta-schema.js';
-import { innerSchemas, keywordsOf, membersOf, type Inner } from './schema-object.js';
+import { innerSchemas, keywordsOf, objectEntries, type Inner } from './schema-object.js';
 
 const DRAFT_07 = /^https?:\/\/json-schema\.org\/draft-07\/schema#?$/;
 const LATER_KEYWORD = /^(?:prefixItems|m(?:in|ax)Contains|dependent.*|unevaluated.*|\$dynamicRef)$/;
@@ -25,7 +25,7 @@ export function convertDraft07(schema: string): string {
   const dialects: number[] = [];
   for (const { value, steps } of schemasOf(text)) {
     const hasReference = keywordsOf(text, value).has('$ref');
-    for (const [keyword, argument] of membersOf(text, value)) {
+    for (const [keyword, argument] of objectEntries(text, value)) {
       if (keyword === '$schema' && isDraft07(text, argument)) dialects.push(argument);
       const isIgnored = hasReference && (VALIDATING_KEYWORDS.has(keyword) || (keyword === '$id' && value !== 0));
       const message = isIgnored

@@ -5,7 +5,7 @@ import { sizeCheck } from './array-checks.js';
 import type { Check, CheckRun, Subschema } from './check-run.js';
 import type { Pattern } from './pattern.js';
 import type { SchemaObject } from './schema-object.js';
-import { matches } from './value-checks.js';
+import { matchesPattern } from './value-checks.js';
 
 const REQUIRED = 'a required member';
 const UNKNOWN = 'no member with this name';
@@ -101,7 +101,7 @@ class MemberChecks {
     let isNamed = own !== null;
     let fits = own === null || run.childFits(own, name + 1, ~name);
     for (const [pattern, schema] of this.#patterns) {
-      if (!matches(run, pattern, name)) continue;
+      if (!matchesPattern(run, pattern, name)) continue;
       isNamed = true;
       if (!run.childFits(schema, name + 1, ~name)) fits = false;
     }

@@ -77,22 +77,22 @@ export class SchemaObject {
 
   /** The members of an argument that is an object; empty without the keyword. */
   members(keyword: string): (readonly [name: string, value: number])[] {
-    return this.has(keyword) ? membersOf(this.text, this.position(keyword)) : [];
+    return this.has(keyword) ? objectEntries(this.text, this.position(keyword)) : [];
   }
 }
 
-export function membersOf(text: JsonText, object: number): (readonly [name: string, value: number])[] {
+export function objectEntries(text: JsonText, object: number): (readonly [name: string, value: number])[] {
   return Array.from(text.children(object), (name) => [text.string(name), name + 1]);
 }
 
 /** The positions of the known keywords' arguments. */
 export function keywordsOf(text: JsonText, schema: number): Map<string, number> {
-  return new Map(membersOf(text, schema).filter(([name]) => KNOWN_KEYWORDS.has(name)));
+  return new Map(objectEntries(text, schema).filter(([name]) => KNOWN_KEYWORDS.has(name)));
 }
 
 /** Names in a schema that no check looks at. */
 export function unknownKeywordsOf(text: JsonText, schema: number): string[] {
-  return membersOf(text, schema).flatMap(([name]) => (KNOWN_KEYWORDS.has(name) ? [] : [name]));
+  return objectEntries(text, schema).flatMap(([name]) => (KNOWN_KEYWORDS.has(name) ? [] : [name]));
 }
 
 /** A schema within another one. */
@@ -117,7 +117,7 @@ export function innerSchemas(text: JsonText, keywords: ReadonlyMap<string, numbe
   });
   each(WITH_NAMED, (name, object) => {
     if (!text.isObject(object)) return;
-    for (const [member, value] of membersOf(text, object)) inner.push({ value, steps: [name, member] });
+    for (const [member, value] of objectEntries(text, object)) inner.push({ value, steps: [name, member] });
   });
   return inner;
 }

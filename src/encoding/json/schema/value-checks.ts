@@ -136,13 +136,15 @@ function stringChecks(schema: SchemaObject): Check[] {
     const source = schema.string('pattern');
     const pattern = schema.patterns.get(source);
     const expected = `a string that matches ${shortened(source)}`;
-    checks.push((run, value) => !run.text.isString(value) || matches(run, pattern, value) || run.fail(expected, value));
+    checks.push(
+      (run, value) => !run.text.isString(value) || matchesPattern(run, pattern, value) || run.fail(expected, value),
+    );
   }
   return checks;
 }
 
 /** Whether a string, or the name of a member, matches. */
-export function matches(run: CheckRun, pattern: Pattern, value: number): boolean {
+export function matchesPattern(run: CheckRun, pattern: Pattern, value: number): boolean {
   const { isMatch, steps } = pattern.search(run.text.string(value), run.stepsLeft);
   run.spend(steps);
   return isMatch === true;

@@ -5,7 +5,7 @@
 
 import type { OutcomeJson } from '../model-json.js';
 import type { Model } from '../model.js';
-import { found, invalidInput, isRefusal, Refusal } from '../refusal.js';
+import { foundText, invalidInput, isRefusalWith, Refusal } from '../refusal.js';
 import { elementCount, elementsOf, shapeText, tensorOfRows, type Tensor, type Tensors } from '../tensor.js';
 import type { Row } from './features.js';
 
@@ -56,7 +56,7 @@ class Batches {
     try {
       outputs = await this.#model.run(this.#inputsOf(rows, size));
     } catch (error) {
-      if (!isRefusal(error, 'model_failed')) throw error;
+      if (!isRefusalWith(error, 'model_failed')) throw error;
       if (rows.length > 1) return this.#runHalves(rows);
       this.outcomes.set(rows[0]!, { error: error.toJSON() });
       return;
@@ -69,7 +69,7 @@ class Batches {
       `which cannot be split into results for ${size} rows`;
     throw new Refusal(
       'model_failed',
-      `${found(whole[0])}: ${problem}. Call this model with "infer" instead of "predict"`,
+      `${foundText(whole[0])}: ${problem}. Call this model with "infer" instead of "predict"`,
     );
   }
 
@@ -112,7 +112,7 @@ function fixedSizeOf({ inputs }: Model): number | undefined {
   const fixed = inputs.filter(({ shape }) => shape[0] !== -1);
   const [size, ...others] = new Set(fixed.map(({ shape }) => shape[0] ?? 1));
   if (others.length === 0 && size !== 0) return size;
-  const shapes = fixed.map(({ name, shape }) => `${found(name)} ${shapeText(shape)}`).join(', ');
+  const shapes = fixed.map(({ name, shape }) => `${foundText(name)} ${shapeText(shape)}`).join(', ');
   throw invalidInput(
     '',
     `"predict" needs inputs whose first dimension is the batch, but the model has ${shapes}. ` +

@@ -4,7 +4,7 @@
 import { parsePath } from '../../../encoding/json/filter/path.js';
 import { arrayIndex } from '../../../encoding/json/pointer.js';
 import type { InputSpec } from '../model-json.js';
-import { found, invalidInput, isObject, type Refusal, invalidRequest } from '../refusal.js';
+import { foundText, invalidInput, isObject, type Refusal, badRequest } from '../refusal.js';
 import { elementCount, elementOf, fitsShape, shapeText, type Element } from '../tensor.js';
 
 /** The part of one input that comes from one value. Its shape lacks the dimension of the batch. */
@@ -27,7 +27,7 @@ export function stepsOf(path: string): readonly string[] {
   try {
     return parsePath(path, '').steps.map(String);
   } catch (error) {
-    throw invalidRequest(`input: ${(error as Error).message}`);
+    throw badRequest(`input: ${(error as Error).message}`);
   }
 }
 
@@ -40,7 +40,7 @@ export class FeatureReader {
 
   /** Throws `invalid_input`. */
   read({ value, exact = value }: Source): Row {
-    if (value instanceof Uint8Array) throw invalidInput('', `expected a JSON value, found ${found(value)}`);
+    if (value instanceof Uint8Array) throw invalidInput('', `expected a JSON value, found ${foundText(value)}`);
     return this.#inputs.map(({ spec, steps }) => {
       const whole = isInteger64(spec) ? exact : value;
       const parts = steps.map((path) => partAt(whole, path));
@@ -112,7 +112,7 @@ function rowShape({ name, shape, paths }: InputSpec, parts: readonly unknown[], 
   const misfit = (expected: string, what: string | number): Refusal =>
     invalidInput(
       paths.join(','),
-      `expected ${expected} for the input ${found(name)} ${shapeText(shape)}, found ${what}`,
+      `expected ${expected} for the input ${foundText(name)} ${shapeText(shape)}, found ${what}`,
     );
   const nested = parts.length === 1 && declared.length > 1 ? nestedShape(parts[0]) : null;
   if (nested?.length === declared.length) {

@@ -1,7 +1,7 @@
 import type { CairnClient, Key } from '../../../client/index.js';
 import type { OutcomeJson } from '../model-json.js';
 import type { Model } from '../model.js';
-import { isRefusal } from '../refusal.js';
+import { isRefusalWith } from '../refusal.js';
 import { runRows } from './batches.js';
 import { FeatureReader, parseExact, type Row, type Source } from './features.js';
 
@@ -26,7 +26,7 @@ export async function outcomesOf(
     try {
       return [reader.read(source)];
     } catch (error) {
-      if (!isRefusal(error, 'invalid_input')) throw error;
+      if (!isRefusalWith(error, 'invalid_input')) throw error;
       misfits.set(i, { error: error.toJSON() });
       return [];
     }

@@ -3,7 +3,7 @@ import type { RouteRequest } from '../../runtime/types.js';
 import { objectOf } from '../body.js';
 import type { PredictionJson, ResultJson } from '../model-json.js';
 import type { Models } from '../models.js';
-import { found, isRefusal, Refusal, invalidRequest } from '../refusal.js';
+import { foundText, isRefusalWith, Refusal, badRequest } from '../refusal.js';
 import { runRows } from './batches.js';
 import { FeatureReader } from './features.js';
 import { outcomesOf } from './outcomes.js';
@@ -14,9 +14,7 @@ const MAX_ROWS = 1000;
 export async function predict(models: Models, request: RouteRequest): Promise<PredictionJson> {
   const { keys, values } = objectOf(request.body, ['keys', 'values']);
   if ((keys === undefined) === (values === undefined)) {
-    throw invalidRequest(
-      `the request needs either "keys" or "values", but has ${keys === undefined ? 'neither' : 'both'}`,
-    );
+    throw badRequest(`the request needs either "keys" or "values", but has ${keys === undefined ? 'neither' : 'both'}`);
   }
   const list = keys === undefined ? listOf(values, 'values') : listOf(keys, 'keys').map(checkedKey);
   const model = await models.open(request, request.params['name']!, request.params['version']);
@@ -25,14 +23,14 @@ export async function predict(models: Models, request: RouteRequest): Promise<Pr
 }
 
 function listOf(list: unknown, member: string): readonly unknown[] {
-  if (!Array.isArray(list)) throw invalidRequest(`${member}: expected an array, found ${found(list)}`);
+  if (!Array.isArray(list)) throw badRequest(`${member}: expected an array, found ${foundText(list)}`);
   if (list.length <= MAX_ROWS) return list;
   throw new Refusal('too_large', `${member}: expected at most ${MAX_ROWS}, found ${list.length}`);
 }
 
 function checkedKey(key: unknown, index: number): string {
   if (typeof key === 'string' && key !== '' && key.isWellFormed()) return key;
-  throw invalidRequest(`keys[${index}]: expected a key, found ${found(key)}`);
+  throw badRequest(`keys[${index}]: expected a key, found ${foundText(key)}`);
 }
 
 /** A value that does not fit is a mistake in the request, so it fails the call. */
@@ -42,7 +40,7 @@ function ofValues(model: Model, values: readonly unknown[]): Promise<ResultJson[
     try {
       return reader.read({ value });
     } catch (error) {
-      if (!isRefusal(error, 'invalid_input')) throw error;
+      if (!isRefusalWith(error, 'invalid_input')) throw error;
       throw new Refusal(error.code, `values[${index}]: ${error.message}`, { ...error.extra, index });
     }
   });
@@ -57,6 +55,6 @@ async function ofKeys(cairn: CairnClient, model: Model, keys: readonly string[])
   return keys.map((key, i) => {
     const entry = entries[i];
     if (entry) return { key, revision: entry.revision, ...outcomes[next++]! };
-    return { key, error: { code: 'key_not_found', message: `there is no key ${found(key)}` } };
+    return { key, error: { code: 'key_not_found', message: `there is no key ${foundText(key)}` } };
   });
 }

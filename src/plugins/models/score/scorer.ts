@@ -10,7 +10,7 @@ import type { OutcomeJson } from '../model-json.js';
 import type { Models } from '../models.js';
 import type { ScoreOptions } from '../options.js';
 import { outcomesOf } from '../predict/outcomes.js';
-import { isObject, isRefusal } from '../refusal.js';
+import { isObject, isRefusalWith } from '../refusal.js';
 
 const MAX_KEY_BYTES = 4096;
 const SWEEP_KEYS = 100;
@@ -64,7 +64,7 @@ export class Scorer {
     try {
       outcomes = await outcomesOf(this.#cairn, model, values);
     } catch (error) {
-      if (!isRefusal(error, 'model_too_slow') && !isRefusal(error, 'too_large')) throw error;
+      if (!isRefusalWith(error, 'model_too_slow') && !isRefusalWith(error, 'too_large')) throw error;
       if (changes.length > 1) {
         // One value may be the cause, and it must not hold up the others for ever. Each turn finds the current version.
         for (const change of changes) await this.#score([change]);

@@ -1,7 +1,7 @@
 // The keys and values of a model. README.md describes them as a format.
 
 import type { VersionJson } from '../model-json.js';
-import { found, isObject, Refusal, invalidRequest } from '../refusal.js';
+import { foundText, isObject, Refusal, badRequest } from '../refusal.js';
 import { isDatatype } from '../tensor.js';
 
 export const MODELS_PREFIX = 'models/';
@@ -35,16 +35,16 @@ export function isModelName(name: unknown): name is string {
   return typeof name === 'string' && NAME.test(name);
 }
 
-export function checkedName(name: unknown): string {
+export function checkedModelName(name: unknown): string {
   if (isModelName(name)) return name;
-  throw invalidRequest(`model: expected ${EXPECTED_NAME}, found ${found(name)}`);
+  throw badRequest(`model: expected ${EXPECTED_NAME}, found ${foundText(name)}`);
 }
 
 /** Takes a number, or its text as a path has it. */
 export function checkedVersion(version: unknown): number {
   const number = typeof version === 'string' && /^[1-9]\d*$/.test(version) ? Number(version) : version;
   if (isCount(number)) return number;
-  throw invalidRequest(`version: expected a whole number from 1 on, found ${found(version)}`);
+  throw badRequest(`version: expected a whole number from 1 on, found ${foundText(version)}`);
 }
 
 export function notFound(name: string, version?: number): Refusal {
@@ -77,7 +77,7 @@ export function currentOf(name: string, value: unknown): Current {
   throw damaged(name, `the key ${currentKey(name)} does not name a version`);
 }
 
-export function storedVersionOf(name: string, version: number, value: unknown): StoredVersion {
+export function modelVersionOf(name: string, version: number, value: unknown): StoredVersion {
   if (isStoredVersion(value) && value.version === version) return value;
   throw damaged(name, `the key ${versionKey(name, version)} does not describe that version`);
 }

@@ -16,7 +16,7 @@ export function sha256Of(bytes: Uint8Array): string {
 }
 
 /** Reads the file of a version, and checks its hash (models-are-whole). Throws `model_damaged`. */
-export async function readFile(cairn: CairnClient, name: string, stored: StoredVersion): Promise<Uint8Array> {
+export async function readModelFile(cairn: CairnClient, name: string, stored: StoredVersion): Promise<Uint8Array> {
   const keys = Array.from({ length: Math.ceil(stored.bytes / PART_BYTES) }, (_, i) => partKey(name, stored.upload, i));
   const entries = await Promise.all(keys.map((key) => cairn.getRaw(key)));
   const parts = entries.map((entry, i) => {

@@ -29,7 +29,7 @@ const UPLOAD_TTL_SECONDS = 600;
  * `inspect` runs after the first write, so that only a caller who may change the model gets a file
  * into the runtime, where it can take much time and memory.
  */
-export async function writeVersion(
+export async function writeModelVersion(
   cairn: CairnClient,
   name: string,
   file: Uint8Array,

@@ -33,7 +33,7 @@ export class CheckpointChanged extends Error {
 }
 
 /** Returns null for an absent key. Throws for a value that is no checkpoint, which may be a user's data. */
-export function checkpointOf(key: string, entry: { readonly value?: unknown } | null): Checkpoint | null {
+export function parseCheckpoint(key: string, entry: { readonly value?: unknown } | null): Checkpoint | null {
   if (entry === null) return null;
   const { revision, selection, state } = (entry.value ?? {}) as Partial<Checkpoint>;
   const hasGoodState =
@@ -65,7 +65,7 @@ export class CheckpointKey {
     const { cairn, definition } = this.#context;
     const entry = await cairn.get(definition.key, { signal });
     this.#keyRevision = entry?.revision ?? 0;
-    return checkpointOf(definition.key, entry);
+    return parseCheckpoint(definition.key, entry);
   }
 
   /** Throws `CheckpointChanged` unless the key is as this holder has left it. */

@@ -56,7 +56,7 @@ export class HandlerCalls {
           return;
         } catch (error) {
           signal.throwIfAborted();
-          this.problem = `the handler failed: ${messageOf(error)}`;
+          this.problem = `the handler failed: ${clippedMessage(error)}`;
           const fields = { err: error, failures, revision: list[0]!.revision, changes: list.length };
           log.warn(fields, 'the handler of a trigger failed, and gets the same changes again');
         }
@@ -123,7 +123,7 @@ function changeOf(raw: RawChange): Change {
 }
 
 /** A handler may throw anything, also a value that has no text. */
-export function messageOf(error: unknown): string {
+export function clippedMessage(error: unknown): string {
   try {
     const text = errorMessage(error);
     return text.length > MAX_ERROR_CHARACTERS ? `${text.slice(0, MAX_ERROR_CHARACTERS).toWellFormed()}...` : text;

@@ -11,10 +11,10 @@ import { found } from '../../../client/found.js';
 import type { LockOptions } from '../../../client/options.js';
 import type { HeldLock } from '../../../client/results.js';
 import type { TriggerHandler, TriggerOptions } from '../types.js';
-import { checkpointOf, type Position } from './checkpoint.js';
+import { parseCheckpoint, type Position } from './checkpoint.js';
 import { pause, pauseAfter, type TriggerContext, TIMINGS, type TriggerTimings } from './context.js';
 import { Definition } from './definition.js';
-import { HandlerCalls, messageOf, type TriggerHold } from './handler-calls.js';
+import { HandlerCalls, clippedMessage, type TriggerHold } from './handler-calls.js';
 import { LeaseHolder } from './lease-holder.js';
 
 /** The part of a client that a trigger needs for its lock. */
@@ -129,7 +129,7 @@ export class Trigger {
       } catch (error) {
         if (stop.aborted) return;
         this.#isQueued = false;
-        this.#problem = messageOf(error) + (error instanceof AuthError ? `. ${definition.neededRights}` : '');
+        this.#problem = clippedMessage(error) + (error instanceof AuthError ? `. ${definition.neededRights}` : '');
         log.warn({ reason: this.#problem, failures: ++this.#failures }, 'a trigger was interrupted, and tries again');
         await pauseAfter(this.#failures, this.#context, stop);
       }
@@ -180,7 +180,7 @@ export class Trigger {
   #observed(entry: { readonly value: unknown } | null): void {
     if (this.#runsHere) return;
     const { key, selection } = this.#context.definition;
-    const stored = checkpointOf(key, entry);
+    const stored = parseCheckpoint(key, entry);
     this.#hasSeenCheckpoint ||= stored !== null;
     const hasAdvanced = stored !== null && stored.revision > (this.#position?.revision ?? 0);
     if (hasAdvanced && this.#isQueued) this.#recovered();

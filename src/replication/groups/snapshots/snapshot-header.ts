@@ -35,11 +35,11 @@ export function decodeHeader(header: Uint8Array): SnapshotHeader {
   return { kind: 'begin', message: decodeMessage(fields) };
 }
 
-export function encodePosition(position: ChunkPosition): Uint8Array {
+export function encodeChunkPosition(position: ChunkPosition): Uint8Array {
   return Buffer.from(JSON.stringify(position));
 }
 
-export function decodePosition(response: Uint8Array): ChunkPosition {
+export function decodeChunkPosition(response: Uint8Array): ChunkPosition {
   const { sequence, checksum } = parse(response);
   return { sequence: integer(sequence), checksum: integer(checksum) };
 }

@@ -8,7 +8,7 @@ import type { ReplicaImporter } from '../../../storage/engine/snapshot/replica-i
 import { BulkAborted } from '../../peers/refusal.js';
 import type { SnapshotMessage } from '../../raft/message.js';
 import type { Group } from '../group.js';
-import { encodePosition, RESUME_TIMEOUT_MS, type SnapshotHeader } from './snapshot-header.js';
+import { encodeChunkPosition, RESUME_TIMEOUT_MS, type SnapshotHeader } from './snapshot-header.js';
 
 /** A stream of bytes from another node. */
 export interface BulkSource {
@@ -66,7 +66,7 @@ export class SnapshotReceiver {
     } else if (interrupted === undefined || !isSameSnapshot(interrupted.message, message)) {
       source.refuse('this node no longer has the first part of the snapshot');
     } else if (kind === 'position') {
-      void respond(source, encodePosition(interrupted.importer.position));
+      void respond(source, encodeChunkPosition(interrupted.importer.position));
     } else {
       interrupted.expiry.cancel();
       this.#interrupted.delete(group);

@@ -8,7 +8,7 @@ import type { Clock } from '../../../ports/clock.js';
 import type { ReplicaSnapshot } from '../../../storage/engine/snapshot/replica-snapshot.js';
 import { BulkAborted } from '../../peers/refusal.js';
 import type { SnapshotMessage } from '../../raft/message.js';
-import { decodePosition, encodeHeader, RESUME_TIMEOUT_MS, type SnapshotHeader } from './snapshot-header.js';
+import { decodeChunkPosition, encodeHeader, RESUME_TIMEOUT_MS, type SnapshotHeader } from './snapshot-header.js';
 
 /**
  * A stream of bytes to another node. Chunk boundaries are not preserved. Calls reject with `overloaded` if the receiver
@@ -83,7 +83,7 @@ export class SnapshotSender {
     const { clock, snapshot, onResumed } = this.#options;
     const attempts = new Backoff(clock, RESUME_TIMEOUT_MS, ...PAUSES_MS);
     const position = await this.#retry(attempts, async () =>
-      decodePosition(await (await this.#open('position')).end()),
+      decodeChunkPosition(await (await this.#open('position')).end()),
     );
     this.#fruitlessStreams = position.sequence > this.#receivedChunks ? 0 : this.#fruitlessStreams + 1;
     this.#receivedChunks = position.sequence;

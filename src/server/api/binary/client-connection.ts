@@ -43,7 +43,7 @@ import { FOR_KEYS, type AuditedCall } from '../admission.js';
 import { BodyShare } from '../body-share.js';
 import { withinBudget } from '../budgeted-reads.js';
 import { networkOf } from '../client-address.js';
-import { keyText, type Session } from '../operations/binary-request.js';
+import { clippedKey, type Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
 import { countPartialFailure } from '../partial-failures.js';
 import type { RequestGate } from '../request-gate.js';
@@ -53,7 +53,7 @@ import { ConnectionStreams } from './connection-streams.js';
 import { ConnectionTimeouts } from './connection-timeouts.js';
 import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
 import { HeldGets, type HeldGet } from './held-gets.js';
-import type { PageFrame, PageStream } from './page-stream.js';
+import type { PageFrame, ServerPageStream } from './page-stream.js';
 import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
 import { LATEST_READ, stalenessField, staleRead, type Body } from './requests.js';
 import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-requests.js';
@@ -321,7 +321,7 @@ export class ClientConnection implements Session {
     if (request !== null)
       return request.body === undefined ? {} : operationOf(request.body).request.audited(request[request.body]!);
     const { keyStart, keyLength } = this.host.reader;
-    return { key: keyText(this.#splitter.bytes.subarray(keyStart, keyStart + keyLength)) };
+    return { key: clippedKey(this.#splitter.bytes.subarray(keyStart, keyStart + keyLength)) };
   }
 
   /** Executes the Get or Put that the host's reader has just read. */
@@ -453,7 +453,7 @@ export class ClientConnection implements Session {
     );
   }
 
-  addStream(stream: PageStream): boolean {
+  addStream(stream: ServerPageStream): boolean {
     const { id } = stream;
     if (this.#streams.get(id) !== undefined) {
       const problem = `request id ${id} is in use by an open range or watch`;
@@ -749,7 +749,7 @@ export class ClientConnection implements Session {
     }
   }
 
-  #abandon(range: PageStream): void {
+  #abandon(range: ServerPageStream): void {
     const problem =
       `the client did not request the next page within ${this.host.limits.rangeTimeoutMs} ms, ` +
       'so the node ended the read; request the rest again';

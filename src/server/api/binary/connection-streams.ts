@@ -8,18 +8,18 @@ import { CairnError, SlowClientError } from '../../../base/errors.js';
 import { IdMap } from '../../../base/id-map.js';
 import { Semaphore } from '../../../base/semaphore.js';
 import type { TcpLimits } from './limits.js';
-import type { PageStream, StreamScheduler, Workload } from './page-stream.js';
+import type { ServerPageStream, StreamScheduler, Workload } from './page-stream.js';
 
 /** The approximate memory of a queued stream, without its request. */
 const STREAM_BYTES = 1024;
 
 export class ConnectionStreams implements StreamScheduler {
   readonly #limits: TcpLimits;
-  readonly #streams = new IdMap<PageStream>();
+  readonly #streams = new IdMap<ServerPageStream>();
   /** Scans have their own permits, so that slow queries delay no range and no lock. */
   readonly #permits: Readonly<Record<Workload, Semaphore>>;
   /** The scans that wait for credits, with the longest wait first. */
-  readonly #paused = new Set<PageStream>();
+  readonly #paused = new Set<ServerPageStream>();
   #queuedBytes = 0;
 
   constructor(limits: TcpLimits) {
@@ -31,16 +31,16 @@ export class ConnectionStreams implements StreamScheduler {
     return this.#streams.size;
   }
 
-  get(id: number): PageStream | undefined {
+  get(id: number): ServerPageStream | undefined {
     return this.#streams.get(id);
   }
 
-  values(): Iterable<PageStream> {
+  values(): Iterable<ServerPageStream> {
     return this.#streams.values();
   }
 
   /** Returns the refusal if the connection has no room for the stream. */
-  add(stream: PageStream, requestBytes: number): CairnError | null {
+  add(stream: ServerPageStream, requestBytes: number): CairnError | null {
     const { maxRanges, maxStreams, maxQueuedStreamBytes } = this.#limits;
     const mustWait = stream.workload !== null && this.#permits[stream.workload].hasWaiters;
     if (this.size >= maxStreams || (mustWait && this.#queuedBytes >= maxQueuedStreamBytes)) {
@@ -65,7 +65,7 @@ export class ConnectionStreams implements StreamScheduler {
   }
 
   /** A stopped stream keeps its position and its bytes in the queue, and passes the permit on when its turn comes. */
-  acquire(stream: PageStream, workload: Workload, bytes: number): Promise<void> | null {
+  acquire(stream: ServerPageStream, workload: Workload, bytes: number): Promise<void> | null {
     // Resumed scans have their own queue, so that a burst of new scans does not keep them open for long.
     const acquired = this.#permits[workload].acquire(this.#paused.delete(stream) ? 'resumed' : 'new');
     if (acquired === null) return null;
@@ -79,7 +79,7 @@ export class ConnectionStreams implements StreamScheduler {
     this.#permits[workload].release();
   }
 
-  paused(stream: PageStream): void {
+  paused(stream: ServerPageStream): void {
     const { maxPausedRanges } = this.#limits;
     this.#paused.add(stream);
     if (this.#paused.size <= maxPausedRanges) return;

@@ -26,14 +26,14 @@ export type Workload = 'scan' | 'query';
 /** Limits how many streams work at the same time (connection-streams.ts). */
 export interface StreamScheduler {
   /** Takes a permit. Returns null if the stream need not wait. `bytes` is the memory of the waiting stream. */
-  acquire(stream: PageStream, workload: Workload, bytes: number): Promise<void> | null;
+  acquire(stream: ServerPageStream, workload: Workload, bytes: number): Promise<void> | null;
   release(workload: Workload): void;
   /** The stream keeps a scan open, and waits for credits. */
-  paused(stream: PageStream): void;
+  paused(stream: ServerPageStream): void;
 }
 
 /** A request with a paged response and credit-based flow control. Each page needs a credit and `acceptsPages`. */
-export abstract class PageStream<Owner extends StreamOwner = StreamOwner> {
+export abstract class ServerPageStream<Owner extends StreamOwner = StreamOwner> {
   readonly id: number;
   /** The series in which the stream was counted when it began. Undefined for a stream that is counted at its end. */
   countedIn: RequestSeries | undefined;

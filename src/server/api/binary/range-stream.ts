@@ -21,7 +21,7 @@ import {
 import { KeyBuffer } from '../../../storage/lsm/key-buffer.js';
 import { takeWithin } from '../budgeted-reads.js';
 import type { TcpLimits } from './limits.js';
-import { PageStream, type PageFrame, type StreamOwner, type Workload } from './page-stream.js';
+import { ServerPageStream, type PageFrame, type StreamOwner, type Workload } from './page-stream.js';
 import { checkBounds, readOptionsOf, stalenessField } from './requests.js';
 
 const TAG_LINES = 0x2a;
@@ -39,7 +39,7 @@ export interface RangeOwner extends StreamOwner, Recipient {
 }
 
 /** One range under way. */
-export class RangeStream extends PageStream<RangeOwner> {
+export class RangeStream extends ServerPageStream<RangeOwner> {
   readonly #pageItems: number;
   readonly #pageBytes: number;
   readonly #countOnly: boolean;

@@ -1,12 +1,12 @@
 // Some requests of the binary protocol, such as queries, have only one response but may run for minutes. As ordinary
 // reads, they could not be cancelled, and would occupy the slots of the short reads that wait for the disk.
 //
-// So such a request runs as a stream whose only page is the response. `PageStream` provides the permit, cancellation
+// So such a request runs as a stream whose only page is the response. The stream provides the permit, cancellation
 // and error handling. The request's work receives the stream as its `Caller`, which tells the work when to stop.
 
 import type { Caller } from '../../../database/reads/scan.js';
 import type { ResponseFields } from '../../../encoding/codec/client-protocol.js';
-import { PageStream, type StreamOwner, type Workload } from './page-stream.js';
+import { ServerPageStream, type StreamOwner, type Workload } from './page-stream.js';
 
 interface Owner extends StreamOwner {
   answer(response: ResponseFields): void;
@@ -15,7 +15,7 @@ interface Owner extends StreamOwner {
 /** Executes the request. Resolves with the response, or with null if the work has sent the response itself. */
 type Work = (caller: Caller) => Promise<ResponseFields | null>;
 
-export class SinglePageStream extends PageStream<Owner> implements Caller {
+export class SinglePageStream extends ServerPageStream<Owner> implements Caller {
   /** The work sets this callback to learn that the stream has stopped. */
   onAborted: (() => void) | null = null;
   readonly #work: Work;

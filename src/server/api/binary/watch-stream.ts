@@ -6,10 +6,10 @@ import { wire, type Request, type ResponseFields } from '../../../encoding/codec
 import type { ItemView } from '../../../encoding/codec/versions.js';
 import { RecordView } from '../../../database/reads/record-view.js';
 import type { Service } from '../../../database/service/service.js';
-import { bytesOf, memoryOf, type Change, type ChangeKind } from '../../../database/watch/change.js';
+import { bytesOfChange, memoryOf, type Change, type ChangeKind } from '../../../database/watch/change.js';
 import { RESERVED_PART_BYTES, type Watch } from '../../../database/watch/watch.js';
 import { SMALL_MESSAGE_BYTES } from '../../../ports/memory-budget.js';
-import { PageStream, type StreamOwner, type Workload } from './page-stream.js';
+import { ServerPageStream, type StreamOwner, type Workload } from './page-stream.js';
 import { checkBounds, NO_BYTES } from './requests.js';
 
 export type WatchFields = NonNullable<Request['watch']>;
@@ -49,7 +49,7 @@ export interface WatchOwner extends StreamOwner {
 }
 
 /** One watch under way. */
-export class WatchStream extends PageStream<WatchOwner> {
+export class WatchStream extends ServerPageStream<WatchOwner> {
   readonly #keysOnly: boolean;
   #watch: Watch | null = null;
   /** False until the client has all of the state. */
@@ -175,7 +175,7 @@ export class WatchStream extends PageStream<WatchOwner> {
         first = i;
         bytes = 0;
       }
-      bytes += bytesOf(changes[i]!);
+      bytes += bytesOfChange(changes[i]!);
     }
     this.#sendPart(this.#partOf(changes, first, changes.length, deliveredRevision));
   }

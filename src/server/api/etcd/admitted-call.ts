@@ -14,7 +14,7 @@ import type { RequestOutcome, RequestSeries } from '../../observability/request-
 import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
 import { asCairnError } from '../problem.js';
 import type { RequestGate } from '../request-gate.js';
-import { failureOf, type Credential } from './failures.js';
+import { grpcFailureOf, type Credential } from './failures.js';
 import type { Method, MethodCaller, MethodHost } from './method.js';
 
 /** What the calls of one server share. The parts of the node are replaced when the node reopens. */
@@ -197,7 +197,7 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   }
 
   end(error: CairnError | null): void {
-    this.call.end(error && failureOf(error, this.#credential));
+    this.call.end(error && grpcFailureOf(error, this.#credential));
     if (error !== null) this.count(error.code);
   }
 

@@ -16,16 +16,16 @@ import { statusOfOutcome } from '../problem.js';
 import { interrupted, type GatedPort } from '../request-gate.js';
 import { NO_LEADER } from './admitted-call.js';
 import { Gateway } from './gateway/gateway.js';
-import { Members, type MembersOptions } from './members.js';
+import { EtcdMembers, type EtcdMembersOptions } from './members.js';
 import type { Method, StreamMethod } from './method.js';
 import { StreamCall, type StreamHost } from './stream-call.js';
 import { METHODS } from './table.js';
-import { UnaryCall, type UnaryHost } from './unary-call.js';
+import { EtcdUnaryCall, type UnaryHost } from './unary-call.js';
 import { WaitingCalls } from './waiting-calls.js';
 
 export type EtcdServerOptions = AdmissionOptions &
   BrowserGuardOptions &
-  MembersOptions &
+  EtcdMembersOptions &
   Pick<
     StreamHost,
     'etcd' | 'service' | 'access' | 'accessCalls' | 'feeds' | 'features' | 'clock' | 'logger' | 'gate'
@@ -57,7 +57,7 @@ export class EtcdServer implements GatedPort {
     this.#host = {
       ...options,
       admission: new Admission(options),
-      members: new Members(options, options.etcd.keyspace),
+      members: new EtcdMembers(options, options.etcd.keyspace),
       nextTurn: sharedNextTurn(options.clock),
       streams: new Set(),
       certifiedUsers: new WeakMap(),
@@ -92,7 +92,7 @@ export class EtcdServer implements GatedPort {
 
   /** Answers the other nodes through the node in `options`, which has just opened. */
   servePeers(options: EtcdServerOptions): void {
-    const members = new Members(options, options.etcd.keyspace, this.#host.members);
+    const members = new EtcdMembers(options, options.etcd.keyspace, this.#host.members);
     members.start();
     Object.assign(this.#host, { members });
   }
@@ -141,7 +141,7 @@ export class EtcdServer implements GatedPort {
     return (call) => {
       const path = call.header(':path');
       const { method, series } = this.#routes.get(path) ?? { method: unknownMethod(path), series: this.#unknownSeries };
-      if ('call' in method) return new UnaryCall(connection, call, method, series);
+      if ('call' in method) return new EtcdUnaryCall(connection, call, method, series);
       return new StreamCall(connection, call, method, series);
     };
   }

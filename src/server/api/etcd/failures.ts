@@ -75,7 +75,7 @@ const UNAUTHENTICATED: Readonly<Record<Credential, Row>> = {
   certificate: ['unauthenticated'],
 };
 
-export function failureOf(error: CairnError, credential: Credential): GrpcFailure {
+export function grpcFailureOf(error: CairnError, credential: Credential): GrpcFailure {
   const [name, text] = rowOf(error, credential);
   const code = GRPC_CODES[name];
   return text === undefined ? { code, message: error.message } : { code, message: text, detail: error.message };

@@ -13,7 +13,7 @@ import type { Membership } from '../../../replication/cluster/members/membership
 import { jsonCodec, type Rpc } from '../../../replication/peers/rpc.js';
 import type { PeerTransport } from '../../../replication/peers/transport.js';
 
-export interface MembersOptions {
+export interface EtcdMembersOptions {
   readonly service: Pick<Service, 'nodeId' | 'status'>;
   readonly membership: Pick<Membership, 'map'>;
   readonly peers: Pick<PeerTransport, 'call' | 'serve' | 'isUp'>;
@@ -38,8 +38,8 @@ const ASK_MS = 500;
  */
 export const ETCD_VERSION = '3.5.99';
 
-export class Members {
-  readonly #options: MembersOptions;
+export class EtcdMembers {
+  readonly #options: EtcdMembersOptions;
   readonly #keyspace: EtcdKeyspace;
   readonly #clusterId: bigint;
   readonly #memberId: bigint;
@@ -47,7 +47,7 @@ export class Members {
   readonly #addresses: Map<string, MemberAddress | null>;
 
   /** A node that has reopened keeps the addresses of its `previous` members. */
-  constructor(options: MembersOptions, keyspace: EtcdKeyspace, previous?: Members) {
+  constructor(options: EtcdMembersOptions, keyspace: EtcdKeyspace, previous?: EtcdMembers) {
     this.#addresses = previous === undefined ? new Map() : previous.#addresses;
     this.#options = options;
     this.#keyspace = keyspace;

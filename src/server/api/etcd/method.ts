@@ -13,14 +13,14 @@ import type { RequestKind } from '../../observability/request-metrics.js';
 import type { AuditedCall, Demand } from '../admission.js';
 import type { AccessCalls, ManagementCalls } from '../operations/management/calls.js';
 import type { HealthSource } from './health.js';
-import type { Members } from './members.js';
+import type { EtcdMembers } from './members.js';
 import type { WaitingCalls } from './waiting-calls.js';
 
 /** The node, as a method sees it. */
 export interface MethodHost extends HealthSource {
   readonly etcd: Etcd;
   readonly memory: MemoryBudget;
-  readonly members: Members;
+  readonly members: EtcdMembers;
   readonly waiting: WaitingCalls;
   readonly accessCalls: AccessCalls & { readonly access: Pick<Access, 'update'> };
   readonly feeds: ManagementCalls['feeds'];

@@ -16,11 +16,11 @@ const SHORT_REQUEST_BYTES = 1 << 10;
 
 export interface UnaryHost extends CallHost {
   /** The calls that have passed the gate. */
-  readonly executing: OpenRequests<UnaryCall>;
+  readonly executing: OpenRequests<EtcdUnaryCall>;
 }
 
 /** A call with one request and one response. */
-export class UnaryCall extends AdmittedCall<UnaryMethod, UnaryHost> {
+export class EtcdUnaryCall extends AdmittedCall<UnaryMethod, UnaryHost> {
   readonly isUnary = true;
   listIndex = -1;
   #hasRequest = false;

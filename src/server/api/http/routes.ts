@@ -10,7 +10,7 @@ import type { Service } from '../../../database/service/service.js';
 import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observability/request-metrics.js';
 import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../../ports/http.js';
 import { FOR_KEYS, MAX_AUDITED_ID_LENGTH, type Demand, type AuditedCall, type Right } from '../admission.js';
-import { addressText, networkOf } from '../client-address.js';
+import { ipAddressText, networkOf } from '../client-address.js';
 import type { DataCalls } from '../operations/data-calls.js';
 import type { Parameter } from '../operations/openapi-parts.js';
 import type { Route } from '../operations/operation.js';
@@ -20,7 +20,7 @@ import type { HttpContext } from './context.js';
 import { Exchange } from './exchange.js';
 import { CopiedRequest } from './request/copied-request.js';
 import type { BodyState } from './request/discard-body.js';
-import { EMPTY_QUERY, parseQuery, type Query } from './request/query.js';
+import { EMPTY_QUERY, parseUrlQuery, type Query } from './request/query.js';
 import { headerName } from './request/request-headers.js';
 import type { RequestId } from './request/request-id.js';
 import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type AnswerTarget } from './response/answer.js';
@@ -195,7 +195,7 @@ export class Routes<Calls extends DataCalls> {
     }
     const { identity } = target;
     if (checks.isAboutAccess || admission.needsAddress(identity))
-      target.address = addressText(response.getRemoteAddress());
+      target.address = ipAddressText(response.getRemoteAddress());
     if (refusal === null && !checks.isUnlimited) {
       const { address } = target;
       target.allowance = admission.allowance(identity, identity !== null || address === '' ? '' : networkOf(address));
@@ -221,7 +221,7 @@ function checkWrite(checks: Checks, target: AnswerTarget): void {
 
 function queryOf(route: Route<never>, { parameters }: Checks, target: AnswerTarget, text = ''): Query {
   if (route.passesQuery === true) return EMPTY_QUERY;
-  if (route.ignoresQuery !== true) return parseQuery(text, parameters, route.repeatable);
+  if (route.ignoresQuery !== true) return parseUrlQuery(text, parameters, route.repeatable);
   if (text !== '') target.context.mistakes.warnOnce('query', target.requestId);
   return EMPTY_QUERY;
 }

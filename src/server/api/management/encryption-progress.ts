@@ -4,7 +4,7 @@
  * finished only when every node has said so itself.
  */
 import type { EncryptionProgress } from '../../../base/cluster-json.js';
-import { keyName, PLAIN } from '../../../base/key-id.js';
+import { keyIdText, PLAIN } from '../../../base/key-id.js';
 import { FEATURE_VERSIONS } from '../../../base/versions.js';
 import type { EncryptionStatus } from '../../../base/encryption-status.js';
 
@@ -17,7 +17,7 @@ export interface NodeEncryption {
 
 type KnownNode = EncryptionStatus & { readonly id: string };
 
-const PLAIN_NAME = keyName(PLAIN);
+const PLAIN_NAME = keyIdText(PLAIN);
 
 export const WITHOUT_KEYS: EncryptionStatus = { key: PLAIN_NAME, neededKeys: [], bytesLeft: 0 };
 

@@ -14,7 +14,7 @@ import type { Service } from '../../../database/service/service.js';
 import type { Admission, AuditedCall } from '../admission.js';
 import type { ClusterMapFields } from '../binary/cluster-map-answer.js';
 import type { TcpLimits } from '../binary/limits.js';
-import type { PageStream } from '../binary/page-stream.js';
+import type { ServerPageStream } from '../binary/page-stream.js';
 import type { RangeOwner } from '../binary/range-stream.js';
 import type { CheckedCommand, CommandChecks, Body, FieldsOf } from '../binary/requests.js';
 import type { AnswerSink } from '../binary/unary-requests.js';
@@ -67,7 +67,7 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   /** When the last requests arrived, by the monotonic clock. */
   readonly readMs: number;
   /** Adds a range or a watch. Returns false if it has refused it. */
-  addStream(stream: PageStream): boolean;
+  addStream(stream: ServerPageStream): boolean;
   continueStream(id: number, credits: number): void;
   endStream(id: number): void;
   /** This request, which waits for its answer, is neither counted, timed nor audited. */
@@ -86,20 +86,20 @@ export function answerFailure(session: Session, id: number, error: unknown): voi
 
 export const ONE_KEY_REQUEST = {
   cost: (): number => 1,
-  audited: ({ key }: { readonly key?: Uint8Array | null }): AuditedCall['names'] => ({ key: keyText(key) }),
+  audited: ({ key }: { readonly key?: Uint8Array | null }): AuditedCall['names'] => ({ key: clippedKey(key) }),
 };
 
 export const NO_NAMES = (): AuditedCall['names'] => ({});
 
 export function rangeNames({ startKey, endKey }: Pick<FieldsOf<'range'>, 'startKey' | 'endKey'>): AuditedCall['names'] {
-  return { startKey: keyText(startKey), ...(endKey && { endKey: keyText(endKey) }) };
+  return { startKey: clippedKey(startKey), ...(endKey && { endKey: clippedKey(endKey) }) };
 }
 
 /**
  * Cuts what is too long for a key: such a request is refused, and its line must not fill the audit
  * log.
  */
-export function keyText(key: Uint8Array | null | undefined): string {
+export function clippedKey(key: Uint8Array | null | undefined): string {
   if (!key) return '';
   return Buffer.from(key.buffer, key.byteOffset, Math.min(key.length, MAX_USER_KEY_BYTES)).toString('utf8');
 }

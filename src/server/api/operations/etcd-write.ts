@@ -15,7 +15,7 @@ import type {
 import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
 import type { AuditedCall } from '../admission.js';
 import { NO_BYTES, type FieldsOf } from '../binary/requests.js';
-import { commandRequest, keyText, rangeNames } from './binary-request.js';
+import { commandRequest, clippedKey, rangeNames } from './binary-request.js';
 import type { Operation } from './operation.js';
 
 type Names = AuditedCall['names'];
@@ -61,7 +61,7 @@ export function txnCost(txn: TxnRequest): number {
 
 /** The audit log names keys with their prefix `{etcd}`, so one search finds the requests of all protocols. */
 export function keyNames({ key }: Pick<KeySpan, 'key'>): Names {
-  return { key: keyText(userKeyOf(key)) };
+  return { key: clippedKey(userKeyOf(key)) };
 }
 
 export function spanNames(span: KeySpan): Names {

@@ -27,7 +27,7 @@ import {
   anyPatch,
   array,
   boolean,
-  duration,
+  durationSchema,
   integer,
   jsonBody,
   LIST_HEADERS,
@@ -58,7 +58,7 @@ const PATCH_MEMBERS = {
   ...DELETE_MEMBERS,
   patch: anyPatch,
   ttl: {
-    ...duration,
+    ...durationSchema,
     description: 'seconds until the keys expire, or 0 for never; by default each key keeps its expiry',
   },
   runId: {

@@ -1,6 +1,6 @@
 import { LOGIN_MS } from '../../../database/access/auth-config.js';
 import type { HttpRequest } from '../../../ports/http.js';
-import { addressText, networkOf } from '../client-address.js';
+import { ipAddressText, networkOf } from '../client-address.js';
 import { cookieScope, tokenCookie } from '../http/authentication.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
@@ -69,7 +69,7 @@ export const LOGIN: HttpOperation = {
 
 function handleLogin(target: AnswerTarget, request: HttpRequest, _query: Query, { logins }: DataCalls): void {
   const scope = cookieScope(request, target.context.guard);
-  const network = networkOf(addressText(target.response.getRemoteAddress()));
+  const network = networkOf(ipAddressText(target.response.getRemoteAddress()));
   const logIn = async (exchange: Exchange, members: JsonMembers): Promise<void> => {
     const [user, password] = [members.text('user'), members.text('password')];
     const wantsCookie = members.has('cookie') && members.flag('cookie');

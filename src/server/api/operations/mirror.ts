@@ -8,7 +8,7 @@ import { PAGE_KINDS } from '../../../streams/mirror/page-queue.js';
 import type { PageSource } from '../../../streams/mirror/page-source.js';
 import type { MirrorCaller, Source } from '../../../streams/mirror/source.js';
 import { MAX_AUDITED_ID_LENGTH, type AuditedCall } from '../admission.js';
-import { PageStream } from '../binary/page-stream.js';
+import { ServerPageStream } from '../binary/page-stream.js';
 import { checkBounds } from '../binary/requests.js';
 import { MirrorWrite } from '../forwarded/mirror-writes.js';
 import { answerFailure, type Session } from './binary-request.js';
@@ -135,7 +135,7 @@ async function answerOf(
   return {};
 }
 
-class MirrorStream extends PageStream<Session> {
+class MirrorStream extends ServerPageStream<Session> {
   pages: PageSource | null = null;
 
   start(opening: Promise<PageSource>): void {

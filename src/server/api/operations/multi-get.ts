@@ -12,7 +12,7 @@ import { readOptionsOf, stalenessField, versionFields } from '../binary/requests
 import { answerTooLarge, trackRead } from '../binary/unary-requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
-import { errorText, readKeys, type RequestedKey } from '../http/request/key-list.js';
+import { errorText, readKeyList, type RequestedKey } from '../http/request/key-list.js';
 import { keyBytes } from '../http/request/key.js';
 import {
   consistencyOf,
@@ -88,7 +88,7 @@ function handleBatchGet(target: AnswerTarget, _request: HttpRequest, query: Quer
   const consistency = consistencyOf(query);
   receiveJson(target, (exchange, body) => {
     const { context } = exchange;
-    const requested = readKeys(context, body);
+    const requested = readKeyList(context, body);
     exchange.allowance?.charge(requested.length);
     const attempt = (memory: ResponseMemory): Promise<void> => read(exchange, requested, at, consistency, memory);
     exchange.failOn(withResponseMemory(exchange, context.limits.maxBodyBytes, attempt));

@@ -14,14 +14,14 @@ export const mergePatch: Schema = { type: 'object', description: 'a merge patch 
 export const jsonPatch: Schema = { $ref: '#/components/schemas/JsonPatch' };
 export const anyPatch: Schema = { oneOf: [mergePatch, jsonPatch] };
 /** A body of any content type. Without this schema, a generated client loses the type of the JSON alternative too. */
-export const rawValue: Schema = {
+export const rawBody: Schema = {
   ...string,
   format: 'binary',
   description: 'a value that is not JSON: the body is the value itself, as raw bytes of any Content-Type',
 };
 
 /** A number of seconds, or a string with a unit. */
-export const duration: Schema = { type: ['number', 'string'], pattern: '^\\d+(\\.\\d+)?(ms|s|m|h|d)?$' };
+export const durationSchema: Schema = { type: ['number', 'string'], pattern: '^\\d+(\\.\\d+)?(ms|s|m|h|d)?$' };
 
 export function object(properties: Record<string, Schema>, required = Object.keys(properties)): ObjectSchema {
   return { type: 'object', properties, required };
@@ -150,7 +150,7 @@ export const READ_PROBLEMS: Schema = {
 
 export const time: Schema = { ...string, format: 'date-time' };
 export const ttl: Schema = {
-  ...duration,
+  ...durationSchema,
   minimum: 0.001,
   maximum: 1e9,
   description: 'the time until the key expires: seconds, or a duration such as "10m"',

@@ -21,7 +21,7 @@ import { answerWritten } from '../http/response/written-answer.js';
 import { throwIf } from '../problem.js';
 import { commandRequest, ONE_KEY_REQUEST } from './binary-request.js';
 import {
-  duration,
+  durationSchema,
   IDEMPOTENCY_KEY,
   IF_MATCH,
   IF_NONE_MATCH,
@@ -61,7 +61,7 @@ export const PATCH: Operation<'patch'> = {
           'ttl',
           'seconds until the key expires, or a duration such as 10m; 0 for never; by default the expiry is unchanged',
           {
-            ...duration,
+            ...durationSchema,
             minimum: 0,
             maximum: 1e9,
           },

@@ -28,7 +28,7 @@ import {
   ok,
   PREFER,
   problem,
-  rawValue,
+  rawBody,
   REUSED,
   ttl,
   WRITE_PROBLEMS,
@@ -68,7 +68,7 @@ export const PUT: Operation<'put'> = {
         required: true,
         content: {
           ...json(object({ value: {}, ttl }, ['value'])),
-          '*/*': { schema: rawValue },
+          '*/*': { schema: rawBody },
         },
       },
       responses: {

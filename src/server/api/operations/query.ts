@@ -9,7 +9,7 @@ import { SinglePageStream } from '../binary/single-page-stream.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { consistencyOf, LINEARIZABLE, stalenessHeader, type Consistency } from '../http/request/query.js';
-import { keyText } from './binary-request.js';
+import { clippedKey } from './binary-request.js';
 import type { DataCalls } from './data-calls.js';
 import {
   CONSISTENCY,
@@ -167,7 +167,7 @@ export function auditedPrefix({ json }: Pick<FieldsOf<'query'>, 'json'>): Audite
   try {
     const { prefix, dryRun } = JSON.parse(Buffer.from(json).toString('utf8')) as Record<string, unknown>;
     if (typeof prefix !== 'string') return {};
-    return { prefix: keyText(Buffer.from(prefix, 'utf8')), ...(dryRun === true && { dryRun: 'true' }) };
+    return { prefix: clippedKey(Buffer.from(prefix, 'utf8')), ...(dryRun === true && { dryRun: 'true' }) };
   } catch {
     // The handler refuses such a request, and says why.
     return {};

@@ -47,7 +47,7 @@ export function rewriteLog(log: OldLog, writer: SegmentWriter, expiries: ExpiryS
   const slabs = new PayloadSlabs(1 << 20);
   const rows = new RowWriter();
   const rewriteRows = (group: number, replicaId: number, revision: Revision, payload: Uint8Array): Uint8Array => {
-    const old = readRows(payload, `${log.directory}, group ${group}, revision ${revision}`);
+    const old = readOldRows(payload, `${log.directory}, group ${group}, revision ${revision}`);
     const namespace = group === META_GROUP ? CLUSTER_DATA : USER_DATA;
     // An expiry row repeats the key, and each row gets longer.
     rows.open(slabs).reserve(2 * payload.length + old.length * 2 * ROW_OVERHEAD_BYTES);
@@ -78,7 +78,7 @@ export function rewriteLog(log: OldLog, writer: SegmentWriter, expiries: ExpiryS
   }
 }
 
-export function readRows(payload: Uint8Array, where: string): OldRow[] {
+export function readOldRows(payload: Uint8Array, where: string): OldRow[] {
   const rows: OldRow[] = [];
   for (let at = 0; at < payload.length;) {
     const keyStart = at + ROW_HEADER_BYTES;

@@ -12,7 +12,7 @@ import {
   RECORD_MAGIC,
   writeItemHeader,
   writePrevious,
-  writeRecordHeader,
+  writeLogRecordHeader,
   writeSegmentHeader,
 } from '../../../storage/log/format.js';
 import type { LoggedEntry } from '../../../storage/log/entry-reader.js';
@@ -124,7 +124,7 @@ export class SegmentWriter {
     const sizeBytes = alignUp(RECORD_HEADER_BYTES + this.#bodyBytes);
     const record = Buffer.concat([new Uint8Array(RECORD_HEADER_BYTES), ...this.#parts], sizeBytes);
     const offset = this.#offset;
-    writeRecordHeader(record, 0, RECORD_MAGIC, this.#bodyBytes, this.#itemCount, this.segment, offset, clockBound);
+    writeLogRecordHeader(record, 0, RECORD_MAGIC, this.#bodyBytes, this.#itemCount, this.segment, offset, clockBound);
     // The file is synced before it gets the name of a segment, so all before this record is durable then.
     finishRecord(record, 0, offset, checksumSeed(logId));
     this.#write(record);

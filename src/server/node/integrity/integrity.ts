@@ -15,7 +15,7 @@ import { TableRepair, type TableRepairOptions } from '../../../replication/clust
 import type { Group } from '../../../replication/groups/group.js';
 import { jsonCodec, type Rpc } from '../../../replication/peers/rpc.js';
 import { MetadataCheck, type MetadataCheckOptions } from './metadata-check.js';
-import { bytesOf, Scrub, type ScrubOptions } from './scrub.js';
+import { totalTableBytes, Scrub, type ScrubOptions } from './scrub.js';
 
 const RPC_TIMEOUT_MS = 3000;
 
@@ -88,7 +88,7 @@ export class Integrity {
       state: 'running',
       startedAt: new Date(clock.wallMs()).toISOString(),
       totalTables: tables.length,
-      totalBytes: bytesOf(tables),
+      totalBytes: totalTableBytes(tables),
       checkedTables: 0,
       checkedBytes: 0,
       damagedTables: [],

@@ -117,7 +117,7 @@ export class Scrub {
       return this.#schedule();
     }
     const shareOfTimeLeft = 1 - (nowMs - startedAtMs) / this.#passMs;
-    if (bytesOf(left) < totalBytes * shareOfTimeLeft) return this.#schedule();
+    if (totalTableBytes(left) < totalBytes * shareOfTimeLeft) return this.#schedule();
 
     const isVerified = await this.#verify(next.fileNumber);
     this.#update({ belowFileNumber: next.fileNumber, skippedTables: skippedTables + (isVerified ? 0 : 1) });
@@ -137,7 +137,7 @@ export class Scrub {
   #beginPass(startedAtMs: number): void {
     const tables = this.#tablesBelow(Infinity);
     const belowFileNumber = (tables[0]?.fileNumber ?? 0) + 1;
-    this.#update({ startedAtMs, totalBytes: bytesOf(tables), belowFileNumber, skippedTables: 0 });
+    this.#update({ startedAtMs, totalBytes: totalTableBytes(tables), belowFileNumber, skippedTables: 0 });
   }
 
   /** The newest table comes first. */
@@ -190,7 +190,7 @@ export class Scrub {
   }
 }
 
-export function bytesOf(tables: readonly { readonly sizeBytes: number }[]): number {
+export function totalTableBytes(tables: readonly { readonly sizeBytes: number }[]): number {
   return tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 

@@ -158,7 +158,7 @@ export class BlockLoader {
     const { table, handle } = load;
     this.#diskPermits--;
     try {
-      const block = readBlock(table.reader.meta, handle, await readRange(table.file, handle));
+      const block = readBlock(table.reader.meta, handle, await readFileRange(table.file, handle));
       addDirectory(block);
       this.#complete(load, block, null);
     } catch (error) {
@@ -191,7 +191,7 @@ function cancelledRead(): CairnError {
   return new CairnError('unavailable', 'the read was cancelled, because its table file was closed');
 }
 
-export async function readRange(file: DiskFile, range: BlockHandle): Promise<Uint8Array> {
+export async function readFileRange(file: DiskFile, range: BlockHandle): Promise<Uint8Array> {
   const bytes = new Uint8Array(range.sizeBytes);
   for (let attempt = 1; ; attempt++) {
     try {

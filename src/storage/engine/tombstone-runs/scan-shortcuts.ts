@@ -2,7 +2,7 @@ import { copyBytes } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { AbsentRows, Shortcut } from '../../lsm/cursors/visible-cursor.js';
 import type { ScanRange } from '../range-cursors.js';
-import { farEnd, isBeyond } from './tombstone-runs.js';
+import { farEnd, isBeyondKey } from './tombstone-runs.js';
 import { RunScan, type RunScanContext } from './run-scan.js';
 
 /**
@@ -49,7 +49,7 @@ export class ScanShortcuts implements AbsentRows {
 
   furthest(key: Uint8Array, isForward: boolean): Uint8Array {
     const reached = this.#runScan?.checkpoint();
-    return reached !== undefined && isBeyond(reached, key, key.length, isForward) ? reached : key;
+    return reached !== undefined && isBeyondKey(reached, key, key.length, isForward) ? reached : key;
   }
 
   /** Does one turn's work of the current run scan. Null without one. */
@@ -68,7 +68,7 @@ export class ScanShortcuts implements AbsentRows {
   #follow({ end }: RunScan, key: Uint8Array, length: number, isForward: boolean): Shortcut {
     if (end === null) return 'yield';
     this.#runScan = null;
-    if (isBeyond(end, key, length, isForward)) return end;
+    if (isBeyondKey(end, key, length, isForward)) return end;
     this.#runScanRows *= 2;
     return 'step';
   }

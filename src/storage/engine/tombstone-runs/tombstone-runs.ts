@@ -103,8 +103,9 @@ export class TombstoneRuns {
       if (at < run.since && !bugPlanted('engine-stretch-used-in-the-past')) continue;
       const near = isForward ? run.low : run.high;
       const far = farEnd(run, isForward);
-      if (isBeyond(near, key, length, isForward) || !isBeyond(far, key, length, isForward)) continue;
-      if (best !== null && !isBeyond(far, farEnd(best, isForward), farEnd(best, isForward).length, isForward)) continue;
+      if (isBeyondKey(near, key, length, isForward) || !isBeyondKey(far, key, length, isForward)) continue;
+      if (best !== null && !isBeyondKey(far, farEnd(best, isForward), farEnd(best, isForward).length, isForward))
+        continue;
       if (spaces.every((space) => run.spaces.has(space)) || bugPlanted('engine-stretch-of-other-replicas')) {
         best = run;
       }
@@ -132,7 +133,7 @@ export class TombstoneRuns {
     this.#pendingRuns = this.#pendingRuns.filter((other) => other !== pending);
     if (found !== null) {
       const { spaces, origin, isForward, written } = pending;
-      const isCut = written !== null && isBeyond(found.end, written, written.length, isForward);
+      const isCut = written !== null && isBeyondKey(found.end, written, written.length, isForward);
       const end = isCut && !bugPlanted('engine-survey-misses-write') ? written : found.end;
       const [low, high] = isForward ? [origin, end] : [end, origin];
       this.#add({ spaces, low, high, since: found.since, rows: found.rows });
@@ -199,7 +200,7 @@ export function farEnd({ low, high }: TombstoneRun, isForward: boolean): Uint8Ar
  * Whether a cursor that goes in this direction comes to `bound` after the first `length` bytes of
  * `key`.
  */
-export function isBeyond(bound: Uint8Array, key: Uint8Array, length: number, isForward: boolean): boolean {
+export function isBeyondKey(bound: Uint8Array, key: Uint8Array, length: number, isForward: boolean): boolean {
   const order = compareRanges(bound, 0, bound.length, key, 0, length);
   return isForward ? order > 0 : order < 0;
 }

@@ -1,7 +1,7 @@
 import type { Compaction } from '../../lsm/compaction/picker.js';
 import { canRun } from '../../lsm/compaction/detours.js';
 import { mostOutputBytes } from '../../lsm/compaction/picker.js';
-import { rangesOf } from '../../lsm/compaction/older-rows.js';
+import { rowRangesOf } from '../../lsm/compaction/older-rows.js';
 import { splitCompaction, type Subcompaction } from '../../lsm/compaction/subcompactions.js';
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
@@ -199,7 +199,7 @@ export class CompactionRunner {
     if (patch !== null) levels.push(patch.tables.map(({ file }) => file));
     const olderRows = [];
     for (let level = compaction.outputLevel + 1; level < MAX_LEVELS; level++) {
-      olderRows.push(rangesOf(overlapping(version.levels[level]!, smallest, largest)));
+      olderRows.push(rowRangesOf(overlapping(version.levels[level]!, smallest, largest)));
     }
     return {
       overlapping: [...level0, ...runs],

@@ -8,7 +8,7 @@ import { TableReader, type BlockReceiver, type BlockSource } from '../../lsm/tab
 import type { TableFile } from '../../lsm/version/table-file.js';
 import { isOutOfSpace, type Disk, type DiskFile } from '../../../ports/disk.js';
 import type { BlockCache } from '../cache/block-cache.js';
-import { readRange, type BlockLoader, type LoadableTable } from '../block-reader/block-loader.js';
+import { readFileRange, type BlockLoader, type LoadableTable } from '../block-reader/block-loader.js';
 import type { BlockReader, SearchWaiter } from '../block-reader/block-reader.js';
 import { lostTableReader } from '../damage/lost-table.js';
 import { asCorruption, checkTableSize } from '../damage/read-errors.js';
@@ -129,12 +129,12 @@ export class TableStore implements BlockSource {
 
   async #readMeta(file: DiskFile, { fileNumber, sizeBytes }: TableFile): Promise<TableMeta> {
     checkTableSize(file.path, sizeBytes, await file.size());
-    const footerBytes = await readRange(file, footerRange(fileNumber, sizeBytes));
+    const footerBytes = await readFileRange(file, footerRange(fileNumber, sizeBytes));
     const ranges = metaRanges(fileNumber, sizeBytes, footerBytes);
-    const indexBytes = await readRange(file, ranges.index);
+    const indexBytes = await readFileRange(file, ranges.index);
     let filterBytes: Uint8Array;
     try {
-      filterBytes = await readRange(file, ranges.filter);
+      filterBytes = await readFileRange(file, ranges.filter);
     } catch (error) {
       const filterError = asCorruption(error, file.path);
       if (filterError === null) throw error;
@@ -182,7 +182,7 @@ export class TableStore implements BlockSource {
     const table = tables[this.#probes++ % tables.length];
     if (table === undefined || table.reader.blockCount === 0) return;
     const { offset } = table.reader.meta.index.handle((this.#probes * PROBE_STRIDE) % table.reader.blockCount);
-    await readRange(table.file, { offset, sizeBytes: 1 });
+    await readFileRange(table.file, { offset, sizeBytes: 1 });
   }
 
   /** Closes a table that nobody reads any more. */

@@ -38,7 +38,7 @@ export class OlderTables implements OlderRows {
   }
 }
 
-export function rangesOf(tables: readonly TableFile[]): RowRange[] {
+export function rowRangesOf(tables: readonly TableFile[]): RowRange[] {
   return tables.map(({ smallestRow, largestRow }) => ({ smallestRow, largestRow }));
 }
 

@@ -5,7 +5,7 @@
 import { readUint32, writeUint32, writeUint53 } from '../../../base/bytes.js';
 import { assert } from '../../../base/assert.js';
 import { CorruptionError } from '../../../base/errors.js';
-import { keyName, PLAIN, type KeyId } from '../../../base/key-id.js';
+import { keyIdText, PLAIN, type KeyId } from '../../../base/key-id.js';
 import { ENVELOPE_BYTES, type FileCipher } from '../../../encoding/codec/cipher.js';
 import { crc32c } from '../../../encoding/codec/crc32c.js';
 import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
@@ -133,7 +133,7 @@ export function decodeBlock(
   if (cipher !== null) {
     // Anybody can compute a checksum, so a plain block could have been put here without the key.
     if (!isEncrypted)
-      throw new CorruptionError(where(), `a block under key ${keyName(cipher.keyId)}`, 'an unencrypted block');
+      throw new CorruptionError(where(), `a block under key ${keyIdText(cipher.keyId)}`, 'an unencrypted block');
     payload = cipher.decrypt(payload, associatedData(offset, encoding), where());
   } else if (isEncrypted) {
     throw new CorruptionError(where(), 'an unencrypted block, because the footer names no key', 'an encrypted block');

@@ -1,6 +1,6 @@
 import { compareRanges, readUint32, readUint53, writeUint32, writeUint53 } from '../../../base/bytes.js';
 import { CairnError, CorruptionError } from '../../../base/errors.js';
-import { keyName, PLAIN, readKeyId, writeKeyId, type KeyId } from '../../../base/key-id.js';
+import { keyIdText, PLAIN, readKeyId, writeKeyId, type KeyId } from '../../../base/key-id.js';
 import { formatsText, readsFormat } from '../../../base/versions.js';
 import { locationChecksum } from './block-codec.js';
 import {
@@ -68,7 +68,7 @@ export function parseFooter(fileNumber: number, sizeBytes: number, bytes: Uint8A
   }
   const keyId = readKeyId(bytes, FOOTER_KEY_ID_AT);
   if (version !== versionOf(keyId)) {
-    throw new CorruptionError(where, `format version ${versionOf(keyId)} with key ${keyName(keyId)}`, `${version}`);
+    throw new CorruptionError(where, `format version ${versionOf(keyId)} with key ${keyIdText(keyId)}`, `${version}`);
   }
   const footer = {
     filter: readHandle(bytes, FOOTER_FILTER_AT),

@@ -35,7 +35,7 @@ export async function* readFiles(
   let next = 0;
   const load = async (name: string): Promise<Uint8Array> => {
     while (next < files.length && ahead.length < maxAhead) {
-      ahead.push(awaitedLater(readFile(files[next++]!.name, options)));
+      ahead.push(awaitedLater(readBackupFile(files[next++]!.name, options)));
     }
     return unpack(name, await ahead.shift()!, options);
   };
@@ -54,13 +54,13 @@ function awaitedLater<T>(promise: Promise<T>): Promise<T> {
 }
 
 /** Returns the key of the last line. No other line is parsed, because this runs on a node's main thread. */
-export async function lastKeyOf(name: string, options: ReaderOptions): Promise<Uint8Array> {
-  const bytes = await unpack(name, await readFile(name, options), options);
+export async function readLastKey(name: string, options: ReaderOptions): Promise<Uint8Array> {
+  const bytes = await unpack(name, await readBackupFile(name, options), options);
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   return itemOf(lineOf(`${name}, last line`, text.subarray(text.lastIndexOf(LINE_FEED, -2) + 1, -1))).key;
 }
 
-export async function readFile(name: string, { target }: Pick<ReaderOptions, 'target'>): Promise<Uint8Array> {
+export async function readBackupFile(name: string, { target }: Pick<ReaderOptions, 'target'>): Promise<Uint8Array> {
   return (await target.read(name)) ?? missing(name);
 }
 
@@ -71,7 +71,7 @@ export function missing(name: string): never {
 /** Parses a JSON file. Throws `corruption`. */
 export function jsonOf(bytes: Uint8Array, name: string): Readonly<Record<string, unknown>> {
   const object = objectIn(bytes);
-  if (object === null) throw new CorruptionError(name, 'a JSON object', excerpt(bytes));
+  if (object === null) throw new CorruptionError(name, 'a JSON object', quotedExcerpt(bytes));
   return object;
 }
 
@@ -86,7 +86,7 @@ export function objectIn(bytes: Uint8Array): Readonly<Record<string, unknown>> |
 }
 
 /** Quotes the first characters of a text, for an error message. */
-export function excerpt(bytes: Uint8Array): string {
+export function quotedExcerpt(bytes: Uint8Array): string {
   return JSON.stringify(Buffer.from(bytes).toString().slice(0, 100));
 }
 
@@ -133,7 +133,7 @@ function lineOf(where: string, text: Buffer): OperationLine {
     throw damaged(where, error);
   }
   if ('operation' in line && Number.isSafeInteger(line.revision) && line.revision > 0) return line;
-  throw new CorruptionError(where, 'a put or delete with its revision', excerpt(text));
+  throw new CorruptionError(where, 'a put or delete with its revision', quotedExcerpt(text));
 }
 
 function damaged(where: string, error: unknown): unknown {

@@ -2,7 +2,7 @@ import { NO_STEPS, readTimestampAtTime, wallMsAt, type ClockSteps } from '../../
 import { CairnError, CorruptionError } from '../../../base/errors.js';
 import { isoTime, revisionAtMs, revisionToMs } from '../../../base/times.js';
 import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
-import { jsonOf, missing, readFile } from '../format/file-reader.js';
+import { jsonOf, missing, readBackupFile } from '../format/file-reader.js';
 import {
   earlierName,
   listBackup,
@@ -79,7 +79,7 @@ async function planFrom(
   revision: number,
 ): Promise<RestorePlan> {
   const whole = completeName(full);
-  const { parts, count } = jsonOf(await readFile(whole, { target }), whole);
+  const { parts, count } = jsonOf(await readBackupFile(whole, { target }), whole);
   if (typeof parts !== 'number' || typeof count !== 'number') {
     throw new CorruptionError(whole, 'numbers in "parts" and "count"', `${String(parts)} and ${String(count)}`);
   }
@@ -101,7 +101,7 @@ export async function readEarlier(
   full: FullBackupRevisions,
 ): Promise<readonly string[]> {
   const name = earlierName(full);
-  const { parts } = jsonOf(await readFile(name, { target }), name);
+  const { parts } = jsonOf(await readBackupFile(name, { target }), name);
   if (Array.isArray(parts) && parts.every((part) => typeof part === 'string')) return parts;
   throw new CorruptionError(name, 'names in "parts"', JSON.stringify(parts)?.slice(0, 100) ?? 'nothing');
 }

@@ -20,7 +20,7 @@ import { LEASE, listBackup, MARKER, type FullBackupRevisions } from '../format/n
 import { checkOwner, claim, type Owner } from '../ownership.js';
 import { ChangeCopier, type CopierOptions } from './change-copier.js';
 import { FullBackupCopier } from './full-backup-copier.js';
-import { Integrity } from './integrity.js';
+import { BackupIntegrity } from './integrity.js';
 import { continuationOf } from './interrupted-full-backup.js';
 import type { LeasedTarget } from './leased-target.js';
 import { prune, pruningMs, type Keep } from './retention.js';
@@ -55,7 +55,7 @@ const ERROR_SHOWN_MS = 10_000;
 export class BackupRun {
   readonly #options: BackupRunOptions & CopierOptions;
   readonly #settings: SettingsCopier;
-  readonly #integrity: Integrity;
+  readonly #integrity: BackupIntegrity;
   readonly #startedMs: number;
   /** The full backup that is being copied. */
   #runningFull: FullBackupCopier | null = null;
@@ -68,7 +68,7 @@ export class BackupRun {
     this.#options = { ...options, onError: (error) => this.#recordError(error) };
     this.#startedMs = options.clock.monotonicMs();
     this.#settings = new SettingsCopier(options.target, options.settings);
-    this.#integrity = new Integrity(this.#options);
+    this.#integrity = new BackupIntegrity(this.#options);
   }
 
   get progress(): BackupProgress {

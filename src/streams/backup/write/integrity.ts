@@ -9,7 +9,7 @@ import type { CopierOptions, ChangeCopier } from './change-copier.js';
 import { mergeChanges } from './merged-changes.js';
 
 /** Tracks the newest restorable revision, and checks that the files for that revision exist. */
-export class Integrity {
+export class BackupIntegrity {
   /** Writes the incremental files. Null until the run has read the target. */
   changes: ChangeCopier | null = null;
   /** The revision of the complete full backup that the incremental files continue, or null if there is none. */

@@ -1,6 +1,6 @@
 import { CairnError } from '../../../base/errors.js';
 import { REVISIONS_PER_MS } from '../../../base/times.js';
-import { lastKeyOf, type ReaderOptions } from '../format/file-reader.js';
+import { readLastKey, type ReaderOptions } from '../format/file-reader.js';
 import {
   FULL_BACKUPS,
   earlierName,
@@ -48,7 +48,7 @@ export async function findInterruption(
   try {
     const parts = await partsOf(full, options);
     const last = parts.at(-1);
-    return last === undefined ? null : { begun: full.begun, parts, lastKey: await lastKeyOf(last, options) };
+    return last === undefined ? null : { begun: full.begun, parts, lastKey: await readLastKey(last, options) };
   } catch (error) {
     if (error instanceof CairnError && error.code === 'corruption') return null;
     throw error;

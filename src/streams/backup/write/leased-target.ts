@@ -9,7 +9,7 @@ import type { Revision } from '../../../base/times.js';
 import { sleep } from '../../../ports/backoff.js';
 import type { BackupFile, BackupTarget } from '../../../ports/backup-target.js';
 import type { Clock } from '../../../ports/clock.js';
-import { excerpt, objectIn } from '../format/file-reader.js';
+import { quotedExcerpt, objectIn } from '../format/file-reader.js';
 import { highestRevisionIn, LEASE } from '../format/names.js';
 import type { BackupTuning } from './tuning.js';
 import { isLease, type Lease } from './writers.js';
@@ -237,7 +237,7 @@ async function readLease(target: BackupTarget): Promise<Lease | null> {
   if (bytes === null) return null;
   const lease: unknown = objectIn(bytes);
   if (isLease(lease)) return lease;
-  const text = `${LEASE} is not a valid lease file; it contains ${excerpt(bytes)}`;
+  const text = `${LEASE} is not a valid lease file; it contains ${quotedExcerpt(bytes)}`;
   throw new CairnError('backup_refused', `${target.address}: ${text}`);
 }
 

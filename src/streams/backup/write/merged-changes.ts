@@ -1,7 +1,7 @@
 import { CairnError } from '../../../base/errors.js';
 import { REVISIONS_PER_MS } from '../../../base/times.js';
 import { sleep } from '../../../ports/backoff.js';
-import { readFile, unpack } from '../format/file-reader.js';
+import { readBackupFile, unpack } from '../format/file-reader.js';
 import { CHANGE_FILES, changesName, changesOf, withoutParts, type ChangesFile } from '../format/names.js';
 import type { CopierOptions } from './change-copier.js';
 import type { BackupTuning } from './tuning.js';
@@ -44,7 +44,7 @@ export async function mergeChanges(options: MergeOptions, now: number, mustEnd: 
 
 async function read(file: ChangesFile, options: MergeOptions): Promise<Uint8Array | Damage> {
   try {
-    return await unpack(file.name, await readFile(file.name, options), options);
+    return await unpack(file.name, await readBackupFile(file.name, options), options);
   } catch (error) {
     if (error instanceof CairnError && error.code === 'corruption') return { file, error };
     throw error;

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { clusterStatus } from '../../../../src/server/api/management/cluster-status.js';
-import { keyName } from '../../../../src/base/key-id.js';
+import { keyIdText } from '../../../../src/base/key-id.js';
 import { clusterFindings } from '../../../../src/cli/commands/admin/doctor-cluster.js';
 import { keyLine, parseKeys } from '../../../../src/encoding/codec/encryption-keys.js';
 import type { EncryptionStatus } from '../../../../src/base/encryption-status.js';
@@ -51,14 +51,14 @@ test('key new prints one line that a node reads, and its id', async () => {
   const [first, second] = [await runCli(['key', 'new']), await runCli(['key', 'new'])];
   assert.match(first.out, /^cairn-key-[\w-]{43}\n$/);
   assert.notEqual(first.out, second.out);
-  assert.ok(first.err.startsWith(`The id of this key is ${keyName(parseKeys(first.out, 'test').writingId)}.`));
+  assert.ok(first.err.startsWith(`The id of this key is ${keyIdText(parseKeys(first.out, 'test').writingId)}.`));
 });
 
 test('key list prints the ids of a file in order, and no key', async (t) => {
   const file = join(temporaryDirectory(t), 'keys');
   writeFileSync(file, `plain\n${keyLine(testKey(2))}\n${keyLine(testKey(1))}\n`, { mode: 0o600 });
   const { out, err } = await runCli(['key', 'list', file, '-o', 'raw']);
-  assert.deepEqual([out, err], [`plain\n${keyName(testKey(2).id)}\n${keyName(testKey(1).id)}\n`, '']);
+  assert.deepEqual([out, err], [`plain\n${keyIdText(testKey(2).id)}\n${keyIdText(testKey(1).id)}\n`, '']);
   assert.equal((await runCli(['key', 'list', `${file}-missing`])).code, 2);
 });
 

@@ -8,7 +8,7 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { encodeEtcd } from '../../../../src/encoding/codec/etcd-protocol.js';
 import { withPrefix } from '../../../../src/platform/grpc/framing.js';
 import { GRPC_CODES as CODES } from '../../../../src/ports/grpc.js';
-import { failureOf } from '../../../../src/server/api/etcd/failures.js';
+import { grpcFailureOf } from '../../../../src/server/api/etcd/failures.js';
 import { ETCD_WRITE } from '../../../../src/server/api/operations/etcd-write.js';
 import { configWarnings, loadConfig } from '../../../../src/server/config/load.js';
 import { afterwards, SMALL, temporaryDirectory, until } from '../../../integration/data-directory.js';
@@ -157,7 +157,7 @@ test('the etcd port of a node', async (t) => {
 
 test('an unknown outcome is the timeout of etcd, whatever its code', () => {
   for (const code of ['deadline_exceeded', 'not_leader', 'shutting_down'] as const) {
-    const failure = failureOf(new CairnError(code, 'why', { extra: { outcome: 'unknown' } }), 'none');
+    const failure = grpcFailureOf(new CairnError(code, 'why', { extra: { outcome: 'unknown' } }), 'none');
     assert.deepEqual(failure, { code: CODES.unavailable, message: 'etcdserver: request timed out', detail: 'why' });
   }
 });

@@ -1,7 +1,7 @@
 import type { SchemaCalls } from '../../../../src/server/api/operations/data-calls.js';
 import { schemaJobs } from '../../../../src/encoding/json/schema/jobs.js';
 import { LongChecks } from '../../../../src/database/schemas/long-checks.js';
-import { rulesOf } from '../../../../src/database/schemas/prefix-rule.js';
+import { prefixRulesOf } from '../../../../src/database/schemas/prefix-rule.js';
 import { withoutSchema, withSchema, type SchemaSet } from '../../../../src/database/schemas/schema-set.js';
 import { Trial } from '../../../../src/database/schemas/trial.js';
 
@@ -24,7 +24,7 @@ export function memorySchemas(): SchemaCalls {
       return { ...done, version: set.epoch, removed: next !== null };
     },
     async trial(wanted) {
-      const rules = rulesOf([{ ...wanted, version: 0 }]);
+      const rules = prefixRulesOf([{ ...wanted, version: 0 }]);
       const run = async (name: keyof typeof schemaJobs, input: unknown): Promise<unknown> =>
         schemaJobs[name](input as never);
       return new Trial(

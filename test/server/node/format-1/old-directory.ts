@@ -197,7 +197,7 @@ export function writeSegment(
     const body = Buffer.concat(items);
     const record = new Uint8Array(log.alignUp(log.RECORD_HEADER_BYTES + body.length));
     record.set(body, log.RECORD_HEADER_BYTES);
-    log.writeRecordHeader(record, 0, log.RECORD_MAGIC, body.length, items.length, segment, offset, clockBound);
+    log.writeLogRecordHeader(record, 0, log.RECORD_MAGIC, body.length, items.length, segment, offset, clockBound);
     log.finishRecord(record, 0, offset, log.checksumSeed(LOG_ID));
     parts.push(record);
     offset += record.length;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { writeUint32 } from '../../../../src/base/bytes.js';
-import { keyName, PLAIN, writeKeyId } from '../../../../src/base/key-id.js';
+import { keyIdText, PLAIN, writeKeyId } from '../../../../src/base/key-id.js';
 import { Prng } from '../../../../sim/prng.js';
 import { ENVELOPE_BYTES } from '../../../../src/encoding/codec/cipher.js';
 import { Keyring, type DirectoryKeys } from '../../../../src/encoding/codec/keyring.js';
@@ -115,7 +115,7 @@ test('Rule wrong-key-is-not-damage: a table whose key is missing is refused with
   const other = testKey(2);
   assert.throws(() => open(build(MARKED), directoryKeys(other)), {
     code: 'configuration',
-    message: new RegExp(`table 7 is encrypted: expected key ${keyName(KEY.id)}, found key ${keyName(other.id)}`),
+    message: new RegExp(`table 7 is encrypted: expected key ${keyIdText(KEY.id)}, found key ${keyIdText(other.id)}`),
   });
   assert.throws(() => readTable(build(MARKED)), { code: 'configuration', message: /found no key/ });
 });

@@ -97,7 +97,7 @@ function problemLines(node: NodeView): string[] {
   ];
 }
 
-export function mebibytes(bytes: number): string {
+export function mibText(bytes: number): string {
   return `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
 }
 
@@ -158,7 +158,7 @@ function nodeRow(node: NodeView, nowMs: number): string[] {
     version ?? '-',
     String(highestVersion ?? '-'),
     startedAt === undefined ? '-' : duration(nowMs - Date.parse(startedAt)),
-    sizeBytes === undefined ? '-' : mebibytes(sizeBytes),
+    sizeBytes === undefined ? '-' : mibText(sizeBytes),
   ];
 }
 

@@ -18,7 +18,7 @@ import { wholeNumber } from '../../../input/numbers.js';
 import { say, table, write, type Terminal } from '../../../terminal/output.js';
 import { startProgress, type Progress } from '../../../terminal/progress.js';
 import { confirm } from '../../../terminal/questions.js';
-import { mebibytes, splitLines } from './render.js';
+import { mibText, splitLines } from './render.js';
 
 type Options = ManagementOptions & {
   readonly partitions?: number;
@@ -175,6 +175,6 @@ function renderProgress(progress: SplitProgress): string {
 
 function rowOf({ id, state, copiedBytes, totalBytes, problem = '-' }: NodeSplitProgress): string[] {
   const hasCopy = state !== 'idle' && state !== 'not_reached';
-  const copied = hasCopy ? `${mebibytes(copiedBytes)} of ${mebibytes(totalBytes)}` : '-';
+  const copied = hasCopy ? `${mibText(copiedBytes)} of ${mibText(totalBytes)}` : '-';
   return [id, state.replaceAll('_', ' '), copied, problem];
 }

@@ -15,7 +15,7 @@ import {
 } from '../../../exit-code.js';
 import { say, writeRows, type Terminal } from '../../../terminal/output.js';
 import { startProgress } from '../../../terminal/progress.js';
-import { mebibytes } from './render.js';
+import { mibText } from './render.js';
 
 const POLL_MS = 250;
 /** A verification may take hours, so a short outage must not end the wait. */
@@ -110,10 +110,7 @@ async function followVerification(
   { totalTables, totalBytes }: VerificationJson,
   options: ManagementOptions,
 ): Promise<IntegrityJson> {
-  say(
-    terminal,
-    `${node}: verifying ${totalTables} ${totalTables === 1 ? 'table' : 'tables'}, ${mebibytes(totalBytes)}`,
-  );
+  say(terminal, `${node}: verifying ${totalTables} ${totalTables === 1 ? 'table' : 'tables'}, ${mibText(totalBytes)}`);
   const bar = startProgress(terminal, node, totalTables);
   let printedAtMs = performance.now();
   try {
@@ -153,7 +150,7 @@ function rowOf({ node, result, verification }: Outcome): string[] {
     node,
     result,
     String(checkedTables),
-    mebibytes(checkedBytes),
+    mibText(checkedBytes),
     String(damagedTables.length + damagedFiles.length),
   ];
 }

@@ -31,8 +31,8 @@ export function complete(program: Command, words: readonly string[], contexts: (
   const valuesOf = (source: Option | Argument | undefined, begin: string): Completion => {
     if (source === undefined) return [];
     const name = 'flags' in source ? (/[<[](.*)[>\]]/.exec(source.flags)?.[1] ?? '') : source.name();
-    if (source.argChoices !== undefined) return matching(source.argChoices.map(plain), begin);
-    if (name === 'context') return matching(contexts(), begin);
+    if (source.argChoices !== undefined) return startingWith(source.argChoices.map(plain), begin);
+    if (name === 'context') return startingWith(contexts(), begin);
     if (command.name() === 'leader-zone' && name === 'zone') return 'zones';
     if (FOLDERS.test(source.name())) return 'folders';
     return FILES.test(name) ? 'files' : [];
@@ -43,13 +43,13 @@ export function complete(program: Command, words: readonly string[], contexts: (
     const [, flag, value = ''] = /^(--[^=]+)=(.*)$/.exec(typed) ?? [];
     if (flag !== undefined) return valuesOf(optionOf(command, flag), value);
     const options = help.visibleOptions(command);
-    return matching(
+    return startingWith(
       options.map(({ long, short, description }) => ({ word: long ?? short!, description })),
       typed,
     );
   }
   if (command.commands.length > 0) {
-    return matching(
+    return startingWith(
       help.visibleCommands(command).map((each) => ({ word: each.name(), description: each.description() })),
       typed,
     );
@@ -93,6 +93,6 @@ function plain(word: string): Candidate {
   return { word, description: '' };
 }
 
-export function matching(candidates: readonly Candidate[], begin: string): Candidate[] {
+export function startingWith(candidates: readonly Candidate[], begin: string): Candidate[] {
   return candidates.filter(({ word }) => word.startsWith(begin));
 }

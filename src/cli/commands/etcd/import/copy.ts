@@ -4,8 +4,8 @@ import { compareBytes } from '../../../../base/bytes.js';
 import { MAX_LEASES } from '../../../../database/commands/etcd/leases.js';
 import { EVENT_TYPE, type Event, type KeyValue } from '../../../../encoding/codec/etcd-messages.js';
 import { UsageError } from '../../../exit-code.js';
-import type { Source } from './source.js';
-import { quoted, type Target } from './target.js';
+import type { EtcdSource } from './source.js';
+import { quotedKey, type Target } from './target.js';
 
 const CALLS_AT_ONCE = 500;
 
@@ -50,7 +50,7 @@ export async function copyKeys(
       counts.written++;
       if (verifies && (await target.put(found)))
         throw new Error(
-          `the check of the copy failed: the key ${quoted(found.key)} differs from etcd after it was copied`,
+          `the check of the copy failed: the key ${quotedKey(found.key)} differs from etcd after it was copied`,
         );
     });
     counts.compared += page.length;
@@ -70,14 +70,14 @@ export function applyEvents(events: readonly Event[], target: Target): Promise<v
 }
 
 /** Rejects if the source has too many leases. */
-export async function listLeases(source: Source): Promise<bigint[]> {
+export async function listLeases(source: EtcdSource): Promise<bigint[]> {
   const { leases } = await source.call('LeaseLeases', {});
   if (leases.length <= MAX_LEASES) return leases.map(({ ID }) => ID);
   throw new UsageError(`etcd has ${leases.length} leases, but Cairn can import at most ${MAX_LEASES}`);
 }
 
 /** Resolves with the number of leases. A lease that has just ended is skipped; the watch reports its deleted keys. */
-export async function copyLeases(source: Source, target: Target): Promise<number> {
+export async function copyLeases(source: EtcdSource, target: Target): Promise<number> {
   let count = 0;
   await inBatches(await listLeases(source), async (ID) => {
     const { grantedTTL } = await source.call('LeaseTimeToLive', { ID });

@@ -11,7 +11,7 @@ import { withClient } from '../../../connect/connection.js';
 import { say, writeOutcome, type Terminal } from '../../../terminal/output.js';
 import { abortImport, ImportRun } from './import-run.js';
 import { addSourceOptions, readSourceAccess, type SourceFlags } from './source-options.js';
-import { Source } from './source.js';
+import { EtcdSource } from './source.js';
 import { Target } from './target.js';
 
 interface ImportOptions extends ConnectionOptions, OutputOptions, SourceFlags {
@@ -44,7 +44,7 @@ Examples:
 }
 
 async function runImport(terminal: Terminal, options: ImportOptions): Promise<void> {
-  const source = new Source(await readSourceAccess(terminal, options), options.timeoutMs);
+  const source = new EtcdSource(await readSourceAccess(terminal, options), options.timeoutMs);
   await withTarget(options, async (target) => {
     const run = new ImportRun(terminal, source, target);
     if (options.finish !== true) {

@@ -10,8 +10,8 @@ import { startProgress } from '../../../terminal/progress.js';
 import { throwUnless } from '../keyspace-calls.js';
 import { applyEvents, copyKeys, copyLeases, dropLeases, listLeases } from './copy.js';
 import { sourcePages } from './source-pages.js';
-import { CompactedError, type Source } from './source.js';
-import { quoted, type Target } from './target.js';
+import { CompactedError, type EtcdSource } from './source.js';
+import { quotedKey, type Target } from './target.js';
 
 const POLL_MS = 1000;
 const REPORT_MS = 10_000;
@@ -24,13 +24,13 @@ export type Imported = Readonly<Record<'keys' | 'leases' | 'sourceRevision' | 'r
 
 export class ImportRun {
   readonly #terminal: Terminal;
-  readonly #source: Source;
+  readonly #source: EtcdSource;
   readonly #target: Target;
   /** The source's revision up to which the target has all changes. Null during a copy. */
   #revision: number | null = null;
   #reportedMs = performance.now();
 
-  constructor(terminal: Terminal, source: Source, target: Target) {
+  constructor(terminal: Terminal, source: EtcdSource, target: Target) {
     this.#terminal = terminal;
     this.#source = source;
     this.#target = target;
@@ -125,7 +125,7 @@ export class ImportRun {
     try {
       for await (const changes of this.#source.watch(after, { prevKv: true, timeoutMs: CATCH_UP_TIMEOUT_MS })) {
         const write = changes.events.find((event) => !mayBeExpiry(event));
-        if (write) throw conflict(`etcd is still receiving writes: ${quoted(write.kv.key)} has changed`);
+        if (write) throw conflict(`etcd is still receiving writes: ${quotedKey(write.kv.key)} has changed`);
         const counted = changes.events.filter(({ kv }) => kv.modRevision <= upTo);
         await applyEvents(counted, this.#target);
         if (changes.revision >= upTo) return;

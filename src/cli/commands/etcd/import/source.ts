@@ -49,7 +49,7 @@ const RETRY_PAUSE_MS = 500;
 const OUTDATED_TOKEN = /invalid auth token|revision (?:of auth store|in header) is old/;
 const DENIED = /authentication failed|permission denied|user name is empty/;
 
-export class Source {
+export class EtcdSource {
   /** In hexadecimal, as etcd logs it. Empty before the first response. */
   clusterId = '';
   readonly #access: SourceAccess;

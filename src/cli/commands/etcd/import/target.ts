@@ -74,13 +74,13 @@ export class Target {
   async put({ key, value, createRevision, version, lease }: KeyValue): Promise<boolean> {
     if (key.length > MAX_ETCD_KEY_BYTES) {
       const problem = `expected at most ${MAX_ETCD_KEY_BYTES} bytes, found ${key.length}`;
-      throw new UsageError(`the key ${quoted(key)} is too long: ${problem}; delete or rename it in etcd`);
+      throw new UsageError(`the key ${quotedKey(key)} is too long: ${problem}; delete or rename it in etcd`);
     }
     const restore = { key, ...valueToStore(value), createRevision, version, lease };
     try {
       return (await this.#write({ restore })).isSame !== true;
     } catch (error) {
-      if (error instanceof ClientError) error.message = `cannot import the key ${quoted(key)}: ${error.message}`;
+      if (error instanceof ClientError) error.message = `cannot import the key ${quotedKey(key)}: ${error.message}`;
       throw error;
     }
   }
@@ -111,6 +111,6 @@ export class Target {
   }
 }
 
-export function quoted(key: Uint8Array): string {
+export function quotedKey(key: Uint8Array): string {
   return JSON.stringify(keyCell(key).slice(0, MAX_SHOWN_KEY_LENGTH));
 }

@@ -16,7 +16,7 @@ const NO_BYTES = Buffer.alloc(0);
  * The answers of several calls may follow each other. Only the last one must have reached the end
  * of its range.
  */
-export async function* readEtcd(source: Source, options: ReadOptions): AsyncGenerator<Item> {
+export async function* readEtcdDump(source: Source, options: ReadOptions): AsyncGenerator<Item> {
   const json = new JsonStream(source);
   let hasMore;
   do {

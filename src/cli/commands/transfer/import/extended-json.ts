@@ -4,7 +4,7 @@
 
 import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { JsonText } from '../../../../encoding/json/json-text.js';
-import { positionOf, type Item, type ReadOptions, type Source } from './format.js';
+import { positionText, type Item, type ReadOptions, type Source } from './format.js';
 import { excerpt, stringOf } from './json-members.js';
 import { wrappedText } from './record-key.js';
 
@@ -40,7 +40,7 @@ export function extendedJsonStep({ extendedJson, key }: ReadOptions, source: Sou
     hasWarned = true;
     source.warn(
       'extended JSON',
-      `${positionOf(item)}: ${wrapper.type} is MongoDB's Extended JSON, which filters and sums treat as an object. ` +
+      `${positionText(item)}: ${wrapper.type} is MongoDB's Extended JSON, which filters and sums treat as an object. ` +
         '--extended-json unwrap stores plain strings and numbers, and --extended-json keep silences this warning',
     );
     return item;
@@ -71,7 +71,7 @@ function unwrapped(item: Item, { warn }: Source): Item {
   let copied = 0;
   for (const { type, start, end, plain } of wrappersIn(json)) {
     if (plain === null) {
-      const found = `${positionOf(item)}: ${excerpt(json.subarray(start, end))}`;
+      const found = `${positionText(item)}: ${excerpt(json.subarray(start, end))}`;
       warn(
         type,
         `${found} cannot be converted to plain JSON, and is stored unchanged. Further values like it get no warning`,

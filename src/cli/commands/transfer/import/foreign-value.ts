@@ -2,7 +2,7 @@
 import { fromBase64 } from '../../../../encoding/codec/base64.js';
 import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
-import { positionOf, type Item, type Source } from './format.js';
+import { positionText, type Item, type Source } from './format.js';
 import { excerpt, membersOf, stringOf } from './json-members.js';
 import { inPiece, type JsonStream } from './json-stream.js';
 
@@ -16,7 +16,7 @@ export type ReadEntry = (
 export async function* foreignItems(json: JsonStream, source: Source, read: ReadEntry): AsyncGenerator<Item> {
   for await (const ordinal of json.elements()) {
     const piece = await json.piece(ordinal);
-    const warn: Source['warn'] = (kind, text) => source.warn(kind, `${positionOf(piece)}: ${text}`);
+    const warn: Source['warn'] = (kind, text) => source.warn(kind, `${positionText(piece)}: ${text}`);
     const entry = inPiece(piece, () => read(membersOf(piece.text), warn));
     if (entry === null) continue;
     const [put, bytes] = entry;

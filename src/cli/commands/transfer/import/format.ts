@@ -59,6 +59,6 @@ export interface Format {
 }
 
 /** "line 7", or "line 1, item 5031". */
-export function positionOf({ number, ordinal }: Pick<Item, 'number' | 'ordinal'>): string {
+export function positionText({ number, ordinal }: Pick<Item, 'number' | 'ordinal'>): string {
   return ordinal === undefined ? `line ${number}` : `line ${number}, item ${ordinal}`;
 }

@@ -1,5 +1,5 @@
 import { readConsul } from './consul.js';
-import { readEtcd } from './etcd.js';
+import { readEtcdDump } from './etcd.js';
 import type { Format, Item, ReadOptions, Source } from './format.js';
 import { readArray, readObject } from './json-collections.js';
 import { readJsonLines } from './json-lines.js';
@@ -11,7 +11,7 @@ export const FORMATS = {
   lines: { title: 'JSON lines', options: ['key'], read: readJsonLines },
   array: { title: 'a JSON array', options: ['key', 'records'], read: readArray },
   object: { title: 'a JSON object whose member names are the keys', options: [], read: readObject },
-  etcd: { title: 'the output of `etcdctl get -w json`', options: ['leased'], read: readEtcd },
+  etcd: { title: 'the output of `etcdctl get -w json`', options: ['leased'], read: readEtcdDump },
   consul: { title: 'the output of `consul kv export`', options: [], read: readConsul },
   csv: { title: 'a table', options: [...TABLE_OPTIONS, 'delimiter'], read: readTable },
   tsv: { title: 'a table with tabs', options: TABLE_OPTIONS, read: readTable },

@@ -13,8 +13,8 @@ import { wholeNumber } from '../../../input/numbers.js';
 import { jsonObject, keyMembers, say, valueMembers, warn, write, type Terminal } from '../../../terminal/output.js';
 import { reservedKindOf } from '../../etcd/keyspace-import.js';
 import { keyBytesOf } from '../operation-sender.js';
-import { hasExpired, writeLines, type WriteOptions } from '../write-lines.js';
-import { positionOf, type Item } from './format.js';
+import { isExpiredLine, writeLines, type WriteOptions } from '../write-lines.js';
+import { positionText, type Item } from './format.js';
 import { FORMATS } from './formats.js';
 import { importProgress } from './import-progress.js';
 import { FORMAT_OPTIONS, readItems, type ItemOptions } from './read-items.js';
@@ -145,7 +145,7 @@ async function runImport(terminal: Terminal, command: Command, file: string, opt
   return writeLines(terminal, options, {
     file,
     read: (isAhead) => readItems(terminal, file, options, isAhead ? { isQuiet: true } : { progress }),
-    positionOf,
+    positionOf: positionText,
     skipsExpired: true,
     startProgress: () => progress,
     importCommand: ['cairn import', ...readingFlags(command)].join(' '),
@@ -179,8 +179,8 @@ async function dryRun(terminal: Terminal, pages: AsyncIterable<readonly Item[]>,
       for (const item of items) {
         if (reservedKindOf(item) !== null) continue;
         checkKey(item);
-        if (!hasExpired(item)) largestBytes = Math.max(largestBytes, checkValue(item));
-        if (hasExpired(item)) expired++;
+        if (!isExpiredLine(item)) largestBytes = Math.max(largestBytes, checkValue(item));
+        if (isExpiredLine(item)) expired++;
         else if (++count <= SHOWN_KEYS) shown.push(`${lineOf(item)}\n`);
         progress.update(item.number);
       }
@@ -200,7 +200,7 @@ async function dryRun(terminal: Terminal, pages: AsyncIterable<readonly Item[]>,
 function checkKey(item: Item): void {
   const { length } = keyBytesOf(item.operation);
   if (length >= 1 && length <= MAX_USER_KEY_BYTES) return;
-  throw new UsageError(`${positionOf(item)}: expected a key of 1 to ${MAX_USER_KEY_BYTES} bytes, found ${length}`);
+  throw new UsageError(`${positionText(item)}: expected a key of 1 to ${MAX_USER_KEY_BYTES} bytes, found ${length}`);
 }
 
 /** Throws for a value that no node accepts. Returns its size. */
@@ -210,7 +210,7 @@ function checkValue(item: Item): number {
   const problem =
     valueProblem(bytes.length, MAX_VALUE_BYTES) ??
     (contentType === 'application/json' ? jsonProblem(bytes, 0, bytes.length) : null);
-  if (problem !== null) throw new UsageError(`${positionOf(item)}: ${problem.message}`);
+  if (problem !== null) throw new UsageError(`${positionText(item)}: ${problem.message}`);
   return bytes.length;
 }
 

@@ -8,7 +8,7 @@ import type { BatchOperation } from '../../../../client/index.js';
 import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
 import { parseLooseLine } from '../loose-line.js';
-import { positionOf, type Item, type ReadOptions, type Source } from './format.js';
+import { positionText, type Item, type ReadOptions, type Source } from './format.js';
 import { mistakeIn, withoutLayout, type Piece } from './json-stream.js';
 import { recordKeys } from './record-key.js';
 
@@ -55,7 +55,7 @@ function unknownMemberAdvice({ text }: Piece): string {
 function looseParser({ warn }: Source): ParseItem {
   return (piece) =>
     parseLooseLine(piece.text, (kind, text) =>
-      warn(kind, `${positionOf(piece)}: ${text}. Further lines like it get no warning`),
+      warn(kind, `${positionText(piece)}: ${text}. Further lines like it get no warning`),
     );
 }
 

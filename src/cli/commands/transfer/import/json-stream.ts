@@ -13,7 +13,7 @@ import {
   type Piece as PieceOf,
 } from '../../../../encoding/import/json-splitter.js';
 import { UsageError } from '../../../exit-code.js';
-import { positionOf, type Source } from './format.js';
+import { positionText, type Source } from './format.js';
 
 export type Piece = PieceOf<Buffer>;
 
@@ -53,7 +53,7 @@ export class JsonStream extends JsonSplitter<Buffer> {
     const problem = jsonProblem(piece.text, 0, piece.text.length);
     if (problem !== null && offsetOf(problem) < MAX_JSON_PIECE_BYTES) return mistakeIn(piece, problem);
     return new UsageError(
-      `${positionOf(piece)}: expected an item of at most ${MAX_JSON_PIECE_BYTES} bytes, found a longer one`,
+      `${positionText(piece)}: expected an item of at most ${MAX_JSON_PIECE_BYTES} bytes, found a longer one`,
     );
   }
 }
@@ -83,7 +83,7 @@ export function mistakeIn(piece: Piece, error: unknown, remedy = ''): unknown {
   const where = lineEnds === 0 || isAtEnd ? '' : ` in line ${piece.number + lineEnds}`;
   const reason = lineEnds === 0 ? error.message : error.message.replace(/offset \d+: /, '');
   const hint = isAtEnd ? ` (the input ends within this item: ${CUT_OFF})` : remedy;
-  return new UsageError(`${positionOf(piece)}: ${reason}${where}${hint}`, { cause: error });
+  return new UsageError(`${positionText(piece)}: ${reason}${where}${hint}`, { cause: error });
 }
 
 /** Where the scanner has found a mistake. 0 for other errors. */

@@ -9,7 +9,7 @@ import { sourceName, unpacked } from '../../../input/input.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { keyCell, say, warn, type Terminal } from '../../../terminal/output.js';
 import { extendedJsonStep } from './extended-json.js';
-import { positionOf, type Format, type Item, type ReadOptions, type Source } from './format.js';
+import { positionText, type Format, type Item, type ReadOptions, type Source } from './format.js';
 import { FORMATS, type FormatName } from './formats.js';
 import type { ImportProgress } from './import-progress.js';
 import { HEAD_BYTES, isPlainlyLines, recognise } from './recognise.js';
@@ -124,7 +124,7 @@ function refuseDuplicate(seen: SeenKeys, item: Item, source: Source): void {
   const earlier = seen.add(key, item.number);
   if (earlier !== null) {
     throw new UsageError(
-      `${positionOf(item)}: the key ${JSON.stringify(keyCell(key))} already appears in line ${earlier}. ` +
+      `${positionText(item)}: the key ${JSON.stringify(keyCell(key))} already appears in line ${earlier}. ` +
         "Make the keys unique with another member in --key or with the record's number, {#row}, " +
         'or keep the last value with --duplicates last',
     );
@@ -132,7 +132,7 @@ function refuseDuplicate(seen: SeenKeys, item: Item, source: Source): void {
   if (seen.isFull && !wasFull) {
     source.warn(
       'seen',
-      `${positionOf(item)}: the file has too many keys to remember them all, ` +
+      `${positionText(item)}: the file has too many keys to remember them all, ` +
         `so further keys are checked for duplicates only against the first ${MAX_SEEN_KEYS}`,
     );
   }

@@ -5,7 +5,7 @@
 import { UsageError } from '../../../exit-code.js';
 import { Spool } from '../spool.js';
 import { asJson, asText, ColumnType, numberOf, type ToJson } from '../table/column-type.js';
-import { columnOf, findLayout, LAYOUT_BYTES, listOf, type Layout, type LayoutOptions } from '../table/layout.js';
+import { columnOf, findLayout, LAYOUT_BYTES, nameList, type Layout, type LayoutOptions } from '../table/layout.js';
 import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.js';
 import { unwrappedCell } from './extended-json.js';
 import type { Item, ReadOptions, Source } from './format.js';
@@ -86,7 +86,7 @@ function layoutOptions(template: KeyTemplate | null, options: ReadOptions): Layo
       wanted === undefined
         ? `expected JSON, or a table with the columns "key" and "value"; found ${found}. ` +
           `Other columns need a key, as in --key 'user:{id}', or 'row:{${ROW_NUMBER}}' to number the rows. ${remedy}`
-        : `expected the columns of --key, ${listOf(wanted)}; found ${found}` +
+        : `expected the columns of --key, ${nameList(wanted)}; found ${found}` +
           rowNumberHint(wanted.filter((name) => columnOf(names, name) === -1)) +
           `. ${isExport(names) ? exportRemedy : remedy}`,
   };
@@ -132,7 +132,7 @@ async function readerOf(
 /** Other tables may have the columns of an export too, and --key accepts any table. Null for an export. */
 async function exportProblem(text: Text, layout: Layout, reader: RowReader, source: Source): Promise<string | null> {
   const others = reader.unused.map((column) => layout.header[column]!).filter((name) => name !== '');
-  if (others.length > 0) return `it has the columns ${listOf(others)}`;
+  if (others.length > 0) return `it has the columns ${nameList(others)}`;
   try {
     for await (const rows of dataRows(text(), layout, source)) for (const row of rows) inRow(row, reader.check);
     return null;
@@ -159,7 +159,7 @@ async function checkRows(
   const jsonColumns = [...given].filter(([, toJson]) => toJson !== asText);
   const numeric = listedNames(names, options.number).map((name) => typedColumn(name, 'number', layout, reader));
   const twice = numeric.filter((column) => given.has(column)).map((column) => names[column]!);
-  if (twice.length > 0) throw new UsageError(`${listOf(twice)} cannot be in both --number and --text or --json`);
+  if (twice.length > 0) throw new UsageError(`${nameList(twice)} cannot be in both --number and --text or --json`);
   const role = options.key === undefined ? 'value' : 'member';
   const columns = reader.typed.map((column) => ({
     column,
@@ -187,7 +187,7 @@ async function checkRows(
   if (unused.length > 0)
     source.warn(
       'unused',
-      `these columns are left out: ${listOf(unused)}. To store all columns in the value, pass --key '{key}'`,
+      `these columns are left out: ${nameList(unused)}. To store all columns in the value, pass --key '{key}'`,
     );
   const types = new Map<number, ToJson>();
   for (const { column, type } of columns) {
@@ -214,7 +214,7 @@ function givenTypes(layout: Layout, reader: RowReader, options: ReadOptions): Ma
   const types = new Map(columnsOf('text').map((column) => [column, asText]));
   for (const column of columnsOf('json')) {
     const name = layout.names[column]!;
-    if (types.get(column) === asText) throw new UsageError(`${listOf([name])} cannot be in both --text and --json`);
+    if (types.get(column) === asText) throw new UsageError(`${nameList([name])} cannot be in both --text and --json`);
     types.set(column, asJson(name));
   }
   return types;
@@ -225,7 +225,7 @@ function typedColumn(name: string, flag: string, { names }: Layout, { typed }: R
   if (typed.includes(column)) return column;
   if (typed.length === 0)
     throw new UsageError(`--${flag} has no effect on a file from \`cairn export\`, whose cells already have types`);
-  const expected = listOf(typed.map((each) => names[each]!));
+  const expected = nameList(typed.map((each) => names[each]!));
   throw new UsageError(`expected one of ${expected} for --${flag}, found ${JSON.stringify(name)}`);
 }
 
@@ -246,7 +246,7 @@ async function* dataRows(chunks: AsyncIterable<Buffer>, layout: Layout, { warn }
 
 function warnOfDataInHeader({ header, headerLine }: Layout, { warn }: Source): void {
   if (header.every((name) => (numberOf(name, 'point') ?? numberOf(name, 'comma')) === null)) return;
-  warn('data', `line ${headerLine} is read as the header: ${listOf(header)}. If it is data, pass --columns`);
+  warn('data', `line ${headerLine} is read as the header: ${nameList(header)}. If it is data, pass --columns`);
 }
 
 function warnOfQuotes({ line, cells, hasStrayQuote }: Row, { typed }: RowReader, { warn }: Source): void {

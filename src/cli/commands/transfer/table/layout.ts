@@ -64,7 +64,7 @@ export async function findLayout(head: Buffer, options: LayoutOptions): Promise<
   if (readings.length === 0) return null;
   if (columns === undefined) return withHeader(options.isByShape ? mostRegular(readings) : readings, options);
   const names = uniqueNames(columns);
-  if (!options.fits(names)) throw new UsageError(options.refusal(`${listOf(columns)} in --columns`, names));
+  if (!options.fits(names)) throw new UsageError(options.refusal(`${nameList(columns)} in --columns`, names));
   const { dialect } = readingOfWidth(readings, names.length);
   return { ...dialect, width: names.length, header: columns, names, headerLine: sepLine, titles: [] };
 }
@@ -127,10 +127,10 @@ function twoDelimiters(line: number, ...dialects: readonly Reading['dialect'][])
 export function columnOf(names: readonly string[], typed: string): number {
   const name = typed.trim();
   if (names.includes(name)) return names.indexOf(name);
-  return names.findIndex((each) => each.toLowerCase() === name.toLowerCase() || pointerTo(each) === name);
+  return names.findIndex((each) => each.toLowerCase() === name.toLowerCase() || columnPointer(each) === name);
 }
 
-export function pointerTo(name: string): string {
+export function columnPointer(name: string): string {
   return `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`;
 }
 
@@ -177,10 +177,10 @@ function filled({ header }: Layout): number {
 function refusalOfLikeliest(candidates: readonly Layout[], refusal: LayoutOptions['refusal']): string {
   const [widest] = candidates.toSorted((a, b) => filled(b) - filled(a) || a.headerLine - b.headerLine);
   if (widest === undefined) return refusal('none', []);
-  return refusal(`${listOf(widest.header)} in line ${widest.headerLine}`, widest.names);
+  return refusal(`${nameList(widest.header)} in line ${widest.headerLine}`, widest.names);
 }
 
-export function listOf(names: readonly string[]): string {
+export function nameList(names: readonly string[]): string {
   const listed = names.slice(0, MAX_LISTED_NAMES).map((name) => JSON.stringify(name.slice(0, 60)));
   return `${listed.join(', ')}${names.length > listed.length ? ', ...' : ''}`;
 }

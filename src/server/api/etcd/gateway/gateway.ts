@@ -11,7 +11,7 @@ import { BrowserGuard, type BrowserGuardOptions } from '../../http/browser-guard
 import type { CallHost } from '../admitted-call.js';
 import { ETCD_VERSION } from '../members.js';
 import { HealthPage } from './health-page.js';
-import { routeOf } from './routes.js';
+import { gatewayRouteOf } from './routes.js';
 import { TranslatedCall } from './translated-call.js';
 
 const VERSIONS = JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION.replace(/\d+$/, '0') });
@@ -39,7 +39,7 @@ export class Gateway {
     const withoutCertificate = this.#connectGrpc({ peer: client.peer });
     return (call) => {
       const [path = '', query = ''] = call.header(':path').split('?', 2);
-      const route = routeOf(path);
+      const route = gatewayRouteOf(path);
       const origin = call.header('origin');
       // A browser presents its user's certificate for any page, as it does with a cookie.
       const receiverOf = origin === '' || this.#guard.trusts(origin) ? withCertificate : withoutCertificate;

@@ -86,6 +86,6 @@ export const ROUTES: ReadonlyMap<string, Route> = new Map(
   ),
 );
 
-export function routeOf(path: string): Route | undefined {
+export function gatewayRouteOf(path: string): Route | undefined {
   return ROUTES.get(VERSION_PREFIX.exec(path)?.[1] ?? '');
 }

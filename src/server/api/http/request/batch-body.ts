@@ -15,7 +15,7 @@ import {
   valueProblem,
 } from '../../../../database/commands/write-limits.js';
 import type { HttpContext } from '../context.js';
-import { enterBody, failureOf, readKeys } from './key-list.js';
+import { enterBody, errorThrownBy, readKeyList } from './key-list.js';
 import { checkedKeyLength, keyBytes } from './key.js';
 
 const LARGE_BODY_BYTES = 64 << 10;
@@ -83,7 +83,7 @@ function copyOf({ key: { bytes, hash, partition }, value }: PlainPut): PlainPut 
 export function readDeletes(context: HttpContext, body: Uint8Array): BatchBody {
   const operations: BatchOperation[] = [];
   const refused: RefusedKey[] = [];
-  for (const { key, error } of readKeys(context, body)) {
+  for (const { key, error } of readKeyList(context, body)) {
     if (error !== null) refused.push({ after: operations.length, key, error });
     else operations.push({ kind: 'delete', key: hashKey(keyBytes(key), context.partitionCount), condition: null });
   }
@@ -95,7 +95,7 @@ export function keyText({ bytes: { buffer, byteOffset, length } }: Key): string 
 }
 
 function keyProblem(key: string): CairnError | null {
-  return failureOf(() => checkedKeyLength(key, 'the key'));
+  return errorThrownBy(() => checkedKeyLength(key, 'the key'));
 }
 
 /** The answer has one member for each key, also for a refused one. */

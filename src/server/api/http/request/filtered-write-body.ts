@@ -10,7 +10,7 @@ import { timeWarning } from '../../../../encoding/json/filter/time-warnings.js';
 import { JsonPatch } from '../../../../encoding/json/json-patch.js';
 import { MergePatch } from '../../../../encoding/json/merge-patch.js';
 import { queryOf } from '../../../../encoding/json/query/parse-request.js';
-import { readRequest, type Member, type Members } from '../../../../encoding/json/query/request-object.js';
+import { readRequest, type Member, type RequestObject } from '../../../../encoding/json/query/request-object.js';
 import { elementNameWarning, findUpdateSyntax } from '../../../../encoding/json/update-syntax.js';
 import { decodeCursor, encodeCursor } from '../../../../encoding/codec/range-cursor.js';
 import { ALL_KEYS } from '../../../../base/key-ranges.js';
@@ -112,7 +112,7 @@ function isUnconditional(filter: FilterNode): boolean {
 }
 
 /** An invalid patch is rejected here, instead of failing for each key. */
-function parsePatch(members: Members): FilteredWrite['change'] {
+function parsePatch(members: RequestObject): FilteredWrite['change'] {
   const expected = 'an object (a merge patch) or an array (a JSON patch)';
   const member = members.required('patch', `Give ${expected}`);
   if (member.isObject) rejectUpdateSyntax(member);

@@ -2,7 +2,7 @@ import { parseJsonString } from '../../../../base/chosen-names.js';
 import { decodeText } from '../../../../base/decode-text.js';
 import { invalidRequest, CairnError } from '../../../../base/errors.js';
 import { jsonProblem, type JsonScanner } from '../../../../encoding/codec/json-scan.js';
-import { wholeNumber } from '../../../../encoding/json/decimal.js';
+import { safeIntegerOf } from '../../../../encoding/json/decimal.js';
 import type { ObjectSchema } from '../../operations/openapi-parts.js';
 import { clip } from './key.js';
 
@@ -144,7 +144,7 @@ export class JsonMembers {
   }
 
   wholeNumber(name: string, min: number): number {
-    const number = /^[-\d]/.test(this.source(name)) ? wholeNumber(this.source(name)) : null;
+    const number = /^[-\d]/.test(this.source(name)) ? safeIntegerOf(this.source(name)) : null;
     if (number !== null && number >= min) return number;
     throw this.wrong(name, `a whole number from ${min} to ${Number.MAX_SAFE_INTEGER}`);
   }

@@ -20,7 +20,7 @@ export interface RequestedKey {
  * Reads the body `{"keys":[...]}`. A key that is listed twice counts once, because the answer
  * has one member for each key.
  */
-export function readKeys(context: HttpContext, body: Uint8Array): RequestedKey[] {
+export function readKeyList(context: HttpContext, body: Uint8Array): RequestedKey[] {
   const { scanner } = context;
   const requested: RequestedKey[] = [];
   const seen = new Set<string>();
@@ -47,7 +47,7 @@ export function readKeys(context: HttpContext, body: Uint8Array): RequestedKey[]
       const id = nameKey(key);
       if (seen.has(id)) continue;
       seen.add(id);
-      requested.push({ key, error: failureOf(() => checkedKeyLength(key, 'the key')) });
+      requested.push({ key, error: errorThrownBy(() => checkedKeyLength(key, 'the key')) });
     }
   }
   scanner.finish();
@@ -67,7 +67,7 @@ export function enterBody(scanner: JsonScanner, body: Uint8Array, example: strin
   }
 }
 
-export function failureOf(check: () => void): CairnError | null {
+export function errorThrownBy(check: () => void): CairnError | null {
   try {
     check();
     return null;

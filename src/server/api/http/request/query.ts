@@ -14,7 +14,7 @@ export const STALE_QUERY: Query = new Map([['consistency', 'stale']]);
  * Parses a query; `+` is a space. Throws `invalid_request` for an unknown name, and for one that
  * comes twice, unless it is `repeatable`: `allValues` has the others.
  */
-export function parseQuery(text: string | undefined, known: ReadonlySet<string>, repeatable = ''): Query {
+export function parseUrlQuery(text: string | undefined, known: ReadonlySet<string>, repeatable = ''): Query {
   if (text === undefined || text === '') return EMPTY_QUERY;
   if (text === 'consistency=stale' && known.has('consistency')) return STALE_QUERY;
   const query = new Map<string, string>();
@@ -38,7 +38,7 @@ export function parseQuery(text: string | undefined, known: ReadonlySet<string>,
   return query;
 }
 
-/** All values of a parameter in a query that `parseQuery` has accepted. */
+/** All values of a parameter in a query that `parseUrlQuery` has accepted. */
 export function allValues(text: string | undefined, name: string): string[] {
   const parts = (text ?? '').split('&').filter((part) => part === name || part.startsWith(`${name}=`));
   return parts.map((part) => decode(part.slice(name.length + 1), `parameter "${name}"`));

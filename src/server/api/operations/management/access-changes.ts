@@ -67,7 +67,7 @@ export function accessBody(properties: Record<string, Schema>, required?: string
 }
 
 /** Stores a change and records who has made it. */
-export async function change(
+export async function storeChange(
   calls: AccessCalls,
   target: AnswerTarget,
   wanted: AccessChange,
@@ -85,7 +85,7 @@ export function stored({ pending }: Stored, body: object): object {
 }
 
 /** Reads the variable of a path, which must fit `pattern`. */
-export function nameOf(pattern: RegExp, what: string): (request: HttpRequest) => string {
+export function nameReader(pattern: RegExp, what: string): (request: HttpRequest) => string {
   return (request) => {
     const name = decodePercent(request.getParameter(0) ?? '', what, 'invalid_request');
     if (pattern.test(name)) return name;

@@ -6,7 +6,7 @@ import { SSE_ALGORITHMS, sseProblem } from '../../../../base/s3-encryption.js';
 import { secondsOrDurationToMs } from '../../../../base/times.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { JsonMembers } from '../../http/request/json-members.js';
-import { described, duration, integer, object, problem, string, type Schema } from '../openapi-parts.js';
+import { described, durationSchema, integer, object, problem, string, type Schema } from '../openapi-parts.js';
 import type { ManagementCalls, BackupCalls } from './calls.js';
 import { jsonRoute, managementOperation, callerOf } from './json-route.js';
 
@@ -87,7 +87,7 @@ const plan = object(
       examples: [DEFAULT_KEEP],
     },
     baseEvery: {
-      ...duration,
+      ...durationSchema,
       description: 'the time between two full backups: seconds, or a duration such as "1d"',
       examples: [DEFAULT_FULL_EVERY],
     },

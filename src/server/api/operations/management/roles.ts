@@ -3,11 +3,21 @@ import { RateLimit } from '../../../../database/access/rate-limits.js';
 import { rulesOf } from '../../../../base/roles.js';
 import { CairnError } from '../../../../base/errors.js';
 import { array, inPath, object, string, type Schema } from '../openapi-parts.js';
-import { accessBody, answers, AUTH_PATH, change, changes, nameOf, NOT_FOUND, rule, stored } from './access-changes.js';
+import {
+  accessBody,
+  answers,
+  AUTH_PATH,
+  storeChange,
+  changes,
+  nameReader,
+  NOT_FOUND,
+  rule,
+  stored,
+} from './access-changes.js';
 import { configOf, FOR_ADMINS, ROLE_NAME } from './access-policy.js';
 import { jsonRoute, managementOperation } from './json-route.js';
 
-const ONE_ROLE = { ...FOR_ADMINS, path: `${AUTH_PATH}/roles/{name}`, argument: nameOf(ROLE_NAME, 'a role') };
+const ONE_ROLE = { ...FOR_ADMINS, path: `${AUTH_PATH}/roles/{name}`, argument: nameReader(ROLE_NAME, 'a role') };
 
 const rateLimit: Schema = {
   ...string,
@@ -50,7 +60,7 @@ export const ROLES = managementOperation(
     async answer({ exchange, argument: name, members }, { accessCalls }) {
       const limit = members.has('rateLimit') ? { rateLimit: rateLimitOf(members.value('rateLimit')).toString() } : {};
       const role = { name, allow: rulesOf(members.value('allow')), ...limit };
-      return stored(await change(accessCalls, exchange, { what: 'role', role }), role);
+      return stored(await storeChange(accessCalls, exchange, { what: 'role', role }), role);
     },
   }),
   jsonRoute({
@@ -60,7 +70,7 @@ export const ROLES = managementOperation(
     summary: 'Delete a role',
     responses: changes({ name: string }),
     answer: async ({ exchange, argument: name }, { accessCalls }) =>
-      stored(await change(accessCalls, exchange, { what: 'no-role', name }), { name }),
+      stored(await storeChange(accessCalls, exchange, { what: 'no-role', name }), { name }),
   }),
 );
 

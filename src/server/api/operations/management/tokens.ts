@@ -1,14 +1,14 @@
 import { LISTED, LOGGED_IN, LOGIN_MS, MAX_TOKEN_MS } from '../../../../database/access/auth-config.js';
 import { secondsOfJson } from '../../http/request/ttl.js';
-import { array, duration, inPath, object, string, time, type Schema } from '../openapi-parts.js';
+import { array, durationSchema, inPath, object, string, time, type Schema } from '../openapi-parts.js';
 import { throwIf } from '../../problem.js';
 import {
   accessBody,
   answers,
   AUTH_PATH,
-  change,
+  storeChange,
   changes,
-  nameOf,
+  nameReader,
   NOT_FOUND,
   requireUser,
   stored,
@@ -55,7 +55,7 @@ export const TOKENS = managementOperation(
         user: { ...string, description: 'the user whose rights the token has; the caller by default' },
         note: { ...string, description: 'a note on the purpose of the token' },
         ttl: {
-          ...duration,
+          ...durationSchema,
           minimum: 1,
           description:
             'how long the token is valid: seconds, or a duration such as "30d", at most a year; 90 days by default',
@@ -77,7 +77,7 @@ export const TOKENS = managementOperation(
       'pass the id that is in the "jti" claim of its token.',
     responses: changes({ id: string }),
     pathParameter: inPath('id'),
-    argument: nameOf(/^[\x21-\x7e]{1,200}$/, 'the id of a token'),
+    argument: nameReader(/^[\x21-\x7e]{1,200}$/, 'the id of a token'),
     answer: revokeToken,
   }),
 );
@@ -105,7 +105,7 @@ async function makeToken({ exchange, members }: JsonCall, { accessCalls }: Manag
   const note = (members.optionalText('note') ?? '').slice(0, 200);
   const createdAtMs = access.known.nowMs;
   const token = { id: LISTED + access.randomText(12), user, note, createdAtMs, expiresAtMs: createdAtMs + ttl * 1000 };
-  const done = await change(accessCalls, exchange, { what: 'token', token });
+  const done = await storeChange(accessCalls, exchange, { what: 'token', token });
   const text = access.known.tokenFor(user, token.id, token.expiresAtMs);
   return stored(done, { id: token.id, user, token: text, expiresAt: new Date(token.expiresAtMs).toISOString() });
 }
@@ -120,5 +120,5 @@ async function revokeToken({ exchange, argument: id }: JsonCall, { accessCalls }
   const longestMs = nowMs + (id.startsWith(LOGGED_IN) ? LOGIN_MS : MAX_TOKEN_MS);
   const expiresAtMs = isOwn ? Math.min(longestMs, identity.proof.expiresAtMs + CLOCKS_MS) : longestMs;
   const revoked = { id, expiresAtMs, ...(isOwn && { user: identity.user }) };
-  return stored(await change(accessCalls, exchange, { what: 'no-token', nowMs, ...revoked }), { id });
+  return stored(await storeChange(accessCalls, exchange, { what: 'no-token', nowMs, ...revoked }), { id });
 }

@@ -10,9 +10,9 @@ import {
   accessBody,
   answers,
   AUTH_PATH,
-  change,
+  storeChange,
   changes,
-  nameOf,
+  nameReader,
   NOT_FOUND,
   requireUser,
   stored,
@@ -26,7 +26,7 @@ const MAX_HASH_KIB = 64 << 10;
 const MAX_HASH_PASSES = 4;
 const WRONG_CURRENT_PASSWORD = 'currentPassword: the current password is wrong';
 
-const ONE_USER = { path: `${AUTH_PATH}/users/{name}`, argument: nameOf(USER_NAME, 'a user') };
+const ONE_USER = { path: `${AUTH_PATH}/users/{name}`, argument: nameReader(USER_NAME, 'a user') };
 const user: Schema = object({ name: string, roles: array(string), hasPassword: boolean });
 
 /** Lists, makes, changes and removes users. */
@@ -88,7 +88,7 @@ export const USERS = managementOperation(
     summary: 'Delete a user',
     responses: changes({ name: string }),
     async answer({ exchange, argument: name }, { accessCalls, feeds }) {
-      const deleted = await change(accessCalls, exchange, { what: 'no-user', name });
+      const deleted = await storeChange(accessCalls, exchange, { what: 'no-user', name });
       await feeds?.pauseOfDeletedUser(name);
       return stored(deleted, { name });
     },
@@ -133,7 +133,7 @@ async function setUser(
   const hash = storedHash ?? (password === undefined ? undefined : await logins.hash(password));
   const secret = hash === undefined ? {} : { password: hash };
   const wanted = { what: 'user', name, ...secret, ...known, ...(roles !== undefined && { roles }) } as const;
-  return stored(await change(accessCalls, exchange, wanted), { name });
+  return stored(await storeChange(accessCalls, exchange, wanted), { name });
 }
 
 /**
