@@ -122,6 +122,18 @@ test('a usual port that is taken gives way to a free one, and no port is given t
   for (const ports of [one, two]) assert.equal(new Set(ports.flatMap((node) => Object.values(node))).size, 20);
 });
 
+test('a chosen port goes neither to another playground nor to an outgoing connection', async () => {
+  // Each copy of the module has its own state, like a separate process.
+  const path = '../../../../src/cli/commands/dev/playground/addresses.js';
+  const ports: number[] = [];
+  for (let i = 0; i < 30; i++) {
+    const copy = (await import(`${path}?${i}`)) as { choosePorts: typeof choosePorts };
+    ports.push(...(await copy.choosePorts(5, 0)).flatMap((node) => Object.values(node)));
+  }
+  assert.equal(new Set(ports).size, 600);
+  assert.ok(Math.max(...ports) < 32_768, 'a port is in the ephemeral range');
+});
+
 test('a directory of something else is refused', async (t) => {
   const home = directory(t);
   writeFileSync(join(home, 'playground.json'), '{"name":"swing"}');

@@ -1,3 +1,8 @@
+// The nodes of a cluster must know each other's ports, so the ports are chosen before any node listens. Until then, the
+// system could give an ephemeral port to another socket. Free ports therefore come from a block below the ephemeral
+// range. A process claims a block by keeping its first port open, so that concurrent playgrounds choose other blocks.
+
+import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { UsageError } from '../../../exit-code.js';
@@ -11,6 +16,12 @@ const USUAL: Ports = { http: 8080, management: 8081, client: 9090, peer: 9091 };
 const USUAL_ETCD = 2379;
 const DEFAULT_STEP = 100;
 const HIGHEST_PORT = 65_535;
+/** Ephemeral ports begin at 32768 on Linux and at 49152 on macOS. Kubernetes takes node ports from 30000. */
+const BLOCKS = { firstPort: 11_000, size: 100, count: 190 };
+const MAX_ATTEMPTS = 100;
+
+/** The ports of the claimed block that have not been chosen yet. */
+let claimedPorts: number[] = [];
 
 /**
  * Chooses the ports of `nodes` nodes. They are consecutive from `first`, or any free ports if `first` is 0. Without
@@ -55,8 +66,8 @@ async function hold(wanted: readonly Ports[], elseAnyFree: boolean): Promise<Por
     for (const [node, ports] of wanted.entries()) {
       const found = new Map<string, number>();
       for (const [name, port] of Object.entries(ports)) {
-        let server = await open(port);
-        if (typeof server === 'string' && elseAnyFree) server = await open(0);
+        let server = await (port === 0 ? openAnyFree() : open(port));
+        if (typeof server === 'string' && elseAnyFree) server = await openAnyFree();
         if (typeof server === 'string') {
           throw new UsageError(`port ${port} (${name} of n${node + 1}) ${server}`);
         }
@@ -71,9 +82,28 @@ async function hold(wanted: readonly Ports[], elseAnyFree: boolean): Promise<Por
   }
 }
 
+async function openAnyFree(): Promise<Server | string> {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    if (claimedPorts.length === 0) claimedPorts = await claimBlock();
+    if (claimedPorts.length === 0) continue;
+    const server = await open(claimedPorts.shift()!);
+    if (typeof server !== 'string') return server;
+  }
+  return await open(0);
+}
+
+/** Returns the other ports of a random block, or no ports if that block is taken. */
+async function claimBlock(): Promise<number[]> {
+  const first = BLOCKS.firstPort + randomInt(BLOCKS.count) * BLOCKS.size;
+  const claim = await open(first);
+  if (typeof claim === 'string') return [];
+  claim.unref();
+  return Array.from({ length: BLOCKS.size - 1 }, (_, i) => first + 1 + i);
+}
+
 /** The server, or why there is none. */
 async function open(port: number): Promise<Server | string> {
-  const server = createServer();
+  const server = createServer((socket) => socket.destroy());
   try {
     await once(server.listen({ host: HOST, port, exclusive: true }), 'listening');
     return server;
