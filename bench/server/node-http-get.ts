@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { findUws } from '../../src/platform/http/uws-library.js';
 import { runCommand, runtimeOf, startCairn } from '../runner/cairn-node.js';
-import { isInstalled, type Child } from '../runner/child.js';
+import { isInstalled, root, type Child } from '../runner/child.js';
 import { preload, userKeyOf } from '../runner/data-set.js';
 import { sendLoad } from '../runner/http-load.js';
 import { Unavailable, type Bar, type Bench, type Figure, type Row, type Series } from '../runner/row.js';
@@ -39,8 +39,9 @@ interface Server {
 
 async function startFilled(bench: Bench, httpServer: 'node' | 'uws', hasTls: boolean): Promise<Server> {
   const folder = fs.mkdtempSync(path.join(bench.folder, `${httpServer}-`));
+  const executable = httpServer === 'node' ? bench.otherNode : undefined;
   const flags = [`--http-server=${httpServer}`];
-  const plain = await startCairn(folder, flags);
+  const plain = await startCairn(folder, flags, root, executable);
   const name = await runtimeOf(plain);
   await preload(plain);
   if (!hasTls) return { ...plain, name };
@@ -50,7 +51,7 @@ async function startFilled(bench: Bench, httpServer: 'node' | 'uws', hasTls: boo
   await runCommand(plain, 'cert', 'node', 'n1', '--host', '127.0.0.1', '--dir', folder);
   await plain.child.stop('SIGKILL');
   flags.push(`--tls-cert=${folder}/node-n1.crt`, `--tls-key=${folder}/node-n1.key`);
-  const secure = await startCairn(folder, flags);
+  const secure = await startCairn(folder, flags, root, executable);
   // This read waits until the node has applied its log.
   await runCommand(secure, 'get', userKeyOf(0), `--tls-ca=${folder}/ca.crt`);
   return {
