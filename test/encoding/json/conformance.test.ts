@@ -3,7 +3,7 @@ import test from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { JsonPatch } from '../../../src/encoding/json/json-patch.js';
 import { MergePatch } from '../../../src/encoding/json/merge-patch.js';
-import { LACKS_PATCH_CASES, patchCases, type PatchCase } from './cases.js';
+import { LACKS_MERGE_CASES, LACKS_PATCH_CASES, mergePatchCases, patchCases, type PatchCase } from './cases.js';
 import { OWN_PATCH_CASES } from './own-cases.js';
 
 const MAX_BYTES = 1 << 20;
@@ -12,6 +12,10 @@ for (const each of OWN_PATCH_CASES) test(each.name, () => check(each));
 
 test('the public cases for patches pass', { skip: LACKS_PATCH_CASES }, async (t) => {
   for (const each of patchCases()) await t.test(each.name, () => check(each));
+});
+
+test('the examples of RFC 7396 pass', { skip: LACKS_MERGE_CASES }, async (t) => {
+  for (const each of mergePatchCases()) await t.test(each.name, () => check(each));
 });
 
 function check({ format, document, patch, expected, mustFail }: PatchCase): void {

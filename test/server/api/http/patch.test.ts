@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
 import test, { type TestContext } from 'node:test';
-import { LACKS_PATCH_CASES, patchCases, type PatchCase } from '../../../encoding/json/cases.js';
+import {
+  LACKS_MERGE_CASES,
+  LACKS_PATCH_CASES,
+  mergePatchCases,
+  patchCases,
+  type PatchCase,
+} from '../../../encoding/json/cases.js';
 import { OWN_PATCH_CASES } from '../../../encoding/json/own-cases.js';
 import { problemOf, startFixture, type Fixture } from './http-fixture.js';
 
@@ -28,6 +34,7 @@ async function putText({ fetch }: Fixture, text: string | Uint8Array, ttl = ''):
 
 test('the cases for patches give over HTTP what they should', (t) => checkCases(t, OWN_PATCH_CASES));
 test('so do the public cases', { skip: LACKS_PATCH_CASES }, (t) => checkCases(t, patchCases()));
+test('so do the examples of RFC 7396', { skip: LACKS_MERGE_CASES }, (t) => checkCases(t, mergePatchCases()));
 
 async function checkCases(t: TestContext, cases: readonly PatchCase[]): Promise<void> {
   const fixture = await startFixture(t);
