@@ -53,7 +53,8 @@ test('the report says of each rate whether it is short, and whether the load gen
 test('the README shows the last run on the first runtime, and says which rate misses its target', () => {
   assert.deepEqual(published('target-rates', runOn(UWS, 1), runOn(BUILT_IN, 60_000), runOn(UWS, 40_000)), [
     '- The TypeScript client reaches **10,000** writes and **80,000** reads a second.',
-    '- A lean HTTP load generator reaches **20,000** writes and **40,000** reads a second. The reads miss their target on this machine.',
+    '- A lean HTTP load generator reaches **20,000** writes and **40,000** reads a second.',
+    '  The reads miss their target on this machine.',
     `- An HTTP read takes 20.0 µs of the node's CPU time (${UWS}).`,
   ]);
 });

@@ -121,7 +121,7 @@ export function targetsReadmeLines(targets: TargetsByRuntime): string[] {
     const operations = Object.keys(OPERATIONS);
     const rates = operations.map((each) => `**${numberText(figureOf(each, protocol).value)}** ${each}s`);
     const short = operations.filter((each) => verdict(figureOf(each, protocol)) === 'short').map((each) => `${each}s`);
-    const remark = short.length === 0 ? '' : ` The ${short.join(' and ')} miss their target on this machine.`;
+    const remark = short.length === 0 ? '' : `\n  The ${short.join(' and ')} miss their target on this machine.`;
     return `${rates.join(' and ')} a second.${remark}`;
   };
   const { cpuMicroseconds } = figureOf('read', 'http-lean').load;
