@@ -116,7 +116,8 @@ export async function joinInsteadOfFounding(options: ClaimOptions): Promise<bool
     return true;
   } catch (error) {
     if (!(error instanceof JoinNotAccepted)) throw error;
-    options.logger.warn({ reason: error.message }, 'this node cannot join, and waits for the initial members instead');
+    const text = 'this node cannot join, and waits for the initial members instead; restart it to try the join again';
+    options.logger.warn({ reason: error.message }, text);
     return false;
   }
 }
