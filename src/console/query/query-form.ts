@@ -3,7 +3,7 @@
 import { fromRelaxedJson } from '../../encoding/text/relaxed-json.js';
 import { syntaxProblem } from '../json/syntax.js';
 import { compact, elements, members } from '../json/text.js';
-import { parsePathList } from './paths.js';
+import { parsePathList, pointerOf } from './paths.js';
 
 export type Mode = 'find' | 'aggregate';
 
@@ -186,7 +186,7 @@ export function computationName({ operator, path, q }: Computation): string {
 
 /** Where the request has this computation. */
 export function computationPointer(computation: Computation): string {
-  return `/compute/${computationName(computation).replaceAll('~', '~0').replaceAll('/', '~1')}`;
+  return pointerOf(['compute', computationName(computation)]);
 }
 
 /** The computations by name, each once. */

@@ -7,6 +7,7 @@
 
 import { binarySearch } from '../../base/binary-search.js';
 import { compareBytes } from '../../base/bytes.js';
+import { decodeText } from '../../base/decode-text.js';
 import { covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
@@ -81,7 +82,7 @@ class QueueIndex implements Queue, TrackedRange {
   open(rows: readonly RangeRow[]): void {
     this.#all.add(this);
     this.#group.trackedReads.ranges.add(this);
-    const keys = rows.map((row) => queuedKey(nameOf(row.key), row));
+    const keys = rows.map((row) => queuedKey(decodeText(row.key, 'latin1'), row));
     for (const key of keys.sort((a, b) => a.createRevision - b.createRevision)) this.#insert(key);
   }
 
@@ -124,7 +125,7 @@ class QueueIndex implements Queue, TrackedRange {
     if (++this.#unusedRows > MAX_UNUSED_ROWS) return this.close();
     const key = row.bytes.subarray(row.keyStart, row.recordStart);
     if (row.namespace !== USER_DATA || !covers(this.bounds, key)) return;
-    const name = nameOf(key);
+    const name = decodeText(key, 'latin1');
     const previous = this.#byName.get(name);
     if (previous !== undefined) this.#remove(previous);
     if (!isTombstone(row.bytes, row.recordStart)) this.#insert(queuedKey(name, row));
@@ -148,10 +149,6 @@ class QueueIndex implements Queue, TrackedRange {
   #countUpTo(createRevision: Revision): number {
     return binarySearch(this.#sorted.length, (i) => this.#sorted[i]!.createRevision <= createRevision);
   }
-}
-
-function nameOf({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString('latin1');
 }
 
 function queuedKey(name: string, { bytes, recordStart }: Version): QueuedKey {

@@ -3,7 +3,7 @@
 
 import { copyShared } from '../../base/shared-copy.js';
 import type { KeyValue } from './etcd-messages.js';
-import { varintBytes, writeVarint } from './varint.js';
+import { bytesFieldBytes, varintFieldBytes, writeVarintField } from './varint.js';
 
 /** The protobuf tags of `RangeResponse.kvs`, and of the fields of a KeyValue. */
 const TAGS = { kvs: 0x12, key: 0x0a, createRevision: 0x10, modRevision: 0x18, version: 0x20, value: 0x2a, lease: 0x30 };
@@ -36,7 +36,7 @@ export class KvsWriter {
   write(found: KeyValue, withValue: boolean): boolean {
     const value = withValue ? found.value : NO_BYTES;
     const length = messageBytes(found, value);
-    const fieldBytes = integerBytes(length) + length;
+    const fieldBytes = varintFieldBytes(length) + length;
     if (this.#end + fieldBytes > this.#slab.length) {
       const maxSlabBytes = Math.min(Math.max(CHUNK_BYTES, Math.floor(SLAB_SHARE * this.encodedBytes)), MAX_SLAB_BYTES);
       const isSmall = fieldBytes <= SMALL_FIELD_SHARE * maxSlabBytes;
@@ -76,37 +76,26 @@ export class KvsWriter {
 }
 
 function messageBytes({ key, createRevision, modRevision, version, lease }: KeyValue, value: Uint8Array): number {
-  const numbers = integerBytes(createRevision) + integerBytes(modRevision) + integerBytes(version);
+  const numbers = varintFieldBytes(createRevision) + varintFieldBytes(modRevision) + varintFieldBytes(version);
   const leaseBytes = lease === 0n ? 0 : 1 + Math.ceil(lease.toString(2).length / 7);
-  return integerBytes(key.length) + key.length + numbers + integerBytes(value.length) + value.length + leaseBytes;
-}
-
-/** Includes the tag. Protobuf leaves out a field that has its default value. */
-function integerBytes(value: number): number {
-  return value === 0 ? 0 : 1 + varintBytes(value);
+  return bytesFieldBytes(key.length) + numbers + bytesFieldBytes(value.length) + leaseBytes;
 }
 
 /** This function and the following ones return the offset after the written bytes. */
 function writeField(target: Uint8Array, offset: number, length: number, found: KeyValue, value: Uint8Array): number {
-  let at = writeInteger(target, offset, TAGS.kvs, length);
+  let at = writeVarintField(target, offset, TAGS.kvs, length);
   at = writeBytes(target, at, TAGS.key, found.key);
-  at = writeInteger(target, at, TAGS.createRevision, found.createRevision);
-  at = writeInteger(target, at, TAGS.modRevision, found.modRevision);
-  at = writeInteger(target, at, TAGS.version, found.version);
+  at = writeVarintField(target, at, TAGS.createRevision, found.createRevision);
+  at = writeVarintField(target, at, TAGS.modRevision, found.modRevision);
+  at = writeVarintField(target, at, TAGS.version, found.version);
   at = writeBytes(target, at, TAGS.value, value);
   if (found.lease !== 0n) target[at++] = TAGS.lease;
   for (let rest = found.lease; rest > 0n; rest >>= 7n) target[at++] = Number(rest & 0x7fn) | (rest > 0x7fn ? 0x80 : 0);
   return at;
 }
 
-function writeInteger(target: Uint8Array, offset: number, tag: number, value: number): number {
-  if (value === 0) return offset;
-  target[offset] = tag;
-  return writeVarint(target, offset + 1, value);
-}
-
 function writeBytes(target: Uint8Array, offset: number, tag: number, bytes: Uint8Array): number {
-  const at = writeInteger(target, offset, tag, bytes.length);
+  const at = writeVarintField(target, offset, tag, bytes.length);
   copyShared(target, at, bytes);
   return at + bytes.length;
 }

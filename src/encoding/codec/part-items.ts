@@ -5,7 +5,7 @@
 import { writeUint53 } from '../../base/bytes.js';
 import type { ByteWriter } from './items/byte-writer.js';
 import { FieldReader } from './peer-fields.js';
-import { MAX_VARINT_BYTES, varintBytes, writeVarint } from './varint.js';
+import { MAX_VARINT_BYTES, bytesFieldBytes, varintFieldBytes, writeVarintField } from './varint.js';
 import type { ItemView } from './versions.js';
 
 const TAG_ITEM = 0x0a;
@@ -42,21 +42,6 @@ export function writePartItem(writer: ByteWriter, item: ItemView): void {
   writer.length = writeVarintField(target, at, TAG_CONTENT_TYPE, contentType.length);
   writer.ascii(contentType);
   writer.length = writeVarintField(target, writer.length, TAG_COUNT, count);
-}
-
-function varintFieldBytes(value: number): number {
-  return value === 0 ? 0 : 1 + varintBytes(value);
-}
-
-function bytesFieldBytes(length: number): number {
-  return varintFieldBytes(length) + length;
-}
-
-/** Omits a field whose value or length is 0. Returns the offset after the varint. */
-function writeVarintField(target: Uint8Array, at: number, tag: number, value: number): number {
-  if (value === 0) return at;
-  target[at] = tag;
-  return writeVarint(target, at + 1, value);
 }
 
 /** A cursor over encoded items, which starts at the first item. Throws `protocol_error` at a malformed item. */

@@ -7,9 +7,8 @@ import { CorruptionError } from '../../base/errors.js';
 export const MAX_VARINT_BYTES = 8;
 
 export function varintBytes(value: number): number {
-  let bytes = 1;
-  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes++;
-  return bytes;
+  if (value >= 0x1000_0000) return 4 + varintBytes(Math.floor(value / 0x1000_0000));
+  return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x20_0000 ? 3 : 4;
 }
 
 /** Writes `value` and returns the offset after it. */
@@ -26,6 +25,22 @@ export function writeVarint(target: Uint8Array, offset: number, value: number): 
   }
   target[at++] = rest;
   return at;
+}
+
+/** The size of a protobuf field with a tag of one byte. Protobuf omits a field whose value or length is 0. */
+export function varintFieldBytes(value: number): number {
+  return value === 0 ? 0 : 1 + varintBytes(value);
+}
+
+export function bytesFieldBytes(length: number): number {
+  return varintFieldBytes(length) + length;
+}
+
+/** Writes such a field, or the tag and the length of a field of bytes. Returns the offset after the varint. */
+export function writeVarintField(target: Uint8Array, offset: number, tag: number, value: number): number {
+  if (value === 0) return offset;
+  target[offset] = tag;
+  return writeVarint(target, offset + 1, value);
 }
 
 /** Reads varints and checks all bounds. Every overrun is a CorruptionError that names `where`. */

@@ -1,8 +1,7 @@
 import { malformed } from '../../encoding/codec/peer-fields.js';
 import { PEER_HEADER_BYTES, writePeerHead } from '../../encoding/codec/peer-frame.js';
 import { TAG } from '../../encoding/codec/peer-protocol.js';
-import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
-import { writeNumber } from './message-writer.js';
+import { varintBytes, writeVarint, writeVarintField } from '../../encoding/codec/varint.js';
 
 /** A part of the body of a long frame, which travels in a frame of its own. */
 export interface FramePart {
@@ -21,7 +20,7 @@ export function partHead({ totalBytes, data }: FramePart): Uint8Array {
   const length = totalField + 1 + varintBytes(data.length) + data.length;
   head[PEER_HEADER_BYTES] = TAG.frame.part;
   let at = writeVarint(head, PEER_HEADER_BYTES + 1, length);
-  at = writeNumber(head, at, TAG.part.totalBytes, totalBytes);
+  at = writeVarintField(head, at, TAG.part.totalBytes, totalBytes);
   head[at] = TAG.part.data;
   at = writeVarint(head, at + 1, data.length);
   writePeerHead(head, at, data);

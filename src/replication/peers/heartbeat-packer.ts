@@ -1,9 +1,9 @@
 import { assert } from '../../base/assert.js';
 import { TAG } from '../../encoding/codec/peer-protocol.js';
-import { writeVarint } from '../../encoding/codec/varint.js';
+import { writeVarint, writeVarintField } from '../../encoding/codec/varint.js';
 import type { AppendReply, HeartbeatMessage, HeartbeatReply } from '../raft/message.js';
 import type { FrameBuilder } from './frame-builder.js';
-import { writeFixed, writeNumber } from './message-writer.js';
+import { writeFixed } from './message-writer.js';
 
 /** The largest clock difference whose zigzag encoding stays below 2^53. A larger difference starts a new batch. */
 const MAX_DIFFERENCE = 2 ** 51;
@@ -78,7 +78,7 @@ function writeHeartbeats(frame: FrameBuilder, heartbeats: readonly HeartbeatMess
   }
   const T = TAG.heartbeats;
   writeBatch(frame, TAG.frame.heartbeats, T.rows, at - from, length, (bytes, offset) => {
-    const next = writeFixed(bytes, writeNumber(bytes, offset, T.token, token), T.clock, clock);
+    const next = writeFixed(bytes, writeVarintField(bytes, offset, T.token, token), T.clock, clock);
     return writeFixed(bytes, next, T.confirmedClock, confirmedClock);
   });
   return at;
@@ -107,7 +107,7 @@ function writeReplies(
   const T = TAG.heartbeatReplies;
   const tag = type === 'append_reply' ? TAG.frame.appendReplies : TAG.frame.heartbeatReplies;
   writeBatch(frame, tag, T.rows, at - from, length, (bytes, offset) =>
-    writeFixed(bytes, writeNumber(bytes, offset, T.token, token), T.clock, clock),
+    writeFixed(bytes, writeVarintField(bytes, offset, T.token, token), T.clock, clock),
   );
   return at;
 }

@@ -1,7 +1,7 @@
 import type { HealthReport } from '../../base/slowness.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { TAG, decodePeerFrame, peerWire } from '../../encoding/codec/peer-protocol.js';
-import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
+import { varintBytes, writeVarint, writeVarintField } from '../../encoding/codec/varint.js';
 import type { Connection } from '../../ports/network.js';
 import { NO_DATA } from '../raft/entry.js';
 import { FrameBuilder } from './frame-builder.js';
@@ -11,7 +11,7 @@ import { checkHello, helloFields, type PeerIdentity } from './handshake.js';
 import { decodeHealth } from './health-codec.js';
 import { memberCaller, type PeerHello } from './hello-exchange.js';
 import type { Flushable, PeerHost } from './host.js';
-import { writeBytes, writeNumber } from './message-writer.js';
+import { writeBytes } from './message-writer.js';
 import { PeerSocket, type SocketOwner } from './peer-socket.js';
 import { refusalOf, type Refusal } from './refusal.js';
 
@@ -234,9 +234,9 @@ export class IncomingLink implements SocketOwner, Flushable {
     const bodyField = body.length === 0 ? 0 : 1 + varintBytes(body.length) + body.length;
     bytes[frame.at] = TAG.frame.answers;
     let at = writeVarint(bytes, frame.at + 1, 1 + varintBytes(id) + bodyField + (status === ANSWERED ? 0 : 2));
-    at = writeNumber(bytes, at, TAG.answer.id, id);
+    at = writeVarintField(bytes, at, TAG.answer.id, id);
     at = writeBytes(bytes, at, TAG.answer.body, body);
-    frame.at = writeNumber(bytes, at, TAG.answer.status, status);
+    frame.at = writeVarintField(bytes, at, TAG.answer.status, status);
     if (frame.pendingBytes >= this.#host.limits.frameTargetBytes) {
       this.flush();
     } else if (!this.#isAwake) {

@@ -1,7 +1,13 @@
 import { unreachable } from '../../base/assert.js';
 import { writeUint53 } from '../../base/bytes.js';
 import { MAX_FRAME_ITEMS, TAG, encodeSnapshotFields, peerWire } from '../../encoding/codec/peer-protocol.js';
-import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
+import {
+  bytesFieldBytes,
+  varintBytes,
+  varintFieldBytes,
+  writeVarint,
+  writeVarintField,
+} from '../../encoding/codec/varint.js';
 import type { Entry } from '../raft/entry.js';
 import type {
   AppendMessage,
@@ -58,59 +64,59 @@ function writePlain(bytes: Uint8Array, offset: number, message: PlainMessage): n
   switch (message.type) {
     case 'append_reply': {
       let at = writeEnvelope(bytes, offset, RaftMessageType.APPEND_REPLY, message);
-      at = writeNumber(bytes, at, T.index, message.index);
+      at = writeVarintField(bytes, at, T.index, message.index);
       return writeFixed(bytes, at, T.clock, message.clock);
     }
     case 'append_reject': {
       let at = writeEnvelope(bytes, offset, RaftMessageType.APPEND_REJECT, message);
-      at = writeNumber(bytes, at, T.index, message.rejectedIndex);
-      at = writeNumber(bytes, at, T.logTerm, message.hintTerm);
+      at = writeVarintField(bytes, at, T.index, message.rejectedIndex);
+      at = writeVarintField(bytes, at, T.logTerm, message.hintTerm);
       at = writeFixed(bytes, at, T.clock, message.clock);
-      at = writeNumber(bytes, at, T.hintIndex, message.hintIndex);
+      at = writeVarintField(bytes, at, T.hintIndex, message.hintIndex);
       return writeLateFlag(bytes, at, T.lost, message.lost);
     }
     case 'commit': {
       const at = writeEnvelope(bytes, offset, RaftMessageType.COMMIT, message);
-      return writeNumber(bytes, at, T.commit, message.commit);
+      return writeVarintField(bytes, at, T.commit, message.commit);
     }
     case 'vote': {
       let at = writeEnvelope(bytes, offset, RaftMessageType.VOTE, message);
-      at = writeNumber(bytes, at, T.index, message.lastIndex);
-      at = writeNumber(bytes, at, T.logTerm, message.lastTerm);
-      at = writeNumber(bytes, at, T.pre, message.pre ? 1 : 0);
+      at = writeVarintField(bytes, at, T.index, message.lastIndex);
+      at = writeVarintField(bytes, at, T.logTerm, message.lastTerm);
+      at = writeVarintField(bytes, at, T.pre, message.pre ? 1 : 0);
       return writeLateFlag(bytes, at, T.transfer, message.transfer);
     }
     case 'vote_reply': {
       let at = writeEnvelope(bytes, offset, RaftMessageType.VOTE_REPLY, message);
       at = writeFixed(bytes, at, T.clock, message.clock);
-      at = writeNumber(bytes, at, T.granted, message.granted ? 1 : 0);
-      return writeNumber(bytes, at, T.pre, message.pre ? 1 : 0);
+      at = writeVarintField(bytes, at, T.granted, message.granted ? 1 : 0);
+      return writeVarintField(bytes, at, T.pre, message.pre ? 1 : 0);
     }
     case 'timeout_now':
       return writeEnvelope(bytes, offset, RaftMessageType.TIMEOUT_NOW, message);
     case 'read': {
       const at = writeEnvelope(bytes, offset, RaftMessageType.READ, message);
-      return writeNumber(bytes, at, T.token, message.token);
+      return writeVarintField(bytes, at, T.token, message.token);
     }
     case 'read_reply': {
       let at = writeEnvelope(bytes, offset, RaftMessageType.READ_REPLY, message);
-      at = writeNumber(bytes, at, T.index, message.index);
-      at = writeNumber(bytes, at, T.token, message.token);
+      at = writeVarintField(bytes, at, T.index, message.index);
+      at = writeVarintField(bytes, at, T.token, message.token);
       at = writeFixed(bytes, at, T.clock, message.clock);
-      return writeNumber(bytes, at, T.refused, message.refused ? 1 : 0);
+      return writeVarintField(bytes, at, T.refused, message.refused ? 1 : 0);
     }
     case 'damaged': {
       const at = writeEnvelope(bytes, offset, RaftMessageType.DAMAGED, message);
-      return writeNumber(bytes, at, T.index, message.index);
+      return writeVarintField(bytes, at, T.index, message.index);
     }
     case 'repair': {
       const at = writeEnvelope(bytes, offset, RaftMessageType.REPAIR, message);
-      return writeNumber(bytes, at, T.token, message.token);
+      return writeVarintField(bytes, at, T.token, message.token);
     }
     case 'repair_reply': {
       let at = writeEnvelope(bytes, offset, RaftMessageType.REPAIR_REPLY, message);
-      at = writeNumber(bytes, at, T.index, message.lastIndex);
-      return writeNumber(bytes, at, T.token, message.token);
+      at = writeVarintField(bytes, at, T.index, message.lastIndex);
+      return writeVarintField(bytes, at, T.token, message.token);
     }
     case 'term_notice':
       return writeEnvelope(bytes, offset, RaftMessageType.TERM_NOTICE, message);
@@ -136,9 +142,9 @@ function writeEntries(frame: FrameBuilder, message: AppendMessage | TailMessage,
   const plain = start + 1 + varintBytes(USUAL_PLAIN_BYTES + entriesBytes);
   const type = message.type === 'append' ? RaftMessageType.APPEND : RaftMessageType.TAIL;
   let at = writeEnvelope(bytes, plain, type, message);
-  at = writeNumber(bytes, at, T.index, message.prevIndex);
-  at = writeNumber(bytes, at, T.logTerm, message.prevTerm);
-  if (message.type === 'append') at = writeNumber(bytes, at, T.commit, message.commit);
+  at = writeVarintField(bytes, at, T.index, message.prevIndex);
+  at = writeVarintField(bytes, at, T.logTerm, message.prevTerm);
+  if (message.type === 'append') at = writeVarintField(bytes, at, T.commit, message.commit);
   bytes[start] = TAG.frame.messages;
   const length = at - plain + entriesBytes;
   const body = start + 1 + varintBytes(length);
@@ -151,13 +157,8 @@ function writeEntries(frame: FrameBuilder, message: AppendMessage | TailMessage,
 }
 
 function entryBodyBytes(entry: Entry): number {
-  const { length } = entry.data;
-  return (
-    (entry.term === 0 ? 0 : 1 + varintBytes(entry.term)) +
-    (entry.kind === 'normal' ? 0 : 2) +
-    (entry.revision === 0 ? 0 : 9) +
-    (length === 0 ? 0 : 1 + varintBytes(length) + length)
-  );
+  const fixedBytes = (entry.kind === 'normal' ? 0 : 2) + (entry.revision === 0 ? 0 : 9);
+  return varintFieldBytes(entry.term) + fixedBytes + bytesFieldBytes(entry.data.length);
 }
 
 function entryItemBytes(bodyBytes: number): number {
@@ -167,8 +168,8 @@ function entryItemBytes(bodyBytes: number): number {
 function writeEntry(bytes: Uint8Array, offset: number, entry: Entry): number {
   bytes[offset] = T.entries;
   let at = writeVarint(bytes, offset + 1, entryBodyBytes(entry));
-  at = writeNumber(bytes, at, TAG.entry.term, entry.term);
-  if (entry.kind !== 'normal') at = writeNumber(bytes, at, TAG.entry.kind, ENTRY_KINDS.indexOf(entry.kind));
+  at = writeVarintField(bytes, at, TAG.entry.term, entry.term);
+  if (entry.kind !== 'normal') at = writeVarintField(bytes, at, TAG.entry.kind, ENTRY_KINDS.indexOf(entry.kind));
   at = writeFixed(bytes, at, TAG.entry.revision, entry.revision);
   return writeBytes(bytes, at, TAG.entry.data, entry.data);
 }
@@ -213,17 +214,10 @@ function writeSnapshot(frame: FrameBuilder, message: SnapshotMessage, room: numb
 function writeEnvelope(bytes: Uint8Array, offset: number, type: number, message: Message): number {
   bytes[offset] = T.type;
   bytes[offset + 1] = type;
-  let at = writeNumber(bytes, offset + 2, T.group, message.group);
-  at = writeNumber(bytes, at, T.from, message.from);
-  at = writeNumber(bytes, at, T.to, message.to);
-  return writeNumber(bytes, at, T.term, message.term);
-}
-
-/** Writes no zeros, as in proto3. */
-export function writeNumber(bytes: Uint8Array, offset: number, tag: number, value: number): number {
-  if (value === 0) return offset;
-  bytes[offset] = tag;
-  return writeVarint(bytes, offset + 1, value);
+  let at = writeVarintField(bytes, offset + 2, T.group, message.group);
+  at = writeVarintField(bytes, at, T.from, message.from);
+  at = writeVarintField(bytes, at, T.to, message.to);
+  return writeVarintField(bytes, at, T.term, message.term);
 }
 
 export function writeFixed(bytes: Uint8Array, offset: number, tag: number, value: number): number {

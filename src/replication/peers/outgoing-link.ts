@@ -3,7 +3,7 @@ import { detour, failpoint } from '../../base/failpoints.js';
 import { FEATURE_VERSIONS } from '../../base/versions.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { MAX_FRAME_ITEMS, TAG, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
-import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
+import { varintBytes, writeVarint, writeVarintField } from '../../encoding/codec/varint.js';
 import type { Message } from '../raft/message.js';
 import { backOffMs } from '../../ports/backoff.js';
 import type { Timer } from '../../ports/clock.js';
@@ -17,7 +17,7 @@ import { encodeHealth } from './health-codec.js';
 import { HeartbeatPacker, MAX_ROW_BYTES } from './heartbeat-packer.js';
 import type { Flushable, PeerHost } from './host.js';
 import { Jitter } from './jitter.js';
-import { writeBytes, writeMessage, writeNumber, type SingleMessage } from './message-writer.js';
+import { writeBytes, writeMessage, type SingleMessage } from './message-writer.js';
 import type { PeerSocket, SocketOwner } from './peer-socket.js';
 import { PendingRequests, notDelivered } from './pending-requests.js';
 import { refusalOf, type Refusal } from './refusal.js';
@@ -342,10 +342,10 @@ export class OutgoingLink implements SocketOwner, Flushable {
     bytes[frame.at] = TAG.frame.requests;
     const fieldsBytes = 2 + varintBytes(id) + bodyField + varintBytes(timeoutMs) + 1 + varintBytes(rpc);
     let at = writeVarint(bytes, frame.at + 1, fieldsBytes);
-    at = writeNumber(bytes, at, TAG.request.id, id);
+    at = writeVarintField(bytes, at, TAG.request.id, id);
     at = writeBytes(bytes, at, TAG.request.body, body);
-    at = writeNumber(bytes, at, TAG.request.timeoutMs, timeoutMs);
-    frame.at = writeNumber(bytes, at, TAG.request.rpc, rpc);
+    at = writeVarintField(bytes, at, TAG.request.timeoutMs, timeoutMs);
+    frame.at = writeVarintField(bytes, at, TAG.request.rpc, rpc);
   }
 
   get #pendingBytes(): number {

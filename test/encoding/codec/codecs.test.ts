@@ -64,6 +64,12 @@ test('varints of every size come back and are as long as announced', () => {
   );
 });
 
+test('a varint takes one more byte at each power of 128', () => {
+  for (let bytes = 1; bytes < 8; bytes++) {
+    assert.deepEqual([varintBytes(128 ** bytes - 1), varintBytes(128 ** bytes)], [bytes, bytes + 1]);
+  }
+});
+
 test('a varint above 2^53 is refused', () => {
   assert.throws(() => new VarintReader(new Uint8Array(9).fill(0xff), 0, 9, 'test').varint(), CorruptionError);
 });

@@ -1,7 +1,8 @@
 // Where the cells of a row go in its value. A user who types `address.city` for a column will type
 // the same in a query, where a dot goes into an object. So that column is nested, and with it the
 // other columns of `address`. Any other column is a member with the name that the header has.
-import { columnOf, nameList, columnPointer } from '../table/layout.js';
+import { pointerTo } from '../../../../encoding/json/pointer.js';
+import { columnOf, nameList } from '../table/layout.js';
 import type { Source } from './format.js';
 
 export type Path = readonly string[];
@@ -29,21 +30,21 @@ export function columnPaths(names: readonly string[], typed: readonly string[], 
     // A member can't hold both a cell and an object.
     const isTaken = names.some((other) => name.startsWith(`${other}.`));
     const canNest = !isTaken && !path.includes('');
-    if (objects.has(path[0]!) && canNest && !typed.includes(columnPointer(name))) {
+    if (objects.has(path[0]!) && canNest && !typed.includes(pointerTo([name]))) {
       warn(
         'nested',
-        `${nameList([name])} is stored within the object ${nameList([path[0]!])}. To keep the dot in a member's name, write ${columnPointer(name)} in --key and --text`,
+        `${nameList([name])} is stored within the object ${nameList([path[0]!])}. To keep the dot in a member's name, write ${pointerTo([name])} in --key and --text`,
       );
       return path;
     }
     const remedy = canNest ? `. To nest it, pass --text ${nameList([name])}, or --json for a column of numbers` : '';
-    if (!typed.includes(columnPointer(name))) warn('dotted', dottedNameWarning(name) + remedy);
+    if (!typed.includes(pointerTo([name]))) warn('dotted', dottedNameWarning(name) + remedy);
     return [name];
   });
 }
 
 export function dottedNameWarning(name: string): string {
-  return `${nameList([name])} is one member with a dot in its name. Queries and indexes find it as ${columnPointer(name)}`;
+  return `${nameList([name])} is one member with a dot in its name. Queries and indexes find it as ${pointerTo([name])}`;
 }
 
 /** Joins members to an object. No path may be the start of another path. */

@@ -5,6 +5,7 @@
  * which columns it needs, so nothing is guessed: the header is the first row that has these names,
  * under the delimiter that shows them. If the caller needs no column, header-by-shape.ts decides.
  */
+import { pointerTo } from '../../../../encoding/json/pointer.js';
 import { UsageError } from '../../../exit-code.js';
 import { likelyHeaderLine, regularRows } from './header-by-shape.js';
 import { readRows, type Dialect, type Row } from './rows.js';
@@ -127,11 +128,7 @@ function twoDelimiters(line: number, ...dialects: readonly Reading['dialect'][])
 export function columnOf(names: readonly string[], typed: string): number {
   const name = typed.trim();
   if (names.includes(name)) return names.indexOf(name);
-  return names.findIndex((each) => each.toLowerCase() === name.toLowerCase() || columnPointer(each) === name);
-}
-
-export function columnPointer(name: string): string {
-  return `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`;
+  return names.findIndex((each) => each.toLowerCase() === name.toLowerCase() || pointerTo([each]) === name);
 }
 
 async function firstRows(head: Buffer, dialect: Dialect, afterLine: number): Promise<Row[]> {
