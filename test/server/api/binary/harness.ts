@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import net from 'node:net';
 import { once } from 'node:events';
 import type { TestContext } from 'node:test';
@@ -11,6 +12,7 @@ import {
   encodeRequestFrame,
 } from '../../../../src/encoding/codec/client-protocol.js';
 import { FrameSplitter } from '../../../../src/encoding/codec/frame.js';
+import { MAX_MEMORY_WAIT_MS, type MemoryBudget } from '../../../../src/ports/memory-budget.js';
 import { NodeClock } from '../../../../src/platform/node-clock.js';
 import { NodeNetwork } from '../../../../src/platform/network/node-network.js';
 import type { Clock, Timer } from '../../../../src/ports/clock.js';
@@ -51,6 +53,14 @@ export interface Running {
   readonly server: TcpServer;
   readonly service: MemoryService;
   readonly metrics: Metrics;
+}
+
+/** The time until an eviction depends on how many bytes the kernel took before the client stalled. */
+export function advanceUntilEviction(clock: ManualClock, memory: MemoryBudget): void {
+  for (let ms = 100; memory.evictions === 0; ms += 100) {
+    assert.ok(ms < MAX_MEMORY_WAIT_MS, 'no client was evicted before the waiting requests time out');
+    clock.advance(100);
+  }
 }
 
 /** A server over a MemoryService on a free port, closed when the test ends. */

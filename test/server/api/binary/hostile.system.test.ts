@@ -4,7 +4,7 @@ import { AdmissionQueue } from '../../../../src/ports/admission-queue.js';
 import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
 import { PROTOCOL_MAGIC, encodeRequestFrame } from '../../../../src/encoding/codec/client-protocol.js';
 import { until } from '../../../integration/data-directory.js';
-import { ManualClock, RawClient, bytes, startServer } from './harness.js';
+import { ManualClock, RawClient, advanceUntilEviction, bytes, startServer } from './harness.js';
 
 const ROUNDS = Number(process.env['CAIRN_TEST_SEEDS'] ?? 150);
 const hello = encodeRequestFrame({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: 1 } });
@@ -280,7 +280,7 @@ test('Rule memory-is-budgeted: large reads wait until a client that reads nothin
   client.send({ id: 6, multiGet: { keys: [bytes('small')] } });
   assert.equal((await client.next())!.id, 6);
   await until('the large reads wait', () => memory.queues.response.length === 12);
-  clock.advance(3000);
+  advanceUntilEviction(clock, memory);
   assert.deepEqual(new Set((await client.take(3)).map(({ body }) => body)), new Set(['multiGet', 'get', 'rangePage']));
   await until('all shares are released', () => server.connectionCount === 1 && memory.usedBytes === 0);
 });

@@ -7,7 +7,7 @@ import { AdmissionQueue } from '../../../../src/ports/admission-queue.js';
 import { MemoryBudget } from '../../../../src/ports/memory-budget.js';
 import { MAX_QUEUED_BYTES } from '../../../../src/ports/queue-pool.js';
 import { until } from '../../../integration/data-directory.js';
-import { ManualClock } from '../binary/harness.js';
+import { advanceUntilEviction, ManualClock } from '../binary/harness.js';
 import { rawExchange, startFixture, type Fixture } from './http-fixture.js';
 
 const MIB = 1 << 20;
@@ -149,7 +149,7 @@ for (const server of ['auto', 'node'] as const) {
     ];
     await until('all reads wait', () => memory.queues.response.length === reads.length);
     assert.equal((await fixture.fetch('/api/v1/kv/range?prefix=k&keysOnly=true')).status, 200);
-    clock.advance(3000);
+    advanceUntilEviction(clock, memory);
     assert.deepEqual(await Promise.all(reads), [1, 1, 4, 15, 15, 15]);
     assert.equal(memory.evictions, 1);
     other.release();
