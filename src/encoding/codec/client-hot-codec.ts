@@ -1,7 +1,6 @@
 import { readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { FRAME_HEADER_BYTES } from './frame.js';
 import type { ByteWriter } from './items/byte-writer.js';
-import { bytesFieldBytes, varintBytes, varintFieldBytes, writeVarint, writeVarintField } from './varint.js';
 import type { ItemView } from './versions.js';
 
 /**
@@ -71,10 +70,31 @@ export function maxGetAnswerFrameBytes(valueBytes: number, contentTypeChars: num
   return MAX_ENVELOPE_BYTES + 6 + valueBytes + 2 * UINT64_FIELD_BYTES + 6 + contentTypeChars + 6;
 }
 
+/** The functions of varint.ts also handle values above 2^32, and make a page of a range slower. */
+function varintBytes(value: number): number {
+  return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x20_0000 ? 3 : value < 0x1000_0000 ? 4 : 5;
+}
+
+/** Returns the offset after the varint. `value` is below 2^32. */
+function writeVarint(target: Uint8Array, offset: number, value: number): number {
+  let at = offset;
+  let rest = value;
+  while (rest >= 0x80) {
+    target[at++] = (rest & 0x7f) | 0x80;
+    rest >>>= 7;
+  }
+  target[at++] = rest;
+  return at;
+}
+
 /** Copies `length` bytes. From shared memory, a loop beats `set` with a new view only for a few dozen bytes. */
 function copy(target: Uint8Array, at: number, source: Uint8Array, start: number, length: number): void {
   if (length <= SHORT_COPY_BYTES) for (let i = 0; i < length; i++) target[at + i] = source[start + i]!;
   else target.set(source.subarray(start, start + length), at);
+}
+
+function bytesFieldBytes(length: number): number {
+  return length === 0 ? 0 : 1 + varintBytes(length) + length;
 }
 
 /** Writes length prefix, id, and the tag and length of the body. Returns the offset of the body. */
@@ -131,7 +151,7 @@ export function writeGetAnswerFrame(
   stalenessMs = 0,
 ): number {
   const bodyBytes =
-    varintFieldBytes(stalenessMs) +
+    stalenessFieldBytes(stalenessMs) +
     bytesFieldBytes(valueLength) +
     (revision === 0 ? 0 : UINT64_FIELD_BYTES) +
     (expiresAtMs === 0 ? 0 : UINT64_FIELD_BYTES) +
@@ -141,13 +161,23 @@ export function writeGetAnswerFrame(
   at = writeUint53Field(target, at, TAG_ANSWER_REVISION, revision);
   at = writeUint53Field(target, at, TAG_ANSWER_EXPIRES_AT, expiresAtMs);
   at = writeAsciiField(target, at, TAG_ANSWER_CONTENT_TYPE, contentType);
-  return writeVarintField(target, at, TAG_ANSWER_STALENESS, stalenessMs);
+  return writeStalenessField(target, at, stalenessMs);
+}
+
+function stalenessFieldBytes(stalenessMs: number): number {
+  return stalenessMs === 0 ? 0 : 1 + varintBytes(stalenessMs);
+}
+
+function writeStalenessField(target: Uint8Array, offset: number, stalenessMs: number): number {
+  if (stalenessMs === 0) return offset;
+  target[offset] = TAG_ANSWER_STALENESS;
+  return writeVarint(target, offset + 1, stalenessMs);
 }
 
 /** Writes the answer to a Get of an absent key. */
 export function writeAbsentAnswerFrame(target: Uint8Array, offset: number, id: number, stalenessMs = 0): number {
-  const at = writeEnvelope(target, offset, id, TAG_RESPONSE_GET, varintFieldBytes(stalenessMs));
-  return writeVarintField(target, at, TAG_ANSWER_STALENESS, stalenessMs);
+  const at = writeEnvelope(target, offset, id, TAG_RESPONSE_GET, stalenessFieldBytes(stalenessMs));
+  return writeStalenessField(target, at, stalenessMs);
 }
 
 export function writePutAnswerFrame(target: Uint8Array, offset: number, id: number, revision: number): number {
@@ -178,7 +208,7 @@ export function writePageItem(writer: ByteWriter, item: ItemView): void {
     (revision === 0 ? 0 : UINT64_FIELD_BYTES) +
     (expiresAtMs === 0 ? 0 : UINT64_FIELD_BYTES) +
     bytesFieldBytes(contentType.length) +
-    varintFieldBytes(count);
+    (count === 0 ? 0 : 1 + varintBytes(count));
   let at = writeVarint(target, offset + 1, itemBytes);
   at = writeBytesField(target, at, TAG_KEY, item.key, item.keyStart, item.keyLength);
   if (item.length > 0) {
@@ -191,7 +221,11 @@ export function writePageItem(writer: ByteWriter, item: ItemView): void {
   at = writeUint53Field(target, at, TAG_ITEM_REVISION, revision);
   at = writeUint53Field(target, at, TAG_ITEM_EXPIRES_AT, expiresAtMs);
   at = writeAsciiField(target, at, TAG_ITEM_CONTENT_TYPE, contentType);
-  writer.length = writeVarintField(target, at, TAG_ITEM_COUNT, count);
+  if (count > 0) {
+    target[at] = TAG_ITEM_COUNT;
+    at = writeVarint(target, at + 1, count);
+  }
+  writer.length = at;
 }
 
 /** The most bytes that `writeMirrorPageFrame` writes. */
@@ -257,7 +291,9 @@ export function writePageFrame(
     target[at++] = TAG_PAGE_DONE;
     target[at++] = 1;
   }
-  return writeVarintField(target, at, TAG_PAGE_STALENESS, stalenessMs);
+  if (stalenessMs === 0) return at;
+  target[at] = TAG_PAGE_STALENESS;
+  return writeVarint(target, at + 1, stalenessMs);
 }
 
 /** Identifies a client's write, so that a retry is recognized. See Session in proto/client.proto. */
@@ -353,7 +389,10 @@ function writeSession(target: Uint8Array, offset: number, name: WriteName): numb
   target[offset + 1] = TAG_REQUEST_SESSION[1];
   let at = writeVarint(target, offset + 2, sessionBytes(name));
   at = writeBytesField(target, at, TAG_SESSION_CLIENT, client, 0, client.length);
-  at = writeVarintField(target, at, TAG_SESSION_SLOT, slot);
+  if (slot !== 0) {
+    target[at] = TAG_SESSION_SLOT;
+    at = writeVarint(target, at + 1, slot);
+  }
   at = writeUint53Field(target, at, TAG_SESSION_SEQUENCE, sequence);
   if (!repeated) return at;
   target[at] = TAG_SESSION_REPEATED;

@@ -7,8 +7,9 @@ import { CorruptionError } from '../../base/errors.js';
 export const MAX_VARINT_BYTES = 8;
 
 export function varintBytes(value: number): number {
-  if (value >= 0x1000_0000) return 4 + varintBytes(Math.floor(value / 0x1000_0000));
-  return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x20_0000 ? 3 : 4;
+  let bytes = 1;
+  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes++;
+  return bytes;
 }
 
 /** Writes `value` and returns the offset after it. */
