@@ -179,5 +179,14 @@ export function invalidRequest(message: string): CairnError {
   return new CairnError('invalid_request', message);
 }
 
+export function splitRefused(reason: string): CairnError {
+  return new CairnError('split_refused', reason);
+}
+
+export function startedWithout(feature: string, code: ErrorCode = 'not_implemented'): CairnError {
+  const problem = `this node was started without support for ${feature}`;
+  return new CairnError(code, `${problem}; use a node that runs \`cairn serve\``);
+}
+
 /** The `unavailable` message for a write that a new leader has discarded. Imports recognize it, so it must not change. */
 export const DISCARDED_WRITE_MESSAGE = 'the leader changed and the write did not take place; retry';

@@ -10,7 +10,7 @@ export function keyIdText(id: KeyId): string {
 }
 
 /** Null if `keyIdText` gives this text for no id. */
-export function parseKeyName(name: string): KeyId | null {
+export function parseKeyId(name: string): KeyId | null {
   if (name === 'plain') return PLAIN;
   return /^[0-9a-f]{8}$/.test(name) ? Number.parseInt(name, 16) || null : null;
 }

@@ -115,11 +115,7 @@ export async function writeKey(key: string, value: string | Blob, options: PutOp
   const isJson = contentType === '';
   const ttl = ttlSeconds === null ? '' : `,"ttl":${ttlSeconds}`;
   const { revision } = await requestJson<{ revision: number }>('PUT', keyPath(key), {
-    headers: {
-      'Content-Type': isJson ? 'application/json' : contentType,
-      ...condition(ifRevision),
-      ...idempotencyHeader(idempotencyKey),
-    },
+    headers: { 'Content-Type': isJson ? 'application/json' : contentType, ...writeHeaders(ifRevision, idempotencyKey) },
     body: typeof value === 'string' && isJson ? `{"value":${value}${ttl}}` : value,
   });
   noteClusterTime(revision);
@@ -130,7 +126,7 @@ export async function writeKey(key: string, value: string | Blob, options: PutOp
 
 export async function deleteKey(key: string, ifRevision: number): Promise<number> {
   const path = keyPath(key);
-  const { revision } = await requestJson<{ revision: number }>('DELETE', path, { headers: condition(ifRevision) });
+  const { revision } = await requestJson<{ revision: number }>('DELETE', path, { headers: writeHeaders(ifRevision) });
   return revision;
 }
 
@@ -143,11 +139,7 @@ export async function setExpiry(
 ): Promise<number> {
   const path = keyPath(key) + query({ ttl: ttlSeconds });
   const { revision } = await requestJson<{ revision: number }>('PATCH', path, {
-    headers: {
-      'Content-Type': 'application/json-patch+json',
-      ...condition(ifRevision),
-      ...idempotencyHeader(idempotencyKey),
-    },
+    headers: { 'Content-Type': 'application/json-patch+json', ...writeHeaders(ifRevision, idempotencyKey) },
     body: '[]',
   });
   return revision;
@@ -157,9 +149,9 @@ export function idempotencyHeader(idempotencyKey: string | undefined): Record<st
   return idempotencyKey === undefined ? {} : { 'Idempotency-Key': idempotencyKey };
 }
 
-function condition(ifRevision: number | undefined): Record<string, string> {
-  if (ifRevision === undefined) return {};
-  return ifRevision === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifRevision}"` };
+function writeHeaders(ifRevision: number | undefined, idempotencyKey?: string): Record<string, string> {
+  const condition = ifRevision === 0 ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifRevision}"` };
+  return { ...(ifRevision !== undefined && condition), ...idempotencyHeader(idempotencyKey) };
 }
 
 export interface HistoryBegin {

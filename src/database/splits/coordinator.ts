@@ -1,4 +1,4 @@
-import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { CairnError, errorOrThrow, splitRefused } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { ClusterMap } from '../../replication/cluster/members/cluster-map.js';
@@ -167,8 +167,8 @@ export class SplitCoordinator {
       await prepareSwitch(this.#options, sealing!, this.#failures < DRAINING_ATTEMPTS);
       // Any other change of the map aborts the attempt, so no node can have joined without preparing.
       await clusterMap.change((current) => {
-        if (current!.epoch !== sealing!.epoch) throw new CairnError('split_refused', 'the cluster map has changed');
-        if (settings.role.isMirror || !settings.role.isSettled) throw new CairnError('split_refused', MIRROR_PROBLEM);
+        if (current!.epoch !== sealing!.epoch) throw splitRefused('the cluster map has changed');
+        if (settings.role.isMirror || !settings.role.isSettled) throw splitRefused(MIRROR_PROBLEM);
         const balancedNodes = (split.nodes ?? 0) > (map.balancedNodes ?? 0) ? split.nodes : map.balancedNodes;
         return { ...current!, balancedNodes, split: { ...current!.split!, stage: 'committed', problem: undefined } };
       });

@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { CairnError, splitRefused } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { CopyProgress } from '../../base/split-json.js';
 import { succeedsWithin } from '../../ports/backoff.js';
@@ -162,7 +162,8 @@ export class Participant {
 
   #requireCurrent(attempt: number): void {
     const split = pendingSplit(this.#options.clusterMap.current?.split, this.#options.host.groups.length);
-    if (this.#isOver || split?.attempt !== attempt || split.stage !== 'sealing') throw refusal('the attempt has ended');
+    if (this.#isOver || split?.attempt !== attempt || split.stage !== 'sealing')
+      throw splitRefused('the attempt has ended');
   }
 
   async #holdRequests(attempt: number): Promise<boolean> {
@@ -208,7 +209,7 @@ export class Participant {
     const { host, engine } = this.#options;
     if (this.#prepared?.attempt === attempt) return;
     const copy = this.#children.ready;
-    if (copy === null || seals.length !== host.groups.length) throw refusal('the copy is not complete');
+    if (copy === null || seals.length !== host.groups.length) throw splitRefused('the copy is not complete');
     const parents = seals.map((seal) => ({ ...seal, memberId: this.#memberIdIn(seal) }));
     const held = parents.filter(({ memberId }) => memberId !== NO_MEMBER);
     await Promise.all(held.map(async ({ partition, index }) => host.whenReached(host.groups[partition]!, index)));
@@ -216,10 +217,10 @@ export class Participant {
     await engine.flush();
     failpoint('split-flushed');
     this.#requireCurrent(attempt);
-    if (this.#children.ready !== copy) throw refusal('the copy has begun again');
+    if (this.#children.ready !== copy) throw splitRefused('the copy has begun again');
     for (const parent of parents) this.#requireCopied(copy, parent);
     const split = { attempt, to: copy.layout.partitionCount, firstReplicaId: copy.firstReplicaId!, parents };
-    if (!this.#store(split)) throw refusal('the disk is full');
+    if (!this.#store(split)) throw splitRefused('the disk is full');
     failpoint('split-prepared');
   }
 
@@ -234,7 +235,7 @@ export class Participant {
     const { raft } = group;
     const isSame = raft.id === memberId && raft.configurationIndex <= index && !raft.repairing;
     if (memberId === NO_MEMBER ? copy.has(group) : !copy.has(group) || !isSame) {
-      throw refusal(`the replicas of partition ${partition} are still moving`);
+      throw splitRefused(`the replicas of partition ${partition} are still moving`);
     }
   }
 
@@ -255,8 +256,4 @@ export class Participant {
       return false;
     }
   }
-}
-
-function refusal(reason: string): CairnError {
-  return new CairnError('split_refused', reason);
 }

@@ -1,4 +1,4 @@
-import { CairnError } from '../../base/errors.js';
+import { CairnError, splitRefused } from '../../base/errors.js';
 import type { CopyProgress, PlannedSplitJson, SplitProgress, SplitSpace, SplitStatus } from '../../base/split-json.js';
 import { requireFeature } from '../../base/versions.js';
 import type { Timer } from '../../ports/clock.js';
@@ -213,10 +213,7 @@ export class Splits {
       case 'cancel':
         if (split?.isAutomatic === true) {
           const remedy = 'turn automatic splits off to cancel it';
-          throw new CairnError(
-            'split_refused',
-            `the cluster has begun this split by itself, and would again; ${remedy}`,
-          );
+          throw splitRefused(`the cluster has begun this split by itself, and would again; ${remedy}`);
         }
         return cancelled && { ...map, split: cancelled };
       case 'automatic': {
@@ -236,7 +233,7 @@ export class Splits {
     if (to === from) return null;
     // A split that an operator has asked for must not be withdrawn.
     if (to === pending?.to) return pending.isAutomatic ? { ...map, split: { ...pending, isAutomatic: false } } : null;
-    if (settings.role.isMirror) throw new CairnError('split_refused', MIRROR_PROBLEM);
+    if (settings.role.isMirror) throw splitRefused(MIRROR_PROBLEM);
     return { ...map, split: this.#newSplit(map, to, false) };
   }
 

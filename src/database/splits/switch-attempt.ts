@@ -1,4 +1,4 @@
-import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { errorOrThrow, splitRefused } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { Backoff } from '../../ports/backoff.js';
@@ -31,14 +31,14 @@ export async function prepareSwitch(options: SwitchAttemptOptions, map: ClusterM
   const askAll = (request: StepRequest): Promise<StepResponse[]> => askNodes(options, map, request, time.leftMs);
   const holds = await askAll({ kind: 'hold', attempt });
   const busy = map.nodes.find((_, i) => holds[i]!.isDrained !== true);
-  if (busy !== undefined && mustDrain) throw failure(`node ${busy.nodeId} has a long request in progress`);
+  if (busy !== undefined && mustDrain) throw splitRefused(`node ${busy.nodeId} has a long request in progress`);
   const seals = new Map<number, Seal>();
   for (let partitions = host.groups.map(({ partition }) => partition); ; await time.pause()) {
     const responses = await askAll({ kind: 'seal', attempt, partitions });
     for (const seal of responses.flatMap((response) => response.seals ?? [])) seals.set(seal.partition, seal);
     partitions = partitions.filter((partition) => !seals.has(partition));
     if (partitions.length === 0) break;
-    if (time.areOver) throw failure(`partition ${partitions[0]} has no leader, or an unfinished transaction`);
+    if (time.areOver) throw splitRefused(`partition ${partitions[0]} has no leader, or an unfinished transaction`);
   }
   failpoint('split-all-sealed');
   const preparing = askAll({
@@ -70,19 +70,15 @@ export function askNode(
 ): Promise<StepResponse> {
   const silent = `node ${nodeId} does not respond in time`;
   return new Promise((resolve, reject) => {
-    const timer = clock.setTimer(timeoutMs, () => reject(failure(silent)));
+    const timer = clock.setTimer(timeoutMs, () => reject(splitRefused(silent)));
     const failed = (error: unknown): void => {
       const { code, message } = errorOrThrow(error);
       const isSilent = code === 'unavailable' || code === 'deadline_exceeded';
-      reject(failure(isSilent ? silent : `node ${nodeId}: ${message}`));
+      reject(splitRefused(isSilent ? silent : `node ${nodeId}: ${message}`));
     };
     void steps
       .call(nodeId, request, Math.max(1, Math.ceil(timeoutMs)))
       .then(resolve, failed)
       .finally(() => timer.cancel());
   });
-}
-
-function failure(reason: string): CairnError {
-  return new CairnError('split_refused', reason);
 }

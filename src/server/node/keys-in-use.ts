@@ -5,7 +5,7 @@
  * refused before it touches a file (rule wrong-key-is-not-damage).
  */
 import { CairnError, CorruptionError } from '../../base/errors.js';
-import { keyIdText, parseKeyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { keyIdText, parseKeyId, PLAIN, type KeyId } from '../../base/key-id.js';
 import { bugPlanted } from '../../base/mutations.js';
 import {
   changeIdentity,
@@ -23,7 +23,7 @@ export function keysInUse(dataDir: string, { keysInUse: names, logId }: NodeIden
   // Without a log id the first start has not ended, and there is no data.
   if (names === undefined) return logId === '' ? [] : [PLAIN];
   return names.map((name) => {
-    const id = parseKeyName(name);
+    const id = parseKeyId(name);
     if (id === null) throw new CorruptionError(`${dataDir}/${IDENTITY_FILE}`, 'the id of a key', JSON.stringify(name));
     return id;
   });

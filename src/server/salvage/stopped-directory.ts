@@ -17,7 +17,7 @@ import { readRepairBounds } from '../../replication/groups/recovery/repairs.js';
 import { initialConfiguration } from '../../replication/raft/configuration.js';
 import { decodeConfiguration } from '../../replication/raft/configuration-codec.js';
 import { parseManifestName } from '../../storage/engine/manifest/format.js';
-import { readCurrent, replayManifest } from '../../storage/engine/manifest/manifest.js';
+import { readCurrent, loadVersion } from '../../storage/engine/manifest/manifest.js';
 import { ManifestKeys } from '../../storage/engine/manifest/manifest-keys.js';
 import { TABLES_DIRECTORY } from '../../storage/engine/open-tree.js';
 import { tableName } from '../../storage/engine/tree/table-name.js';
@@ -86,7 +86,7 @@ async function readManifest(
       findings.push(damagedFile(path, error.message));
       return numbers[0]!;
     });
-    const version = await replayManifest(disk, path, number, keys);
+    const version = await loadVersion(disk, path, number, keys);
     // A start that finds neither a manifest nor a table creates an empty manifest, and then fails.
     if (version.nextReplicaId === 1) throw new CorruptionError(path, 'a manifest with replicas', 'an empty manifest');
     return version;

@@ -2,7 +2,7 @@
 // ids, and every writer checks that file before it begins. The marker also names the key of an encrypted backup, which
 // stays the same for as long as the target has files.
 import { CairnError } from '../../base/errors.js';
-import { keyIdText, parseKeyName, PLAIN, type KeyId } from '../../base/key-id.js';
+import { keyIdText, parseKeyId, PLAIN, type KeyId } from '../../base/key-id.js';
 import type { BackupTarget } from '../../ports/backup-target.js';
 import { quotedExcerpt, objectIn } from './format/file-reader.js';
 import { CHANGE_FILES, FULL_BACKUPS, MARKER, SETTINGS_FILES } from './format/names.js';
@@ -95,7 +95,7 @@ export function ownerIn(marker: Uint8Array): Owner {
   const { version, clusterId, id = '', feed, encryption, key } = objectIn(marker) ?? {};
   if (typeof clusterId === 'string' && typeof id === 'string') {
     if (version === 1) return { clusterId, id };
-    const keyId = version === 2 && encryption === ENCRYPTION && typeof key === 'string' ? parseKeyName(key) : null;
+    const keyId = version === 2 && encryption === ENCRYPTION && typeof key === 'string' ? parseKeyId(key) : null;
     if (keyId !== null && keyId !== PLAIN) return { clusterId, id, keyId };
   }
   if (feed !== undefined)

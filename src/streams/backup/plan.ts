@@ -1,5 +1,5 @@
 import { CairnError } from '../../base/errors.js';
-import { parseKeyName, type KeyId } from '../../base/key-id.js';
+import { parseKeyId, type KeyId } from '../../base/key-id.js';
 import { requireFeature, type Features } from '../../base/versions.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
 import type { TargetSettings } from '../../ports/backup-target.js';
@@ -50,7 +50,7 @@ export function planAt(features: Features, { key, ...options }: BackupOptions): 
 }
 
 export function keyIdOf({ key = 'plain' }: Pick<BackupPlan, 'key'>): KeyId {
-  const id = parseKeyName(key);
+  const id = parseKeyId(key);
   // Falling back to PLAIN would write unencrypted data that was meant to be encrypted.
   if (id === null)
     throw new CairnError(
@@ -64,7 +64,7 @@ export const BACKUP_PLAN: SettingDefinition<BackupPlan> = defineSetting<BackupPl
   name: 'backup',
   expected: 'the plan of a backup',
   isValid: ({ id, address, keep, baseEveryMs, key = 'plain' }) =>
-    [id, address, keep].every((text) => typeof text === 'string') && baseEveryMs > 0 && parseKeyName(key) !== null,
+    [id, address, keep].every((text) => typeof text === 'string') && baseEveryMs > 0 && parseKeyId(key) !== null,
   defaults: { id: '' },
   // The plan contains credentials, and a restored cluster must not write to the backup that it came from.
   backup: false,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyIdText, parseKeyName, PLAIN } from '../../../src/base/key-id.js';
+import { keyIdText, parseKeyId, PLAIN } from '../../../src/base/key-id.js';
 import { Prng } from '../../../sim/prng.js';
 import { ENVELOPE_BYTES } from '../../../src/encoding/codec/cipher.js';
 import { keyLine, MAX_KEYS, parseKeys } from '../../../src/encoding/codec/encryption-keys.js';
@@ -42,8 +42,8 @@ test('a text of keys with a mistake is refused with its line, which is not quote
 });
 
 test('the name of a key id is read back', () => {
-  for (const id of [PLAIN, 1, a.id, 0xffff_ffff]) assert.equal(parseKeyName(keyIdText(id)), id);
-  for (const name of ['', '00000000', '3fa94c2', '3fa94c21a']) assert.equal(parseKeyName(name), null);
+  for (const id of [PLAIN, 1, a.id, 0xffff_ffff]) assert.equal(parseKeyId(keyIdText(id)), id);
+  for (const name of ['', '00000000', '3fa94c2', '3fa94c21a']) assert.equal(parseKeyId(name), null);
 });
 
 test('an envelope opens only unchanged, in its own file and place', () => {

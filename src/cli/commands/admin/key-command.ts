@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import type { EncryptionProgress } from '../../../base/cluster-json.js';
-import { keyIdText, parseKeyName, PLAIN } from '../../../base/key-id.js';
+import { keyIdText, parseKeyId, PLAIN } from '../../../base/key-id.js';
 import { KEY_BYTES, keyLine, masterKey } from '../../../encoding/codec/encryption-keys.js';
 import { readKeyFile } from '../../../platform/secrets/read-keys.js';
 import { encryptionProgress } from '../../../server/api/management/encryption-progress.js';
@@ -110,7 +110,7 @@ Examples:
 
 async function runStatus(terminal: Terminal, options: Options): Promise<void> {
   // Commander would print a wrong value, which may be the key itself.
-  if (options.key !== undefined && parseKeyName(options.key) === null) {
+  if (options.key !== undefined && parseKeyId(options.key) === null) {
     throw new UsageError(
       '--key: expected the id of a key, 8 hex digits as `cairn key list` prints them, or "plain" for no encryption',
     );

@@ -1,6 +1,6 @@
 import path from 'node:path';
 import type { Command } from 'commander';
-import { parseKeyName } from '../../../base/key-id.js';
+import { parseKeyId } from '../../../base/key-id.js';
 import { sseText } from '../../../base/s3-encryption.js';
 import { featuresOf, LOWEST_VERSION } from '../../../base/versions.js';
 import type { Backup } from '../../../client/management/bodies.js';
@@ -84,7 +84,7 @@ export function addClusterBackup(backup: Command, terminal: Terminal): void {
 
 async function start(terminal: Terminal, target: string, options: StartOptions): Promise<void> {
   const { keep, baseEvery, key, accessKeyId, secretKeyFile } = options;
-  if (key !== undefined && parseKeyName(key) === null) {
+  if (key !== undefined && parseKeyId(key) === null) {
     // The value is neither printed nor sent, because it may be the encryption key itself.
     const expected = 'the id of an encryption key (8 hex digits, see `cairn key status`) or "plain"';
     throw new UsageError(`--key: expected ${expected}, found other text`);

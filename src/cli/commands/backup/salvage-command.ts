@@ -3,7 +3,7 @@ import path from 'node:path';
 import type { Command } from 'commander';
 import { makePrivateDirectory } from '../../../platform/disk/user-files.js';
 import { CairnError } from '../../../base/errors.js';
-import { keyIdText, parseKeyName, PLAIN } from '../../../base/key-id.js';
+import { keyIdText, parseKeyId, PLAIN } from '../../../base/key-id.js';
 import { NO_KEYS, type KeyList, type MasterKey } from '../../../encoding/codec/encryption-keys.js';
 import { GzipCompressor } from '../../../platform/backup/compressor.js';
 import { FolderTarget } from '../../../platform/backup/folder-target.js';
@@ -147,7 +147,7 @@ function backupKey(
         'pass --key ID to encrypt the backup, or --key plain to leave it unencrypted',
     );
   }
-  const keyId = name === undefined ? writingId : parseKeyName(name);
+  const keyId = name === undefined ? writingId : parseKeyId(name);
   const key = keys.find(({ id }) => id === keyId);
   if (key !== undefined || keyId === PLAIN) return key ?? null;
   // The value is not printed, because it may be the encryption key itself.

@@ -1,4 +1,4 @@
-import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import { errorOrThrow, startedWithout, type CairnError } from '../../../base/errors.js';
 import { etcdKindOf, etcdPartition } from '../../../base/etcd-keys.js';
 import { featureMissing, type Feature, type Features } from '../../../base/versions.js';
 import type { PartitionMap } from '../../../replication/cluster/partition-map.js';
@@ -249,13 +249,7 @@ export class RoutedService implements Service {
 
   query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
     const { queries } = this.#options;
-    if (queries === undefined)
-      return Promise.reject(
-        new CairnError(
-          'not_implemented',
-          'this node was started without support for queries; use a node that runs `cairn serve`',
-        ),
-      );
+    if (queries === undefined) return Promise.reject(startedWithout('queries'));
     const guard = this.#guardOf(options);
     // A spread that adds a member takes V8's slow path.
     return queries.run(request, guard === undefined ? options : Object.assign({}, options, { refusal: guard.refusal }));
@@ -263,11 +257,7 @@ export class RoutedService implements Service {
 
   async openWatch(options: WatchOptions): Promise<Watch> {
     const { watches } = this.#options;
-    if (watches === undefined)
-      throw new CairnError(
-        'not_implemented',
-        'this node was started without support for watches; use a node that runs `cairn serve`',
-      );
+    if (watches === undefined) throw startedWithout('watches');
     const open = (): Promise<Watch> => watches.open(options);
     return this.#guardOf(options)?.openWatch(open) ?? open();
   }

@@ -1,4 +1,4 @@
-import { CairnError } from '../../../base/errors.js';
+import { startedWithout } from '../../../base/errors.js';
 import { answerFailure, NO_NAMES } from './binary-request.js';
 import type { Operation } from './operation.js';
 
@@ -15,11 +15,7 @@ export const ENABLE_ETCD: Operation<'enableEtcd'> = {
       const { etcdKeyspace } = session.host;
       const refusal = session.identity?.clusterRefusal('admin') ?? null;
       if (refusal !== null) throw refusal;
-      if (etcdKeyspace === null)
-        throw new CairnError(
-          'not_implemented',
-          'this node was started without support for the etcd keyspace; use a node that runs `cairn serve`',
-        );
+      if (etcdKeyspace === null) throw startedWithout('the etcd keyspace');
       session.began('write', -1);
       void etcdKeyspace
         .enable()

@@ -1,7 +1,7 @@
 // The `Mirror` request of the binary protocol, through which a source serves its mirrors.
 
 import { Allowance, RateLimit } from '../../../database/access/rate-limits.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, startedWithout } from '../../../base/errors.js';
 import { maxMirrorPageFrameBytes, writeMirrorPageFrame } from '../../../encoding/codec/client-hot-codec.js';
 import type { MirrorAnswer, MirrorFields } from '../../../streams/mirror/link.js';
 import { PAGE_KINDS } from '../../../streams/mirror/page-queue.js';
@@ -32,12 +32,7 @@ export const MIRROR: Operation<'mirror'> = {
     isForwarded: false,
     handle(session, { id }, fields) {
       const { source } = session.host;
-      if (source === null)
-        throw new CairnError(
-          'not_implemented',
-          'this node cannot be the source of a mirror, because it was started without support for mirrors; ' +
-            'use a node that runs `cairn serve`',
-        );
+      if (source === null) throw startedWithout('mirrors');
       const caller = source.admit(session.identity, fields);
       session.enableKeepalive();
       if (fields.write) return forward(source, session, id, caller, MirrorWrite.of(fields.write));

@@ -1,3 +1,4 @@
+import { immediateSuccessor } from '../../../base/key-ranges.js';
 import { detour } from '../../../base/failpoints.js';
 import type { Revision } from '../../../base/times.js';
 import type { DirectoryKeys } from '../../../encoding/codec/keyring.js';
@@ -104,7 +105,7 @@ export function* mergeSliceSteps(
   try {
     const cursor = openInputs(source, input);
     if (input.resumeAfter === null) cursor.seekToFirst();
-    else cursor.seek(rowBehind(input.resumeAfter), LATEST);
+    else cursor.seek(immediateSuccessor(input.resumeAfter), LATEST);
     const { floor, targetBytes, lastRow } = input;
     const outside = input.outside && new OutsideVersions(openInputs(source, input.outside), floor);
     const options = {
@@ -130,11 +131,4 @@ export function openInputs(source: SyncBlockSource, input: MergedTables): Cursor
     ...input.overlapping.map((table) => new TableCursor(open(table))),
     ...input.sorted.map((level) => new LevelCursor(level.map(open))),
   ]);
-}
-
-/** The smallest row key above `row`. */
-function rowBehind(row: Uint8Array): Uint8Array {
-  const next = new Uint8Array(row.length + 1);
-  next.set(row);
-  return next;
 }

@@ -404,12 +404,7 @@ export async function readCurrent(disk: Disk, directory: string): Promise<number
 }
 
 /** Returns the version that `Manifest.open` would find in this manifest, and changes no file. */
-export async function replayManifest(
-  disk: Disk,
-  directory: string,
-  number: number,
-  keys: ManifestKeys,
-): Promise<Version> {
+export async function loadVersion(disk: Disk, directory: string, number: number, keys: ManifestKeys): Promise<Version> {
   return (await replay(disk, directory, number, keys)).version;
 }
 

@@ -1,7 +1,7 @@
 import type { BackupOptions } from '../../../../streams/backup/plan.js';
 import { parseKeep } from '../../../../streams/backup/write/retention.js';
-import { CairnError } from '../../../../base/errors.js';
-import { parseKeyName } from '../../../../base/key-id.js';
+import { CairnError, startedWithout } from '../../../../base/errors.js';
+import { parseKeyId } from '../../../../base/key-id.js';
 import { SSE_ALGORITHMS, sseProblem } from '../../../../base/s3-encryption.js';
 import { secondsOrDurationToMs } from '../../../../base/times.js';
 import type { Exchange } from '../../http/exchange.js';
@@ -156,11 +156,7 @@ export const BACKUP = managementOperation(
 );
 
 function backupsOf({ backups }: ManagementCalls): BackupCalls {
-  if (backups === null)
-    throw new CairnError(
-      'route_not_found',
-      'this node was started without support for backups; use a node that runs `cairn serve`',
-    );
+  if (backups === null) throw startedWithout('backups', 'route_not_found');
   return backups;
 }
 
@@ -182,7 +178,7 @@ function optionsOf(members: JsonMembers): BackupOptions {
   const baseEveryMs = secondsOrDurationToMs(baseEvery);
   if (!(baseEveryMs >= MIN_FULL_EVERY_MS))
     throw members.wrong('baseEvery', 'a duration of at least 1m, for example 1d');
-  if (key !== undefined && parseKeyName(key) === null) {
+  if (key !== undefined && parseKeyId(key) === null) {
     // The error does not quote the text, because it may be the key itself.
     throw new CairnError(
       'invalid_request',

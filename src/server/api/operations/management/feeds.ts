@@ -3,7 +3,7 @@
 // has no secret.
 
 import { timestampAtTime, type StoreTimes } from '../../http/request/query.js';
-import { CairnError } from '../../../../base/errors.js';
+import { startedWithout } from '../../../../base/errors.js';
 import { timeToMs, type Revision } from '../../../../base/times.js';
 import type { FeedRequest, FeedStart } from '../../../../streams/feeds/definition.js';
 import { shownTo, type FeedStatus } from '../../../../streams/feeds/status.js';
@@ -170,11 +170,7 @@ export const FEEDS = managementOperation(
 );
 
 function feedsOf({ feeds }: ManagementCalls): FeedCalls {
-  if (feeds === null)
-    throw new CairnError(
-      'route_not_found',
-      'this node was started without support for feeds; use a node that runs `cairn serve`',
-    );
+  if (feeds === null) throw startedWithout('feeds', 'route_not_found');
   return feeds;
 }
 
