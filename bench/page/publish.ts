@@ -4,7 +4,7 @@ import { chart, CHART_FIGURES } from '../runner/chart.js';
 import { root } from '../runner/child.js';
 import type { SavedRun } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
-import { CONTROL, figureName } from '../server/growing-cluster/figures.js';
+import { CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.js';
 import { LOADS } from '../server/growing-cluster/loads.js';
 import { targetsByRuntime } from '../server/targets/report.js';
 import { fillBlocks } from './blocks.js';
@@ -38,10 +38,12 @@ export function publish(files: readonly string[]): string[] {
   if (image === null && missing.length < CHART_FIGURES.length) {
     warnings.add(`speed.svg stays as it is, because no run has ${missing.join(', ')}`);
   }
-  const missingLoads = LOADS.filter((load) => !figures.has(figureName(load, CONTROL))).map(({ name }) => name);
+  const sides = [...LARGER_CLUSTERS, CONTROL];
+  const missingLoads = LOADS.filter((load) => sides.some((side) => !figures.has(figureName(load, side))));
   const growthImage = missingLoads.length === 0 ? growthChart(find) : null;
   if (growthImage === null && missingLoads.length < LOADS.length) {
-    warnings.add(`growth.svg stays as it is, because no run has ${missingLoads.join(', ')}`);
+    const names = missingLoads.map(({ name }) => name).join(', ');
+    warnings.add(`growth.svg stays as it is, because the runs lack figures of ${names}`);
   }
   for (const { name, flaw } of figures.values())
     if (flaw !== undefined) warnings.add(`${name} does not count: ${flaw}`);

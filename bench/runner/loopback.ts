@@ -6,6 +6,7 @@ import { createServer, type Server } from 'node:net';
 /** Ports that systems don't give to outgoing connections: Linux begins at 32768, macOS at 49152. */
 const FIRST_PORT = 10_000;
 const BLOCKS = 220;
+/** The playground claims its blocks in the same way (addresses.ts), so both must use multiples of this size. */
 const BLOCK_SIZE = 100;
 
 /**

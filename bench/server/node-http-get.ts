@@ -89,8 +89,9 @@ async function measure({ quick, rounds, seconds }: Bench, method: Method, server
 }
 
 async function compareWithUws(bench: Bench, hasTls: boolean): Promise<void> {
-  const nameOf = (method: Method): string =>
-    `node-http-${method.toLowerCase()}-${hasTls ? 'tls' : 'uws'}-${Number.parseInt(process.versions.node)}`;
+  // The tables of the page compare both servers on one version, so figures of `--other-node` must not get into them.
+  const version = bench.otherNode === undefined ? `-${Number.parseInt(process.versions.node)}` : '';
+  const nameOf = (method: Method): string => `node-http-${method.toLowerCase()}-${hasTls ? 'tls' : 'uws'}${version}`;
   // The GETs come first, so that the flushes and compactions of the PUTs do not count as their CPU time.
   const methods = (['GET', 'PUT'] as const).filter((method) => bench.wants(nameOf(method)));
   if (methods.length === 0) return;

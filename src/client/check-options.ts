@@ -1,7 +1,7 @@
 import { isDate, isUint8Array } from 'node:util/types';
 import { MAX_PROGRESS_SECONDS, MAX_TTL_SECONDS, MIN_TTL_SECONDS } from '../base/times.js';
 import { invalid } from './errors.js';
-import { found, classNameOf } from './found.js';
+import { found, typeTagOf } from './found.js';
 import type {
   BatchOptions,
   CallOptions,
@@ -354,7 +354,7 @@ export function checkMembers(given: object, rules: RuleSet, where: string): void
 
 /** With `throws`, invalid members cause the errors of `checkMembers` instead of the result false. */
 export function isCorrect(given: object, rules: RuleSet, where: string, throws: boolean): boolean {
-  if (typeof given !== 'object' || given === null || classNameOf(given) !== 'Object') {
+  if (typeof given !== 'object' || given === null || typeTagOf(given) !== 'Object') {
     if (throws) throw notAnObject(given, where);
     return false;
   }

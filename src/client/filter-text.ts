@@ -1,7 +1,7 @@
 import { isDate, isRegExp, isUint8Array } from 'node:util/types';
 import { jsonProblem, MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
 import { invalid } from './errors.js';
-import { found, classNameOf } from './found.js';
+import { found, typeTagOf } from './found.js';
 import { pointerToken } from './json-value.js';
 
 /**
@@ -40,7 +40,7 @@ export function exactJson(value: unknown, where: string, pointer = '', depth = 0
 
 /** Whether `Object.entries` lists all members of the value. It may be an object of another realm, as in Jest. */
 function isPlainObject(value: unknown): value is object {
-  if (typeof value !== 'object' || value === null || classNameOf(value) !== 'Object') return false;
+  if (typeof value !== 'object' || value === null || typeTagOf(value) !== 'Object') return false;
   const prototype = Object.getPrototypeOf(value) as object | null;
   const inherits = prototype !== null && Object.getPrototypeOf(prototype) !== null;
   return !inherits && Object.getOwnPropertySymbols(value).length === 0;
@@ -50,6 +50,6 @@ function described(value: unknown): string {
   if (value === undefined) return 'undefined; leave the member out, or write null for a missing value';
   if (isRegExp(value)) return `a RegExp; write { $regex: ${JSON.stringify(value.source)} }`;
   if (isDate(value)) return 'an invalid Date';
-  if (typeof value !== 'object' || classNameOf(value!) !== 'Object') return found(value);
+  if (typeof value !== 'object' || typeTagOf(value!) !== 'Object') return found(value);
   return 'an instance of a class, or an object with a symbol as a name; give a plain object';
 }

@@ -10,14 +10,14 @@ export function found(value: unknown): string {
     case 'symbol':
       return 'a symbol';
     case 'object':
-      return value === null ? 'null' : withArticle(classNameOf(value));
+      return value === null ? 'null' : withArticle(typeTagOf(value));
     default:
       return String(value);
   }
 }
 
 /** `Object` for plain objects and instances of classes, `Array`, `Map`, `Promise`, ... */
-export function classNameOf(value: object): string {
+export function typeTagOf(value: object): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 

@@ -2,7 +2,7 @@ import { isDate } from 'node:util/types';
 import { TextDecoder } from 'node:util';
 import { MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
 import { ClientError } from './errors.js';
-import { found, classNameOf } from './found.js';
+import { found, typeTagOf } from './found.js';
 import { warnOnce } from './warnings.js';
 
 /** What JSON.stringify writes for the values that it can't represent. */
@@ -95,12 +95,12 @@ function lossIn(given: unknown, name: string | number, search: Search): Loss | n
 }
 
 function lossInBytes(view: ArrayBufferView, search: Search): Loss | null {
-  if (!search.takesBytes || classNameOf(view) === 'DataView') {
+  if (!search.takesBytes || typeTagOf(view) === 'DataView') {
     return { pointer: '', found: `${found(view)}: store bytes under a key of their own, or as text` };
   }
   search.hasMetBytes = true;
   // Other typed arrays may hold NaN or a BigInt.
-  return classNameOf(view) === 'Uint8Array' ? null : lossInArray(view as Float64Array, search);
+  return typeTagOf(view) === 'Uint8Array' ? null : lossInArray(view as Float64Array, search);
 }
 
 function lossInArray(array: ArrayLike<unknown>, search: Search): Loss | null {
@@ -113,7 +113,7 @@ function lossInArray(array: ArrayLike<unknown>, search: Search): Loss | null {
 
 function lossInObject(object: object, search: Search): Loss | null {
   const names = Object.keys(object);
-  if (names.length === 0 && !EMPTY_KINDS.has(classNameOf(object))) return { pointer: '', found: found(object) };
+  if (names.length === 0 && !EMPTY_KINDS.has(typeTagOf(object))) return { pointer: '', found: found(object) };
   for (const name of names) {
     const member = (object as Readonly<Record<string, unknown>>)[name];
     // JSON.stringify leaves these members out, which is what users of JSON expect.

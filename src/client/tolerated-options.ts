@@ -10,7 +10,7 @@
 import { isConditionName } from '../base/condition-name.js';
 import { OPERATIONS, CALL_OPTIONS, fits, isCorrect, notAnObject, unknownMember, wrongMember } from './check-options.js';
 import type { RuleSet } from './check-options.js';
-import { found, classNameOf } from './found.js';
+import { found, typeTagOf } from './found.js';
 import { warnOnce, type WarningCode } from './warnings.js';
 
 /** The interpretation of a value that breaks its rule. An undefined `value` means that the option is left out. */
@@ -155,7 +155,7 @@ function membersOf(given: unknown, tolerance: Tolerance, where: string): Members
   if (isSequence && tolerance === TOLERANCES.range) throw notAnObject(given, where);
   const hasMembers = typeof given === 'object' && !isSequence;
   if (!hasMembers && tolerance === TOLERANCES.client) throw notAnObject(given, where);
-  if (!hasMembers || classNameOf(given) !== 'Object') {
+  if (!hasMembers || typeTagOf(given) !== 'Object') {
     warnOnce('CAIRN_IGNORED_OPTION', () => notAnObject(given, where).message);
   }
   return hasMembers ? (given as Members) : {};

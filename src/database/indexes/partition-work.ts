@@ -36,7 +36,7 @@ import type { Pacer } from './pacer.js';
 import type { ReplicaIndexes } from './replica-indexes.js';
 
 /** A page ends with the value that passes this size. */
-const MAX_PAGE_BYTES = 256 << 10;
+const MAX_SCANNED_PAGE_BYTES = 256 << 10;
 /** The pause while older intents are open, or while the engine is behind. */
 const POLL_MS = 50;
 const MAX_LOCK_WAIT_MS = 1000;
@@ -204,7 +204,7 @@ export class PartitionWork implements StepOwner {
       const page = new MirrorPage(engine, index);
       let bytes = 0;
       const visit = (row: Cursor): boolean => {
-        if (page.values.length === stepKeys || page.isFull || bytes >= MAX_PAGE_BYTES) return false;
+        if (page.values.length === stepKeys || page.isFull || bytes >= MAX_SCANNED_PAGE_BYTES) return false;
         pacer.timed(() => page.add(row));
         bytes += row.keyLength + row.valueLength;
         return true;
@@ -277,7 +277,7 @@ export class PartitionWork implements StepOwner {
     const listed: Uint8Array[] = [];
     let bytes = 0;
     task.isListedAll = await this.#scan(index === null ? INDEXES : USER_DATA, startOf(task), end, (row) => {
-      if (listed.length === this.#options.stepKeys || bytes >= MAX_PAGE_BYTES) return false;
+      if (listed.length === this.#options.stepKeys || bytes >= MAX_SCANNED_PAGE_BYTES) return false;
       // A raw value has no rows.
       if ((row.value[row.valueStart]! & FLAG_CONTENT_TYPE) !== 0) return true;
       listed.push(copyBytes(row.key, row.keyStart, row.keyLength));

@@ -1,4 +1,4 @@
-import { found, classNameOf } from '../../client/found.js';
+import { found, typeTagOf } from '../../client/found.js';
 
 /** Every value that `JSON.stringify` encodes lossily leaves one of these patterns in the output. */
 const TRACE_OF_LOSS = /null|\{\}|\{"0":|"Buffer"/;
@@ -37,7 +37,7 @@ function plainJson(value: unknown): string | undefined {
 function isLost(value: unknown): boolean {
   if (typeof value === 'number') return !Number.isFinite(value);
   if (typeof value !== 'object' || value === null) return typeof value === 'bigint';
-  return !KINDS_WITH_JSON.has(classNameOf(value)) && Object.keys(value).length === 0;
+  return !KINDS_WITH_JSON.has(typeTagOf(value)) && Object.keys(value).length === 0;
 }
 
 function notJson(where: string, value: unknown, name: string): TypeError {

@@ -1,5 +1,5 @@
 import type { PluginProblem } from '../../base/plugin-messages.js';
-import { found, classNameOf } from '../../client/found.js';
+import { found, typeTagOf } from '../../client/found.js';
 import { answerJson } from './answer-json.js';
 
 const CODE = /^[a-z][a-z0-9_]{0,63}$/;
@@ -30,7 +30,7 @@ export function checkedRouteError(status: unknown, code: unknown, message: unkno
     throw wrong('a code of up to 64 lowercase letters, digits and _, such as "out_of_stock"', found(code));
   }
   if (typeof message !== 'string') throw wrong('a message', found(message));
-  if (typeof extra !== 'object' || extra === null || classNameOf(extra) !== 'Object') {
+  if (typeof extra !== 'object' || extra === null || typeTagOf(extra) !== 'Object') {
     throw wrong('an object with extra members for the error response', found(extra));
   }
   const taken = OWN_MEMBERS.find((name) => Object.hasOwn(extra, name));

@@ -1,7 +1,7 @@
 // The state of a split is a member of the cluster map, so that one compare-and-swap covers both the split and the
 // nodes that take part in it. database/splits/README.md describes the steps.
 
-import { CairnError, invalidRequest } from '../../../base/errors.js';
+import { invalidRequest, splitRefused } from '../../../base/errors.js';
 import { MAX_PARTITIONS, type PlannedSplitJson } from '../../../base/split-json.js';
 import type { Revision } from '../../../base/times.js';
 import type { MemberId } from '../../raft/entry.js';
@@ -87,8 +87,7 @@ export function checkSplitTarget(from: number, to: number): void {
     throw invalidRequest(`partitions: expected a power of two up to ${MAX_PARTITIONS}, found ${to}`);
   }
   if (to >= from) return;
-  throw new CairnError(
-    'split_refused',
+  throw splitRefused(
     `the cluster has ${from} partitions, and partitions cannot be merged into ${to}; ` +
       'to get fewer partitions, restore a backup into a new cluster, or promote a standby',
   );

@@ -74,7 +74,7 @@ const MIRROR_UNDO = jsonRpc<UndoRequest, UndoResponse>(peerWire.Rpc.MIRROR_UNDO,
 /** These limits keep one request within its timeout. */
 const MAX_PAGE_KEYS = 512;
 const MAX_PAGE_VERSIONS = 100_000;
-const MAX_PAGE_BYTES = 1 << 20;
+const MAX_UNDO_PAGE_BYTES = 1 << 20;
 const PARTITIONS_AT_ONCE = 8;
 /**
  * A replica that does not respond may be the last one with the history at the watermark. It gets this long to return.
@@ -182,7 +182,7 @@ export class Undo {
       const found = await this.#keysAbove(space, at, Buffer.from(from, 'base64'));
       next = found.next;
       for (const key of found.keys) {
-        if (rows.length >= MAX_PAGE_BYTES) break;
+        if (rows.length >= MAX_UNDO_PAGE_BYTES) break;
         const version = await engine.read(space, key, xxHash32(key, 0, key.length), at);
         rows.add(
           key,

@@ -89,6 +89,7 @@ async function openAnyFree(): Promise<Server | string> {
     const server = await open(claimedPorts.shift()!);
     if (typeof server !== 'string') return server;
   }
+  // If the blocks are exhausted, an ephemeral port is better than no port.
   return await open(0);
 }
 

@@ -67,7 +67,7 @@ export function accessBody(properties: Record<string, Schema>, required?: string
 }
 
 /** Stores a change and records who has made it. */
-export async function storeChange(
+export async function commitChange(
   calls: AccessCalls,
   target: AnswerTarget,
   wanted: AccessChange,

@@ -7,7 +7,7 @@ import { keyBytes } from '../../http/request/key.js';
 import { writeAnswer, type AnswerTarget } from '../../http/response/answer.js';
 import { throwIf } from '../../problem.js';
 import { array, boolean, described, integer, object, parameter, string } from '../openapi-parts.js';
-import { accessBody, answers, AUTH_PATH, storeChange, changes, requireUser, rule, stored } from './access-changes.js';
+import { accessBody, answers, AUTH_PATH, commitChange, changes, requireUser, rule, stored } from './access-changes.js';
 import { FOR_ADMINS, FOR_USERS, LOCAL_USER_NAME } from './access-policy.js';
 import type { ManagementCalls, AccessCalls, BackupCalls } from './calls.js';
 import { jsonRoute, managementOperation, type JsonCall } from './json-route.js';
@@ -76,7 +76,7 @@ export const AUTH = managementOperation(
     body: accessBody({ enabled: { ...boolean, examples: [true] } }),
     async answer({ exchange, members }, { accessCalls }) {
       const isEnabled = members.flag('enabled');
-      return stored(await storeChange(accessCalls, exchange, { what: 'enabled', isEnabled }), { enabled: isEnabled });
+      return stored(await commitChange(accessCalls, exchange, { what: 'enabled', isEnabled }), { enabled: isEnabled });
     },
   }),
   jsonRoute({
@@ -90,7 +90,7 @@ export const AUTH = managementOperation(
     responses: changes({ key: string }),
     async answer({ exchange }, { accessCalls }) {
       const key = accessCalls.access.newKey();
-      return stored(await storeChange(accessCalls, exchange, { what: 'key', key, isOnly: true }), { key: key.id });
+      return stored(await commitChange(accessCalls, exchange, { what: 'key', key, isOnly: true }), { key: key.id });
     },
   }),
   jsonRoute({
@@ -149,7 +149,7 @@ async function init(
   const password = await logins.hash(members.text('password'));
   const isReset = kind === 'reset';
   const key = access.newKey();
-  const done = await storeChange(accessCalls, exchange, { what: 'administrator', name, password, isReset, key }, true);
+  const done = await commitChange(accessCalls, exchange, { what: 'administrator', name, password, isReset, key }, true);
   directoryToken.used();
   // If this node requires tokens anyway, authentication is turned on for all nodes.
   const warnings = [access.known.isForced ? await enable(accessCalls, exchange) : null, await backupWarning(backups)];
@@ -173,7 +173,7 @@ async function backupWarning(backups: BackupCalls | null): Promise<string | null
 /** Turns authentication on after `init`. Returns the reason if that fails, otherwise null. */
 async function enable(calls: AccessCalls, target: AnswerTarget): Promise<string | null> {
   try {
-    await storeChange(calls, target, { what: 'enabled', isEnabled: true }, true);
+    await commitChange(calls, target, { what: 'enabled', isEnabled: true }, true);
     return null;
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;

@@ -277,7 +277,7 @@ const MEMBER_PROBLEMS: Schema = {
     "unavailable: the meta group, which stores the cluster's members and settings, has no leader; retry later",
   ),
 };
-export const unreachableNodes = array(object({ id: string, reason: string }));
+export const unreachableSchema = array(object({ id: string, reason: string }));
 
 /** Shows the nodes and partitions, and changes members, leaders, the leader zone and the cluster version. */
 export const CLUSTER = managementOperation(
@@ -308,7 +308,7 @@ export const CLUSTER = managementOperation(
               ...array(statusSchema),
               description: 'one item for each node, beginning with the responding node',
             },
-            unreachable: unreachableNodes,
+            unreachable: unreachableSchema,
             zones: {
               ...zonesSchema,
               description: 'the zones as the responding node reports them, with the round-trip times from all nodes',

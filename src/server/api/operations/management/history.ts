@@ -2,7 +2,7 @@ import { STEP_SECONDS } from '../../../observability/metrics-history.js';
 import { writeJson } from '../../http/response/answer.js';
 import { askAllNodes } from '../../management/cluster-status.js';
 import { array, described, integer, object, string, time, type Schema } from '../openapi-parts.js';
-import { ownStatus, unreachableNodes } from './cluster.js';
+import { ownStatus, unreachableSchema } from './cluster.js';
 import { jsonRoute, managementOperation } from './json-route.js';
 
 const measured: Schema = {
@@ -39,7 +39,7 @@ const clusterHistory = object({
     ...array(object({ nodeId: string, samples })),
     description: 'one item for each node, beginning with the responding node',
   },
-  unreachable: unreachableNodes,
+  unreachable: unreachableSchema,
 });
 const slowRequests = object({
   thresholdMs: {

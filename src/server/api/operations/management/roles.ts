@@ -7,7 +7,7 @@ import {
   accessBody,
   answers,
   AUTH_PATH,
-  storeChange,
+  commitChange,
   changes,
   nameReader,
   NOT_FOUND,
@@ -60,7 +60,7 @@ export const ROLES = managementOperation(
     async answer({ exchange, argument: name, members }, { accessCalls }) {
       const limit = members.has('rateLimit') ? { rateLimit: rateLimitOf(members.value('rateLimit')).toString() } : {};
       const role = { name, allow: rulesOf(members.value('allow')), ...limit };
-      return stored(await storeChange(accessCalls, exchange, { what: 'role', role }), role);
+      return stored(await commitChange(accessCalls, exchange, { what: 'role', role }), role);
     },
   }),
   jsonRoute({
@@ -70,7 +70,7 @@ export const ROLES = managementOperation(
     summary: 'Delete a role',
     responses: changes({ name: string }),
     answer: async ({ exchange, argument: name }, { accessCalls }) =>
-      stored(await storeChange(accessCalls, exchange, { what: 'no-role', name }), { name }),
+      stored(await commitChange(accessCalls, exchange, { what: 'no-role', name }), { name }),
   }),
 );
 

@@ -6,7 +6,7 @@ import {
   accessBody,
   answers,
   AUTH_PATH,
-  storeChange,
+  commitChange,
   changes,
   nameReader,
   NOT_FOUND,
@@ -105,7 +105,7 @@ async function makeToken({ exchange, members }: JsonCall, { accessCalls }: Manag
   const note = (members.optionalText('note') ?? '').slice(0, 200);
   const createdAtMs = access.known.nowMs;
   const token = { id: LISTED + access.randomText(12), user, note, createdAtMs, expiresAtMs: createdAtMs + ttl * 1000 };
-  const done = await storeChange(accessCalls, exchange, { what: 'token', token });
+  const done = await commitChange(accessCalls, exchange, { what: 'token', token });
   const text = access.known.tokenFor(user, token.id, token.expiresAtMs);
   return stored(done, { id: token.id, user, token: text, expiresAt: new Date(token.expiresAtMs).toISOString() });
 }
@@ -120,5 +120,5 @@ async function revokeToken({ exchange, argument: id }: JsonCall, { accessCalls }
   const longestMs = nowMs + (id.startsWith(LOGGED_IN) ? LOGIN_MS : MAX_TOKEN_MS);
   const expiresAtMs = isOwn ? Math.min(longestMs, identity.proof.expiresAtMs + CLOCKS_MS) : longestMs;
   const revoked = { id, expiresAtMs, ...(isOwn && { user: identity.user }) };
-  return stored(await storeChange(accessCalls, exchange, { what: 'no-token', nowMs, ...revoked }), { id });
+  return stored(await commitChange(accessCalls, exchange, { what: 'no-token', nowMs, ...revoked }), { id });
 }

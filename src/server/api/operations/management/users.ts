@@ -10,7 +10,7 @@ import {
   accessBody,
   answers,
   AUTH_PATH,
-  storeChange,
+  commitChange,
   changes,
   nameReader,
   NOT_FOUND,
@@ -88,7 +88,7 @@ export const USERS = managementOperation(
     summary: 'Delete a user',
     responses: changes({ name: string }),
     async answer({ exchange, argument: name }, { accessCalls, feeds }) {
-      const deleted = await storeChange(accessCalls, exchange, { what: 'no-user', name });
+      const deleted = await commitChange(accessCalls, exchange, { what: 'no-user', name });
       await feeds?.pauseOfDeletedUser(name);
       return stored(deleted, { name });
     },
@@ -133,7 +133,7 @@ async function setUser(
   const hash = storedHash ?? (password === undefined ? undefined : await logins.hash(password));
   const secret = hash === undefined ? {} : { password: hash };
   const wanted = { what: 'user', name, ...secret, ...known, ...(roles !== undefined && { roles }) } as const;
-  return stored(await storeChange(accessCalls, exchange, wanted), { name });
+  return stored(await commitChange(accessCalls, exchange, wanted), { name });
 }
 
 /**
