@@ -139,6 +139,7 @@ async function runServe(terminal: Terminal, options: Options, flagWarnings: read
     clearInterval(keepAlive);
   }
   if (isAuditLogRenamed) node.reopenAuditLog();
+  if (environment[STOP_WITH_PARENT] !== undefined) process.send?.('listening', () => undefined);
   const stopWaiting = announce({ config, node, logger, isTerminal: process.stdout.isTTY });
   await signal;
   stopWaiting();

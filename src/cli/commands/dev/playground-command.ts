@@ -57,7 +57,7 @@ export function definePlayground(playground: Command, terminal: Terminal): void 
       'after',
       `
 Without --port, n1 has the ports of \`cairn serve\`, and each further node has ports 100 higher. If one
-is taken, the node gets another free port.
+is taken, the node gets another free port. A second playground gets free ports for all nodes.
 
 Each node writes its log to a file beside its data. A node that ends is reported and not restarted.
 Three nodes survive the loss of one, five the loss of two. Nodes have 16 MiB memtables and a 64 MiB

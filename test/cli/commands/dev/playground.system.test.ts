@@ -11,7 +11,12 @@ import { SAME_REQUEST_MS } from '../../../../src/cli/process/end-signals.js';
 import { commandName } from '../../../../src/cli/command-name.js';
 import { examples } from '../../../../src/cli/commands/dev/playground-command.js';
 import { choosePorts } from '../../../../src/cli/commands/dev/playground/addresses.js';
-import { readLogLine, type PlaygroundNode } from '../../../../src/cli/commands/dev/playground/playground.js';
+import { openHome } from '../../../../src/cli/commands/dev/playground/home.js';
+import {
+  Playground,
+  readLogLine,
+  type PlaygroundNode,
+} from '../../../../src/cli/commands/dev/playground/playground.js';
 import { until } from '../../../integration/data-directory.js';
 import { PlaygroundProcess } from '../../playground-process.js';
 
@@ -132,6 +137,24 @@ test('a chosen port goes neither to another playground nor to an outgoing connec
   }
   assert.equal(new Set(ports).size, 600);
   assert.ok(Math.max(...ports) < 32_768, 'a port is in the ephemeral range');
+});
+
+test('two playgrounds that start together get different ports, and --port 0 reopens a playground', async (t) => {
+  const options = { keep: false, nodes: 3, defaultNodes: 3, etcd: true };
+  const open = () => openHome({ ...options, directory: directory(t), firstPort: undefined });
+  const homes = [await open(), await open()];
+  assert.equal(new Set(homes.flatMap(({ ports }) => ports.flatMap((node) => Object.values(node)))).size, 30);
+  const again = await openHome({ ...options, directory: homes[1]!.directory, firstPort: 0 });
+  assert.deepEqual(again.ports, homes[1]!.ports);
+});
+
+test('a playground does not take another cluster on its ports for its own', async (t) => {
+  const home = await openHome({ directory: directory(t), keep: false, nodes: 1, defaultNodes: 1, firstPort: 0 });
+  const other = new PlaygroundProcess(['--nodes', '1', '--port', String(home.ports[0]!.http)]);
+  t.after(() => (other.child.kill('SIGTERM'), other.exited));
+  await other.ready();
+  const playground = new Playground({ home, serveFlags: [], environment: {}, verbose: false, say: () => {} });
+  await assert.rejects(playground.ready(), /node n1 ended before the playground was ready/);
 });
 
 test('a directory of something else is refused', async (t) => {

@@ -14,6 +14,8 @@ export const HOST = '127.0.0.1';
 /** Ports of the first node, as `cairn serve` has them. Each further node has ports 100 higher. */
 const USUAL: Ports = { http: 8080, management: 8081, client: 9090, peer: 9091 };
 const USUAL_ETCD = 2379;
+/** The process that keeps this port open has claimed the usual ports. */
+export const USUAL_CLAIM = 10_999;
 const DEFAULT_STEP = 100;
 const HIGHEST_PORT = 65_535;
 /** Ephemeral ports begin at 32768 on Linux and at 49152 on macOS. Kubernetes takes node ports from 30000. */
@@ -96,10 +98,14 @@ async function openAnyFree(): Promise<Server | string> {
 /** Returns the other ports of a random block, or no ports if that block is taken. */
 async function claimBlock(): Promise<number[]> {
   const first = BLOCKS.firstPort + randomInt(BLOCKS.count) * BLOCKS.size;
-  const claim = await open(first);
-  if (typeof claim === 'string') return [];
-  claim.unref();
-  return Array.from({ length: BLOCKS.size - 1 }, (_, i) => first + 1 + i);
+  return (await claimPort(first)) ? Array.from({ length: BLOCKS.size - 1 }, (_, i) => first + 1 + i) : [];
+}
+
+/** Keeps the port open until this process ends. Returns false if the port is taken. */
+export async function claimPort(port: number): Promise<boolean> {
+  const server = await open(port);
+  if (typeof server !== 'string') server.unref();
+  return typeof server !== 'string';
 }
 
 /** The server, or why there is none. */

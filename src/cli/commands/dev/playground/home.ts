@@ -5,7 +5,7 @@ import { makeDirectoryDurablySync } from '../../../../ports/file-io.js';
 import { DataDirectoryLock } from '../../../../platform/disk/data-directory-lock.js';
 import { NodeSyncDisk } from '../../../../platform/disk/node-disk.js';
 import { UsageError } from '../../../exit-code.js';
-import { addEtcdPorts, checkPorts, choosePorts, PORT_NAMES, type Ports } from './addresses.js';
+import { addEtcdPorts, checkPorts, choosePorts, claimPort, PORT_NAMES, USUAL_CLAIM, type Ports } from './addresses.js';
 import { checkNodesFor } from './zones.js';
 
 const PLAN_FILE = 'playground.json';
@@ -63,13 +63,14 @@ export async function openHome(options: HomeOptions): Promise<Home> {
   if (known !== null) {
     refuseOther('--zones', options.zones?.join(), zones.join() || 'no zones', given!);
     refuseOther('--nodes', options.nodes, known.length, given!);
-    refuseOther('--port', options.firstPort, known[0]!.http, given!);
+    if (options.firstPort !== 0) refuseOther('--port', options.firstPort, known[0]!.http, given!);
     await checkPorts(known);
   }
   const nodes = known?.length ?? options.nodes ?? options.defaultNodes;
   checkNodesFor(zones, nodes);
-  let ports = known ?? (await choosePorts(nodes, options.firstPort));
-  if (options.etcd === true && ports[0]!.etcd === undefined) ports = await addEtcdPorts(ports, options.firstPort);
+  const firstPort = options.firstPort ?? (known !== null || (await claimPort(USUAL_CLAIM)) ? undefined : 0);
+  let ports = known ?? (await choosePorts(nodes, firstPort));
+  if (options.etcd === true && ports[0]!.etcd === undefined) ports = await addEtcdPorts(ports, firstPort);
   const directory = given ?? mkdtempSync(path.join(tmpdir(), 'cairn-playground-'));
   const staysBehind = given !== null || options.keep;
   if (ports !== known) {

@@ -31,6 +31,8 @@ export class NodeProcess {
   /** The last lines of output, which are reported if the process ends unexpectedly. */
   readonly lastLines: string[] = [];
   hasEnded = false;
+  /** Until the node reports that it has opened its ports, a response on these ports may be from another cluster. */
+  isListening = false;
   readonly #child: ChildProcess;
 
   constructor({ nodeId, flags, input, environment, logFile, onLine }: NodeProcessOptions) {
@@ -43,6 +45,7 @@ export class NodeProcess {
       stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe', 'ipc'],
       env: { ...environment, [STOP_WITH_PARENT]: '1' },
     });
+    this.#child.once('message', () => (this.isListening = true));
     // A node that ends before it has read its input is reported by `ended`.
     this.#child.stdin?.on('error', () => undefined).end(input);
     const log = createWriteStream(logFile, { flags: 'a', mode: 0o600 });

@@ -144,6 +144,7 @@ export class Playground {
 
   /** Why a node is not ready, or null. */
   async #problemOf(management: string): Promise<string | null> {
+    if (!this.#processes.every(({ isListening }) => isListening)) return 'a node has not opened its ports';
     const { home } = this.#options;
     const trust = home.isSecure ? { tlsCa: caFileOf(home) } : {};
     const get = async (path: string): Promise<{ ok: boolean; body: string }> => {
