@@ -33,7 +33,7 @@ export function columnPaths(names: readonly string[], typed: readonly string[], 
     if (objects.has(path[0]!) && canNest && !typed.includes(pointerTo([name]))) {
       warn(
         'nested',
-        `${nameList([name])} is stored within the object ${nameList([path[0]!])}. To keep the dot in a member's name, write ${pointerTo([name])} in --key and --text`,
+        `${nameList([name])} is stored within the object ${nameList([path[0]!])}. To keep the dot in a member's name, write ${pointerTo([name])} in --key, --text, --number or --json`,
       );
       return path;
     }
