@@ -5,6 +5,7 @@
 // The rows of a restore or of a mirror do not tell whether their key existed. Such a row stops the journal, as does a
 // snapshot.
 
+import { decodeText } from '../../base/decode-text.js';
 import { binarySearch } from '../../base/binary-search.js';
 import { equalRanges } from '../../base/bytes.js';
 import { ETCD_KEYS } from '../../base/etcd-keys.js';
@@ -17,7 +18,7 @@ import { isTombstone, recordEtcdFields } from '../../storage/lsm/record.js';
 import { USER_DATA } from '../../storage/lsm/row-key.js';
 import { RESTORED_POSITION } from '../commands/etcd/restore.js';
 
-/** The bounds of a range as `latin1Of` returns them. */
+/** The bounds of a range in Latin-1. These strings sort as their keys do, and compare faster. */
 export interface TextRange {
   readonly start: string;
   readonly end: string;
@@ -36,11 +37,6 @@ const CHANGE_BYTES = 96;
 const DROPPED_CHANGES = 256;
 const PREFIX = ETCD_KEYS.startKey;
 const rows = new RowReader();
-
-/** These strings sort as their keys do, and compare faster. */
-export function latin1Of({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString('latin1');
-}
 
 export class KeyJournal implements AppliedListener {
   readonly #group: Group;
@@ -91,7 +87,7 @@ export class KeyJournal implements AppliedListener {
       if (rows.revision !== 0 || position === RESTORED_POSITION) return this.gap();
       const isDeletion = isTombstone(data, recordStart);
       if (!isDeletion && createRevision !== revision) continue;
-      const key = latin1Of(data.subarray(keyStart, recordStart));
+      const key = decodeText(data, 'latin1', keyStart, recordStart);
       this.#changes.push({ revision, key, difference: isDeletion ? -1 : 1 });
       this.#bytes += CHANGE_BYTES + key.length;
     }

@@ -4,10 +4,11 @@
 // All pages of a list have the same end. After each page, the node remembers the count of the rest. If other nodes
 // have served some pages meanwhile, the node counts only the keys of those pages.
 
+import { decodeText } from '../../base/decode-text.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { Group } from '../../replication/groups/group.js';
-import { KeyJournal, latin1Of, type TextRange } from './key-journal.js';
+import { KeyJournal, type TextRange } from './key-journal.js';
 
 interface KnownCount extends TextRange {
   revision: Revision;
@@ -111,5 +112,6 @@ export class RangeCounts {
 }
 
 function knownCount({ startKey, endKey }: KeyRange, revision: Revision, count: number): KnownCount {
-  return { start: latin1Of(startKey), end: latin1Of(endKey!), revision, count, scanning: null, wasUsed: false };
+  const [start, end] = [decodeText(startKey, 'latin1'), decodeText(endKey!, 'latin1')];
+  return { start, end, revision, count, scanning: null, wasUsed: false };
 }

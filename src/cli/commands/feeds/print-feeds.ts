@@ -85,7 +85,6 @@ function batchKeysText({ keys, changes }: FailedBatchJson): string | undefined {
 
 export function sinkText(sink: ShownSinkJson): string {
   if (sink.type === 'nats') return `${sink.url} ${sink.subject}`;
-  return sink.type === 'files' && sink.endpoint !== undefined
-    ? `${sink.address} at ${sink.endpoint}`
-    : sinkAddress(sink);
+  const address = sinkAddress(sink);
+  return sink.type === 'files' && sink.endpoint !== undefined ? `${address} at ${sink.endpoint}` : address;
 }
