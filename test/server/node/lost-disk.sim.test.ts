@@ -1,101 +1,15 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Scheduler } from '../../../sim/ports/scheduler.js';
-import { SimNetwork } from '../../../sim/ports/sim-network.js';
-import { Prng } from '../../../sim/prng.js';
-import { SimMachine } from '../../../sim/sim-machine.js';
 import { put } from '../../../sim/writing.js';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { makeDirectoryDurablySync } from '../../../src/ports/file-io.js';
 import type { NodeOptions } from '../../../src/server/node/node-options.js';
-import { openNode, type Node } from '../../../src/server/node/node.js';
-import { aloneOn } from './alone.js';
+import type { Node } from '../../../src/server/node/node.js';
+import { at, NodeWorld } from './node-world.js';
 
 const STEPS = /has lost its disk.*`cairn node remove n1`.*--join n[23]:9091/;
-const LIMIT_MS = 120_000;
-const at = (host: string) => ({ nodeId: host, host, port: 9091 });
-
-/** Nodes whose machines can be replaced. Two clusters may exist, which the checkers of `SimCluster` do not allow. */
-class World {
-  readonly prng: Prng;
-  readonly scheduler: Scheduler;
-  readonly network: SimNetwork;
-  readonly nodes = new Map<string, Node>();
-  readonly machines = new Map<string, SimMachine>();
-  readonly loggedErrors: string[] = [];
-  /** The errors that have ended a running node. */
-  readonly stops: string[] = [];
-
-  constructor(t: TestContext) {
-    this.prng = new Prng(1);
-    this.scheduler = new Scheduler(this.prng);
-    this.network = new SimNetwork({ scheduler: this.scheduler, prng: this.prng });
-    t.after(() => this.machines.forEach((machine) => machine.powerOff()));
-  }
-
-  run<T>(promise: Promise<T>): Promise<T> {
-    return this.scheduler.run(promise, LIMIT_MS);
-  }
-
-  async until(isSo: () => boolean): Promise<void> {
-    assert.ok(await this.scheduler.runUntil(isSo, LIMIT_MS));
-  }
-
-  async start(nodeId: string, options: Partial<NodeOptions> = {}): Promise<Node> {
-    const machine =
-      this.machines.get(nodeId)?.next(this.prng, 'exit') ?? SimMachine.inWorld(this.scheduler, this.prng.fork());
-    this.machines.set(nodeId, machine);
-    this.network.crashHost(nodeId);
-    this.network.startHost(nodeId);
-    makeDirectoryDurablySync(machine.disk.blocking, '/data');
-    const opening = openNode({
-      ...aloneOn(machine),
-      nodeId,
-      host: nodeId,
-      network: this.network.host(nodeId),
-      logger: { ...SILENT_LOGGER, error: (_, text) => void this.loggedErrors.push(text) },
-      onFatal: ({ message }) => {
-        this.stops.push(message);
-        this.kill(nodeId);
-      },
-      onRemoved: () => this.kill(nodeId),
-      tuning: { ringBytes: 64 * 1024 },
-      ...options,
-    });
-    const node = await this.run(opening);
-    void node.membership.start();
-    this.nodes.set(nodeId, node);
-    return node;
-  }
-
-  kill(nodeId: string): void {
-    this.machines.get(nodeId)!.powerOff();
-    this.network.crashHost(nodeId, 'hang');
-  }
-
-  loseDisk(nodeId: string): void {
-    this.kill(nodeId);
-    this.machines.delete(nodeId);
-  }
-
-  async write(node: Node): Promise<void> {
-    assert.equal((await this.run(put(node.service, 'key', '1'))).code, 'ok');
-  }
-
-  cutOffFirst(): void {
-    this.network.split(['n1'], ['n2', 'n3']);
-  }
-
-  async removeFirst(): Promise<void> {
-    const { membership, host } = this.nodes.get('n2')!;
-    await this.run(membership.request({ kind: 'state', nodeId: 'n1', state: 'leaving' }));
-    await this.until(() => membership.map!.nodes.length === 2 && host.meta.raft.configuration.members.length === 2);
-  }
-}
 
 /** n1 has started alone with `options`, the joiners have joined it, and it has lost its disk. */
-async function afterLoss(t: TestContext, { options = {}, joiners = ['n2', 'n3'] } = {}): Promise<World> {
-  const world = new World(t);
+async function afterLoss(t: TestContext, { options = {}, joiners = ['n2', 'n3'] } = {}): Promise<NodeWorld> {
+  const world = new NodeWorld(t);
   await world.write(await world.start('n1', options));
   for (const name of joiners) await world.start(name, { join: [at('n1')] });
   await world.scheduler.runFor(10_000);
@@ -169,7 +83,7 @@ test('a call stops a new cluster of any age that has had no write', async (t) =>
   assert.doesNotMatch(world.stops[0]!, /save the writes/);
 });
 
-const USES: Record<string, (world: World, node: Node) => Promise<unknown>> = {
+const USES: Record<string, (world: NodeWorld, node: Node) => Promise<unknown>> = {
   'has had a write': (world, node) => world.write(node).then(() => world.scheduler.runFor(10_000)),
   'has only a schema': (world, { schemas }) =>
     world.scheduler
@@ -210,7 +124,7 @@ test('a new cluster starts on purpose when the old nodes are stopped and the not
 });
 
 test('a lost founder of a cluster of two is not ready', async (t) => {
-  const world = new World(t);
+  const world = new NodeWorld(t);
   const options = { cluster: [at('n1'), at('n2')] };
   for (const name of ['n1', 'n2']) await world.start(name, options);
   await world.write(world.nodes.get('n1')!);
