@@ -32,7 +32,7 @@ async function afterRefusal(t: TestContext, extra: { busyKey?: string } = {}) {
     if (!response.ok) assert.equal(requestId, response.headers.get('x-request-id'));
     return response.status;
   }
-  return { statusOf, respond };
+  return { access, statusOf, respond };
 }
 
 test('only a transaction that would meet the full queue is rejected before it is parsed', async (t) => {
@@ -52,6 +52,24 @@ test('a busy key rejects no other keys, and is not revealed to a user without th
   const other = txnText('increment', '{a}1', '{b}2');
   assert.deepEqual([await statusOf(FLOOD), await statusOf(other), await statusOf(FLOOD, 'ann')], [503, 200, 403]);
 });
+
+for (const [right, other] of [
+  ['read', 'write'],
+  ['write', 'read'],
+] as const) {
+  test(`a busy key is not revealed to a user who lacks only the ${right} right on it`, async (t) => {
+    const { access, statusOf } = await afterRefusal(t, { busyKey: '{b}1' });
+    const statusWithRightOn = (prefix: string): Promise<number> => {
+      const allow = [
+        { prefix: '', rights: [other] },
+        { prefix, rights: [right] },
+      ];
+      access.apply({ what: 'role', role: { name: 'clerk', allow } });
+      return statusOf(FLOOD, 'ann');
+    };
+    assert.deepEqual([await statusWithRightOn('{a}'), await statusWithRightOn('{')], [403, 503]);
+  });
+}
 
 test('skimming finds the same keys as parsing, or leaves the transaction to the parser', () => {
   const skim = (body: Buffer): unknown => skimWritingTxn(new JsonScanner(), body, 64).map(({ hash }) => hash);
