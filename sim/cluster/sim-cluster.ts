@@ -201,6 +201,8 @@ export class SimCluster {
   /** The data justifies a split by size while the cluster has fewer partitions than this. */
   largeBelow = 0;
   /** True from the first call of `healAll`. */
+  /** False ends two faults that outlast the healing: hidden log entries, and leader changes during index builds. */
+  hasLastingFaults = true;
   #isHealed = false;
   /** Restarts pass --partitions too, which prevents automatic splits. */
   fixesPartitions = true;
@@ -451,7 +453,13 @@ export class SimCluster {
       tuning: {
         onRecovered: (groups, log) => {
           // Otherwise leaders would read old entries from the log's segments, and would not send snapshots.
-          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES) hideOldEntries(log, groups, () => this.#isHealed);
+          if (limits.snapshotAfterEntries === MIN_KEPT_ENTRIES)
+            hideOldEntries(
+              log,
+              groups,
+              () => this.#isHealed,
+              () => !this.hasLastingFaults,
+            );
           this.#watch.started(groups, log, !host.hasBegun);
         },
         ringBytes: this.#ringBytes === 'smallest' ? smallestRingBytes(this.#maxEntryBytes) : this.#ringBytes,

@@ -75,6 +75,7 @@ export class IndexChanges {
   /** Transfers the leadership of a partition whose leader is building an index. */
   #handOverBuild(): void {
     const { cluster } = this.#world;
+    if (!cluster.hasLastingFaults) return;
     const partition = this.#prng.below(cluster.groups);
     const running = cluster.leaderOf(partition)?.running ?? null;
     if (running === null || running.machine.events.isPaused || running.node.indexes.stats.building === 0) return;

@@ -26,6 +26,8 @@ const DISTURBED_POLICY_MS = 8000;
 const OVERTIME_MS = 3000;
 /** Once all faults have ended, all splits finish within this time. */
 const FINISH_MS = 60_000;
+/** The lasting faults end after this part of that time. They can keep a replica in snapshots, which blocks a split. */
+const LASTING_FAULTS_MS = 10_000;
 const CLEANUP_MS = 10_000;
 
 export interface SplittingOptions {
@@ -77,7 +79,12 @@ export class Splitting {
   async finish(): Promise<void> {
     const { cluster, scheduler, slowness } = this.#options;
     this.#isFinishing = true;
-    if (!(await scheduler.runUntil(() => this.#isDone, FINISH_MS * slowness))) {
+    const faultsEndMs = scheduler.nowMs + LASTING_FAULTS_MS * slowness;
+    const isDone = (): boolean => {
+      if (scheduler.nowMs >= faultsEndMs) cluster.hasLastingFaults = false;
+      return this.#isDone;
+    };
+    if (!(await scheduler.runUntil(isDone, FINISH_MS * slowness))) {
       const states = cluster.hosts.map(({ name, running }) => `${name} ${JSON.stringify(running?.node.splits.status)}`);
       throw new Error(
         `liveness: a split has not ended ${FINISH_MS * slowness} ms after the faults: ${states.join(', ')}`,
