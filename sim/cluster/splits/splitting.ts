@@ -24,9 +24,9 @@ const POLICY_MS = 1500;
 const DISTURBED_POLICY_MS = 8000;
 /** The faults at the steps of a split outlast the other faults by at most this time. */
 const OVERTIME_MS = 3000;
-/** Once all faults have ended, all splits finish within this time. */
+/** After the healing, all splits finish within this time. */
 const FINISH_MS = 60_000;
-/** The lasting faults end after this part of that time. They can keep a replica in snapshots, which blocks a split. */
+/** `SimCluster.hasLastingFaults` ends after this time, because a replica that stays in snapshots blocks a split. */
 const LASTING_FAULTS_MS = 10_000;
 const CLEANUP_MS = 10_000;
 

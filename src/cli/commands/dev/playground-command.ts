@@ -57,7 +57,8 @@ export function definePlayground(playground: Command, terminal: Terminal): void 
       'after',
       `
 Without --port, n1 has the ports of \`cairn serve\`, and each further node has ports 100 higher. If one
-is taken, the node gets another free port. A second playground gets free ports for all nodes.
+is taken, the node gets another free port. A playground reserves these ports by holding port 10999.
+If that port is taken, as by another playground, all nodes get other free ports.
 
 Each node writes its log to a file beside its data. A node that ends is reported and not restarted.
 Three nodes survive the loss of one, five the loss of two. Nodes have 16 MiB memtables and a 64 MiB

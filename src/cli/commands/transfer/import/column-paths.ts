@@ -31,10 +31,8 @@ export function columnPaths(names: readonly string[], typed: readonly string[], 
     const isTaken = names.some((other) => name.startsWith(`${other}.`));
     const canNest = !isTaken && !path.includes('');
     if (objects.has(path[0]!) && canNest && !typed.includes(pointerTo([name]))) {
-      warn(
-        'nested',
-        `${nameList([name])} is stored within the object ${nameList([path[0]!])}. To keep the dot in a member's name, write ${pointerTo([name])} in --key, --text, --number or --json`,
-      );
+      const remedy = `To keep the dot in the name, write ${pointerTo([name])} in --key, --text, --number or --json`;
+      warn('nested', `${nameList([name])} is stored within the object ${nameList([path[0]!])}. ${remedy}`);
       return path;
     }
     const remedy = canNest ? `. To nest it, pass --text ${nameList([name])}, or --json for a column of numbers` : '';
