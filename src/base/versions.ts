@@ -207,6 +207,10 @@ const VERSIONS = {
     /** More than 256 roles. An earlier leader would then reject every change of access, even a revocation. */
     'many-roles',
   ],
+  19: [
+    /** The first write of a session's slot has a row of its own. An earlier leader would repeat that write. */
+    'first-write-rows',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

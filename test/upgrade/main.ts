@@ -15,6 +15,7 @@ import { checkOldSurface, runOldClient, runOldCommand } from './old-programs.js'
 import { foundWithMixedReleases } from './partition-counts.js';
 import { RELEASES, type Release } from './releases.js';
 import { rollUnderLoad } from './rolling-upgrade.js';
+import { continueRunAcrossUpgrade } from './run-ids.js';
 import { writeData, type WriteOptions, type Written } from './write-data.js';
 
 /** It ends a run that hangs. */
@@ -62,6 +63,10 @@ describe('releases', { concurrency: 4 }, () => {
     );
     // Earlier releases have no list of their surface.
     test(`the public surface has every line of ${old.name}`, () => checkOldSurface(old));
+  }
+  // Run ids came with the release of version 18.
+  for (const old of built.filter((build) => (build.version ?? 0) >= 18)) {
+    test(`a run id of ${old.name} patches each key once`, (t) => continueRunAcrossUpgrade(t, old));
   }
   for (const release of releases.filter((_, i) => builds[i] === null)) {
     for (const name of fixturesOf(release)) {

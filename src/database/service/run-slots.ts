@@ -2,7 +2,11 @@
 //
 // Usually the slots derive from the client's own slot, so each step overwrites the records of the step before it. A
 // JSON patch may also have to continue in another process, which knows neither that session nor its keys. With a *run
-// id*, each key therefore has its own slots, which cost one small row for each key until the records expire.
+// id*, each key therefore has its own slots, which cost one small row for each key until the records expire. Each slot
+// writes once, so the leader does not cache its row, and a split gives the row to one child (sessions.ts).
+//
+// A position in the key order would be smaller. But it cannot tell a patched key from a key that has failed, or that
+// has begun to match behind the position, so a repeated run would report such keys as patched.
 //
 // A run id has the form REVISION-RANDOM-CHECKSUM: the revision of its dry run, and a checksum of its patch and
 // its *origin*. The origin names the cluster and its last promotion, because a standby does not get the records.

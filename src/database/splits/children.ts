@@ -3,7 +3,8 @@ import type { CopyProgress } from '../../base/split-json.js';
 import { isOutOfSpace } from '../../ports/disk.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { PreparedSplit } from '../../replication/cluster/members/split-state.js';
-import { EXPIRIES, RETRIES } from '../../storage/lsm/row-key.js';
+import { RETRIES } from '../../storage/lsm/row-key.js';
+import { FIRST_WRITE_PREFIX } from '../writes/idempotency/row-placement.js';
 import { EngineClosing } from '../../storage/engine/retry.js';
 import { LocalCopy, type LocalCopyOptions } from './local-copy.js';
 import type { NodeReport } from './requests.js';
@@ -30,8 +31,10 @@ export function bytesForCopy(
   const furtherChildren = Math.max(0, to / host.groups.length - 1);
   let neededBytes = SPARE_MEMTABLES * memtableSizeBytes;
   for (const { replicaId } of host.groups.filter(({ isPresent }) => isPresent)) {
-    // Every child gets all idempotency records.
-    const retryBytes = engine.splits.replicaBytes(replicaId, RETRIES) - engine.splits.replicaBytes(replicaId, EXPIRIES);
+    // Every child gets all idempotency records, except for first-write rows.
+    const retryBytes =
+      engine.splits.replicaBytes(replicaId, RETRIES) -
+      engine.splits.replicaBytes(replicaId, RETRIES, FIRST_WRITE_PREFIX);
     neededBytes += engine.splits.replicaBytes(replicaId) + furtherChildren * retryBytes;
   }
   return neededBytes;

@@ -23,6 +23,8 @@ import { EXPIRY_PARTITION_AT } from '../commands/expiry-rows.js';
 import { keyOfIndexRow } from '../commands/index-rows.js';
 import { PROGRESS_PARTITION_AT } from '../index-catalog/index-progress.js';
 import {
+  FIRST_WRITE_PREFIX,
+  firstWritePartitionOf,
   RECORD_COUNTS,
   RESERVATION_COUNTS,
   RESERVATION_PREFIX,
@@ -85,8 +87,9 @@ export class ChildRouter implements RowRouter {
     return this.#partitionOf(value, keyStart, valueStart + valueLength - keyStart);
   }
 
-  /** An idempotency record does not name the keys of its write, so a retry must find the record in every child. */
+  /** Most idempotency records do not name the keys of their write, so a retry must find them in every child. */
   #childOfRetryRow(row: RoutedRow): number {
+    if (hasPrefix(row, FIRST_WRITE_PREFIX)) return firstWritePartitionOf(row.key, row.keyStart, this.#layout);
     // A child counts only the records that it writes itself.
     if (COUNT_PREFIXES.some((prefix) => hasPrefix(row, prefix))) return NO_CHILD;
     if (!hasPrefix(row, RESERVATION_PREFIX)) return ALL_CHILDREN;

@@ -10,6 +10,7 @@
 
 import { MAX_RANGE_RESPONSE_BYTES, maxRangeMemoryBytes } from '../../database/etcd/range-output.js';
 import { MAX_CHECKED_BYTES } from '../../database/schemas/long-checks.js';
+import { MAX_SESSION_CACHE_BYTES } from '../../database/writes/idempotency/sessions.js';
 import { queuedRequestBytes } from '../../ports/memory-budget.js';
 import { GUARANTEED_BYTES, MAX_QUEUED_BYTES } from '../../ports/queue-pool.js';
 import { MAX_BACKLOG_BYTES } from '../../replication/groups/group-host.js';
@@ -49,6 +50,7 @@ export function memoryAccount(machine: Machine): MemoryAccount {
     responseOverdraft: Math.min(maxRangeMemoryBytes(budgetBytes), 2 * MAX_RANGE_RESPONSE_BYTES),
     overcommittedResponses: Math.max(budgetBytes, MAX_QUEUED_BYTES),
     guaranteedToQueues: QUEUES * GUARANTEED_BYTES,
+    sessionCache: MAX_SESSION_CACHE_BYTES,
     // The following limits do not shrink, because patches and index rows can multiply the size of one request.
     longChecks: MAX_CHECKED_BYTES,
     uncommittedEntries: MAX_UNCOMMITTED_BYTES,

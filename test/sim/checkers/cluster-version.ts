@@ -15,7 +15,7 @@ const RULE = 'nothing-new-before-the-version';
 function isOfLaterVersion(namespace: number, key: string, entry: string): boolean {
   if (namespace === CLUSTER_DATA) return key === 'schemas' && entry.includes('"indexes":');
   if (namespace === USER_DATA) return key === STATE_KEY;
-  return namespace === INDEXES || (namespace === RETRIES && key.startsWith('claim'));
+  return namespace === INDEXES || (namespace === RETRIES && /^(claim|w)/.test(key));
 }
 
 export function storedIdentity({ machine }: Host): NodeIdentity {
@@ -26,8 +26,8 @@ export function storedIdentity({ machine }: Host): NodeIdentity {
  * Checks rule nothing-new-before-the-version in a cluster that began at the lowest version, and whose clients write
  * single keys. It judges by logs, maps and disks, not by what a node takes for its version.
  *
- * - Before a map with a higher version is in a log, no entry has a claim, an index or the begin of the store, and
- *   no entry enables the etcd keyspace.
+ * - Before a map with a higher version is in a log, no entry has a claim, a first-write row, an index or the begin
+ *   of the store, and no entry enables the etcd keyspace.
  * - Before somebody asks for an upgrade, the oldest release can open every data directory.
  * - No node of a map runs, or can start, a release below the version of that map.
  */

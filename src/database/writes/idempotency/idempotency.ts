@@ -27,10 +27,11 @@ const RECORD_BYTES = 128;
 
 export class Idempotency {
   readonly #keys: IdempotencyKeys;
-  readonly #sessions = new Sessions();
+  readonly #sessions: Sessions;
 
   constructor(layout: PartitionLayout, features: Features) {
     this.#keys = new IdempotencyKeys(layout, features);
+    this.#sessions = new Sessions(features);
   }
 
   /** Returns the recorded answer, or evaluates the command and records its answer. */
@@ -76,7 +77,7 @@ export class Idempotency {
     state: State,
   ): RecordedAnswer | CairnError | NeedsFetch | null {
     return retry.by === 'session'
-      ? this.#sessions.recordOf(retry, group, state)
+      ? this.#sessions.recordOf(command, retry, group, state)
       : this.#keys.recordOf(command, retry, state);
   }
 

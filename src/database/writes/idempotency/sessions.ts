@@ -3,13 +3,15 @@ import { readUint53, writeUint53 } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { failpoint } from '../../../base/failpoints.js';
+import type { Features } from '../../../base/versions.js';
 import { errorToWire, wire } from '../../../encoding/codec/client-protocol.js';
 import type { Group } from '../../../replication/groups/group.js';
 import { RETRIES } from '../../../storage/lsm/row-key.js';
-import type { Command, Outcome, SessionCall } from '../../commands/command.js';
+import { hasOneKey, type Command, type Outcome, type SessionCall } from '../../commands/command.js';
 import { systemKey, type Key } from '../../commands/key.js';
 import { NOT_HERE, payloadOf, type NeedsFetch, type State } from '../../commands/state.js';
 import { answerBytes, answerNotKept, recordedAnswer, type RecordedAnswer } from './recorded-answer.js';
+import { firstWriteKeyOf } from './row-placement.js';
 import type { Evaluation } from '../step.js';
 
 /**
@@ -23,10 +25,12 @@ const MAX_ANSWER_BYTES = 64 << 10;
 const BATCH_ANSWER_SHARE = 1 / 4;
 const SEQUENCE_BYTES = 8;
 /** The keys of other rows begin with another letter. */
-const PREFIX = 's';
+const PREFIX = 's'.charCodeAt(0);
 const SLOT_BYTES = 2;
-/** How many slots are cached in memory, for all partitions together. */
-const MAX_KNOWN = 200_000;
+/** For all partitions together. That is enough for about 40,000 slots, and a full cache is emptied. */
+export const MAX_SESSION_CACHE_BYTES: number = 12 << 20;
+/** The heap that the cache needs for a client, for a client in a partition, for a key, and for an element of a list. */
+const CACHED_BYTES = { client: 420, known: 250, key: 280, element: 12 };
 
 /** The last sequence number of each of a client's slots, as a leader knows it in one term. */
 interface Known {
@@ -38,7 +42,7 @@ interface Client {
   readonly name: string;
   /** Indexed by partition. */
   readonly known: Known[];
-  /** The keys of its rows, by slot. Versions that were read from disk are looked up by identity. */
+  /** The keys of its rows, by slot, so that a write allocates and hashes no key. */
   readonly keys: Key[];
 }
 
@@ -53,22 +57,39 @@ interface Client {
  * The first attempt of a write that changes nothing leaves no row, as it may be evaluated again.
  * The answer to a later attempt is always recorded: the first one may still arrive, and must not
  * take effect after the client was told that it was refused.
+ *
+ * A slot's row also rejects the slot's earlier writes, whichever keys they have, so a split copies the row to every
+ * child. The first write of a slot has no earlier writes. If it has one key, it therefore gets a *first-write row*,
+ * which follows that key in a split. A patch with a run id has millions of slots that write once (run-slots.ts).
  */
 export class Sessions {
+  readonly #features: Features;
+  /** Has only the clients with a slot that has written twice. */
   readonly #clients = new Map<string, Client>();
   /** The client of the last call: each write asks for it several times. */
   #last: Client | null = null;
-  /** How many sequence numbers and keys are cached. */
-  #size = 0;
+  #cachedBytes = 0;
   readonly #sequenceBytes = new Uint8Array(SEQUENCE_BYTES);
 
+  constructor(features: Features) {
+    this.#features = features;
+  }
+
   /** Returns the recorded answer, or null for a write that is new. */
-  recordOf(call: SessionCall, group: Group, state: State): RecordedAnswer | CairnError | NeedsFetch | null {
+  recordOf(
+    command: Command,
+    call: SessionCall,
+    group: Group,
+    state: State,
+  ): RecordedAnswer | CairnError | NeedsFetch | null {
     if (bugPlanted('session-not-asked')) return null;
-    const client = this.#clientOf(call);
-    const last = sequencesOf(client, group)[call.slot];
+    const isFirst = call.sequence === 1;
+    const last = isFirst ? undefined : this.#sequencesOf(call, group)[call.slot];
     if (last !== undefined && last < call.sequence) return null;
-    const version = state.read(this.#keyOf(client, call.slot), RETRIES);
+    const slotKey = isFirst ? slotKeyOf(call) : this.#cachedKeyOf(call);
+    let version = state.read(slotKey, RETRIES);
+    if (version === null && isFirst && hasOneKey(command))
+      version = state.read(firstWriteKeyOf(command.key, slotKey), RETRIES);
     if (version === NOT_HERE) return 'needs-fetch';
     if (version === null) return null;
     const payload = payloadOf(version);
@@ -101,48 +122,71 @@ export class Sessions {
     const payload = answer.length === 0 ? this.#sequenceBytes : new Uint8Array(SEQUENCE_BYTES + answer.length);
     writeUint53(payload, 0, call.sequence);
     payload.set(answer, SEQUENCE_BYTES);
-    const client = this.#clientOf(call);
-    rows.put(RETRIES, this.#keyOf(client, call.slot), payload, state.retentionStart(revision) + RETENTION, '');
-    const sequences = sequencesOf(client, group);
-    if (sequences[call.slot] === undefined) this.#grows();
-    // This is also right if the entry is not appended after all: then the row is read once more.
-    sequences[call.slot] = call.sequence;
+    const key = call.sequence === 1 ? this.#firstKeyOf(command, call) : this.#remember(call, group);
+    rows.put(RETRIES, key, payload, state.retentionStart(revision) + RETENTION, '');
   }
 
-  #grows(): void {
-    if (++this.#size <= MAX_KNOWN) return;
-    this.#clients.clear();
-    this.#last = null;
-    this.#size = 0;
+  #firstKeyOf(command: Command, call: SessionCall): Key {
+    const followsKey = hasOneKey(command) && this.#features.has('first-write-rows');
+    return followsKey ? firstWriteKeyOf(command.key, slotKeyOf(call)) : slotKeyOf(call);
+  }
+
+  /** Returns the key of the slot's row. If the entry is not appended after all, that row is only read once more. */
+  #remember(call: SessionCall, group: Group): Key {
+    this.#setElement(this.#sequencesOf(call, group), call.slot, call.sequence);
+    return this.#cachedKeyOf(call);
   }
 
   #clientOf({ client: name }: SessionCall): Client {
+    if (this.#cachedBytes > MAX_SESSION_CACHE_BYTES) {
+      this.#clients.clear();
+      this.#last = null;
+      this.#cachedBytes = 0;
+    }
     if (this.#last?.name === name) return this.#last;
     let client = this.#clients.get(name);
-    if (client === undefined) this.#clients.set(name, (client = { name, known: [], keys: [] }));
+    if (client === undefined) {
+      this.#clients.set(name, (client = { name, known: [], keys: [] }));
+      this.#cachedBytes += CACHED_BYTES.client;
+    }
     this.#last = client;
     return client;
   }
 
-  #keyOf({ name, keys }: Client, slot: number): Key {
-    let key = keys[slot];
+  #sequencesOf(call: SessionCall, { partition, raft: { term } }: Group): number[] {
+    const { known } = this.#clientOf(call);
+    let before = known[partition];
+    if (before === undefined || (before.term !== term && !bugPlanted('session-term-ignored'))) {
+      this.#setElement(known, partition, (before = { term, sequences: [] }));
+      this.#cachedBytes += CACHED_BYTES.known;
+    }
+    return before.sequences;
+  }
+
+  #cachedKeyOf(call: SessionCall): Key {
+    const { keys } = this.#clientOf(call);
+    let key = keys[call.slot];
     if (key === undefined) {
-      this.#grows();
-      const bytes = Buffer.alloc(PREFIX.length + name.length + SLOT_BYTES);
-      bytes.write(PREFIX + name, 'latin1');
-      bytes.writeUInt16BE(slot, bytes.length - SLOT_BYTES);
-      keys[slot] = key = systemKey(bytes);
+      this.#setElement(keys, call.slot, (key = slotKeyOf(call)));
+      this.#cachedBytes += CACHED_BYTES.key;
     }
     return key;
   }
+
+  /** The gaps of a list count too, because V8 may allocate them. */
+  #setElement<T>(list: T[], index: number, element: T): void {
+    if (index >= list.length) this.#cachedBytes += (index + 1 - list.length) * CACHED_BYTES.element;
+    list[index] = element;
+  }
 }
 
-function sequencesOf({ known }: Client, { partition, raft: { term } }: Group): number[] {
-  let before = known[partition];
-  if (before === undefined || (before.term !== term && !bugPlanted('session-term-ignored'))) {
-    known[partition] = before = { term, sequences: [] };
-  }
-  return before.sequences;
+function slotKeyOf({ client, slot }: SessionCall): Key {
+  const bytes = new Uint8Array(1 + client.length + SLOT_BYTES);
+  bytes[0] = PREFIX;
+  for (let i = 0; i < client.length; i++) bytes[1 + i] = client.charCodeAt(i);
+  bytes[bytes.length - 2] = slot >>> 8;
+  bytes[bytes.length - 1] = slot & 0xff;
+  return systemKey(bytes);
 }
 
 const LOST_ANSWER = wire.Response.encode({

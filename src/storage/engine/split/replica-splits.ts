@@ -22,13 +22,9 @@ export class ReplicaSplits {
     this.#flush = flush;
   }
 
-  /** The approximate size of the replica's rows in tables, from this namespace on. */
-  replicaBytes(replicaId: number, namespace = 0): number {
-    return replicaBytes(
-      this.#versions.current,
-      replicaId,
-      makeRowKey(spaceOf(replicaId, namespace), new Uint8Array(0)),
-    );
+  /** The approximate size of the replica's rows in tables, from this key of this namespace on. */
+  replicaBytes(replicaId: number, namespace = 0, key: Uint8Array = new Uint8Array(0)): number {
+    return replicaBytes(this.#versions.current, replicaId, makeRowKey(spaceOf(replicaId, namespace), key));
   }
 
   /** Visits one version for each `strideBytes` of the replica's tables. Only one call may run at a time. */

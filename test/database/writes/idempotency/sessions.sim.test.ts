@@ -81,12 +81,12 @@ test('a leader does not trust what it knew of sessions when it led before', () =
     const [key] = world.keysOf(0, 1);
     const before = world.cluster.leaderOf(0)!;
     const other = world.nodes.find((node) => node !== before)!;
-    await world.store(key!, 'one', name(1));
+    await world.store(key!, 'one', name(2));
     await world.lead(0, other);
-    const second = await world.store(key!, 'two', name(2));
+    const second = await world.store(key!, 'two', name(3));
     await world.store(key!, 'three', name(1, false, 4));
     await world.lead(0, before);
-    assert.deepEqual(await world.store(key!, 'two', name(2, true)), second);
+    assert.deepEqual(await world.store(key!, 'two', name(3, true)), second);
     assert.equal(await world.show(key!), 'three');
     world.cluster.stopAll();
   }));
