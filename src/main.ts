@@ -184,6 +184,7 @@ export async function startNode(
       isDirectoryInPlace: () => lock.isInPlace,
       stopSignal,
       clientPort: () => clients?.clientPort ?? 0,
+      servedRequests: () => metrics.traffic.series,
       access: {
         isForced: !config.insecure && !isOpen && isReachable(config),
         createsAdministrator: adminPassword !== undefined,

@@ -1,7 +1,7 @@
 // The clients with which the threads of a plugin's process reach their node.
 
 import { readFileSync } from 'node:fs';
-import type { StartMessage } from '../src/base/plugin-messages.js';
+import { PLUGIN_CLIENT_NAME, type StartMessage } from '../src/base/plugin-messages.js';
 import { CairnClient, type ClientOptions, type Token } from '../src/client/index.js';
 import { readTokenFile } from '../src/platform/secrets/token-file.js';
 import { decodeAsciiFormat } from '../src/platform/disk/user-text.js';
@@ -18,8 +18,13 @@ class NodeClient extends CairnClient implements SharedClient {
 }
 
 /** The node forwards calls to their leaders, so a client needs one connection and one name to trust. */
-export function newClient({ name, endpoint, tls }: StartMessage, token: Token): SharedClient {
-  const options: ClientOptions<Token> = { endpoints: [endpoint], routing: false, clientName: `plugin ${name}`, token };
+export function newClient({ endpoint, tls }: StartMessage, token: Token): SharedClient {
+  const options: ClientOptions<Token> = {
+    endpoints: [endpoint],
+    routing: false,
+    clientName: PLUGIN_CLIENT_NAME,
+    token,
+  };
   if (tls === null) return new NodeClient(options);
   const { caFile, serverName } = tls;
   const reload = (): { ca: string } => ({ ca: decodeAsciiFormat(readFileSync(caFile), caFile) });

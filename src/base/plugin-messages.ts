@@ -3,6 +3,9 @@
 
 import type { TriggerJson } from './plugin-json.js';
 
+/** The clients of plugins send this name in their hello, by which the node tells their requests from those of users. */
+export const PLUGIN_CLIENT_NAME = 'cairn-plugin-runtime';
+
 export type ToPlugin = StartMessage | CallMessage | CancelMessage | HoldMessage | { type: 'ping' } | { type: 'stop' };
 
 export type FromPlugin = ReadyMessage | FailedMessage | AnswerMessage | PongMessage | LogMessage;

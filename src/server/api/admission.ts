@@ -47,6 +47,7 @@ export interface AdmittedRequest {
   readonly partition: number;
   /** Null without an audit log. */
   readonly audited: AuditedCall | null;
+  readonly isFromPlugin?: boolean;
 }
 
 /** A feature whose option is missing is turned off. */
@@ -144,6 +145,7 @@ export class Admission {
   ended(request: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
     const { series } = request;
     series.count(outcome, durationMs);
+    if (request.isFromPlugin !== true) series.hasUserRequests = true;
     if (this.#audit !== null) this.record(request, outcome, durationMs);
     if (durationMs < this.#slowRequests.thresholdMs) return;
     const { partition, requestId } = request;

@@ -3,7 +3,8 @@
 // because they keep calling the node as their member (rule lost-disk-founds-no-cluster).
 //
 // So the node listens for such a call before it creates anything. Peers may also be down or slow, so a later call still
-// stops the node, unless its new cluster is in use by then.
+// stops the node, unless its new cluster is in use by then. Writes that the node or its plugins make by themselves do
+// not count as use.
 
 import { CairnError } from '../../base/errors.js';
 import { LOWEST_VERSION } from '../../base/versions.js';
@@ -22,6 +23,7 @@ import { DEFAULT_PEER_LIMITS } from '../../replication/peers/limits.js';
 import { ThrottledWarnings } from '../../replication/peers/throttled-warnings.js';
 import { BACKUP_PLAN } from '../../streams/backup/plan.js';
 import { FEED_DEFINITIONS } from '../../streams/feeds/definition.js';
+import type { RequestSeries } from '../observability/request-metrics.js';
 import type { LocalNode } from './local-node.js';
 import type { NodeOptions } from './node-options.js';
 
@@ -32,6 +34,11 @@ const LOCAL_BACKOFF_MS = 200;
 const LISTENED_BACKOFFS = 1.5;
 /** Writes do not make a younger cluster one that is in use. A peer may first try other addresses of the node. */
 const MIN_USE_MS = 10_000;
+/** These requests of the class `other` change nothing. The remaining ones may, such as a call of a plugin. */
+const PASSIVE_LABELS: ReadonlySet<string> = new Set([
+  ...['hello', 'ping', 'cluster_map', 'rights', 'login', 'watch', 'other'],
+  ...['status', 'member_list', 'alarm', 'election_observe'],
+]);
 const GUIDE = 'docs/operate/disasters.md#the-first-node-has-lost-its-disk';
 
 /** Nodes with loopback addresses call each other often, so that a first start on a laptop listens only briefly. */
@@ -71,15 +78,19 @@ export function watchForFormerPeers(
   { membership, settings }: { readonly membership: Membership; readonly settings: Settings },
   isNew: boolean,
 ): (caller: PeerHello) => void {
-  const { clock, logger, peerPort, onFatal } = options;
+  const { clock, logger, peerPort, onFatal, servedRequests } = options;
   const warnings = new ThrottledWarnings({ warn: (fields, text) => logger.error(fields, text) }, clock);
   const startedMs = clock.monotonicMs();
   const firstIndexes = host.groups.map(({ raft }) => raft.lastIndex);
   return (caller) => {
     const { map } = membership;
     const hasGrown = map !== null && map.nodes.length + map.removed.length > 1;
-    const hasWritten = host.groups.some(({ raft }, i) => raft.lastIndex > firstIndexes[i]!) || isConfigured(settings);
-    const isInUse = !isNew || hasGrown || (hasWritten && clock.monotonicMs() - startedMs >= MIN_USE_MS);
+    const hasEntries = host.groups.some(({ raft }, i) => raft.lastIndex > firstIndexes[i]!);
+    const hasWritten = hasEntries || settings.current(SCHEMA_SET) !== null || isConfigured(settings);
+    // A mirror copies the writes that users have made at its source.
+    const isByUsers =
+      Boolean(identity.mirror) || isConfigured(settings) || (servedRequests?.().some(mayBeUserWrite) ?? true);
+    const isInUse = !isNew || hasGrown || (hasWritten && isByUsers && clock.monotonicMs() - startedMs >= MIN_USE_MS);
     if (!isInUse && peerPort !== 0) {
       const writes = hasWritten && !identity.mirror ? 'save the writes that only this node has acknowledged, ' : '';
       onFatal(noteLoss(options, caller, `${writes}empty ${options.dataDir}, `));
@@ -90,10 +101,14 @@ export function watchForFormerPeers(
   };
 }
 
-/** The first administrator does not count, because the options may create that user at each first start. */
+function mayBeUserWrite({ hasUserRequests, traffic, label }: RequestSeries): boolean {
+  return hasUserRequests && (traffic === 'write' || (traffic === 'other' && !PASSIVE_LABELS.has(label)));
+}
+
+/** Only operators change these settings. The first administrator does not count, as the options may create that user. */
 function isConfigured(settings: Settings): boolean {
   const hasUsers = (settings.current(AUTH_CONFIG)?.users.length ?? 0) > 1;
-  const names = [SCHEMA_SET.name, FEED_DEFINITIONS.name, BACKUP_PLAN.name];
+  const names = [FEED_DEFINITIONS.name, BACKUP_PLAN.name];
   return (
     hasUsers || settings.all.some(({ definition, current }) => names.includes(definition.name) && current !== null)
   );

@@ -20,6 +20,7 @@ import type { FeedTuning } from '../../streams/feeds/tuning.js';
 import type { MirrorFrom } from '../../streams/mirror/link.js';
 import type { BootstrapOptions } from './claim-identity.js';
 import type { LocalNode, LocalNodeOptions } from './local-node.js';
+import type { RequestSeries } from '../observability/request-metrics.js';
 
 export interface NodeOptions
   extends
@@ -40,6 +41,8 @@ export interface NodeOptions
   readonly stopSignal?: AbortSignal | undefined;
   /** Returns the port of the binary protocol, or 0 until that port is open. */
   readonly clientPort: () => number;
+  /** Returns the requests that the ports have served. If it is absent, every write counts as the write of a user. */
+  readonly servedRequests?: () => readonly RequestSeries[];
   readonly maxValueBytes: number;
   /** The memory for the requests and responses of all ports. */
   readonly memoryBudgetBytes?: number;

@@ -17,6 +17,7 @@ import type { Allowance } from '../../../database/access/rate-limits.js';
 import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError, errorOrThrow, SlowClientError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
+import { PLUGIN_CLIENT_NAME } from '../../../base/plugin-messages.js';
 import {
   maxGetAnswerFrameBytes,
   writeAbsentAnswerFrame,
@@ -348,6 +349,7 @@ export class ClientConnection implements Session {
       if (host.draining) throw shuttingDown();
       this.#state = 'open';
       this.#helloId = request.id;
+      this.#underWay.isFromPlugin = hello.clientName === PLUGIN_CLIENT_NAME;
       this.#splitter.maxFrameBytes = host.limits.maxFrameBytes;
       this.answer({ id: request.id, hello: response });
     } catch (error) {

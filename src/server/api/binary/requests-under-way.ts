@@ -40,6 +40,10 @@ export class BinaryCall implements AdmittedRequest {
     return this.#connection.address;
   }
 
+  get isFromPlugin(): boolean {
+    return this.#connection.isFromPlugin;
+  }
+
   get audited(): AuditedCall | null {
     return this.#names && { what: this.series.label, names: this.#names, user: this.#connection.user };
   }
@@ -63,6 +67,7 @@ export class RequestsUnderWay {
   #memoryGets = 0;
   /** Who sends the requests; null while authentication is off. */
   user: string | null = null;
+  isFromPlugin = false;
   /** The client's address without its port. */
   readonly address: string;
 
