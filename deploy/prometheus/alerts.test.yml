@@ -300,7 +300,7 @@ tests:
           - { labels: '{alertname="CairnBinaryErrors",instance="sum"}', value: 1 }
           - { labels: '{alertname="CairnEtcdErrors",instance="streams"}', value: 1 }
 
-  # Copies that stay missing fire an alert, and so does the earliest token of a cluster 14 days before its expiry.
+  # Copies that stay missing fire an alert, and so does the earliest token of a cluster that expires soon.
   - interval: 1m
     input_series:
       - { series: 'cairn_missing_copies{instance="drained"}', values: '1x20' }
@@ -308,9 +308,14 @@ tests:
       - { series: 'cairn_token_expiry_timestamp_seconds{instance="a1",cluster_id="soon"}', values: '1200000x20' }
       - { series: 'cairn_token_expiry_timestamp_seconds{instance="a2",cluster_id="soon"}', values: '7000000x20' }
       - { series: 'cairn_token_expiry_timestamp_seconds{instance="b1",cluster_id="later"}', values: '1220000x20' }
+      - { series: 'cairn_token_expiry_timestamp_seconds{instance="c1",cluster_id="rotated"}', values: '86400x20' }
+      - { series: 'cairn_tokens_expiring{instance="c1",cluster_id="rotated"}', values: '0x20' }
+      - { series: 'cairn_token_expiry_timestamp_seconds{instance="d1",cluster_id="missed"}', values: '3600x20' }
+      - { series: 'cairn_tokens_expiring{instance="d1",cluster_id="missed"}', values: '1x20' }
     promql_expr_test:
       - expr: count by (alertname, instance, cluster_id) (count_over_time(ALERTS{alertstate="firing"}[20m]))
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="CairnRedundancyLost",instance="drained"}', value: 1 }
           - { labels: '{alertname="CairnTokenExpiresSoon",cluster_id="soon"}', value: 1 }
+          - { labels: '{alertname="CairnTokenExpiresSoon",cluster_id="missed"}', value: 1 }

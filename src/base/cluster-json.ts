@@ -54,7 +54,7 @@ export interface NodeEntry {
   readonly hasFixedCount?: boolean;
   /** Present while splits are automatic, and the cluster has too few partitions for more nodes. */
   readonly splitSpace?: SplitSpace;
-  /** The earliest expiry among the tokens in use on this node, if it is within 14 days. */
+  /** The earliest expiry among the tokens that are in use on this node and expire soon. */
   readonly tokenExpiresAt?: string;
   readonly httpLibrary?: string;
   readonly dataDir?: string;

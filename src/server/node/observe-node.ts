@@ -120,14 +120,18 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   observeProcess(metrics, { service: node.service, clock, startedAtMs, diskSpace });
 }
 
-/** The gauge names no token, because the right `metrics` does not allow seeing users and their tokens. */
+/** The gauges name no token, because the right `metrics` does not allow seeing users and their tokens. */
 function observeTokens(metrics: Metrics, { access, identity }: Node): void {
+  const labels = { cluster_id: identity.clusterId };
   const help = "The earliest expiry among the programs' tokens in use on this node, if any, in seconds since 1970";
   metrics.gauge('cairn_token_expiry_timestamp_seconds', help, ['cluster_id'], () => {
-    const labels = { cluster_id: identity.clusterId };
-    const [first] = access.known.tokensInUse.expiring(Infinity);
+    const first = access.known.tokensInUse.earliest();
     return first === undefined ? [] : [{ labels, value: Math.floor(first.expiresAtMs / 1000) }];
   });
+  const soon = 'The tokens in use on this node that expire within 14 days, and within a sixth of their lifetime';
+  metrics.gauge('cairn_tokens_expiring', soon, ['cluster_id'], () => [
+    { labels, value: access.known.tokensInUse.expiring().length },
+  ]);
 }
 
 function observeClockOffset(metrics: Metrics, { engine, revisionClock, settings }: Node): void {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clusterFindings } from '../../../src/cli/commands/admin/doctor-cluster.js';
+import { DAY_MS } from '../../../src/database/access/auth-config.js';
 import { runCli } from '../../cli/run-cli.js';
 import { GuardedNode } from '../../server/node/guarded-node.js';
 
@@ -16,10 +17,13 @@ test('the metrics, the status and doctor show when a token in use expires, but n
     (await runCli(['cluster', 'status', '--management', management], '', { CAIRN_TOKEN: token })).out,
     JSON.stringify(await clusterFindings({ management, token, timeoutMs: 30_000 })),
   ];
-  const warning = /^cairn_token_expiry|token ?expires/im;
+  const warning = /^cairn_tokens_expiring.* 1$|token ?expires/im;
   await node.admin('PUT', 'users/webshop', { roles: ['admin'] });
-  const made = await node.admin('POST', 'tokens', { user: 'webshop', ttl: '3d' });
-  const { id, expiresAt, token: used } = made as Record<'id' | 'expiresAt' | 'token', string>;
+  const { access } = node.running.current;
+  const [id, expiresAtMs] = ['t-of-90-days', Date.now() + 3 * DAY_MS];
+  const listed = { id, user: 'webshop', note: '', createdAtMs: expiresAtMs - 90 * DAY_MS, expiresAtMs };
+  await access.change('', { what: 'token', token: listed });
+  const [expiresAt, used] = [new Date(expiresAtMs).toISOString(), access.known.tokenFor('webshop', id, expiresAtMs)];
   for (const text of await signs()) assert.doesNotMatch(text, warning);
   await get('/metrics', used);
   for (const text of await signs()) {
@@ -28,5 +32,7 @@ test('the metrics, the status and doctor show when a token in use expires, but n
     assert.doesNotMatch(text, new RegExp(`webshop|${id}`));
   }
   await node.admin('DELETE', `tokens/${id}`);
+  for (const text of await signs()) assert.doesNotMatch(text, warning);
+  await get('/metrics', (await node.admin('POST', 'tokens', { user: 'webshop', ttl: '3d' }))['token'] as string);
   for (const text of await signs()) assert.doesNotMatch(text, warning);
 });

@@ -8,9 +8,9 @@ import { startApi } from '../../server/api/http/every-route.js';
 import { runCli } from '../../cli/run-cli.js';
 import { peopledAccess, type MemoryAccess } from './memory-access.js';
 
-function create(access: MemoryAccess, id: string, days: number): Identity {
+function create(access: MemoryAccess, id: string, days: number, note = ''): Identity {
   const expiresAtMs = access.now + days * DAY_MS;
-  access.apply({ what: 'token', token: { id, user: 'ann', note: '', createdAtMs: access.now, expiresAtMs } });
+  access.apply({ what: 'token', token: { id, user: 'ann', note, createdAtMs: access.now, expiresAtMs } });
   return access.known.identify(access.known.tokenFor('ann', id, expiresAtMs));
 }
 
@@ -39,21 +39,69 @@ test('a token in use is reported during its last 14 days, but neither an abandon
   assert.deepEqual(expiring(access), []);
 });
 
-test('a token is reported until its revocation, although its user has a newer token', () => {
+test('a token is reported until its revocation, although its user has newer tokens that do not replace it', () => {
   const access = peopledAccess();
   const old = create(access, 't-old', 10);
   old.refusal();
-  create(access, 't-new', 90).refusal();
-  pass(access, 1 / 24);
+  create(access, 't-undeployed', 90);
+  create(access, 't-other', 90, 'another program').refusal();
+  pass(access, 9);
   assert.deepEqual(expiring(access), ['t-old']);
   access.apply({ what: 'no-token', id: 't-old', nowMs: access.now, expiresAtMs: access.now });
   assert.deepEqual(expiring(access), []);
   assert.match(old.refusal()!.message, /revoked/);
 });
 
+test('a short-lived token is reported only during the last sixth of its lifetime', () => {
+  const access = peopledAccess();
+  create(access, 't-1', 6).refusal();
+  pass(access, 4.9);
+  assert.deepEqual(expiring(access), []);
+  pass(access, 0.2);
+  assert.deepEqual(expiring(access), ['t-1']);
+});
+
+test('a token that is rotated in time is never reported, even without its revocation', () => {
+  const access = peopledAccess();
+  for (let day = 0; day < 10; day++) {
+    const token = create(access, `t-${day}`, 1.25);
+    for (let hour = 0; hour < 24; hour++) {
+      token.refusal();
+      assert.deepEqual(expiring(access), []);
+      pass(access, 1 / 24);
+    }
+  }
+});
+
+test('the warning ends minutes after a new token has taken over, and returns if the old token is used again', () => {
+  const access = peopledAccess();
+  const old = create(access, 't-old', 90);
+  pass(access, 80);
+  old.refusal();
+  create(access, 't-new', 90).refusal();
+  assert.deepEqual(expiring(access), ['t-old']);
+  pass(access, 6 / 1440);
+  assert.deepEqual(expiring(access), []);
+  assert.equal(access.known.tokensInUse.earliest()?.id, 't-new');
+  old.refusal();
+  assert.deepEqual(expiring(access), ['t-old']);
+});
+
+test('the token of a nightly job is reported between its runs, although another program uses a newer token', () => {
+  const access = peopledAccess();
+  const nightly = create(access, 't-nightly', 90);
+  pass(access, 70);
+  create(access, 't-other', 90).refusal();
+  pass(access, 10);
+  nightly.refusal();
+  pass(access, 0.9);
+  assert.deepEqual(expiring(access), ['t-nightly']);
+});
+
 test('the log names an expiring token once a day', () => {
   const access = peopledAccess();
-  create(access, 't-1', 10).refusal();
+  create(access, 't-1', 30).refusal();
+  pass(access, 26);
   const lines: object[] = [];
   let fire = (): void => undefined;
   const setTimer = (_: number, callback: () => void) => ((fire = callback), { cancel: () => undefined });
@@ -63,7 +111,7 @@ test('the log names an expiring token once a day', () => {
     fire();
     pass(access, 0.5);
   }
-  const line = { tokenId: 't-1', user: 'ann', expiresAt: '2026-01-11T00:00:00.000Z' };
+  const line = { tokenId: 't-1', user: 'ann', expiresAt: '2026-01-31T00:00:00.000Z' };
   assert.deepEqual(lines, [line, line]);
 });
 
@@ -77,7 +125,7 @@ test('an expired token is reported as expired after it has left the list', () =>
 
 test('`token list` marks expired tokens, and those whose signing key was replaced', async (t) => {
   const access = peopledAccess();
-  create(access, 't-1', 10).refusal();
+  create(access, 't-1', 1.1).refusal();
   access.apply({ what: 'key', key: access.access.newKey(), isOnly: true });
   create(access, 't-2', 1);
   create(access, 't-3', 10);

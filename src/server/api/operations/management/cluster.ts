@@ -96,7 +96,10 @@ const clusterNode = object(
     startedAt: time,
     hasFixedCount,
     splitSpace,
-    tokenExpiresAt: { ...time, description: 'the earliest expiry of a token in use on this node, if within 14 days' },
+    tokenExpiresAt: {
+      ...time,
+      description: 'the earliest expiry of a token that is in use on this node and expires soon',
+    },
     integrity: integritySchema,
     clockOffsetMs: {
       ...integer,
