@@ -141,7 +141,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} reports that data lacks {{ $value }} of its copies. The next failure or restart of a node may stop reads and writes. Run `cairn cluster status`.'
+          summary: '{{ $labels.instance }} reports that data lacks {{ $value }} of its copies. The next failure or restart of a node may stop reads and writes. Run `cairn cluster status`. If the cluster is meant to be smaller, run `cairn cluster accept-copies`.'
 
       # A node that is cut off takes all other zones for lost, so the median of the nodes counts.
       - alert: CairnZoneDown

@@ -117,7 +117,9 @@ export interface Redundancy {
   readonly replicationFactor: number;
   /** The copies of the partition that has the fewest. */
   readonly copies: number;
-  /** How far `copies` is below the replication factor. It is 0 in a cluster that has never had a second node. */
+  /** Present while an operator accepts fewer copies than the replication factor. */
+  readonly acceptedCopies?: number;
+  /** How far `copies` is below `acceptedCopies`, or else the replication factor. 0 if there never was a second node. */
   readonly missingCopies: number;
 }
 

@@ -70,3 +70,14 @@ test('a drain that costs a copy asks at a terminal, and is reported without fail
   await until('n1 has caught up', async () => (await fetch(`http://${addressOf(cluster)}/readyz?caughtUp`)).ok);
   await until('n3 is ready', () => cluster.isReady('n3'));
 });
+
+test('the advice to accept a smaller cluster ends the warnings', async (t) => {
+  const cluster = await DeployedCluster.start(t, temporaryDirectory(t));
+  await cairn(cluster, 'node remove n2 n3');
+  await untilMissing(cluster, 2);
+  const [, advice] = /run `cairn (cluster accept-copies 1)`/.exec(await cairn(cluster, 'cluster status'))!;
+  assert.deepEqual(JSON.parse(await cairn(cluster, `${advice} -o json`)), { copies: 1 });
+  await untilMissing(cluster, 0);
+  assert.doesNotMatch(await cairn(cluster, 'cluster status'), /Data has/);
+  assert.doesNotMatch(await cairn(cluster, `doctor --data-dir ${temporaryDirectory(t)}`), /Data has/);
+});

@@ -157,6 +157,7 @@ export const COMMAND_ROWS: Rows<RealTrial> = {
   'cairn node weight': fenced(sentOnce('node weight n2 2'), 'management.changeNode'),
   'cairn node lead': fenced(sentOnce('node lead 0 n2'), 'management.setLeader'),
   'cairn node remove': fenced(sentOnce('node remove n2'), 'management.removeNode'),
+  'cairn cluster accept-copies': fenced(sentOnce('cluster accept-copies 1'), 'management.acceptCopies'),
   'cairn cluster leader-zone': fenced(sentOnce('cluster leader-zone east'), 'management.setLeaderZone'),
   'cairn cluster split': fenced(sentOnce('cluster split --partitions 4 --yes'), 'management.beginSplit'),
   'cairn cluster split (cancel)': fenced(sentOnce('cluster split --cancel'), 'management.cancelSplit'),

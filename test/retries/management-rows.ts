@@ -42,6 +42,7 @@ export const MANAGEMENT_ROWS: Rows<RealTrial> = {
     removeNode: ['peer MEMBERSHIP (removal)'],
     setLeader: ['peer MEMBERSHIP (lead)'],
     setLeaderZone: ['peer MEMBERSHIP (leader zone)'],
+    acceptCopies: ['peer SETTING'],
     upgradeCluster: ['peer UPGRADE'],
     beginSplit: ['peer SPLIT (split)'],
     cancelSplit: ['peer SPLIT (cancel)'],

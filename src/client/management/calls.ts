@@ -86,6 +86,10 @@ export function setLeaderZone(zone: string | null): Call {
   return call('PUT', '/cluster/leader-zone', { zone });
 }
 
+export function acceptCopies(copies: number): Call<{ copies: number }> {
+  return call('PUT', '/cluster/accepted-copies', { copies });
+}
+
 export function putSetting(name: string, document: unknown): Call {
   return call('PUT', `/settings/${encodeURIComponent(name)}`, { document });
 }

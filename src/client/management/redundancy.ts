@@ -6,11 +6,12 @@ import type { NodeProblem } from './node-problems.js';
 /** Null if no copy is missing, or if the nodes run a release that does not report their redundancy. */
 export function redundancyProblem(redundancy: Redundancy | undefined): Omit<NodeProblem, 'kind'> | null {
   if (redundancy === undefined || redundancy.missingCopies === 0) return null;
-  const { copies, replicationFactor } = redundancy;
+  const { copies, replicationFactor, acceptedCopies: wanted = replicationFactor } = redundancy;
   const remedy =
-    `Start, add or undrain nodes until ${replicationFactor} are active, and wait for the data to move. ` +
-    '`cairn node list` shows the drained nodes.';
-  return { summary: `Data has ${copiesText(copies, replicationFactor)}`, advice: `${nextFailure(copies)} ${remedy}` };
+    `Start, add or undrain nodes until ${wanted} are active, and wait for the data to move. ` +
+    '`cairn node list` shows the drained nodes. ' +
+    `If the cluster is meant to be smaller, run \`cairn cluster accept-copies ${Math.max(1, copies)}\`.`;
+  return { summary: `Data has ${copiesText(copies, wanted)}`, advice: `${nextFailure(copies)} ${remedy}` };
 }
 
 /** Says what remains after the nodes `ids` are drained or removed. A cluster always keeps its last active node. */

@@ -75,7 +75,7 @@ export function observeLeases(metrics: Metrics, lessor: Pick<Lessor, 'count' | '
 export function observeMoves(metrics: Metrics, membership: Pick<Membership, 'ledMoves' | 'redundancy'>): void {
   metrics.gaugeOf(
     'cairn_missing_copies',
-    'The replication factor minus the copies of the partition that has the fewest; 0 if there never was a second node',
+    'The replication factor or the accepted copies, minus the copies of the worst partition; 0 if there never was a peer',
     () => membership.redundancy?.missingCopies ?? 0,
   );
   metrics.gauge(

@@ -165,6 +165,11 @@ test('the advice on an upgrade names the next step', () => {
   assert.equal(advice(6, { n1: 6, n2: 6 }, ['n3']), null);
 });
 
+test('missing copies are compared with the accepted copies', () => {
+  const redundancy = { replicationFactor: 3, acceptedCopies: 2, copies: 1, missingCopies: 1 };
+  assert.equal(healthOf({ ...clusterState(views({})), redundancy }).sentence, 'Data has only 1 copy instead of 2');
+});
+
 test('missing copies are a warning, although all nodes serve', () => {
   const redundancy = { replicationFactor: 3, copies: 2, missingCopies: 1 };
   const health = healthOf({ ...clusterState(views({})), redundancy });

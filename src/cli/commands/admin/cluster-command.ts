@@ -3,6 +3,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import { partitionsHave } from '../../../client/management/split-text.js';
 import type { ManagementOptions } from '../../connect/call-management.js';
 import { fetchOverview } from './cluster/fetch-status.js';
+import { defineAcceptCopies } from './cluster/accept-copies.js';
 import { defineLeaderZone } from './cluster/leader-zone.js';
 import { renderOverview, renderRaw } from './cluster/render.js';
 import { defineSplit } from './cluster/split.js';
@@ -72,6 +73,7 @@ Examples:
     )
     .action(runStatus.bind(null, terminal));
   addOutputOption(addAccessOptions(status), 'table');
+  defineAcceptCopies(cluster, terminal);
   defineLeaderZone(cluster, terminal);
   defineSplit(cluster, terminal);
   defineUpgrade(cluster, terminal);

@@ -66,6 +66,8 @@ export interface ClusterMap {
   readonly plannedSplit?: SplitPlan | undefined;
   /** The highest number of nodes for which the partition count has sufficed. Only more nodes count as growth. */
   readonly balancedNodes?: number | undefined;
+  /** Read it with `acceptedCopiesOf`. It needs no cluster version, because it affects only warnings. */
+  readonly acceptedCopies?: number;
 }
 
 const NODE_STATES: readonly NodeState[] = ['active', 'draining', 'leaving', 'lost'];
@@ -95,6 +97,15 @@ export function versionOf(map: ClusterMap): number {
 
 export function nodeOf(map: ClusterMap, nodeId: string): MapNode | undefined {
   return map.nodes.find((node) => node.nodeId === nodeId);
+}
+
+/** The number of copies that an operator has accepted. It ends as soon as more nodes than that hold data. */
+export function acceptedCopiesOf(map: ClusterMap): number | undefined {
+  return holderCount(map) <= (map.acceptedCopies ?? 0) ? map.acceptedCopies : undefined;
+}
+
+function holderCount({ nodes }: ClusterMap): number {
+  return nodes.filter(({ state }) => state === 'active' || state === 'lost').length;
 }
 
 /** A removed data directory can never rejoin. Its node can rejoin with an empty directory. */
@@ -181,6 +192,20 @@ export function withLeaderZone(map: ClusterMap, zone: string | null): ClusterMap
   return { ...map, epoch: map.epoch + 1, leaderZone: zone };
 }
 
+/** Accepts fewer copies than the replication factor. The replication factor itself withdraws the acceptance. */
+export function withAcceptedCopies(map: ClusterMap, copies: number, replicationFactor: number): ClusterMap | null {
+  if (!Number.isInteger(copies) || copies < 1 || copies > replicationFactor) {
+    throw new CairnError('invalid_request', `expected from 1 to ${replicationFactor} copies, found ${copies}`);
+  }
+  const { acceptedCopies = replicationFactor, ...rest } = map;
+  const isFewer = copies < replicationFactor;
+  if (isFewer && holderCount(map) > copies) {
+    throw refusal(`${holderCount(map)} nodes are meant to hold data, not ${copies}; remove or drain the others first`);
+  }
+  if (copies === acceptedCopies) return null;
+  return { ...rest, epoch: map.epoch + 1, ...(isFewer && { acceptedCopies: copies }) };
+}
+
 export function withWeight(map: ClusterMap, nodeId: string, weight: number): ClusterMap | null {
   if (!Number.isInteger(weight) || weight < 1 || weight > MAX_WEIGHT) {
     throw new CairnError('invalid_request', `expected a weight from 1 to ${MAX_WEIGHT}, found ${weight}`);
@@ -261,10 +286,18 @@ function changedNode(map: ClusterMap, nodeId: string, fields: Partial<MapNode>):
   );
 }
 
-/** Unsets the leader zone if it has no node left. */
-function changed({ leaderZone, ...map }: ClusterMap, nodes: readonly MapNode[]): ClusterMap {
+/** Unsets the leader zone if it has no node left. Drops an acceptance that has ended, so that it never applies again. */
+function changed(before: ClusterMap, nodes: readonly MapNode[]): ClusterMap {
+  const { leaderZone, acceptedCopies: _, ...map } = before;
+  const acceptedCopies = acceptedCopiesOf(before);
   const stays = leaderZone !== undefined && nodes.some(({ zone }) => zone === leaderZone);
-  return { ...map, epoch: map.epoch + 1, nodes: sorted(nodes), ...(stays && { leaderZone }) };
+  return {
+    ...map,
+    epoch: map.epoch + 1,
+    nodes: sorted(nodes),
+    ...(stays && { leaderZone }),
+    ...(acceptedCopies && { acceptedCopies }),
+  };
 }
 
 function sorted(nodes: readonly MapNode[]): MapNode[] {

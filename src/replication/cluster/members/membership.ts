@@ -19,6 +19,7 @@ import {
   changesMap,
   mustKnow,
   nodeOf,
+  withAcceptedCopies,
   withLeaderZone,
   withNode,
   withState,
@@ -161,6 +162,14 @@ export class Membership {
     // A leader of an older release would reject the request as malformed.
     if (request.kind === 'leader-zone') requireFeature(this.#options.version, 'zones', 'a leader zone');
     return (await this.#endpoint.callLeader(request)) as ClusterResponse;
+  }
+
+  /** Changes the map by compare-and-swap, which a leader of an earlier release also serves. */
+  acceptCopies(copies: number): Promise<void> {
+    return this.#options.map.update((map) => {
+      if (map === null) throw noMapYet();
+      return withAcceptedCopies(map, copies, this.#options.replicationFactor);
+    });
   }
 
   /**

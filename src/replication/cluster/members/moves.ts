@@ -1,6 +1,6 @@
 import type { NodeMoves, Redundancy } from '../../../base/cluster-json.js';
 import type { LedPartition } from '../../../encoding/codec/report-protocol.js';
-import type { ClusterMap } from './cluster-map.js';
+import { acceptedCopiesOf, type ClusterMap } from './cluster-map.js';
 import { wantedVoters, type DesiredPlacement } from './desired-placement.js';
 
 /** Where a group's replicas are. */
@@ -45,12 +45,13 @@ export function movesOf(goals: readonly DesiredPlacement[], placements: readonly
  * is assumed to have reached its goal.
  */
 export function redundancyOf(
-  { nodes, removed }: ClusterMap,
+  map: ClusterMap,
   replicationFactor: number,
   goals: readonly DesiredPlacement[],
   placements: readonly (Placement | null)[],
   dead: readonly string[] = [],
 ): Redundancy {
+  const { nodes, removed } = map;
   const lost = nodes.filter(({ state }) => state === 'lost').map(({ nodeId }) => nodeId);
   const counts = goals.map((goal, partition) => {
     const placement = placements[partition];
@@ -60,7 +61,10 @@ export function redundancyOf(
   });
   const copies = Math.min(...counts);
   const hasGrown = nodes.length + removed.length > 1;
-  return { replicationFactor, copies, missingCopies: hasGrown ? replicationFactor - copies : 0 };
+  const acceptedCopies = acceptedCopiesOf(map);
+  // The goals may still be those of an earlier map with more nodes.
+  const missingCopies = hasGrown ? Math.max(0, (acceptedCopies ?? replicationFactor) - copies) : 0;
+  return { replicationFactor, copies, missingCopies, ...(acceptedCopies && { acceptedCopies }) };
 }
 
 export interface Move {

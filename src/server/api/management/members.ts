@@ -4,7 +4,7 @@ import { addressText } from '../../../replication/cluster/members/members.js';
 import type { Membership } from '../../../replication/cluster/members/membership.js';
 
 /** The part of `Membership` that the management port uses. */
-export type Members = Pick<Membership, 'request' | 'lead' | 'map' | 'moves' | 'redundancy' | 'zones'>;
+export type Members = Pick<Membership, 'request' | 'lead' | 'acceptCopies' | 'map' | 'moves' | 'redundancy' | 'zones'>;
 
 const NOTHING: NodeMoves = { toCome: 0, toGo: 0 };
 

@@ -26,7 +26,7 @@ test('commands, flags, choices, files and contexts are completed from the comman
   const HOME = await homeOf(t);
   for (const [line, expected] of Object.entries({
     cl: 'words cluster',
-    'cluster ': 'words status leader-zone split upgrade help',
+    'cluster ': 'words status accept-copies leader-zone split upgrade help',
     'cluster status --pa': 'words --partitions',
     'get a -o ': 'words json table raw',
     'get "a b" --output=t': 'words table',

@@ -98,6 +98,7 @@ export async function startApi(
       zones: null,
       request: () => change('request'),
       lead: () => change('lead'),
+      acceptCopies: () => change('copies'),
     },
     compact: () => change('compact'),
     settings: { restore: () => change('setting') },

@@ -25,6 +25,7 @@ async function start(t: TestContext, first: ClusterMap, options: Partial<Managem
       return { clusterId: '', partitions: 64, replicationFactor: 3, map };
     },
     lead: () => assert.fail('no partition is named'),
+    acceptCopies: () => assert.fail('no copies are named'),
   };
   const { port } = await startMemoryManagement(t, { ...options, members });
   return async (body, headers = {}) => {

@@ -46,6 +46,7 @@ async function startFixture(t: TestContext): Promise<Fixture> {
         return Promise.reject(new CairnError('node_not_found', 'there is no n9'));
       return Promise.resolve({ clusterId: '', partitions: 64, replicationFactor: 3, map });
     },
+    acceptCopies: () => assert.fail('no copies are named'),
     lead(partition, nodeId) {
       led.push([partition, nodeId]);
       if (nodeId === 'n9') return Promise.reject(new CairnError('leadership_refused', 'n9 has no vote'));

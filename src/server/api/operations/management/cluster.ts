@@ -166,11 +166,21 @@ const memberStatus = member({
   toCome: { ...integer, description: 'the number of replicas that still have to move to this node' },
   toGo: { ...integer, description: 'the number of replicas that still have to move away from this node' },
 });
-const redundancy = object({
-  replicationFactor: integer,
-  copies: { ...integer, description: 'the number of copies of the partition that has the fewest' },
-  missingCopies: { ...integer, description: 'replicationFactor minus copies; 0 if there never was a second node' },
-});
+const redundancy = object(
+  {
+    replicationFactor: integer,
+    copies: { ...integer, description: 'the number of copies of the partition that has the fewest' },
+    acceptedCopies: {
+      ...integer,
+      description: 'present while an operator accepts fewer copies than replicationFactor',
+    },
+    missingCopies: {
+      ...integer,
+      description: 'acceptedCopies or replicationFactor, minus copies; 0 if there never was a second node',
+    },
+  },
+  ['replicationFactor', 'copies', 'missingCopies'],
+);
 
 const loss = object({
   partitions: integer,
@@ -441,6 +451,22 @@ export const CLUSTER = managementOperation(
     body: { schema: object({ zone: zoneOrNull }), maxBytes: MAX_BODY_BYTES },
     answer: setLeaderZone,
   }),
+  jsonRoute({
+    right: 'admin',
+    method: 'put',
+    path: `${PATH}/accepted-copies`,
+    operationId: 'acceptCopies',
+    summary: 'Accept fewer copies than the replication factor',
+    description: 'Only copies below this number count as missing, until more nodes hold data. No data moves.',
+    responses: {
+      200: described('the number is stored', object({ copies: integer })),
+      400: problem('invalid_request, invalid_json'),
+      409: problem('membership_refused: more nodes are meant to hold data; remove or drain them first'),
+      503: MEMBER_PROBLEMS[503],
+    },
+    body: { schema: object({ copies: { type: 'integer', minimum: 1 } }), maxBytes: MAX_BODY_BYTES },
+    answer: acceptCopies,
+  }),
 );
 
 export function ownStatus({ service, members, splits, accessCalls }: ManagementCalls): ClusterStatus {
@@ -467,6 +493,13 @@ async function changeLeader({ argument, members: body }: JsonCall, { members }: 
     throw invalidRequest(`expected the number of a partition, found "${argument.slice(0, 100)}"`);
   const partition = Number(argument);
   return { partition, leader: (await members.lead(partition, node)).leader };
+}
+
+async function acceptCopies({ members: body }: JsonCall, { members }: ManagementCalls): Promise<object> {
+  const copies = body.value('copies');
+  if (typeof copies !== 'number') throw body.wrong('copies', 'a number');
+  await members.acceptCopies(copies);
+  return { copies };
 }
 
 function memberListOf({ map }: ClusterResponse): object {
