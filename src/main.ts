@@ -59,6 +59,7 @@ import { startPageReaderThread } from './platform/threads/page-reader-thread.js'
 import { PiscinaExecutor } from './platform/threads/piscina-executor.js';
 import { NodePluginProcesses } from './platform/plugins/plugin-process.js';
 import { probeHandles } from './platform/network/plain-sockets.js';
+import { sendQueueBytes } from './platform/network/send-queues.js';
 import { readPasswordFile } from './platform/secrets/password-file.js';
 import { readNodeKeys } from './platform/secrets/read-keys.js';
 import { NodeSinks } from './platform/sinks/node-sinks.js';
@@ -324,7 +325,7 @@ async function openClientPorts(
     ...options,
     gate,
     cluster: [...config.cluster, ...config.discover],
-    network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors }),
+    network: new NodeNetwork({ ...tls?.ofClientPort(), descriptors, sendQueueBytes }),
     dataHttp: httpServer.make(httpOptions),
     managementHttp: new NodeHttp({ ...httpOptions, isUrgent: true }),
     etcd: await etcdPortOf(config, tls, descriptors),

@@ -1,9 +1,13 @@
 import { performance } from 'node:perf_hooks';
-import { parentPort, workerData } from 'node:worker_threads';
+import { parentPort } from 'node:worker_threads';
 import { assert } from '../src/base/assert.js';
+import { descriptorLimit } from '../src/platform/disk/descriptor-reserve.js';
 import { ReaderThreadDisk } from '../src/platform/disk/node-disk.js';
 import type { PageMessage } from '../src/storage/engine/pages/page-protocol.js';
 import { PageReader } from '../src/storage/engine/pages/page-reader.js';
+
+/** Under a low limit, four threads then take at most a sixteenth of the descriptors. */
+const DESCRIPTOR_SHARE = 1 / 64;
 
 const port = parentPort;
 assert(port !== null, 'workers/page-reader.ts runs in a worker thread');
@@ -11,7 +15,7 @@ const reader = new PageReader(
   new ReaderThreadDisk(),
   () => performance.now(),
   (page) => port.postMessage(page, page === null ? [] : [page.buffer]),
-  workerData as number,
+  Math.ceil(DESCRIPTOR_SHARE * descriptorLimit()),
 );
 port.on('message', (message: PageMessage | null) => {
   if (message !== null) return reader.handle(message);

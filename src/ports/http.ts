@@ -130,7 +130,7 @@ export interface HttpResponse {
   tryEnd(body: string | Uint8Array, totalBytes: number): [boolean, boolean];
   getWriteOffset(): number;
   /** See `Connection.sendQueueBytes`. Only the built-in server has this method. */
-  sendQueueBytes?(): number;
+  sendQueueBytes?(): number | null;
   /** Ends without body, and adds no Content-Length. */
   endWithoutBody(): HttpResponse;
   /** 4 bytes for IPv4, 16 for IPv6. Takes 0.6 us. */

@@ -407,8 +407,10 @@ export class MemoryBudget {
   #check(share: MemoryShare, transfer: Transfer): void {
     // A client whose writes complete between two checks needs no sample.
     if (transfer.checks++ === 0 && transfer.queuedBytes === 0) return;
-    const queuedBytes = share.socket?.sendQueueBytes?.() ?? 0;
-    if (queuedBytes === 0) return;
+    const queuedBytes = share.socket?.sendQueueBytes === undefined ? 0 : share.socket.sendQueueBytes();
+    // Without a sample, a slow reader would look stalled, so this check does not count.
+    if (queuedBytes === null) transfer.checks--;
+    if (queuedBytes === null || queuedBytes === 0) return;
     // A full queue also grows only after the client has read.
     if (transfer.queuedBytes > 0) this.progressed(share, Math.abs(queuedBytes - transfer.queuedBytes));
     transfer.queuedBytes = queuedBytes;

@@ -56,9 +56,10 @@ export interface Connection extends Certified {
    */
   write(bytes: Uint8Array, isComplete?: boolean): void;
   /**
-   * The bytes that the system has taken, and that the other end has not acknowledged. 0 if the system does not tell.
+   * The bytes that the system has taken, and that the other end has not acknowledged, in a recent sample. 0 if the
+   * system does not tell. Null if the first sample is still being taken.
    */
-  sendQueueBytes?(): number;
+  sendQueueBytes?(): number | null;
   /**
    * Counts `bytes` of a client's requests. Returns true if clients have used up their time in this loop turn. The owner
    * then executes no further request until `proceed` is called.

@@ -131,6 +131,19 @@ test('a client that empties the send queue of its socket is not evicted, althoug
   assert.deepEqual([1.05 * MIB, 0.8 * MIB, 0].map(isEvicted), [false, true, true]);
 });
 
+test('a client is not evicted before the first sample of its send queue', () => {
+  const { clock, budget, inside } = exhausted();
+  let queuedBytes: number | null = null;
+  inside.socket = { sendQueueBytes: () => queuedBytes };
+  inside.awaitClient(() => undefined);
+  inside.resize(16 * MIB);
+  clock.advance(2 * STALLED_AFTER_MS, 2);
+  assert.equal(budget.evictions, 0);
+  queuedBytes = MIB;
+  clock.advance(2 * STALLED_AFTER_MS, 2);
+  assert.equal(budget.evictions, 1);
+});
+
 test('a long pause of the node evicts no client', () => {
   const { clock, budget, inside } = exhausted();
   inside.awaitClient(() => undefined);

@@ -11,7 +11,8 @@
  * If the spare descriptors are used up too, and the store keeps failing to open files, the node
  * closes connections of clients.
  */
-import { closeSync, existsSync, openSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
+import { readdir, readFile, stat } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { devNull } from 'node:os';
 import type { Logger } from '../../base/logger.js';
@@ -69,6 +70,7 @@ export class DescriptorReserve {
   /** Since the shortage began. */
   #polls = 0;
   #starvedReviews = 0;
+  #isReviewing = false;
   /** The last review found no free descriptor, so no port can accept a connection. */
   #isExhausted = false;
   #timer: NodeJS.Timeout | null = null;
@@ -130,7 +132,7 @@ export class DescriptorReserve {
   }
 
   #poll(): void {
-    if (this.#isShort && ++this.#polls % POLLS_PER_COUNT === 0) this.#reviewShortage();
+    if (this.#isShort && ++this.#polls % POLLS_PER_COUNT === 0 && !this.#isReviewing) void this.#reviewShortage();
     this.#probe();
     this.#limitPorts();
   }
@@ -165,8 +167,10 @@ export class DescriptorReserve {
     this.#warn(SHORTAGE);
   }
 
-  #reviewShortage(): void {
-    const free = this.#countFree();
+  async #reviewShortage(): Promise<void> {
+    this.#isReviewing = true;
+    const free = await this.#countFree();
+    if (this.#timer === null) return;
     this.#isExhausted = free <= 0;
     // The margin expires, because the store alone may leave less than the margin free.
     this.#isShort = free <= this.#spareCount * (this.#polls <= MARGIN_POLLS ? 1.25 : 1);
@@ -176,27 +180,32 @@ export class DescriptorReserve {
       this.#logger.info({ limit: this.#limit }, 'enough file descriptors are free again: new connections are accepted');
     }
     this.#starvedReviews = takeFailedOpens() > 0 ? this.#starvedReviews + 1 : 0;
-    if (this.#starvedReviews >= MAX_STARVED_REVIEWS) this.#closeConnections();
+    if (this.#starvedReviews >= MAX_STARVED_REVIEWS) await this.#closeConnections();
+    this.#isReviewing = false;
+    this.#probe();
+    this.#limitPorts();
   }
 
   /** Nobody knows the size of an ungated port, so it comes after the crowded ports and before the others. */
-  #closeConnections(): void {
+  async #closeConnections(): Promise<void> {
     this.#warn('almost no file descriptors are left: connections of clients are closed');
-    const countMissing = (): number => Math.ceil(FREED_SHARE * this.#spareCount) - this.#countFree();
-    const shrinkTo = (minSize: number): void => {
+    const countMissing = async (): Promise<number> =>
+      Math.ceil(FREED_SHARE * this.#spareCount) - (await this.#countFree());
+    const shrinkTo = async (minSize: number): Promise<void> => {
       for (const port of this.#clientPorts.toSorted((a, b) => b.size - a.size))
-        port.closeNewest(Math.min(countMissing(), port.size - minSize));
+        port.closeNewest(Math.min(await countMissing(), port.size - minSize));
     };
-    shrinkTo(this.#spareCount);
-    if (countMissing() > 0) for (const port of this.#ungated) port.closeConnections();
-    shrinkTo(this.#growthOf('clients'));
+    await shrinkTo(this.#spareCount);
+    if ((await countMissing()) > 0) for (const port of this.#ungated) port.closeConnections();
+    await shrinkTo(this.#growthOf('clients'));
   }
 
-  #countFree(): number {
+  async #countFree(): Promise<number> {
+    if (this.#limit === Infinity) return Infinity;
     try {
       // The operator may have changed the limit with prlimit.
-      this.#limit = descriptorLimit();
-      return this.#limit === Infinity ? Infinity : this.#limit - openDescriptors();
+      if (process.platform === 'linux') this.#limit = limitIn(await readFile(LIMITS_FILE, 'latin1'));
+      return this.#limit - (await openDescriptors());
     } catch {
       // Reading these numbers takes a descriptor too.
       return 0;
@@ -234,18 +243,19 @@ let reportedLimit: number | undefined;
  * when it starts. Infinity in a chroot without /proc, where the open ones can't be counted either.
  */
 export function descriptorLimit(): number {
-  if (process.platform === 'linux') {
-    const limits = existsSync(LIMITS_FILE) ? readFileSync(LIMITS_FILE, 'latin1') : '';
-    return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity);
-  }
+  if (process.platform === 'linux') return limitIn(existsSync(LIMITS_FILE) ? readFileSync(LIMITS_FILE, 'latin1') : '');
   // A report is slow once there are connections.
   type Report = { userLimits?: { open_files?: { soft: number | 'unlimited' } } };
   reportedLimit ??= Number((process.report.getReport() as Report).userLimits?.open_files?.soft) || Infinity;
   return reportedLimit;
 }
 
-function openDescriptors(): number {
-  if (process.platform !== 'linux') return readdirSync('/dev/fd').length;
+function limitIn(limitsText: string): number {
+  return Number(/^Max open files +(\d+)/m.exec(limitsText)?.[1] ?? Infinity);
+}
+
+async function openDescriptors(): Promise<number> {
+  if (process.platform !== 'linux') return (await readdir('/dev/fd')).length;
   // From Linux 6.2 on, the size of the folder is that number.
-  return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length;
+  return (await stat('/proc/self/fd')).size || (await readdir('/proc/self/fd')).length;
 }

@@ -106,7 +106,7 @@ export class NodeHttpConnection implements ResponseConnection {
     this.#stalledMs = 0;
   }
 
-  sendQueueBytes(): number {
+  sendQueueBytes(): number | null {
     return sendQueueBytes(this.#socket);
   }
 

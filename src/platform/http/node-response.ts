@@ -16,7 +16,7 @@ export interface ResponseConnection {
   readonly output: SocketOutput;
   readonly address: string;
   restartTimeout(): void;
-  sendQueueBytes(): number;
+  sendQueueBytes(): number | null;
   /** Pauses or resumes the socket, as the state of the request requires. */
   throttle(): void;
   /** The output has the last byte of the response. */
@@ -127,7 +127,7 @@ export class NodeResponse implements HttpResponse {
     return this.#offset;
   }
 
-  sendQueueBytes(): number {
+  sendQueueBytes(): number | null {
     return this.#connection.sendQueueBytes();
   }
 

@@ -7,7 +7,6 @@ import { certified } from './certificates.js';
 import type { DescriptorReserve, PortUsers } from '../disk/descriptor-reserve.js';
 import { clientInput } from './input-scheduler.js';
 import { continueOutput } from './output-budget.js';
-import { sendQueueBytes } from './send-queues.js';
 import { SocketReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, writeAtOnce } from './plain-sockets.js';
 import { tlsReasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.js';
@@ -28,6 +27,8 @@ export interface NodeNetworkOptions {
   readonly descriptors?: DescriptorReserve;
   /** Who connects. Default: clients, whose connections are closed if descriptors run out. */
   readonly users?: PortUsers;
+  /** Samples the send queues of accepted connections. The client must not import that code, which starts a thread. */
+  readonly sendQueueBytes?: (socket: net.Socket) => number | null;
   /** Default: connections are not encrypted. */
   readonly tls?: NetworkTls;
 }
@@ -74,7 +75,7 @@ export class NodeNetwork implements Network {
     const { tls } = this.#options;
     if (tls === undefined) await probeHandles();
     const accept = (socket: net.Socket, reader?: SocketReader): void =>
-      onConnection(new NodeConnection(socket, this.#writes, reader));
+      onConnection(new NodeConnection(socket, this.#writes, reader, this.#options.sendQueueBytes));
     const admits = this.#options.descriptors?.gate(this.#options.users);
     const secure = tls === undefined ? null : secureServer(tls, accept);
     const begin = (accepted: net.Socket): void => {
@@ -231,6 +232,7 @@ class NodeConnection implements Connection {
   readonly #socket: net.Socket;
   readonly #descriptor: number;
   readonly #writes: WriteCollector;
+  readonly #sendQueueBytes: NodeNetworkOptions['sendQueueBytes'];
   readonly #chunks: Uint8Array[] = [];
   #chunkBytes = 0;
   #isEnding = false;
@@ -239,8 +241,14 @@ class NodeConnection implements Connection {
   #error: NetworkError | undefined;
 
   /** A socket that does not use the `reader` emits 'data'. */
-  constructor(socket: net.Socket, writes: WriteCollector, reader?: SocketReader) {
+  constructor(
+    socket: net.Socket,
+    writes: WriteCollector,
+    reader?: SocketReader,
+    sendQueueBytes?: NodeNetworkOptions['sendQueueBytes'],
+  ) {
     this.#socket = socket;
+    this.#sendQueueBytes = sendQueueBytes;
     this.#descriptor = descriptorOf(socket);
     this.#writes = writes;
     this.peer = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`;
@@ -272,8 +280,8 @@ class NodeConnection implements Connection {
     if (this.#chunks.push(bytes) === 1) this.#writes.add(this);
   }
 
-  sendQueueBytes(): number {
-    return sendQueueBytes(this.#socket);
+  sendQueueBytes(): number | null {
+    return this.#sendQueueBytes === undefined ? 0 : this.#sendQueueBytes(this.#socket);
   }
 
   tryHold(bytes: number, proceed: () => void): boolean {

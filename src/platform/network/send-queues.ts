@@ -2,56 +2,51 @@
 // client that reads steadily looks like a client that has stopped. The length of the socket's send queue shows the
 // difference. Node.js has no call for that length, so it is read from the kernel's tables of sockets.
 //
-// Such a table comes in reads of 4 KiB, and each asynchronous read would wait for a turn of a busy event loop. The
-// reads are therefore synchronous. They need no disk, and happen only before a client may be disconnected.
+// These tables list all sockets of the machine, and come in reads of 4 KiB. Synchronous reads would block the event
+// loop, and each asynchronous read would wait for one of its turns. So a thread (workers/send-queues.ts) takes the
+// samples. The thread runs only while a client may be disconnected.
 
-import { readFileSync } from 'node:fs';
-import { isIPv4, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
+import { Worker } from 'node:worker_threads';
+import { SMALL_HEAP } from '../threads/worker-heap.js';
 
-/** Captures the local port, the remote port and the send queue, which are hexadecimal. */
-const TABLE_ROW = /^ *\d+: \w+:(\w{4}) \w+:(\w{4}) \w\w (?!0{8})(\w{8}):/gm;
-/** All sockets that are checked together share one sample. */
-const MIN_SAMPLE_AGE_MS = 100;
-/** With very many sockets, a sample is used for longer, so that sampling takes at most this share of the time. */
-const MAX_TIME_SHARE = 1 / 10;
+const ENTRY = new URL('../../../bundle/workers/send-queues.js', import.meta.url);
+/** The thread ends when nobody has asked for this long. */
+const IDLE_MS = 5000;
 
-/** By the path of the table. */
-const samples = new Map<string, { readonly queues: ReadonlyMap<number, number>; readonly untilMs: number }>();
+/** The bytes in the send queues that are not empty. A key has the local and the remote port, as in `7101 53412`. */
+export type SendQueues = ReadonlyMap<string, number>;
 
-/** Returns the bytes that the other end has not acknowledged, or 0 if the system does not tell. */
-export function sendQueueBytes({ localAddress = '', localPort = 0, remotePort = 0 }: Socket): number {
-  // The systemd unit hides /proc/net, but not the folder of the process.
-  const path = isIPv4(localAddress) ? '/proc/self/net/tcp' : '/proc/self/net/tcp6';
-  const nowMs = performance.now();
-  if (nowMs >= (samples.get(path)?.untilMs ?? 0)) {
-    const queues = queuesIn(readTable(path));
-    samples.set(path, {
-      queues,
-      untilMs: nowMs + Math.max(MIN_SAMPLE_AGE_MS, (performance.now() - nowMs) / MAX_TIME_SHARE),
-    });
-  }
-  return samples.get(path)!.queues.get(portPair(localPort, remotePort)) ?? 0;
+/** The last sample, or null until the thread has taken its first one. */
+let queues: SendQueues | null = null;
+/** Null while no thread runs. */
+let idleTimer: NodeJS.Timeout | null = null;
+
+/** See `Connection.sendQueueBytes`. */
+export function sendQueueBytes({ localPort, remotePort }: Socket): number | null {
+  if (process.platform !== 'linux') return 0;
+  idleTimer = idleTimer?.refresh() ?? startSampling();
+  return queues && (queues.get(`${localPort} ${remotePort}`) ?? 0);
 }
 
-function readTable(path: string): string {
+/** Returns the timer that ends the sampling. */
+function startSampling(): NodeJS.Timeout {
+  const thread = startThread();
+  // Without a thread, all queues count as empty, so that stalled clients are still disconnected.
+  queues = thread === null ? new Map() : null;
+  thread?.on('message', (sample: SendQueues) => (queues = sample)).on('error', () => (queues = new Map()));
+  thread?.unref();
+  return setTimeout(() => {
+    idleTimer = null;
+    thread?.removeAllListeners('message').postMessage('stop');
+  }, IDLE_MS).unref();
+}
+
+function startThread(): Worker | null {
   try {
-    return readFileSync(path, 'latin1');
+    return new Worker(ENTRY, { name: 'cairn-send-queues', resourceLimits: SMALL_HEAP });
   } catch {
-    // Only Linux has these tables, and a sandbox may hide them.
-    return '';
+    // The process is at its limit of threads.
+    return null;
   }
-}
-
-/** Clients on different hosts may have the same port. Their queues are added, so both get credit for any progress. */
-function queuesIn(table: string): ReadonlyMap<number, number> {
-  const queues = new Map<number, number>();
-  for (const [, local, remote, bytes] of table.matchAll(TABLE_ROW)) {
-    const pair = portPair(Number.parseInt(local!, 16), Number.parseInt(remote!, 16));
-    queues.set(pair, (queues.get(pair) ?? 0) + Number.parseInt(bytes!, 16));
-  }
-  return queues;
-}
-
-function portPair(localPort: number, remotePort: number): number {
-  return localPort * 0x1_0000 + remotePort;
 }

@@ -1,17 +1,13 @@
 import { Worker } from 'node:worker_threads';
 import type { MessageThread, ThreadListener } from '../../ports/message-thread.js';
 import type { Page, PageMessage } from '../../storage/engine/pages/page-protocol.js';
-import { descriptorLimit } from '../disk/descriptor-reserve.js';
 import { SMALL_HEAP } from './worker-heap.js';
 
 const ENTRY = new URL('../../../bundle/workers/page-reader.js', import.meta.url);
-/** Under a low limit, four threads then take at most a sixteenth of the descriptors. */
-const DESCRIPTOR_SHARE = 1 / 64;
 
 /** Starts workers/page-reader.ts. The thread keeps the process alive until it is stopped. */
 export function startPageReaderThread(listener: ThreadListener<Page | null>): MessageThread<PageMessage> {
-  const maxOpenFiles = Math.ceil(DESCRIPTOR_SHARE * descriptorLimit());
-  const worker = new Worker(ENTRY, { name: 'cairn-page-reader', resourceLimits: SMALL_HEAP, workerData: maxOpenFiles });
+  const worker = new Worker(ENTRY, { name: 'cairn-page-reader', resourceLimits: SMALL_HEAP });
   worker.on('message', (page: Page | null) => listener.onReply(page));
   let failure: Error | null = null;
   worker.on('error', (error: Error) => (failure = error));

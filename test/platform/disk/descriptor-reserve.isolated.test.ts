@@ -11,12 +11,20 @@ function failWith(code: string): never {
   throw Object.assign(new Error(code), { code });
 }
 
+/** Advances the time by single polls, and lets each of them finish its review. */
+async function pass(t: TestContext, durationMs: number): Promise<void> {
+  for (let passedMs = 0; passedMs < durationMs; passedMs += 250) {
+    t.mock.timers.tick(250);
+    await new Promise(setImmediate);
+  }
+}
+
 const skip = process.platform !== 'linux';
 
-test('without /proc a reserve starts, and a shortage ends', { skip }, (t) => {
+test('without /proc a reserve starts, and a shortage ends', { skip }, async (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] });
   t.mock.method(fs, 'existsSync', () => false);
-  for (const name of ['readFileSync', 'statSync'] as const) t.mock.method(fs, name, () => failWith('ENOENT'));
+  t.mock.method(fs, 'readFileSync', () => failWith('ENOENT'));
   const open = t.mock.method(fs, 'openSync');
   open.mock.mockImplementationOnce(() => failWith('EMFILE'));
   syncBuiltinESMExports();
@@ -25,7 +33,7 @@ test('without /proc a reserve starts, and a shortage ends', { skip }, (t) => {
     const told: boolean[] = [];
     reserve.watch({ pause: (isPaused) => void told.push(isPaused), closeConnections: () => undefined });
     reserve.start();
-    t.mock.timers.tick(1000);
+    await pass(t, 1000);
     reserve.close();
     assert.deepEqual([told[0], told.at(-1)], [true, false]);
   } finally {
@@ -50,7 +58,8 @@ class LimitedProcess {
   constructor(t: TestContext, hasUngatedPort = true) {
     t.mock.timers.enable({ apis: ['setInterval'] });
     t.mock.method(fs, 'readFileSync', () => `Max open files ${LIMIT}`);
-    t.mock.method(fs, 'statSync', () => ({ size: LIMIT - this.free }));
+    t.mock.method(fs.promises, 'readFile', async () => `Max open files ${LIMIT}`);
+    t.mock.method(fs.promises, 'stat', async () => ({ size: LIMIT - this.free }));
     t.mock.method(fs, 'openSync', () => (this.free > 0 ? this.#spare++ : failWith('EMFILE')));
     t.mock.method(fs, 'closeSync', () => this.#spare--);
     syncBuiltinESMExports();
@@ -86,10 +95,10 @@ class LimitedProcess {
 }
 
 /** The store fails to open a file in each of these seconds. */
-function starve(t: TestContext, seconds: number): void {
+async function starve(t: TestContext, seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second++) {
     countFailedOpen();
-    t.mock.timers.tick(1000);
+    await pass(t, 1000);
   }
 }
 
@@ -100,16 +109,16 @@ function countOpen(sockets: readonly Socket[]): number {
 test(
   'a growing store takes descriptors from the newest clients of a crowded port, and none from peers',
   { skip },
-  (t) => {
+  async (t) => {
     const node = new LimitedProcess(t);
     node.ungatedConnections = 10;
     const [peers, few, crowd] = [node.connect('peers', 40), node.connect('clients', 10), node.connect('clients', 164)];
-    t.mock.timers.tick(1000);
+    await pass(t, 1000);
     assert.match(node.reserve.problem!, /find who opens so many connections/);
     assert.equal(countOpen(crowd), 164);
     for (let round = 0; round < 5; round++) {
       node.tables += node.free;
-      starve(t, 2);
+      await starve(t, 2);
       assert.equal(node.free, Math.ceil(Math.floor((LIMIT - node.tables) / 8) / 2));
     }
     assert.deepEqual([countOpen(peers), countOpen(few), node.ungatedConnections], [40, 10, 10]);
@@ -118,56 +127,60 @@ test(
   },
 );
 
-test('an ungated port loses its connections before a port with few clients does', { skip }, (t) => {
+test('an ungated port loses its connections before a port with few clients does', { skip }, async (t) => {
   const node = new LimitedProcess(t);
   const few = node.connect('clients', 10);
   node.ungatedConnections = node.free;
-  t.mock.timers.tick(1000);
+  await pass(t, 1000);
   node.tables += node.free;
-  starve(t, 2);
+  await starve(t, 2);
   assert.deepEqual([countOpen(few), node.ungatedConnections], [10, 0]);
-  t.mock.timers.tick(1000);
+  await pass(t, 1000);
   assert.equal(node.reserve.problem, null);
 });
 
-test('a growing store leaves an ungated port open until hardly any descriptor is free', { skip }, (t) => {
+test('a growing store leaves an ungated port open until hardly any descriptor is free', { skip }, async (t) => {
   const node = new LimitedProcess(t);
   node.ungatedConnections = 20;
   while (node.tables + node.ungatedConnections < LIMIT - 9) {
     node.tables++;
-    t.mock.timers.tick(250);
+    await pass(t, 250);
     assert.deepEqual([node.reserve.problem, node.isUngatedPaused], [null, false], `${node.tables} tables`);
   }
 });
 
-test('a shortage ends with its connections, although the store leaves less than the margin free', { skip }, (t) => {
-  const node = new LimitedProcess(t);
-  node.tables = LIMIT - 9;
-  node.ungatedConnections = 1;
-  t.mock.timers.tick(10_000);
-  assert.match(node.reserve.problem!, /table files use most descriptors: raise the limit/);
-  node.ungatedConnections = 0;
-  t.mock.timers.tick(1000);
-  assert.deepEqual([node.reserve.problem, node.isUngatedPaused], [null, false]);
-});
+test(
+  'a shortage ends with its connections, although the store leaves less than the margin free',
+  { skip },
+  async (t) => {
+    const node = new LimitedProcess(t);
+    node.tables = LIMIT - 9;
+    node.ungatedConnections = 1;
+    await pass(t, 10_000);
+    assert.match(node.reserve.problem!, /table files use most descriptors: raise the limit/);
+    node.ungatedConnections = 0;
+    await pass(t, 1000);
+    assert.deepEqual([node.reserve.problem, node.isUngatedPaused], [null, false]);
+  },
+);
 
-test('no connection is closed unless the store fails to open files in consecutive reviews', { skip }, (t) => {
+test('no connection is closed unless the store fails to open files in consecutive reviews', { skip }, async (t) => {
   const node = new LimitedProcess(t);
   node.ungatedConnections = node.free;
-  t.mock.timers.tick(1000);
+  await pass(t, 1000);
   node.tables += node.free;
   for (let round = 0; round < 3; round++) {
-    starve(t, 1);
-    t.mock.timers.tick(1000);
+    await starve(t, 1);
+    await pass(t, 1000);
   }
   assert.equal(node.ungatedConnections, 224);
 });
 
-test('a shortage is a problem only while a port refuses clients, or no descriptor is free', { skip }, (t) => {
+test('a shortage is a problem only while a port refuses clients, or no descriptor is free', { skip }, async (t) => {
   const node = new LimitedProcess(t, false);
   node.tables = LIMIT - 8;
   const admits = node.reserve.gate();
-  t.mock.timers.tick(1000);
+  await pass(t, 1000);
   assert.deepEqual([node.warnings.length, node.reserve.problem], [1, null]);
   const sockets = Array.from({ length: 4 }, () => new Socket()).filter(admits);
   assert.equal(node.reserve.problem, null, 'a new connection would replace a silent connection');
@@ -176,6 +189,6 @@ test('a shortage is a problem only while a port refuses clients, or no descripto
   sockets.at(-1)!.emit('close');
   assert.equal(node.reserve.problem, null);
   node.tables += node.free;
-  t.mock.timers.tick(1000);
+  await pass(t, 1000);
   assert.notEqual(node.reserve.problem, null);
 });

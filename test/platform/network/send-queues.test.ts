@@ -15,7 +15,8 @@ test('the send queue of a socket has bytes until the other end reads them', { sk
   const [[reader]] = (await Promise.all([once(server, 'connection'), once(sender, 'connect')])) as [[net.Socket], []];
   t.after(() => [sender.destroy(), reader.destroy(), server.close()]);
   sender.write(Buffer.alloc(32 << 20));
-  await until('the queue has bytes', () => sendQueueBytes(sender) > 0);
+  assert.equal(sendQueueBytes(sender), null, 'the caller does not wait for the first sample');
+  await until('the queue has bytes', () => (sendQueueBytes(sender) ?? 0) > 0);
   assert.equal(sendQueueBytes(reader), 0);
   reader.resume();
   await once(sender, 'drain');

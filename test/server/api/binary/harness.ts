@@ -15,6 +15,7 @@ import { FrameSplitter } from '../../../../src/encoding/codec/frame.js';
 import { MAX_MEMORY_WAIT_MS, type MemoryBudget } from '../../../../src/ports/memory-budget.js';
 import { NodeClock } from '../../../../src/platform/node-clock.js';
 import { NodeNetwork } from '../../../../src/platform/network/node-network.js';
+import { sendQueueBytes } from '../../../../src/platform/network/send-queues.js';
 import type { Clock, Timer } from '../../../../src/ports/clock.js';
 import type { TcpLimits } from '../../../../src/server/api/binary/limits.js';
 import { Metrics } from '../../../../src/server/observability/metrics.js';
@@ -56,7 +57,9 @@ export interface Running {
 }
 
 /** The time until an eviction depends on how many bytes the kernel took before the client stalled. */
-export function advanceUntilEviction(clock: ManualClock, memory: MemoryBudget): void {
+export async function advanceUntilEviction(clock: ManualClock, memory: MemoryBudget): Promise<void> {
+  // The first sample of the send queues takes real time.
+  while (sendQueueBytes(new net.Socket()) === null) await new Promise(setImmediate);
   for (let ms = 100; memory.evictions === 0; ms += 100) {
     assert.ok(ms < MAX_MEMORY_WAIT_MS, 'no client was evicted before the waiting requests time out');
     clock.advance(100);

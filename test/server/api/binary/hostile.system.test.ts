@@ -280,7 +280,7 @@ test('Rule memory-is-budgeted: large reads wait until a client that reads nothin
   client.send({ id: 6, multiGet: { keys: [bytes('small')] } });
   assert.equal((await client.next())!.id, 6);
   await until('the large reads wait', () => memory.queues.response.length === 12);
-  advanceUntilEviction(clock, memory);
+  await advanceUntilEviction(clock, memory);
   assert.deepEqual(new Set((await client.take(3)).map(({ body }) => body)), new Set(['multiGet', 'get', 'rangePage']));
   await until('all shares are released', () => server.connectionCount === 1 && memory.usedBytes === 0);
 });

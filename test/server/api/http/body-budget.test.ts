@@ -149,7 +149,7 @@ for (const server of ['auto', 'node'] as const) {
     ];
     await until('all reads wait', () => memory.queues.response.length === reads.length);
     assert.equal((await fixture.fetch('/api/v1/kv/range?prefix=k&keysOnly=true')).status, 200);
-    advanceUntilEviction(clock, memory);
+    await advanceUntilEviction(clock, memory);
     assert.deepEqual(await Promise.all(reads), [1, 1, 4, 15, 15, 15]);
     assert.equal(memory.evictions, 1);
     other.release();
