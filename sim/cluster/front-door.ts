@@ -135,7 +135,7 @@ export class FrontDoor implements ClientCalls {
     const { running, pass } = this.#options;
     const { service, access } = running.node;
     const { known } = access;
-    if (!known.isRequired) return service;
+    if (!known.isRequired) return known.stranger.over(service);
     const { user, login } = pass;
     const identity = login === null && user !== '' ? known.ofUser(user) : known.identify(login?.token ?? '');
     const refusal = identity.refusal();

@@ -21,6 +21,7 @@ import {
   signToken,
   type Ed25519Keys,
 } from './jwt.js';
+import { Stranger } from './stranger.js';
 import { TokensInUse } from './tokens-in-use.js';
 import type { VerifyingKey } from '../../encoding/codec/jwks.js';
 
@@ -49,6 +50,10 @@ export class Authenticator implements IdentitySource {
   /** On a mirror, returns the time of its source, by which tokens expire there too. Otherwise null. */
   sourceNowMs: () => number | null = () => null;
   readonly tokensInUse: TokensInUse = new TokensInUse(this);
+  readonly stranger: Stranger = new Stranger(
+    () => this.strangerRefusal(),
+    (watch) => this.follow(watch),
+  );
   readonly #options: AuthenticatorOptions;
   #set: AuthConfig | null = null;
   #keys: readonly Ed25519Keys[] = [];

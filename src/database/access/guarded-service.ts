@@ -1,10 +1,17 @@
+// A request may wait long after it was admitted: for its client, for memory, for a leader or for a lock. Its rights
+// must still hold when it is served (rule rights-have-bounded-staleness).
+//
+// So handlers reach data only through these classes, for anonymous clients too, and each call checks the current rights.
+// A read is checked again when it has its result, which covers every wait within the service. A write cannot be taken
+// back, so it carries its `sender`, whose rights are checked again after each wait.
+
 import { CairnError } from '../../base/errors.js';
 import { prefixRange, type KeyRange } from '../../base/key-ranges.js';
 import type { Principal } from '../../base/principal.js';
 import type { VersionView, StoredVersion } from '../../encoding/codec/versions.js';
-import { specOf } from '../commands/command-table.js';
-import type { Command, Done } from '../commands/command.js';
+import type { Command, Done, Sender } from '../commands/command.js';
 import type { Key } from '../commands/key.js';
+import { isReadOnly, TXN_SPEC } from '../commands/txn.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
 import { firstProblem } from '../commands/write-limits.js';
 import type { QueryOptions } from '../queries/query-options.js';
@@ -29,9 +36,10 @@ export interface FollowedWatch {
   readonly refusal: () => CairnError | null;
 }
 
-/** The rights of one user, as `Identity` provides them. */
-export interface UserRights {
-  readonly principal: Principal;
+/** The rights of one client: an `Identity` or a `Stranger`. */
+export interface UserRights extends Sender {
+  /** Undefined for an anonymous client. */
+  readonly principal: Principal | undefined;
   keyRefusal(right: 'read' | 'write', bytes: Uint8Array, start?: number, length?: number): CairnError | null;
   rangeRefusal(right: 'read' | 'write', range: KeyRange): CairnError | null;
   clusterRefusal(right: 'admin'): CairnError | null;
@@ -56,31 +64,46 @@ export class GuardedCalls<S extends KeyCalls> implements KeyCalls {
     return this.service.partitionCount;
   }
 
-  async get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
-    this.#mustRead(key.bytes);
-    return this.service.get(key, { user: this.identity.principal, ...options });
+  get(key: Key, options: ReadOptions): Promise<StoredVersion | null> {
+    const refusal = (): CairnError | null => this.identity.keyRefusal('read', key.bytes);
+    return guardedRead(refusal, () => this.service.get(key, this.withUser(options)));
   }
 
-  async versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
-    this.#mustRead(key.bytes);
-    return this.service.versions(key, { user: this.identity.principal, ...options });
+  versions(key: Key, options: VersionsOptions): Promise<VersionsPage> {
+    const refusal = (): CairnError | null => this.identity.keyRefusal('read', key.bytes);
+    return guardedRead(refusal, () => this.service.versions(key, this.withUser(options)));
   }
 
-  async multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
-    for (const key of keys) this.#mustRead(key);
-    return this.service.multiGet(keys, { user: this.identity.principal, ...options });
+  multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {
+    const refusal = (): CairnError | null => firstProblem(keys, (key) => this.identity.keyRefusal('read', key));
+    return guardedRead(refusal, () => this.service.multiGet(keys, this.withUser(options)));
   }
 
   write(command: Command, done: Done): void {
-    const refusal = specOf(command).rights(command, this.identity);
-    if (refusal === null) this.service.write({ user: this.identity.principal, ...command }, done);
-    else queueMicrotask(() => done(refusal));
+    const sender = this.identity;
+    const refusal = sender.commandRefusal(command);
+    if (refusal !== null) return queueMicrotask(() => done(refusal));
+    const user = sender.principal;
+    const sent = user === undefined ? { sender, ...command } : { user, sender, ...command };
+    if (command.kind !== 'txn' || !isReadOnly(command)) return this.service.write(sent, done);
+    const read = TXN_SPEC.own(command);
+    this.service.write(sent, (outcome) => done(sender.commandRefusal(read) ?? outcome));
   }
 
-  #mustRead(key: Uint8Array): void {
-    const refusal = this.identity.keyRefusal('read', key);
-    if (refusal !== null) throw refusal;
+  protected withUser<Options extends { readonly user?: Principal }>(options: Options): Options {
+    const user = this.identity.principal;
+    return user === undefined ? options : { user, ...options };
   }
+}
+
+/** Checks the rights before and after a read. `refusal` returns why the read is not allowed, or null. */
+export async function guardedRead<T>(refusal: () => CairnError | null, read: () => Promise<T>): Promise<T> {
+  const before = refusal();
+  if (before !== null) throw before;
+  const result = await read();
+  const after = refusal();
+  if (after !== null) throw after;
+  return result;
 }
 
 /**
@@ -105,6 +128,10 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     return this.service.triedPartition;
   }
 
+  get recentRefusals(): Service['recentRefusals'] {
+    return this.service.recentRefusals;
+  }
+
   tryGet(key: Uint8Array, start: number, length: number, options?: TryOptions, nowMs?: number): TriedGet {
     // `get` then rejects with the reason.
     if (this.identity.keyRefusal('read', key, start, length) !== null) return 'blocked';
@@ -115,7 +142,7 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     const range = { startKey: options.startKey, endKey: options.endKey };
     const refusal = this.identity.rangeRefusal('read', range);
     if (refusal !== null) throw refusal;
-    const scan = await this.service.openScan({ user: this.identity.principal, ...options });
+    const scan = await this.service.openScan(this.withUser(options));
     return new GuardedScan(scan, () => this.identity.rangeRefusal('read', range));
   }
 
@@ -123,11 +150,10 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
     const { identity } = this;
     const range = prefixRange(request.prefix);
     const refusal = (): CairnError | null => identity.rangeRefusal('read', range);
-    const before = refusal();
-    if (before !== null) return Promise.reject(before);
     const maySee = (prefix: Uint8Array): boolean => identity.maySeeIndex(prefix);
     const isAdmin = (): boolean => identity.clusterRefusal('admin') === null;
-    return this.service.query(request, { ...options, user: identity.principal, refusal, maySee, isAdmin });
+    const guarded = { refusal, maySee, isAdmin, ...options };
+    return guardedRead(refusal, () => this.service.query(request, this.withUser(guarded)));
   }
 
   async openWatch(options: WatchOptions): Promise<Watch> {
@@ -135,7 +161,7 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
       firstProblem(options.ranges, (range) => this.identity.rangeRefusal('read', range));
     const before = refusal();
     if (before !== null) throw before;
-    const watch = await this.service.openWatch({ user: this.identity.principal, ...options });
+    const watch = await this.service.openWatch(this.withUser(options));
     this.identity.follow({ watch, refusal });
     return watch;
   }
@@ -150,7 +176,7 @@ export class GuardedService extends GuardedCalls<Service> implements Service {
 }
 
 /** A scan may take long, and the rights may change meanwhile. */
-export class GuardedScan implements Scan {
+class GuardedScan implements Scan {
   readonly revision: number;
   readonly stalenessMs?: number;
   readonly #scan: Scan;

@@ -2,6 +2,8 @@ import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { compareBytes } from '../../base/bytes.js';
 import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
 import { principalOf, type Principal } from '../../base/principal.js';
+import { specOf } from '../commands/command-table.js';
+import type { Command } from '../commands/command.js';
 import type { Service } from '../service/service.js';
 import type { Grants } from './grants.js';
 import { GuardedService, type FollowedWatch } from './guarded-service.js';
@@ -146,6 +148,10 @@ export class Identity {
     const refusal = this.refusal();
     if (refusal !== null || this.#grants!.allowsRange(right, range)) return refusal;
     return this.#forbidden(`is not allowed to ${right} ${rangeText(range)}${NO_ROLE}`, right);
+  }
+
+  commandRefusal(command: Command): CairnError | null {
+    return specOf(command).rights(command, this);
   }
 
   clusterRefusal(right: ClusterRight): CairnError | null {

@@ -128,13 +128,14 @@ function evaluateBlindPuts(
 }
 
 /** Splits a batch into one for each partition, and answers when all of them are answered. */
-export function writeParts({ operations, retry, user }: Batch, route: Pick<CommandRoute, 'write'>, done: Done): void {
+export function writeParts(batch: Batch, route: Pick<CommandRoute, 'write'>, done: Done): void {
+  const { operations, retry } = batch;
   const results = roomForResults(operations);
   const parts = partsOf(operations, ({ key }) => key.partition);
   let waiting = parts.length;
   if (waiting === 0) queueMicrotask(() => done(batchAnswer(results)));
   for (const { partition, items, positions } of parts) {
-    route.write(partition, withSender<Batch>({ kind: 'batch', operations: items }, retry, user), (outcome) => {
+    route.write(partition, withSender<Batch>({ kind: 'batch', operations: items }, retry, batch), (outcome) => {
       for (let i = 0; i < positions.length; i++) {
         results[positions[i]!] = outcome instanceof CairnError ? outcome : outcome.results![i]!;
       }

@@ -152,6 +152,15 @@ export interface Idempotent {
   readonly retry?: Retry;
   /** The leader of the partition checks the rights of this user again. */
   readonly user?: string;
+  /** Stays on this node, which checks the sender's rights again whenever the command has waited. */
+  readonly sender?: Sender;
+}
+
+/** The client of a command, with its current rights. Each method returns the reason for a rejection, or null. */
+export interface Sender {
+  /** Checks only the credential, so it needs no bytes of the command. */
+  refusal(): CairnError | null;
+  commandRefusal(command: Command): CairnError | null;
 }
 
 export type Retry = KeyedCall | SessionCall;

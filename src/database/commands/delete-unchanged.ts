@@ -70,12 +70,13 @@ export function deletedBy(outcome: Outcome): number {
 }
 
 /** Splits the command into one for each partition, and answers when all of them are answered. */
-function writeParts({ kind, keys, upTo, retry, user }: DeleteUnchanged, route: CommandRoute, done: Done): void {
+function writeParts(command: DeleteUnchanged, route: CommandRoute, done: Done): void {
+  const { kind, keys, upTo, retry } = command;
   // The halves of a part are written after this returns.
   const parts = partsOf(keys.map(copyKey), ({ partition }) => partition);
   const outcomes: Outcome[] = [];
   for (const { partition, items } of parts) {
-    writePart(partition, withSender({ kind, keys: items, upTo }, retry, user), route, (outcome) => {
+    writePart(partition, withSender({ kind, keys: items, upTo }, retry, command), route, (outcome) => {
       if (outcomes.push(outcome) === parts.length) done(sumOf(outcomes));
     });
   }
@@ -87,9 +88,9 @@ function writeParts({ kind, keys, upTo, retry, user }: DeleteUnchanged, route: C
  * delete.
  */
 function writePart(partition: number, part: DeleteUnchanged, route: CommandRoute, done: Done): void {
-  const { kind, keys, upTo, user } = part;
+  const { kind, keys, upTo } = part;
   const writeHalf = (half: readonly Key[], halfDone: Done): void =>
-    writePart(partition, withSender({ kind, keys: half, upTo }, undefined, user), route, halfDone);
+    writePart(partition, withSender({ kind, keys: half, upTo }, undefined, part), route, halfDone);
   route.write(partition, part, (outcome) => {
     if (!(outcome instanceof CairnError) || outcome.code !== 'too_large' || keys.length === 1) return done(outcome);
     const middle = keys.length >>> 1;

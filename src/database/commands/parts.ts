@@ -1,6 +1,7 @@
 // A command with keys of many partitions is executed as one command for each partition.
 
-import type { Command, Retry } from './command.js';
+import type { CairnError } from '../../base/errors.js';
+import type { Command, Idempotent, Retry } from './command.js';
 
 /** The items of a list that belong to one partition, and their positions in the list. */
 export interface Part<T> {
@@ -26,8 +27,14 @@ export function partsOf<T>(items: readonly T[], partitionOf: (item: T) => number
   return parts;
 }
 
-/** Gives a part the retry identity and the user of its command. */
-export function withSender<C extends Command>(part: C, retry: Retry | undefined, user: string | undefined): C {
+/** Gives a part its retry identity, and the user and the sender of its command. */
+export function withSender<C extends Command>(part: C, retry: Retry | undefined, { user, sender }: Idempotent): C {
   const named = retry === undefined ? part : { retry, ...part };
-  return user === undefined ? named : { user, ...named };
+  const sent = sender === undefined ? named : { sender, ...named };
+  return user === undefined ? sent : { user, ...sent };
+}
+
+/** Returns why a command that has waited is no longer allowed, or null. The command must own its bytes. */
+export function senderRefusal(command: Command): CairnError | null {
+  return command.sender?.commandRefusal(command) ?? null;
 }

@@ -8,6 +8,7 @@ import { COMPARE } from './compare.js';
 import { evaluateTxn, inList } from './evaluate-txn.js';
 import { BY_KEY_BYTES, type Key } from './key.js';
 import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
+import { withSender } from './parts.js';
 import { operationSpecOf } from './txn-operation.js';
 import { firstProblem } from './write-limits.js';
 
@@ -51,13 +52,10 @@ export const TXN_SPEC: CommandSpec<Txn> = {
 
   own(txn) {
     if (txn.isOwn === true) return txn;
-    const { retry, user } = txn;
     const own = (each: TxnOperation): TxnOperation => operationSpecOf(each).own(each);
     const compares = txn.compares.map((each) => COMPARE.own(each));
     const [success, failure] = [txn.success.map(own), txn.failure.map(own)];
-    const copy: Txn = { kind: 'txn', compares, success, failure, isOwn: true };
-    if (retry === undefined) return user === undefined ? copy : { user, ...copy };
-    return user === undefined ? { retry, ...copy } : { retry, user, ...copy };
+    return withSender<Txn>({ kind: 'txn', compares, success, failure, isOwn: true }, txn.retry, txn);
   },
 
   validate(txn, limits) {

@@ -48,12 +48,19 @@ export class Etcd {
 
   /** The service KV with the rights of a user. `identity` is null while authentication is off. */
   kv(identity: Identity | null): EtcdKv {
-    return new EtcdKv(this.keyspace, this.#ranges, identity?.over(this.#service) ?? this.#service, identity);
+    const rights = identity ?? this.#options.access.known.stranger;
+    return new EtcdKv(this.keyspace, this.#ranges, rights.over(this.#service), rights);
+  }
+
+  /** The service KV for the node's own work, which needs no rights. */
+  ownKv(): EtcdKv {
+    return new EtcdKv(this.keyspace, this.#ranges, this.#service, null);
   }
 
   /** One call of the service Watch. The bytes of a request must not change until `receive` has handled it. */
   watchStream(identity: Identity | null, stream: ResponseStream<WatchResponse>): RequestHandler<WatchRequest> {
-    return new EtcdWatchStream({ ...this.#watching, service: identity?.over(this.#service) ?? this.#service }, stream);
+    const service = (identity ?? this.#options.access.known.stranger).over(this.#service);
+    return new EtcdWatchStream({ ...this.#watching, service }, stream);
   }
 
   /** The service Lease with the rights of a user. */

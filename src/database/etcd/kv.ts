@@ -53,13 +53,19 @@ export class EtcdKv {
     return { ...response, kvs: response.kvs.concat(kvs) };
   }
 
-  encodedRange(request: RangeRequest, caller?: Caller): Promise<EncodedRange> {
+  async encodedRange(request: RangeRequest, caller?: Caller): Promise<EncodedRange> {
     const user = this.#user;
-    const problem = rangeProblem(request) ?? (user && spanRefusal('read', request, user));
-    if (problem !== null) return Promise.reject(problem);
+    const refusal = (): CairnError | null => user && spanRefusal('read', request, user);
+    const problem = rangeProblem(request) ?? refusal();
+    if (problem !== null) throw problem;
     const reader = { user: user?.principal, rights: user, caller };
     const usesIndex = isQueueRead(request) && !request.serializable;
-    return usesIndex ? this.#readQueue(request, reader) : this.#ranges.read(request, reader);
+    const range = await (usesIndex ? this.#readQueue(request, reader) : this.#ranges.read(request, reader));
+    // The read may have waited for a leader, a permit or memory.
+    const revoked = refusal();
+    if (revoked === null) return range;
+    range.encoded.release();
+    throw revoked;
   }
 
   /** Only a Txn can use the leader's index. A scan serves what a Txn cannot: large values, huge ranges, a full disk. */

@@ -30,6 +30,7 @@ import { MAX_READ_BYTES } from '../commands/effort.js';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
 import type { Key } from '../commands/key.js';
+import { senderRefusal } from '../commands/parts.js';
 import { keysOf, TXN_SPEC } from '../commands/txn.js';
 import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
 import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
@@ -342,7 +343,7 @@ export class Coordinator {
   async #attempt(run: CoordinatedTxn): Promise<Outcome> {
     const { host, records, participants } = this.#options;
     const { group, others, contended } = run;
-    const refusal = host.refusalFor(group) ?? records.refusal(group.partition);
+    const refusal = senderRefusal(run.txn) ?? host.refusalFor(group) ?? records.refusal(group.partition);
     if (refusal !== null) return refusal;
     this.attempts++;
     if (run.memory.bytes > 0) run.memory = new ResponseMemory(run.memory.share);

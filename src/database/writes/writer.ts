@@ -17,6 +17,7 @@ import type { Revision } from '../../base/times.js';
 import type { Features } from '../../base/versions.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command, Done, Outcome } from '../commands/command.js';
+import { senderRefusal } from '../commands/parts.js';
 import { MAX_READ_BYTES, readsTooMuch } from '../commands/effort.js';
 import type { NeedsFetch, State } from '../commands/state.js';
 import { exceedsEntry, MAX_INDEX_ROWS, tooLarge, type WriteLimits } from '../commands/write-limits.js';
@@ -330,7 +331,9 @@ export class Writer {
           share?.release();
           done(outcome);
         };
-        const refusal = this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, releaseAndAnswer);
+        const revoked = work.kind === 'step' ? null : senderRefusal(work);
+        const refusal =
+          revoked ?? this.#host.refusalFor(group) ?? this.#attempt(group, work, fetched, releaseAndAnswer);
         if (refusal === null) {
           // The outcome holds the values until the entry has committed.
           fetched.memory = null;

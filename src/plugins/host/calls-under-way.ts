@@ -79,13 +79,16 @@ export class CallsUnderWay {
     const { body, bytes, path, query, token, user } = call;
     const copy = body instanceof Uint8Array ? { ...call, body: copyBytes(body) } : call;
     const caller = { isOpen: true };
-    const onDequeued = (refusal: CairnError | null): void => {
+    const onDequeued = (queueRefusal: CairnError | null): void => {
       this.#queued.delete(id);
+      const refusal = queueRefusal ?? copy.refusal();
       if (refusal === null) return this.#start(id, copy);
       this.#waiting.delete(id);
       this.#quota.remove(bytes);
+      // A release within this call would reject a long queue recursively.
+      if (queueRefusal === null) this.#clock.defer(() => this.queue.release());
       if (!caller.isOpen) return;
-      this.counts[refusal.code === 'overloaded' ? 'overloaded' : 'unavailable']++;
+      this.counts[queueRefusal === null ? 'refused' : refusal.code === 'overloaded' ? 'overloaded' : 'unavailable']++;
       done(refusal);
     };
     const requestBytes = bytes + path.length + query.length + token.length;

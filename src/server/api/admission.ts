@@ -8,6 +8,7 @@
 import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
 import { NO_RATE_LIMITS, type Allowance, type RateLimits } from '../../database/access/rate-limits.js';
+import type { Service } from '../../database/service/service.js';
 import type { ClusterRight } from '../../base/roles.js';
 import { CairnError } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
@@ -84,6 +85,11 @@ export class Admission {
   /** Returns the same client for the current node. The client may have been admitted before a reopening. */
   current(identity: Identity | null): Identity | null {
     return identity && identity.within(this.#access!);
+  }
+
+  /** Returns the service with the rights of a client, which is anonymous if `identity` is null. */
+  serviceFor(identity: Identity | null, service: Service): Service {
+    return (identity ?? this.#access?.stranger)?.over(service) ?? service;
   }
 
   get isAudited(): boolean {
@@ -177,12 +183,16 @@ export class Admission {
  */
 export function admitForwarded(access: Authenticator | undefined, user: Principal): boolean {
   if (access?.isEnabled !== true) return false;
-  if (user === '') {
-    const text = 'authentication was turned on; send the request again with a token';
-    // After a restart, this node may not know yet that authentication was turned off again.
-    throw access.problem ?? new CairnError('unauthenticated', text);
-  }
+  if (user === '') throw forwardedStrangerRefusal(access)!;
   return access.problem === null;
+}
+
+/** Unlike `Authenticator.strangerRefusal`, this ignores whether this node requires tokens of its own clients. */
+export function forwardedStrangerRefusal(access: Authenticator): CairnError | null {
+  if (!access.isEnabled) return null;
+  const text = 'authentication was turned on; send the request again with a token';
+  // After a restart, this node may not know yet that authentication was turned off again.
+  return access.problem ?? new CairnError('unauthenticated', text);
 }
 
 function shortened(names: AuditedCall['names']): AuditedCall['names'] {

@@ -2,7 +2,6 @@
 // opens its own settings and serves its own RPCs.
 
 import { Access } from '../../database/access/access.js';
-import { OpenStreams } from '../../database/access/open-streams.js';
 import { Backups } from '../../streams/backup/backups.js';
 import { ClockMonitor } from '../../replication/cluster/clock-monitor.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
@@ -186,7 +185,6 @@ export async function openServiceLayer(
     remoteGets: reads.remoteGets,
     watches: new ResumedWatches({ ...context, watches, timelines, historyBegin }),
     claims,
-    openStreams: new OpenStreams(access.known),
     onWrite: (partition) => host.writeOrigins.cameThrough(partition, nodeId),
     ...options.tuning?.routed,
   });
@@ -214,7 +212,6 @@ export async function openStreamLayer(
   const mirror = new Mirror({ ...context, ...below, standbys, indexSet });
   const { service } = mirror;
   const etcd = new Etcd({ ...context, ...below, service });
-  // Backups use the local service, because `service` ends streams without a user when authentication is turned on.
   const backups =
     options.backups && (await Backups.open({ ...context, ...options.backups, service: localService, consumers }));
   const feeds =

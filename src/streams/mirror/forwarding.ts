@@ -79,6 +79,9 @@ export class Forwarding {
     const { history, divergence } = role.state;
     if (divergence !== null) throw new CairnError('unavailable', `this mirror forwards no writes: ${divergence}`);
     const connection = link.ready ?? (await this.#connect(link));
+    // The source checks the user's roles, but does not see the token.
+    const revoked = command.sender?.refusal() ?? null;
+    if (revoked !== null) throw revoked;
     // The source checks a write against the mirror's rights, so the real list of prefixes need not be sent.
     const fields = { historyId: history?.id ?? '', prefixes: [''], write };
     return connection.call(fields, requestTimeoutMs + ANSWER_GRACE_MS).then(

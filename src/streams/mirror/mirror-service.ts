@@ -12,6 +12,7 @@ import type { StoredVersion, VersionView } from '../../encoding/codec/versions.j
 import { ownCommand, specOf } from '../../database/commands/command-table.js';
 import type { Command, Done } from '../../database/commands/command.js';
 import type { Key } from '../../database/commands/key.js';
+import { senderRefusal } from '../../database/commands/parts.js';
 import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
@@ -243,7 +244,11 @@ export class MirrorService implements Service {
     if (!this.#role.isKnown) {
       const own = ownCommand(command);
       return void this.#role.latest().then(
-        () => this.write(own, done),
+        () => {
+          const revoked = senderRefusal(own);
+          if (revoked === null) this.write(own, done);
+          else done(revoked);
+        },
         (error: unknown) => done(new CairnError('unavailable', errorOrThrow(error).message)),
       );
     }

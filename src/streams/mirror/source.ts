@@ -200,7 +200,7 @@ export class Source {
       isPacked: caller.standby !== '' && partitions > 0 && partitions % routed.partitionCount === 0,
     };
     const limit = this.#streamLimits[caller.standby === '' ? 'edge' : 'standby'];
-    const watch = await limit.admit(() => (identity?.over(routed) ?? routed).openWatch(options));
+    const watch = await limit.admit(() => (identity ?? access.known.stranger).over(routed).openWatch(options));
     const refusal = (): CairnError | null =>
       identity === null
         ? access.known.strangerRefusal(true)

@@ -11,7 +11,9 @@ const CALL = { method: 'POST', path: '/transfer', query: '', body: null, user: n
 /** `results` gets the code of each error, and 'answer' for an answer. */
 function call({ plugins }: PluginWorld, results: string[] = [], bytes = 0): number {
   const bank = plugins.named('bank')!;
-  return bank.call({ ...CALL, bytes }, (result) => results.push(result instanceof CairnError ? result.code : 'answer'));
+  return bank.call({ ...CALL, bytes, refusal: () => null }, (result) =>
+    results.push(result instanceof CairnError ? result.code : 'answer'),
+  );
 }
 
 function statusOf({ plugins }: PluginWorld): PluginJson {
@@ -133,7 +135,7 @@ test('a queued call keeps a copy of its body, and a cancelled call is never sent
   const [first] = Array.from({ length: MAX_PLUGIN_CALLS }, () => call(world));
   bank.cancel(call(world));
   const body = Uint8Array.of(7);
-  const id = bank.call({ ...CALL, body, bytes: 1 }, () => {});
+  const id = bank.call({ ...CALL, body, bytes: 1, refusal: () => null }, () => {});
   body.fill(0);
   process.say({ type: 'answer', id: first!, json: '1' });
   assert.deepEqual(process.received.at(-1), { ...CALL, type: 'call', id, body: Uint8Array.of(7) });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CairnError, type ErrorCode, type ErrorExtra } from '../../../src/base/errors.js';
-import type { Outcome } from '../../../src/database/commands/command.js';
+import type { Outcome, Sender } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { plainPut } from '../../../src/database/commands/put.js';
 import {
@@ -11,6 +11,7 @@ import {
   ofUnknownClient,
 } from '../../../src/streams/mirror/forwarding.js';
 import type { MirrorAnswer, SourceConnection } from '../../../src/streams/mirror/link.js';
+import { rightsOf, WITHDRAWALS } from '../../database/access/withdrawals.js';
 import { ManualClock } from '../../server/api/binary/harness.js';
 import { GUARANTEED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
 
@@ -38,9 +39,12 @@ function world({ isConnected = true, divergence = null as string | null, queuePo
   const link = { ready: isConnected ? connection : null, connect: () => connecting };
   const role = { state: { history: null, divergence } };
   const forwarding = new Forwarding({ role, link, clock, requestTimeoutMs: 10_000, queuePool });
-  const put = (bytes = 1): Promise<Outcome> =>
+  const put = (bytes = 1, sender?: Sender): Promise<Outcome> =>
     new Promise((resolve) =>
-      forwarding.write(plainPut(hashKey(Buffer.from('a'), 1), Buffer.alloc(bytes, '1'), null), resolve),
+      forwarding.write(
+        { ...plainPut(hashKey(Buffer.from('a'), 1), Buffer.alloc(bytes, '1'), null), ...(sender && { sender }) },
+        resolve,
+      ),
     );
   return { held, clock, connected, put };
 }
@@ -49,6 +53,15 @@ async function codeOf(writing: Promise<Outcome>): Promise<string> {
   const outcome = await writing;
   return outcome instanceof CairnError ? outcome.code : 'ok';
 }
+
+test('Rule rights-have-bounded-staleness: a write whose token is revoked while it waits is never sent', async () => {
+  const { held, connected, put } = world({ isConnected: false });
+  const withdrawal = WITHDRAWALS['its token is revoked']!();
+  const writing = put(1, rightsOf(withdrawal));
+  withdrawal.withdraw();
+  connected();
+  assert.deepEqual([await codeOf(writing), held.calls.length], ['unauthenticated', 0]);
+});
 
 test('a write that has waited too long for a connection is refused, and never sent', async () => {
   const { held, clock, connected, put } = world({ isConnected: false });

@@ -69,7 +69,7 @@ export async function acquire(request: CampaignRequest, waiter: Waiter, whenLost
     return { ...candidate, revision };
   } catch (error) {
     // The node uses its own rights, because the call may have ended with the user's credentials.
-    await waiter.cleanUp(() => dequeue(candidate, waiter.etcd.kv(null))).catch(errorOrThrow);
+    await waiter.cleanUp(() => dequeue(candidate, waiter.etcd.ownKv())).catch(errorOrThrow);
     throw error;
   }
 }

@@ -15,6 +15,7 @@ import type {
 import { randomHex } from '../../../ports/random.js';
 import { Slice } from '../../../ports/slice.js';
 import type { ClusterContext } from '../../../replication/cluster/context.js';
+import { guardedRead, type UserRights } from '../../access/guarded-service.js';
 import type { Identity } from '../../access/identity.js';
 import { etcdReasonOf } from '../../commands/etcd/errors.js';
 import { ALL_ETCD_KEYS, etcdKeyOf, leaseIdOfName, leaseNameOf, NO_LEASE } from '../../commands/etcd/layout.js';
@@ -23,9 +24,10 @@ import { MIN_LEASE_SECONDS } from '../../commands/etcd/leases.js';
 import type { EtcdKv } from '../kv.js';
 import type { RequestHandler, ResponseStream } from '../streams.js';
 import { KeepAliveStream } from './keep-alive-stream.js';
+import type { LeaseTermOptions } from './lease-term.js';
 import type { Lessor } from './lessor.js';
 
-type Ports = Pick<ClusterContext, 'clock' | 'random'>;
+type Ports = Pick<ClusterContext, 'clock' | 'random'> & Pick<LeaseTermOptions, 'access'>;
 
 /** etcd's service Lease for one user. A call rejects with a CairnError, and a header has only the revision. */
 export class EtcdLeases {
@@ -33,6 +35,7 @@ export class EtcdLeases {
   readonly #lessor: Lessor;
   readonly #kv: EtcdKv;
   readonly #user: Identity | null;
+  readonly #rights: UserRights;
 
   /** `kv` checks the rights of `user`. */
   constructor(ports: Ports, lessor: Lessor, kv: EtcdKv, user: Identity | null) {
@@ -40,6 +43,7 @@ export class EtcdLeases {
     this.#lessor = lessor;
     this.#kv = kv;
     this.#user = user;
+    this.#rights = user ?? ports.access.known.stranger;
   }
 
   async grant({ ID, TTL }: LeaseGrantRequest): Promise<LeaseResponse> {
@@ -79,8 +83,10 @@ export class EtcdLeases {
 
   /** Responds with the ttl -1 if the lease does not exist. */
   async timeToLive({ ID, keys: withKeys }: LeaseTimeToLiveRequest): Promise<LeaseTimeToLiveResponse> {
-    mustAllow(this.#user?.refusal());
-    const found = await this.#lessor.ask({ kind: withKeys ? 'keys' : 'ttl', name: leaseNameOf(ID) });
+    const found = await guardedRead(
+      () => this.#rights.refusal(),
+      () => this.#lessor.ask({ kind: withKeys ? 'keys' : 'ttl', name: leaseNameOf(ID) }),
+    );
     const { revision, remainingSeconds = -1, ttlSeconds = 0 } = found;
     const keys = await this.#mapInSlices(found.keys ?? [], (encoded) => {
       const key = Buffer.from(encoded, 'base64');
@@ -93,8 +99,10 @@ export class EtcdLeases {
 
   /** An id suffices to revoke an empty lease. So the list is only for users who can read all keys and their ids. */
   async list(): Promise<LeaseLeasesResponse> {
-    mustAllow(this.#user?.rangeRefusal('read', ETCD_KEYS));
-    const { revision, names = [] } = await this.#lessor.ask({ kind: 'list' });
+    const { revision, names = [] } = await guardedRead(
+      () => this.#rights.rangeRefusal('read', ETCD_KEYS),
+      () => this.#lessor.ask({ kind: 'list' }),
+    );
     return { header: { revision }, leases: await this.#mapInSlices(names, (name) => ({ ID: leaseIdOfName(name) })) };
   }
 

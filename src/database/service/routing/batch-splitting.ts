@@ -51,7 +51,7 @@ export class BatchSplitting {
   /** `depth` counts the splits that have made this batch. */
   async #split(call: RoutedWrite, rejection: Outcome, depth: number): Promise<Outcome> {
     const batch = call.command as Batch;
-    const { operations, retry, user } = batch;
+    const { operations, retry } = batch;
     if (!hasSeveralPlacements(batch) && !isSplitPermission(rejection)) return rejection;
     if (retry !== undefined && !isSplitPermission(rejection)) {
       // A leader of release 0.4.0 gives no permission. It may not have recorded its rejection either.
@@ -62,7 +62,11 @@ export class BatchSplitting {
     const results = roomForResults(operations);
     const pieces = partsOf(operations, (operation) => pieceOf(operation, depth));
     for (const { partition: number, items, positions } of pieces) {
-      const piece = withSender<Batch>({ kind: 'batch', operations: items }, retry && retryOfPiece(retry, number), user);
+      const piece = withSender<Batch>(
+        { kind: 'batch', operations: items },
+        retry && retryOfPiece(retry, number),
+        batch,
+      );
       const outcome = await this.#write(call, piece, depth + 1);
       for (const [i, position] of positions.entries()) {
         results[position] = outcome instanceof CairnError ? outcome : outcome.results![i]!;

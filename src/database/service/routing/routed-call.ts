@@ -77,6 +77,11 @@ export abstract class RoutedCall {
     return true;
   }
 
+  /** Why the call is no longer allowed, or null. The rights for a read are checked when it has its result. */
+  get refusal(): CairnError | null {
+    return null;
+  }
+
   fail(error: CairnError): void {
     if (this.ended()) this.endWith(error);
   }

@@ -47,18 +47,8 @@ export interface RoutedServiceOptions extends RouterOptions {
   readonly queries?: Pick<Queries, 'run'>;
   /** Without it an idempotency key is only known in the partitions of its request. */
   readonly claims?: Pick<IdempotencyReservations, 'reserve' | 'reserveNow'>;
-  /** Opens ranges, queries and watches for clients without a user. */
-  readonly openStreams?: StreamGuard;
   /** Called for each write of this node's clients; for a batch once for each partition and each piece. */
   readonly onWrite?: (partition: number) => void;
-}
-
-/** Guards scans, queries and watches, which may outlast the permission that they began with. */
-export interface StreamGuard {
-  openScan(open: () => Promise<Scan>): Promise<Scan>;
-  openWatch(open: () => Promise<Watch>): Promise<Watch>;
-  /** Why a query may not continue, or null. */
-  readonly refusal: () => CairnError | null;
 }
 
 /**
@@ -242,28 +232,19 @@ export class RoutedService implements Service {
   }
 
   openScan(options: ScanOptions): Promise<Scan> {
-    const open = (): Promise<Scan> =>
-      this.#router.bounded(options.startKey.length, () => this.#local.openScan(options));
-    return this.#guardOf(options)?.openScan(open) ?? open();
+    return this.#router.bounded(options.startKey.length, () => this.#local.openScan(options));
   }
 
   query(request: AnyRequest, options: QueryOptions): Promise<Uint8Array> {
     const { queries } = this.#options;
     if (queries === undefined) return Promise.reject(startedWithout('queries'));
-    const guard = this.#guardOf(options);
-    // A spread that adds a member takes V8's slow path.
-    return queries.run(request, guard === undefined ? options : Object.assign({}, options, { refusal: guard.refusal }));
+    return queries.run(request, options);
   }
 
   async openWatch(options: WatchOptions): Promise<Watch> {
     const { watches } = this.#options;
     if (watches === undefined) throw startedWithout('watches');
-    const open = (): Promise<Watch> => watches.open(options);
-    return this.#guardOf(options)?.openWatch(open) ?? open();
-  }
-
-  #guardOf({ user }: ScanOptions | QueryOptions | WatchOptions): StreamGuard | undefined {
-    return user === undefined ? this.#options.openStreams : undefined;
+    return watches.open(options);
   }
 
   readiness(): Readiness {

@@ -83,7 +83,13 @@ export class Router {
 
   /** Starts a call that has used up some of its time, so it is timed even if it runs here. */
   resume(call: RoutedCall): void {
-    if (this.#admit(call)) this.#attempt(call, this.#map.leaderOf(call.partition));
+    if (this.#admit(call)) this.#attemptAfterWait(call);
+  }
+
+  #attemptAfterWait(call: RoutedCall): void {
+    const { refusal } = call;
+    if (refusal === null) this.#attempt(call, this.#map.leaderOf(call.partition));
+    else call.fail(refusal);
   }
 
   #isServedHere({ isRead, partition }: RoutedCall, needsLeader: boolean): boolean {
@@ -239,7 +245,7 @@ export class Router {
     const pauseMs = Math.min(LAST_RETRY_MS, FIRST_RETRY_MS * RETRY_GROWTH ** call.attempts++, leftMs);
     this.#clock.setTimer(pauseMs, () => {
       if (this.#clock.monotonicMs() >= call.deadlineMs || !call.isWanted) call.fail(this.#noLeaderError(call));
-      else this.#attempt(call, this.#map.leaderOf(call.partition));
+      else this.#attemptAfterWait(call);
     });
   }
 

@@ -123,7 +123,7 @@ export class ClientConnection implements Session {
     this.host = host;
     this.#share = new BodyShare(host);
     this.#splitter = new FrameSplitter(MAX_HELLO_BYTES, this.#share);
-    this.service = host.service;
+    this.service = host.admission.serviceFor(null, host.service);
     this.requests = host.requests;
     this.#underWay = new RequestsUnderWay(host, stream.peer);
     this.#network = networkOf(this.#underWay.address);
@@ -358,10 +358,10 @@ export class ClientConnection implements Session {
   }
 
   #serve(identity: Identity | null): void {
-    const { service, requests } = this.host;
+    const { admission, service, requests } = this.host;
     this.identity = identity;
     this.#underWay.user = identity?.user ?? null;
-    this.service = identity === null ? service : identity.over(service);
+    this.service = admission.serviceFor(identity, service);
     this.requests = identity === null ? requests : this.host.requestsOf(this.service, identity.user);
   }
 

@@ -128,7 +128,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
     this.source = options.source ?? null;
     this.etcdKeyspace = options.etcdKeyspace ?? null;
     this.catalog = options.catalog ?? null;
-    this.requests = this.requestsOf(this.service, '');
+    this.requests = this.requestsOf(this.admission.serviceFor(null, this.service), '');
     for (const connection of this.#connections) connection.useCurrentNode();
   }
 

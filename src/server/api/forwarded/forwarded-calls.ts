@@ -5,7 +5,8 @@
 // a write may have taken effect.
 
 import type { Authenticator } from '../../../database/access/authenticator.js';
-import { GuardedCalls } from '../../../database/access/guarded-service.js';
+import { GuardedCalls, type UserRights } from '../../../database/access/guarded-service.js';
+import { Stranger } from '../../../database/access/stranger.js';
 import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
@@ -27,7 +28,7 @@ import type { Clock } from '../../../ports/clock.js';
 import type { MemoryBudget, MemoryShare } from '../../../ports/memory-budget.js';
 import { QueuePool, type QueueQuota } from '../../../ports/queue-pool.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
-import { admitForwarded } from '../admission.js';
+import { admitForwarded, forwardedStrangerRefusal } from '../admission.js';
 import { DEFAULT_TCP_LIMITS } from '../binary/limits.js';
 import type { CommandChecks, Body } from '../binary/requests.js';
 import { UnaryRequests, type AnswerSink } from '../binary/unary-requests.js';
@@ -105,13 +106,20 @@ export class ForwardedCalls {
   #requestsFrom(nodeId: string, user: Principal, isChecked: boolean): UnaryRequests {
     const { access, limits } = this.#options;
     const service = new NeverForwards(this.#options, nodeId);
+    const rights = access === undefined ? null : rightsOf(access, user, isChecked);
     return new UnaryRequests({
-      service: access !== undefined && isChecked ? new GuardedCalls(service, access.ofUser(user)) : service,
+      service: rights === null ? service : new GuardedCalls(service, rights),
       user: userField(user)!,
       limits: { ...DEFAULT_TCP_LIMITS, ...limits },
       checkJson: checkedBefore,
     });
   }
+}
+
+/** Returns null if this node trusts the check of the other node. */
+function rightsOf(access: Authenticator, user: Principal, isChecked: boolean): UserRights | null {
+  if (user === '') return new Stranger(() => forwardedStrangerRefusal(access), access.stranger.follow);
+  return isChecked ? access.ofUser(user) : null;
 }
 
 function forwardedHandler({ body }: Request): BinaryRequest<Body> & { isForwarded: true } {

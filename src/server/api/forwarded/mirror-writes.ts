@@ -18,7 +18,7 @@ import {
   type ResponseFields,
 } from '../../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
-import { COMMANDS, specOf } from '../../../database/commands/command-table.js';
+import { COMMANDS } from '../../../database/commands/command-table.js';
 import type { Command, Done } from '../../../database/commands/command.js';
 import { ofUnknownClient } from '../../../streams/mirror/forwarding.js';
 import type { Service } from '../../../database/service/service.js';
@@ -139,7 +139,7 @@ export class MirrorWrite {
 /** Checks the rights of the mirror. The command keeps its user, to whom its idempotency key belongs. */
 class MirrorCalls extends GuardedCalls<Service> {
   override write(command: Command, done: Done): void {
-    const refusal = specOf(command).rights(command, this.identity);
+    const refusal = this.identity.commandRefusal(command);
     if (refusal === null) return this.service.write(command, done);
     const message = `the mirror can't forward this write, because the mirror's own ${refusal.message}`;
     const error =

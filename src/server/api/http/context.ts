@@ -177,7 +177,7 @@ export class HttpContext implements GatedPort {
 
   /** Returns the service with the rights of the user. Handlers get no other one. */
   serviceFor(identity: Identity | null): Service {
-    return identity === null ? this.#service : identity.over(this.#service);
+    return this.admission.serviceFor(identity, this.#service);
   }
 
   /**

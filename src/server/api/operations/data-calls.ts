@@ -23,6 +23,8 @@ export type LoginCalls = Pick<Logins, 'login' | 'knows'>;
 export interface PluginCall extends Omit<CallMessage, 'type' | 'id'> {
   /** The size of the body. */
   readonly bytes: number;
+  /** Returns why the caller may no longer make the call, or null. */
+  readonly refusal: () => CairnError | null;
 }
 
 export type CallDone = (result: AnswerMessage | CairnError) => void;

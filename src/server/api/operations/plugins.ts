@@ -8,6 +8,7 @@ import type { PluginsJson } from '../../../base/plugin-json.js';
 import type { AnswerMessage, PluginProblem } from '../../../base/plugin-messages.js';
 import type { HttpRequest } from '../../../ports/http.js';
 import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
+import { FOR_KEYS } from '../admission.js';
 import { tokenOf } from '../http/authentication.js';
 import { Exchange } from '../http/exchange.js';
 import { readBody } from '../http/request/body.js';
@@ -131,7 +132,7 @@ function receive(
   const { identity, context } = target;
   const { name, path, key } = pluginPath(request.getUrl());
   // The right comes first, so that a user without it does not learn which plugins there are.
-  checkRight(target, method, key);
+  throwIf(rightRefusal(target, method, key));
   const plugin = plugins?.named(name);
   if (plugin === undefined) throw noPlugin(name);
   const { contentType, contentLength } = context.headers;
@@ -142,9 +143,11 @@ function receive(
   const user = identity?.user ?? null;
   const token = identity === null ? '' : tokenOf(request, context.guard);
   const exchange = new Exchange(target);
+  const refusal = (): CairnError | null => rightRefusal(exchange, method, key);
   const send = (body: PluginCall['body'], bytes: number): void => {
     exchange.stage = 'detached';
-    const id = plugin.call({ method, path, query, body, bytes, user, token }, (result) => answer(exchange, result));
+    const call = { method, path, query, body, bytes, user, token, refusal };
+    const id = plugin.call(call, (result) => answer(exchange, result));
     exchange.onAborted = () => plugin.cancel(id);
   };
   try {
@@ -152,7 +155,7 @@ function receive(
     const isJson = isJsonContentType(contentType) || mediaTypeOf(contentType).endsWith('+json');
     const use = (body: Uint8Array): void => {
       // A client can hold the body back until its right is gone.
-      checkRight(exchange, method, key);
+      throwIf(refusal());
       send(body.length === 0 ? null : isJson ? jsonText(body) : body, body.length);
     };
     readBody(exchange, context.limits.maxBodyBytes, use, !isJson);
@@ -161,8 +164,9 @@ function receive(
   }
 }
 
-function checkRight({ identity }: AnswerTarget, method: string, key: string): void {
-  if (identity !== null) throwIf(identity.keyRefusal(method === 'GET' ? 'read' : 'write', Buffer.from(key)));
+function rightRefusal({ identity, context }: AnswerTarget, method: string, key: string): CairnError | null {
+  if (identity === null) return context.admission.refusal(null, FOR_KEYS);
+  return identity.keyRefusal(method === 'GET' ? 'read' : 'write', Buffer.from(key));
 }
 
 function noPlugin(name: string): CairnError {

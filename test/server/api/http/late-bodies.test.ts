@@ -127,6 +127,23 @@ test('a login has a small body', async (t) => {
   assert.equal(await held.answer(), 413);
 });
 
+test('a token that is revoked while its request waits for the hash of a password creates no user', async (t) => {
+  const access = peopledAccess();
+  const api = await startApi(t, { accessCalls: access });
+  const token = access.tokenOf('root');
+  access.logins.hash = async () => {
+    const { tokenId: id, expiresAtMs } = access.known.identify(token).proof;
+    access.apply({ what: 'no-token', id, nowMs: access.now, expiresAtMs });
+    return 'hash';
+  };
+  const answer = await fetch(`http://127.0.0.1:${api.managementPort}/api/v1/auth/users/eve`, {
+    method: 'PUT',
+    headers: { Authorization: `Bearer ${token}` },
+    body: JSON.stringify({ password: 'correct horse', roles: ['admin'] }),
+  });
+  assert.deepEqual([answer.status, access.logins.knows('eve')], [401, false]);
+});
+
 test('an old password does not replace one that an administrator sets at the same time', async (t) => {
   const access = peopledAccess();
   const api = await startApi(t, { accessCalls: access });

@@ -5,6 +5,9 @@ import { writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
 import { LEASES_PER_PAGE, MAX_SHOWN_LEASE_KEYS } from '../../../../src/database/etcd/leases/lease-browser.js';
 import { changes, keyspaceNode, LEASE } from '../../../cli/commands/etcd/keyspace-node.js';
 import { peopledAccess } from '../../../database/access/memory-access.js';
+import { afterwards, SMALL, temporaryDirectory } from '../../../integration/data-directory.js';
+import { startInProcess } from '../../../integration/node-in-process.js';
+import { enableKeyspace } from '../etcd/etcd-node.js';
 import { startMemoryManagement } from './memory-management.js';
 
 test('the management API lists leases in pages, and the keys of a lease up to a limit', async (t) => {
@@ -41,6 +44,19 @@ test('the management API lists leases in pages, and the keys of a lease up to a 
 
   const statuses = { '/ff/keys': 404, '/-1/keys': 400, '/10000000000000000/keys': 400, '?cursor=x': 400 };
   for (const [path, status] of Object.entries(statuses)) assert.equal((await get(path)).status, status, path);
+});
+
+test('the management API lists leases while authentication is on', async (t) => {
+  const directory = temporaryDirectory(t);
+  const node = await startInProcess(directory, SMALL);
+  afterwards(t, () => node.stop());
+  const origin = `http://127.0.0.1:${node.managementPort}`;
+  await enableKeyspace(origin);
+  const { access } = node.current;
+  await access.change('', { what: 'administrator', name: 'root', password: 'x', isReset: false, key: access.newKey() });
+  await access.change('root', { what: 'enabled', isEnabled: true });
+  const headers = { authorization: `Bearer ${access.known.tokenFor('root', 'l-1', access.known.nowMs + 600_000)}` };
+  assert.deepEqual(await (await fetch(`${origin}/api/v1/etcd/leases`, { headers })).json(), { items: [] });
 });
 
 test('only a user who may read all etcd keys sees leases', async (t) => {

@@ -187,6 +187,8 @@ export class AuthService {
   #requireUser(): Identity {
     this.#calls.access.refuseOnMirror();
     if (this.#caller.identity === null) throw NEEDS_INIT;
+    // The call may have waited for the hash of a password. The leader checks the user's roles, but not the token.
+    throwIf(this.#caller.identity.refusal());
     return this.#caller.identity;
   }
 

@@ -8,6 +8,7 @@ import { CLUSTER_RIGHTS, KEY_RIGHTS } from '../../../../base/roles.js';
 import type { HttpRequest } from '../../../../ports/http.js';
 import { decodePercent } from '../../http/request/key.js';
 import type { AnswerTarget } from '../../http/response/answer.js';
+import { throwIf } from '../../problem.js';
 import { array, described, json, object, problem, string, type Schema } from '../openapi-parts.js';
 import { MAX_ACCESS_BODY_BYTES, recorded } from './access-policy.js';
 import type { AccessCalls } from './calls.js';
@@ -76,6 +77,8 @@ export async function commitChange(
   calls.access.refuseOnMirror();
   // An anonymous request was admitted while there were no users. There may be one by now.
   const user = isInit ? '' : requireUser(target.identity).principal;
+  // The request may have waited for the hash of a password. The leader checks the user's roles, but not the token.
+  throwIf(target.identity?.refusal() ?? null);
   return recorded(calls, target, calls.access.change(user, wanted), () => wanted);
 }
 
