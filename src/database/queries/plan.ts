@@ -124,6 +124,8 @@ export interface Candidates {
   readonly position: Uint8Array;
   /** Estimates how many index rows remain, if the page does not fill earlier. */
   rowsLeft?(): number;
+  /** True while an index is read in the order of the page, so that a full page ends the read of a range. */
+  readonly isInOrder?: boolean;
   /** May be called while a read is in progress. */
   close(): void;
 }

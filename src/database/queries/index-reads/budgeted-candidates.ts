@@ -1,6 +1,7 @@
 // A *shared index* has a shorter prefix than the query, so the rows of other keys lie among the wanted rows. No sample
 // of the query's keys shows how many they are. So the read itself weighs its work against a scan of the same replicas.
-// It gives up once it has cost a part of that scan, unless its remaining rows cost less than the scan.
+// It gives up once it has cost a part of that scan, unless its remaining rows cost less than the scan, or it advances so
+// fast that the whole read does. So a read that stops advancing wastes at most about one scan.
 
 import { CairnError } from '../../../base/errors.js';
 import { spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
@@ -16,7 +17,7 @@ const ROW_COST = 110;
 const KEY_COST = 150;
 const LOOKUP_COST = 600;
 const MISS_COST = 4000;
-/** A read that gives up has wasted this share of a scan. */
+/** A read that does not advance gives up after it has wasted this share of a scan. */
 const MAX_SCAN_SHARE = 0.3;
 /** An estimate costs about as much as this many rows, so a shorter read needs none. */
 const MIN_ROWS = 256;
@@ -28,6 +29,7 @@ export class BudgetedCandidates implements Candidates {
   readonly #earlierRows: number;
   #checkAtRows = MIN_ROWS;
   #itemBytes: number | undefined;
+  #firstRowsLeft: number | undefined;
 
   constructor(source: Candidates, read: PlanRead, earlierRows: number) {
     this.#source = source;
@@ -50,8 +52,11 @@ export class BudgetedCandidates implements Candidates {
       const costPerRow = ROW_COST + (work.lookups * (LOOKUP_COST + itemBytes) + work.misses * MISS_COST) / work.rows;
       const spent = (this.#earlierRows + work.rows) * costPerRow;
       const scan = this.#keysToScan(itemBytes) * (KEY_COST + itemBytes);
-      const left = (): number => (this.#source.rowsLeft?.() ?? Infinity) * costPerRow;
-      if (spent >= MAX_SCAN_SHARE * scan && left() > scan) throw SCAN_IS_CHEAPER;
+      if (spent >= MAX_SCAN_SHARE * scan) {
+        const rowsLeft = this.#rowsLeft();
+        if (rowsLeft * costPerRow > scan && spent >= this.#progress(rowsLeft) * scan) throw SCAN_IS_CHEAPER;
+      }
+      this.#firstRowsLeft ??= this.#rowsLeft();
       this.#checkAtRows = work.rows + Math.max(MIN_ROWS, work.rows >> 2);
     }
     await this.#source.read(Math.min(maxKeys, this.#checkAtRows - work.rows));
@@ -59,6 +64,19 @@ export class BudgetedCandidates implements Candidates {
 
   close(): void {
     this.#source.close();
+  }
+
+  #rowsLeft(): number {
+    return this.#source.rowsLeft?.() ?? Infinity;
+  }
+
+  /** The share of the read that is done. A read ends before its last row if it fills the page, or seeks over rows. */
+  #progress(rowsLeft: number): number {
+    const { request, sink } = this.#read;
+    const first = this.#firstRowsLeft ?? rowsLeft;
+    const passed = rowsLeft < first ? 1 - rowsLeft / first : 0;
+    const filled = request.kind === 'query' && this.#source.isInOrder === true ? 1 - sink.room / request.limit : 0;
+    return Math.max(passed, filled);
   }
 
   async #sampleItemBytes(): Promise<number> {

@@ -84,6 +84,10 @@ export class IndexCandidates implements Candidates {
     return joined([Uint8Array.of(this.#range), this.#lastRow.view()]);
   }
 
+  get isInOrder(): boolean {
+    return this.#path !== null && this.#path.ordering !== 'none';
+  }
+
   async read(maxKeys: number): Promise<void> {
     const { sink, slice, work } = this.#read;
     if (this.#spaces === null) await this.#begin();

@@ -49,6 +49,10 @@ export class UnionCandidates implements Candidates {
     return joined([Uint8Array.of(this.#branch), this.#current.position]);
   }
 
+  get isInOrder(): boolean {
+    return this.#current.isInOrder;
+  }
+
   async read(maxKeys: number): Promise<void> {
     const { slice } = this.#read;
     // A branch without rows never checks the time slice itself.

@@ -6,6 +6,11 @@
 //    to its end, it wins.
 // 3. Otherwise some values tell which share of the keys each plan reads. If the query is expensive
 //    even so, more counting is cheap beside it, and 2 is repeated with a higher limit.
+// 4. An index in the order of a sort costs the same for any number of keys, whereas the other plans
+//    grow with the keys. So the keys are counted up to the number at which such an index wins.
+//
+// The rows of a shared index may not be counted. If all indexes are shared, a short scan therefore wins
+// without a comparison of costs: before 2 if it soon fills the page, and after 2 if the prefix is tiny.
 
 import { errorOrThrow } from '../../../base/errors.js';
 import { IndexRows } from '../../commands/index-rows.js';
@@ -43,6 +48,8 @@ const MIN_SAMPLE_MATCHES = 3;
 /** A scan of this size costs about as much as estimating and opening a shared index. */
 const MAX_SHORT_SCAN_KEYS = 640;
 const MAX_SHORT_SCAN_BYTES = 256 << 10;
+/** Step 4 gives up on an index that needs more keys than this to win. */
+const MAX_BREAK_EVEN_KEYS = 1 << 20;
 
 export interface Contest extends Demand {
   readonly paths: readonly AccessPath[];
@@ -92,8 +99,7 @@ export async function rankPlans(narrow: Sample, rivals: Contest): Promise<Priced
   const paths = [...rivals.paths, ...rivals.unions.flatMap((union) => union.paths)];
   const contest = { ...rivals, paths };
   const hasRivalIndexes = rivals.paths.length + rivals.unions.length > 1;
-  const mayEndEarly = contest.scanIsInOrder === true && contest.limit < Infinity;
-  if (mayEndEarly && mayPreferScan(contest) && (await fillsPageSoon(narrow, contest))) return scanFirst(paths);
+  if (mayPreferScan(contest) && (await fillsPageSoon(narrow, contest))) return scanFirst(paths);
   let sample = narrow;
   let maxRows = FIRST_MAX_ROWS;
   let counts = await count(sample, contest, maxRows);
@@ -104,17 +110,41 @@ export async function rankPlans(narrow: Sample, rivals: Contest): Promise<Priced
     if (isSmall) maxRows *= MAX_ROWS_GROWTH;
     counts = await count(sample, contest, maxRows);
   }
-  const isTiny = sample.scale === 1 && counts.keys < MIN_SAMPLE_KEYS && isShortScan(counts.keys, sample.itemBytes);
-  if (isTiny && mayPreferScan(contest)) return scanFirst(paths);
+  if (mayPreferScan(contest) && isTinyPrefix(sample, counts)) return scanFirst(paths);
+  return rankByCost(sample, contest, counts, maxRows);
+}
+
+/** `counts` were counted in the sample up to `maxRows`. */
+async function rankByCost(sample: Sample, contest: Contest, counts: Counts, maxRows: number): Promise<PricedPlan[]> {
+  const { paths } = contest;
   for (let shares: Shares | null = null; ; counts = await count(sample, contest, maxRows)) {
     const bounded = priced(paths, counts, contest);
     if (bounded[0]!.isExact) return bounded;
     shares ??= await sharesOf(await sample.values(VALUES_AT_EACH_END), contest, sample.slice);
-    const plans = priced(paths, extrapolated(counts, shares), contest);
+    const { path, cost } = priced(paths, extrapolated(counts, shares), contest)[0]!;
     maxRows *= MAX_ROWS_GROWTH;
-    const { path, cost } = plans[0]!;
-    if (maxRows > LAST_MAX_ROWS || cost < COST_PER_COUNTED_ROW * maxRows || path?.meetsOtherKeys === true) return plans;
+    if (maxRows > LAST_MAX_ROWS || cost < COST_PER_COUNTED_ROW * maxRows || path?.meetsOtherKeys === true) {
+      return priced(paths, extrapolated(await countToBreakEven(sample, contest, counts, shares), shares), contest);
+    }
   }
+}
+
+/** Raises a lower bound of the keys to the number at which an index in the order of the sort wins, if they exist. */
+async function countToBreakEven(sample: Sample, contest: Contest, counts: Counts, shares: Shares): Promise<Counts> {
+  if (counts.areKeysExact || !contest.isSorted) return counts;
+  const winnerAt = (keys: number): AccessPath | null =>
+    priced(contest.paths, extrapolated({ ...counts, keys }, shares), contest)[0]!.path;
+  for (let keys = counts.keys; keys <= MAX_BREAK_EVEN_KEYS; keys *= 2) {
+    const path = winnerAt(keys);
+    if (path === null || path.ordering === 'none') continue;
+    // A read gives up a shared index if the scan is cheaper, so that choice needs no count.
+    if (path.meetsOtherKeys && winnerAt(counts.keys) === null) return { ...counts, keys };
+    // Without a match in the sample, the page may never fill.
+    if (keys === counts.keys || shares.matches === 0) break;
+    const counted = await sample.countKeys(keys);
+    return { ...counts, keys: counted, areKeysExact: counted < keys };
+  }
+  return counts;
 }
 
 /**
@@ -123,7 +153,17 @@ export async function rankPlans(narrow: Sample, rivals: Contest): Promise<Priced
  */
 function mayPreferScan({ paths, filter, scanIsInOrder }: Contest): boolean {
   const areShared = paths.every(({ meetsOtherKeys }) => meetsOtherKeys);
-  return areShared && scanIsInOrder !== null && !JSON.stringify(filter).includes('"$regex"');
+  return areShared && scanIsInOrder !== null && !hasRegex(filter);
+}
+
+function hasRegex(filter: FilterNode): boolean {
+  if ('children' in filter) return filter.children.some(hasRegex);
+  if (filter.op === '$not') return hasRegex(filter.child);
+  return filter.op === '$elemMatch' ? hasRegex(filter.filter) : filter.op === '$regex';
+}
+
+function isTinyPrefix({ scale, itemBytes }: Sample, { keys }: Counts): boolean {
+  return scale === 1 && keys < MIN_SAMPLE_KEYS && isShortScan(keys, itemBytes);
 }
 
 function isShortScan(keys: number, itemBytes: number): boolean {
@@ -136,6 +176,7 @@ function scanFirst(paths: readonly AccessPath[]): PricedPlan[] {
 
 /** Whether so many keys match that a scan in key order soon fills the page. */
 async function fillsPageSoon(sample: Sample, contest: Contest): Promise<boolean> {
+  if (contest.scanIsInOrder !== true || contest.limit === Infinity) return false;
   const ends = await sample.values(VALUES_AT_EACH_END);
   const valueBytes = ends.first.reduce((sum, { json }) => sum + (json?.length ?? 0), 0) / ends.first.length;
   if (ends.last.length === 0 && sample.scale === 1) return isShortScan(ends.first.length, valueBytes);
