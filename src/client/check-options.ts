@@ -9,6 +9,7 @@ import type {
   CountOptions,
   DeleteRangeOptions,
   ElectionOptions,
+  GetOptions,
   IncrementOptions,
   Key,
   ListOptions,
@@ -214,7 +215,7 @@ const isPem = (value: unknown): boolean => value === undefined || isText(value) 
 /** The options of each kind of call. */
 export const CALL_OPTIONS = {
   call: CALL,
-  read: READ,
+  read: { ...READ, onStaleness: FUNCTION } satisfies Rules<GetOptions>,
   write: WRITE,
   put: { ...WRITE, ...EXPIRY } satisfies Rules<PutOptions>,
   patch: { ...WRITE, ttlSeconds: PATCH_TTL } satisfies Rules<PatchOptions>,

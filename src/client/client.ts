@@ -47,6 +47,7 @@ import type {
   CountOptions,
   DeleteRangeOptions,
   ElectionOptions,
+  GetOptions,
   IncrementOptions,
   Key,
   ListOptions,
@@ -143,21 +144,31 @@ export class BinaryClient {
    * @example
    * const entry = await cairn.get<User>('user:1'); // { value: { name: 'Ada' }, revision: ... }
    */
-  async get<T = unknown>(key: Key, options: ReadOptions = NO_OPTIONS): Promise<Entry<T> | null> {
+  async get<T = unknown>(key: Key, options: GetOptions = NO_OPTIONS): Promise<Entry<T> | null> {
     return await this.#get(key, options, parsedEntryOf<T>);
   }
 
   /** Works like `get`, but returns the stored bytes. JSON text is not parsed, so numbers keep every digit. */
-  async getRaw(key: Key, options: ReadOptions = NO_OPTIONS): Promise<RawEntry | null> {
+  async getRaw(key: Key, options: GetOptions = NO_OPTIONS): Promise<RawEntry | null> {
     return await this.#get(key, options, entryOf);
   }
 
-  #get<T>(key: Key, given: ReadOptions, decode: (response: ResponseFields) => T): Promise<T> {
+  #get<T>(key: Key, given: GetOptions, decode: (response: ResponseFields) => T): Promise<T> {
     const keyBytes = bytesOf(key, 'key', this.#calls.isStrict);
     const options = this.#calls.tolerated(given, TOLERANCES.read);
     const { at = 0 } = options;
     const consistency = this.#calls.consistency.fieldsOf(options);
-    if (consistency !== LINEARIZABLE_FIELDS) return this.#getStale(keyBytes, options, consistency, decode);
+    if (consistency !== LINEARIZABLE_FIELDS) {
+      const { onStaleness } = options;
+      if (onStaleness === undefined) return this.#getStale(keyBytes, options, consistency, decode);
+      return this.#getStale(keyBytes, options, consistency, (response) => ({
+        entry: decode(response),
+        stalenessMs: response.get?.stalenessMs ?? 0,
+      })).then(({ entry, stalenessMs }) => {
+        onStaleness(stalenessMs);
+        return entry;
+      });
+    }
     return this.#calls.unary(options, at === 0 ? this.#calls.routeOfGet(keyBytes) : this.#calls.routeTo(keyBytes), {
       isRead: true,
       encode: (id) => (at === 0 ? encodeGet(id, keyBytes) : encodeRequestFrame({ id, get: { key: keyBytes, at } })),
@@ -182,25 +193,27 @@ export class BinaryClient {
   }
 
   /** Reads many keys from one snapshot. The entries are in the order of `keys`, with null for a missing key. */
-  async getMany<T = unknown>(keys: readonly Key[], options: ReadOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
+  async getMany<T = unknown>(keys: readonly Key[], options: GetOptions = NO_OPTIONS): Promise<(Entry<T> | null)[]> {
     return (await this.#getMany(keys, options)).map((raw) => (raw === null ? null : parsed<T>(raw)));
   }
 
   /** Works like `getMany`, but returns the stored bytes. */
-  async getManyRaw(keys: readonly Key[], options: ReadOptions = NO_OPTIONS): Promise<(RawEntry | null)[]> {
+  async getManyRaw(keys: readonly Key[], options: GetOptions = NO_OPTIONS): Promise<(RawEntry | null)[]> {
     return [...(await this.#getMany(keys, options))];
   }
 
-  async #getMany(keys: readonly Key[], given: ReadOptions): Promise<ReadEntries['entries']> {
+  async #getMany(keys: readonly Key[], given: GetOptions): Promise<ReadEntries['entries']> {
     const options = this.#calls.tolerated(given, TOLERANCES.read);
     const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`, this.#calls.isStrict));
-    return (await this.#readMany(keyBytes, options)).entries;
+    const { entries, stalenessMs } = await this.#readMany(keyBytes, options);
+    if (this.#calls.consistency.fieldsOf(options) !== LINEARIZABLE_FIELDS) options.onStaleness?.(stalenessMs);
+    return entries;
   }
 
   #readMany(
     keys: readonly Uint8Array[],
     { everywhere = false, ...options }: ReadOptions & { everywhere?: boolean },
-  ): Promise<ReadEntries> {
+  ): Promise<ReadEntries & { readonly stalenessMs: number }> {
     const multiGet = { keys: [...keys], at: options.at ?? 0, everywhere, ...this.#calls.consistency.fieldsOf(options) };
     return this.#calls.unary(options, this.#calls.pool, {
       isRead: true,
@@ -209,7 +222,7 @@ export class BinaryClient {
       decode: (response) => {
         const { revision, versions, stalenessMs } = wanted(response.multiGet, response);
         const entries = (versions ?? []).map((version) => rawEntry({ ...version, stalenessMs: stalenessMs ?? 0 }));
-        return { revision: revision ?? 0, entries };
+        return { revision: revision ?? 0, entries, stalenessMs: stalenessMs ?? 0 };
       },
     });
   }

@@ -132,6 +132,7 @@ export type {
   CountOptions,
   DeleteRangeOptions,
   ElectionOptions,
+  GetOptions,
   IncrementOptions,
   Key,
   ListOptions,

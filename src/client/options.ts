@@ -104,6 +104,11 @@ export interface ReadOptions extends CallOptions, ConsistencyOptions {
   readonly at?: number;
 }
 
+export interface GetOptions extends ReadOptions {
+  /** A stale read calls this before it returns, with an upper bound on its staleness, even if a key is absent. */
+  readonly onStaleness?: (stalenessMs: number) => void;
+}
+
 export interface WriteOptions extends CallOptions {
   /** Throws a ConflictError unless the key has this revision. 0 means that the key must not exist. */
   readonly ifRevision?: number;

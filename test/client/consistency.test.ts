@@ -125,3 +125,34 @@ test('the refusals of a mirror are a MirrorError, and are not repeated', async (
     assert.deepEqual([error.code, error.outcome, mock.callCount()], [code, 'refused', 1]);
   }
 });
+
+test('a stale get passes its staleness to onStaleness, even if the key is absent', async (t) => {
+  const { client, service } = await world(t);
+  await client.put('present', 1);
+  const told: number[] = [];
+  const options = { minRevision: 0, onStaleness: (ms: number) => void told.push(ms) };
+  service.stalenessMs = 41;
+  assert.equal(await client.get('absent', options), null);
+  assert.equal(await client.getRaw('absent', options), null);
+  assert.deepEqual(await client.getMany(['absent'], options), [null]);
+  assert.deepEqual(await client.getManyRaw(['absent'], options), [null]);
+  service.stalenessMs = 0;
+  assert.equal((await client.get('present', options))?.value, 1);
+  assert.deepEqual(told, [41, 41, 41, 41, 0]);
+});
+
+test('a linearizable get does not call onStaleness', async (t) => {
+  const { client } = await world(t, {});
+  const onStaleness = t.mock.fn();
+  await client.get('a', { onStaleness });
+  await client.getMany(['a'], { onStaleness });
+  assert.equal(onStaleness.mock.callCount(), 0);
+});
+
+test('an error of onStaleness rejects only its own get', async (t) => {
+  const { client } = await world(t);
+  const onStaleness = (): never => assert.fail('too stale');
+  const [failed, other] = await Promise.allSettled([client.get('a', { onStaleness }), client.get('a')]);
+  assert.match(String((failed as PromiseRejectedResult).reason), /too stale/);
+  assert.deepEqual(other, { status: 'fulfilled', value: null });
+});
