@@ -1,9 +1,11 @@
 import { wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
+import { errorOrThrow } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
-import type { Revision } from '../../base/times.js';
+import { REVISIONS_PER_MS, REVISIONS_PER_MS_AHEAD, type Revision } from '../../base/times.js';
 import type { RoundTrips } from '../../replication/peers/round-trips.js';
 import { succeedsWithin } from '../../ports/backoff.js';
 import type { Clock } from '../../ports/clock.js';
+import type { ReadTimestamps } from './timestamps/read-timestamps.js';
 
 /**
  * A stale read starts the next round if the last one is older than this. It does not wait for it.
@@ -25,6 +27,8 @@ const REFRESH_BEFOREHAND_MS = 10_000;
  */
 const OLD_MS = 2 * REFRESH_ALL_MS;
 const TIMEOUT_MS = 250;
+/** A round closes its timestamp if the closed timestamp is this much older, as in a partition without writes. */
+const CLOSE_AFTER: Revision = 5000 * REVISIONS_PER_MS;
 /** How much the wall clocks of the nodes may differ: see TRUSTED in cluster-clocks.ts. */
 const CLOCK_ERROR_MS = 60_000;
 /** The largest staleness that the protocols can encode: 49 days. */
@@ -34,7 +38,7 @@ const MAX_STALENESS_MS = 0xffff_ffff;
 export interface Confirmed {
   /** A time of this node's monotonic clock. All writes that were acknowledged before it are applied. */
   readonly asOfMs: number;
-  /** Reads judge expiry at this timestamp: the leader's clock in that round. */
+  /** The leader's clock in that round. A write with a lower revision may still be uncommitted. */
   readonly timestamp: Revision;
 }
 
@@ -43,6 +47,8 @@ export interface Rounds<G> {
   readonly groups: readonly G[];
   linearize(group: G): Promise<Revision>;
 }
+
+type Timestamps = Pick<ReadTimestamps, 'complete' | 'completeUpTo'>;
 
 /** The part of `Group` that this needs. */
 interface Replica {
@@ -57,12 +63,13 @@ interface State {
   /** The replica that this is about: see `Group.generation`. */
   generation: number;
   confirmed: Confirmed | null;
+  closed: Revision;
   triedMs: number;
   round: Promise<Confirmed> | null;
 }
 
 function newState(generation: number): State {
-  return { generation, confirmed: null, triedMs: -Infinity, round: null };
+  return { generation, confirmed: null, closed: 0, triedMs: -Infinity, round: null };
 }
 
 /**
@@ -77,6 +84,7 @@ function newState(generation: number): State {
  */
 export class Freshness<G extends Replica> {
   readonly #host: Rounds<G>;
+  readonly #timestamps: Timestamps;
   readonly #clock: Clock;
   readonly #roundTrips: RoundTrips;
   readonly #clockSteps: () => ClockSteps;
@@ -86,9 +94,16 @@ export class Freshness<G extends Replica> {
   /** `keep` confirms each group once after this time, so that the rounds of a busy node share their packets. */
   #periodBeganMs = -Infinity;
 
-  constructor(host: Rounds<G>, clock: Clock, roundTrips: RoundTrips, clockSteps: () => ClockSteps) {
+  constructor(
+    host: Rounds<G>,
+    timestamps: Timestamps,
+    clock: Clock,
+    roundTrips: RoundTrips,
+    clockSteps: () => ClockSteps,
+  ) {
     this.#clockSteps = clockSteps;
     this.#host = host;
+    this.#timestamps = timestamps;
     this.#clock = clock;
     this.#roundTrips = roundTrips;
     this.#startedMs = clock.monotonicMs();
@@ -133,6 +148,18 @@ export class Freshness<G extends Replica> {
     const minAgeMs = nowMs - sinceMs;
     const ageMs = Math.max(minAgeMs, this.#clock.wallMs() - wallMsAt(this.#clockSteps(), revision)) + CLOCK_ERROR_MS;
     return { asOfMs: nowMs - ageMs, timestamp: revision };
+  }
+
+  /** The state just before an expiry that a round has passed. The revision clock runs at least at this rate. */
+  beforeExpiry({ asOfMs, timestamp }: Confirmed, expiry: Revision): Confirmed {
+    return { asOfMs: asOfMs - (timestamp - expiry) / REVISIONS_PER_MS_AHEAD, timestamp: expiry - 1 };
+  }
+
+  /** The closed timestamp: this replica has applied every entry that will ever be at or below it. It never falls. */
+  closedUpTo(group: G): Revision {
+    const state = this.#stateOf(group);
+    state.closed = Math.max(state.closed, group.appliedRevision, this.#timestamps.completeUpTo(group.partition));
+    return state.closed;
   }
 
   /** Resets the state if the group has a new replica here, because a new replica starts empty. */
@@ -194,6 +221,10 @@ export class Freshness<G extends Replica> {
       // Rounds of two leaders may end in any order, and what has expired must stay expired.
       state.confirmed = { asOfMs, timestamp: Math.max(timestamp, known?.timestamp ?? 0) };
     }
+    // Once the quorum is lost, it is too late to find out which keys have expired.
+    const due = timestamp - CLOSE_AFTER;
+    if (this.closedUpTo(group) < due)
+      void this.#timestamps.complete(group.partition, due, timestamp).catch(errorOrThrow);
     return { asOfMs, timestamp };
   }
 }

@@ -53,8 +53,8 @@ export type RoutedGet = (confirmation?: ReadConfirmation) => Promise<StoredVersi
 type Basis = 'alone' | Confirmed | ReadConfirmation;
 type Verdict = 'found' | 'absent' | 'expired' | 'blocked';
 
-/** Most transactions end much sooner. It takes three round trips more to ask, resolve and commit. */
-const INTENT_TIMEOUT_MS = 250;
+/** Most writes and transactions end much sooner. It takes three round trips more to ask, resolve and commit. */
+const STALE_WAIT_MS = 250;
 
 type Since = Pick<OpenIntent, 'revision' | 'sinceMs'>;
 
@@ -62,6 +62,12 @@ type Since = Pick<OpenIntent, 'revision' | 'sinceMs'>;
 const OLDEST_INTENT: Since = { revision: 1, sinceMs: 0 };
 
 type ShowNewest<T> = (newest: FoundRecord | null, at: Revision) => T | Promise<T>;
+
+/** The newest version of a key, and the timestamp at which its expiry is judged. */
+interface Newest {
+  readonly version: FoundRecord | null;
+  readonly timestamp: Revision;
+}
 
 export class LocalGets {
   /** See `Service` for these three results of `tryGet`. */
@@ -182,8 +188,8 @@ export class LocalGets {
     const isDecided = expiry <= this.#options.timestamps.completeUpTo(key.partition);
     if (basis instanceof ReadConfirmation)
       return (isDecided && expiry <= basis.bound) || bugPlanted('pair-read-judges-expiry');
-    if (basis !== 'alone') return true;
     const group = this.#groups[key.partition]!;
+    if (basis !== 'alone') return expiry <= this.#freshness.closedUpTo(group);
     const { locks } = this.#transactions;
     if (!isDecided && (group.findUnapplied(USER_DATA, key) || locks.isKeyLocked(group, key.bytes))) return false;
     const { revisionClock } = this.#options;
@@ -200,41 +206,15 @@ export class LocalGets {
    * makes of that version, and of the timestamp at which expiry is judged.
    */
   async readNewest<T>(key: Key, options: ReadOptions, show: ShowNewest<T>): Promise<T> {
-    const { bytes, hash, partition } = key;
-    const group = this.#groups[partition]!;
-    // Expiry is judged at the start of the read. Judged later, a key that was written again in time
-    // could seem absent.
+    const group = this.#groups[key.partition]!;
     const alone = this.#host.readsAlone(group);
-    const isStale = options.consistency === 'stale';
-    const confirmed = alone ? null : isStale ? await this.#freshness.last(group) : await this.#freshness.pass(group);
-    const now = confirmed === null ? this.#host.now() : confirmed.timestamp;
-    const passIntents = (): Promise<void> | null =>
-      isStale
-        ? null
-        : this.#transactions.gate.pass([group], now, (locked) => compareBytes(locked, bytes) === 0, LATEST);
-    const passing = passIntents();
-    if (passing !== null) await passing;
-    const intent = isStale ? await this.#undecidedIntent(group, bytes, now) : null;
-    const complete = isStale ? Infinity : this.#options.timestamps.completeUpTo(group.partition);
-    let version = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
-    const expiry = version === null ? 0 : recordExpiresAt(version.record, 0);
-    if (expiry > complete && expiry <= now && !bugPlanted('server-expired-before-decided')) {
-      failpoint('server-expiry-met');
-      await this.#options.timestamps.complete(group.partition, expiry, now);
-      // A transaction that has found the value may have locked it just before.
-      const passingAgain = passIntents();
-      if (passingAgain !== null) await passingAgain;
-      version = await this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
-    }
-    if (isStale) {
-      const states = [confirmed, intent === null ? null : this.#stateBefore(intent, alone)];
-      const ages = states.map((state) => (state === null ? 0 : this.#freshness.stalenessMs(state)));
-      options.onStaleness?.(Math.max(...ages));
-    }
-    if (version === null) return show(null, now);
-    const at = Math.max(now, version.revision);
+    const { version, timestamp } = await (options.consistency === 'stale'
+      ? this.#readStale(key, group, alone, options)
+      : this.#readLinearizable(key, group, alone));
+    if (version === null) return show(null, timestamp);
+    const at = Math.max(timestamp, version.revision);
     // With several voters, the round itself has bound their clocks to its timestamp.
-    const isExpired = recordExpiresAt(version.record, 0) !== 0 && isAbsentAt(version.record, 0, at);
+    const isExpired = expiryOf(version) !== 0 && isAbsentAt(version.record, 0, at);
     // The source was fenced during this read. The key may still be alive by the clock of the new source.
     if (isExpired && this.#options.mirrorView.position.isOn === true) {
       throw new CairnError(
@@ -246,6 +226,70 @@ export class LocalGets {
     return show(version, at);
   }
 
+  async #readLinearizable(key: Key, group: Group, alone: boolean): Promise<Newest> {
+    // Expiry is judged at the start of the read. Judged later, a key that was written again in time
+    // could seem absent.
+    const now = alone ? this.#host.now() : (await this.#freshness.pass(group)).timestamp;
+    const passIntents = (): Promise<void> | null =>
+      this.#transactions.gate.pass([group], now, (locked) => compareBytes(locked, key.bytes) === 0, LATEST);
+    const passing = passIntents();
+    if (passing !== null) await passing;
+    const complete = this.#options.timestamps.completeUpTo(group.partition);
+    let version = await this.#readVersion(key, group);
+    const expiry = expiryOf(version);
+    if (expiry > complete && expiry <= now && !bugPlanted('server-expired-before-decided')) {
+      failpoint('server-expiry-met');
+      await this.#options.timestamps.complete(group.partition, expiry, now);
+      // A transaction that has found the value may have locked it just before.
+      const passingAgain = passIntents();
+      if (passingAgain !== null) await passingAgain;
+      version = await this.#readVersion(key, group);
+    }
+    return { version, timestamp: now };
+  }
+
+  /**
+   * A key counts as expired only if no write can have renewed it in time (rule stale-reads-show-a-past-state). If the
+   * leader does not settle that soon, the read shows the value, and measures its staleness from the expiry.
+   */
+  async #readStale(key: Key, group: Group, alone: boolean, { onStaleness }: ReadOptions): Promise<Newest> {
+    const { clock, timestamps } = this.#options;
+    const freshness = this.#freshness;
+    const round = alone ? { asOfMs: clock.monotonicMs(), timestamp: this.#host.now() } : await freshness.last(group);
+    const now = round.timestamp;
+    const isInDoubt = ({ version, timestamp }: Newest): boolean =>
+      expiryOf(version) > timestamp && expiryOf(version) <= now;
+    let read = await this.#readClosed(key, group, now);
+    if (isInDoubt(read) && read.intent === null) {
+      await succeedsWithin(clock, timestamps.complete(group.partition, expiryOf(read.version), now), this.#staleWaitMs);
+      read = await this.#readClosed(key, group, now);
+    }
+    onStaleness?.(
+      Math.max(
+        alone ? 0 : freshness.stalenessMs(round),
+        read.intent === null ? 0 : freshness.stalenessMs(this.#stateBefore(read.intent, alone)),
+        isInDoubt(read) ? freshness.stalenessMs(freshness.beforeExpiry(round, expiryOf(read.version))) : 0,
+      ),
+    );
+    return read;
+  }
+
+  /** Also returns the latest timestamp, at most `now`, up to which this replica knows every write of the key. */
+  async #readClosed(key: Key, group: Group, now: Revision): Promise<Newest & { readonly intent: Since | null }> {
+    const closed = this.#freshness.closedUpTo(group);
+    const intent = await this.#undecidedIntent(group, key.bytes, now);
+    const version = await this.#readVersion(key, group);
+    return { version, timestamp: Math.min(now, closed, intent?.revision ?? now), intent };
+  }
+
+  #readVersion({ bytes, hash }: Key, group: Group): Promise<FoundRecord | null> {
+    return this.#engine.read(spaceOf(group.replicaId, USER_DATA), bytes, hash, LATEST);
+  }
+
+  get #staleWaitMs(): number {
+    return STALE_WAIT_MS + 3 * this.#options.roundTrips.longestMs;
+  }
+
   /**
    * Returns the intent on the key of a stale read, if the outcome of its transaction is not known
    * in time. The transaction may have committed.
@@ -254,7 +298,7 @@ export class LocalGets {
     const { records, gate } = this.#transactions;
     const { partition } = group;
     const isKey = (locked: Uint8Array): boolean => compareBytes(locked, key) === 0;
-    const timeoutMs = INTENT_TIMEOUT_MS + 3 * this.#options.roundTrips.longestMs;
+    const timeoutMs = this.#staleWaitMs;
     const passing = gate.pass([group], now, isKey, LATEST, timeoutMs);
     if (passing === null || (await succeedsWithin(this.#options.clock, passing, timeoutMs))) return null;
     return records.isRead(partition) ? records.holderOf(partition, key) : OLDEST_INTENT;
@@ -264,4 +308,8 @@ export class LocalGets {
   #stateBefore({ revision, sinceMs }: Since, isAlone: boolean): Confirmed {
     return isAlone ? { asOfMs: sinceMs, timestamp: revision } : this.#freshness.byWallClock(revision, sinceMs);
   }
+}
+
+function expiryOf(version: FoundRecord | null): Revision {
+  return version === null ? 0 : recordExpiresAt(version.record, 0);
 }

@@ -79,7 +79,7 @@ export function openReads(options: ReadsOptions, transactions: Transactions): Re
   const peerRanks = new PeerRanks(options);
   const schedule = new RoundSchedule(options, peerRanks);
   const remoteGets = new RemoteGets(options, peerRanks, schedule);
-  const freshness = new Freshness(host, clock, options.roundTrips, () => options.engine.clockSteps);
+  const freshness = new Freshness(host, timestamps, clock, options.roundTrips, () => options.engine.clockSteps);
   const confirmations = new Confirmations(options, freshness, peerRanks, schedule);
   return {
     fences,

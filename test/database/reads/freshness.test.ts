@@ -19,7 +19,18 @@ class World {
   hasQuorum = true;
   timestamp = 1000;
   clockSteps: ClockStep[] = [];
-  readonly freshness = new Freshness(this, this.clock, NO_ROUND_TRIPS, () => this.clockSteps);
+  readonly freshness = new Freshness(this, this, this.clock, NO_ROUND_TRIPS, () => this.clockSteps);
+  /** The timestamps that were closed. */
+  readonly closes: number[] = [];
+
+  completeUpTo(): number {
+    return this.closes.at(-1) ?? 0;
+  }
+
+  complete(_partition: number, _expiry: number, now: number): Promise<void> {
+    this.closes.push(now);
+    return Promise.resolve();
+  }
 
   async linearize({ partition }: { readonly partition: number }): Promise<number> {
     this.rounds.push(partition);
@@ -177,4 +188,28 @@ test('a round that was asked for earlier and confirmed later does not make the s
   const { confirmed } = await world.read();
   await world.scheduler.run(slow, 1000);
   assert.deepEqual((await world.read()).confirmed, confirmed);
+});
+
+test('a round closes its timestamp only if the partition has had no entry and no close for some seconds', async () => {
+  const world = new World();
+  const group = world.groups[0]!;
+  world.groups.length = 1;
+  const startMs = world.clock.wallMs();
+  for (let second = 1; second <= 20; second++) {
+    world.timestamp = revisionAtMs(startMs + 1000 * second);
+    if (second <= 8) group.appliedRevision = world.timestamp - 1;
+    await world.scheduler.run(world.freshness.pass(group), 1000);
+  }
+  assert.deepEqual(world.closes, [revisionAtMs(startMs + 13_000), revisionAtMs(startMs + 19_000)]);
+});
+
+test('the closed timestamp does not fall while a replica lags, but a new replica starts without one', () => {
+  const world = new World();
+  const group = world.groups[0]!;
+  world.closes.push(7);
+  assert.equal(world.freshness.closedUpTo(group), 7);
+  world.closes.push(0);
+  assert.equal(world.freshness.closedUpTo(group), 7);
+  group.generation++;
+  assert.equal(world.freshness.closedUpTo(group), 0);
 });
