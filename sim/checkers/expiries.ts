@@ -13,6 +13,11 @@ const ROUNDING_MS = 2;
  */
 export type ReachedAt = (wallMs: number) => number;
 
+/** The earliest time at which a value with this revision expires. */
+export function expiryMsOf(revision: number, ttlMs: number): number {
+  return revisionToMs(revision) + ttlMs - ROUNDING_MS;
+}
+
 /**
  * Tells the checkers what ttls may have done. For each put with a ttl there is a delete of exactly
  * its value, with an unknown outcome. So a value may be gone at any time after it expired by the
@@ -31,7 +36,7 @@ export function expiriesOf(
     // If nobody saw the value, its revision is unknown, though a conflict may have shown it.
     const condition: Condition | null = revision === undefined ? null : { kind: 'revision', revision };
     const expiry = { kind: 'delete', condition } as const;
-    const endsMs = revision === undefined ? 0 : revisionToMs(revision) + call.ttlMs - ROUNDING_MS;
+    const endsMs = revision === undefined ? 0 : expiryMsOf(revision, call.ttlMs);
     const earliest = Math.max(invoked, reachedAt(endsMs));
     return [
       {

@@ -1,5 +1,6 @@
+import { expiryMsOf } from './expiries.js';
 import { byKey } from './linearizability.js';
-import { describeOperation, type Operation } from './operation.js';
+import { describeOperation, type Call, type Operation } from './operation.js';
 import type { Sighting } from './sighting.js';
 
 /** A read that was allowed to lag. Times are microseconds of the clock of all operations. */
@@ -11,6 +12,8 @@ export interface StaleRead {
   readonly found: { readonly value: string; readonly revision: number } | null;
   /** The bound that came with the answer. */
   readonly stalenessMs: number;
+  /** The time of the highest history floor of any node. A compaction may have dropped what had expired by then. */
+  readonly historyFloorMs?: number;
   readonly invoked: number;
   readonly returned: number;
 }
@@ -24,7 +27,7 @@ export interface StaleReadViolation {
  * Returns the first stale read that breaks its promise, or null. It must show a value that somebody
  * wrote. And it must not be older than its bound: it reflects all answers about its key from that
  * long before it began. `slack` is how much faster than real time a node's clock may run, as bounds
- * are in its time.
+ * are in its time. An absent key must have been absent at some time (rule stale-reads-show-a-past-state).
  */
 export function checkStaleReads(
   operations: readonly Operation[],
@@ -52,15 +55,41 @@ function judge(read: StaleRead, operations: readonly Operation[], bound: number)
     if (outcome.kind !== 'unknown' && (outcome.kind !== 'written' || outcome.revision !== revision)) {
       return `its write was ${describeOperation(writer)}`;
     }
-    return revision < least ? `older than its bound: ${describeOperation(newest!)}` : null;
+    if (revision < least) return `older than its bound: ${describeOperation(newest!)}`;
+    // An expiry has no revision, so only a read shows that it has taken place.
+    const missed = operations.find(
+      (each) => each.outcome.kind === 'absent' && each.invoked > writer.returned && each.returned < bound,
+    );
+    return missed === undefined ? null : `older than its bound: ${describeOperation(missed)}`;
   }
   if (newest === null || newest.outcome.kind === 'deleted') return null;
-  const isMaybeDeleted = begun.some(
-    ({ call, outcome }) =>
-      call.kind === 'delete' &&
-      (outcome.kind === 'unknown' || (outcome.kind === 'deleted' && outcome.revision > least)),
-  );
-  return isMaybeDeleted ? null : `older than its bound: ${describeOperation(newest)}`;
+  const deletes = begun.filter((each) => mayHaveDeleted(each, least));
+  if (deletes.length === 0) return `older than its bound: ${describeOperation(newest)}`;
+  const renewals = deletes.map((each) => renewalBefore(each, operations, read.historyFloorMs ?? 0));
+  return renewals.includes(undefined) ? null : `the key was never absent: ${describeOperation(renewals[0]!)}`;
+}
+
+/** Whether the operation may have deleted the version with the revision `least`, or a later version. */
+function mayHaveDeleted({ call, outcome }: Operation, least: number): boolean {
+  if (call.kind !== 'delete') return false;
+  if (outcome.kind === 'deleted') return outcome.revision > least;
+  return outcome.kind === 'unknown' && (requiredRevision(call) ?? least) >= least;
+}
+
+/**
+ * Returns the put that replaced the version which this delete or expiry requires, so that the key was not removed.
+ * A version that has expired below the history floor does not count, because the replica may have dropped it.
+ */
+function renewalBefore(removal: Operation, operations: readonly Operation[], floorMs: number): Operation | undefined {
+  const revision = requiredRevision(removal.call);
+  if (revision === undefined) return undefined;
+  const put = operations.find(({ id, call }) => id === -removal.id && call.kind === 'put')?.call;
+  if (put?.kind === 'put' && expiryMsOf(revision, put.ttlMs!) <= floorMs) return undefined;
+  return operations.find(({ call, outcome }) => outcome.kind === 'written' && requiredRevision(call) === revision);
+}
+
+function requiredRevision(call: Call): number | undefined {
+  return call.kind !== 'get' && call.condition?.kind === 'revision' ? call.condition.revision : undefined;
 }
 
 /** The operation with the highest revision among those that had returned by then. */

@@ -142,7 +142,8 @@ export class ClientHistory {
     this.answered++;
     const { stalenessMs } = outcome;
     const found = outcome.kind === 'absent' ? null : { value: outcome.value, revision: outcome.revision };
-    this.staleReads.push({ id, client, key, found, stalenessMs, invoked, returned: this.point() });
+    const historyFloorMs = outcome.kind === 'absent' ? (outcome.historyFloorMs ?? 0) : 0;
+    this.staleReads.push({ id, client, key, found, stalenessMs, historyFloorMs, invoked, returned: this.point() });
   }
 
   /** Returns a strictly increasing time in microseconds, which orders operations even within one scheduler event. */

@@ -37,7 +37,7 @@ export type StaleOutcome =
       readonly revision: number;
       readonly stalenessMs: number;
     }
-  | { readonly kind: 'absent'; readonly stalenessMs: number }
+  | { readonly kind: 'absent'; readonly stalenessMs: number; readonly historyFloorMs?: number }
   | { readonly kind: 'failed' };
 
 /**

@@ -1,4 +1,5 @@
 import { CairnError } from '../../src/base/errors.js';
+import { revisionToMs } from '../../src/base/times.js';
 import type { Prng } from '../prng.js';
 import type { Service } from '../../src/database/service/service.js';
 import type { Condition as StoreCondition } from '../../src/database/commands/condition.js';
@@ -121,7 +122,7 @@ export class SimClient implements ClusterClient {
     ).then(
       (version): StaleOutcome =>
         version === null
-          ? { kind: 'absent', stalenessMs }
+          ? { kind: 'absent', stalenessMs, historyFloorMs: this.#historyFloorMs() }
           : {
               kind: 'found',
               value: JSON.parse(Buffer.from(version.value).toString()) as string,
@@ -249,6 +250,11 @@ export class SimClient implements ClusterClient {
   /** Calls the node as this client's user. */
   #ask<T>(running: Running, ask: (service: ClientCalls) => Promise<T>): Promise<T> {
     return arriving(running, () => ask(this.#cluster.enter(running, this.#user)));
+  }
+
+  #historyFloorMs(): number {
+    const floors = this.#cluster.hosts.map(({ running }) => running?.node.engine.history.floor ?? 0);
+    return revisionToMs(Math.max(...floors));
   }
 
   #anyNode(): Running | null {

@@ -46,6 +46,9 @@ const TTLS_SECONDS = [0.005, 0.05, 0.5, 2, 60, 3600];
 /** Calls that race with an expiry are sent within this time of it. A write takes about as long. */
 const AROUND_MS = 12;
 const MEETING_SHARE = 0.3;
+/** With stale gets, this share of the races is a renewal just before the expiry. */
+const RENEWAL_SHARE = 0.7;
+const MAX_RENEWAL_READS = 18;
 /** The longest TTL for whose expiry a client waits. */
 const LONGEST_MEETING_MS = 500;
 
@@ -210,16 +213,19 @@ export class Workload {
   }
 
   async #put(number: number, client: ClusterClient, key: string, condition: Condition | null): Promise<void> {
-    const { prng } = this.#options;
+    const { prng, shape, nowMs } = this.#options;
     const value = this.#newValue();
     const ttl = this.#anyTtl();
     const { ttlMs = 0 } = ttl;
+    const sentMs = nowMs();
     const outcome = await this.#call(number, key, { kind: 'put', value, condition, ...ttl }, () =>
       client.put(key, value, condition, ttlMs / 1000),
     );
     const endsSoon = ttlMs > 0 && ttlMs <= LONGEST_MEETING_MS;
     if (!endsSoon || outcome.kind !== 'written' || !prng.chance(MEETING_SHARE)) return;
-    await this.#meetEnd(number, client, key, outcome.revision, ttlMs);
+    const isRenewed = shape.calls.has('stale-get') && sentMs + ttlMs > nowMs() && prng.chance(RENEWAL_SHARE);
+    if (isRenewed) await this.#renewJustInTime(number, client, key, outcome.revision, sentMs + ttlMs);
+    else await this.#meetEnd(number, client, key, outcome.revision, ttlMs);
   }
 
   #anyTtl(): { readonly ttlMs?: number } {
@@ -248,6 +254,30 @@ export class Workload {
       ),
       ...Array.from({ length: 4 }, () => around(-AROUND_MS / 2, look)),
     ]);
+  }
+
+  /** Overwrites a value just before it expires, and sends stale gets until that write is answered. */
+  async #renewJustInTime(
+    number: number,
+    client: ClusterClient,
+    key: string,
+    revision: number,
+    endMs: number,
+  ): Promise<void> {
+    const { prng, sleep, nowMs } = this.#options;
+    await sleep(Math.max(0, endMs - nowMs() - (prng.unit() * AROUND_MS) / 4));
+    if (this.#isStopped) return;
+    const condition: Condition = { kind: 'revision', revision };
+    const value = this.#newValue();
+    const renewal = this.#call(number, key, { kind: 'put', value, condition }, () => client.put(key, value, condition));
+    const calls: Promise<unknown>[] = [renewal];
+    const isPendingAfter = (ms: number): Promise<boolean> =>
+      Promise.race([renewal.then(() => false), sleep(ms).then(() => !this.#isStopped)]);
+    for (let i = 0; i < MAX_RENEWAL_READS && (await isPendingAfter(1 + i)); i++) {
+      // A linearizable get of an expired key starts a ReadIndex round, on which later stale gets rely.
+      calls.push(i % 3 === 1 ? this.read(number, client, key) : this.#staleGet(number, client, key));
+    }
+    await Promise.all(calls);
   }
 
   async #delete(number: number, client: ClusterClient, key: string, condition: Condition | null): Promise<void> {

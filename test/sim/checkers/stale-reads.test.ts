@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { revisionAtMs } from '../../../src/base/times.js';
+import { expiriesOf } from '../../../sim/checkers/expiries.js';
 import { checkLinearizable } from '../../../sim/checkers/linearizability.js';
 import type { Call, Operation, Outcome } from '../../../sim/checkers/operation.js';
 import { sightingsOf } from '../../../sim/checkers/sightings.js';
@@ -58,6 +60,39 @@ test('the bound allows for a clock that runs fast', () => {
 test('an absent key may have been deleted by somebody who got no answer', () => {
   const unknown = operation(DELETE, { kind: 'unknown' }, 120, Infinity);
   assert.equal(verdict([A, B, unknown], staleRead(null, 0, 150)), undefined);
+});
+
+const START_MS = Date.UTC(2030, 0);
+const TIMED_REVISION = revisionAtMs(START_MS + 5);
+const TIMED = operation(
+  { kind: 'put', value: 'a', condition: null, ttlMs: 100 },
+  { kind: 'written', revision: TIMED_REVISION },
+  0,
+  10,
+);
+const EXPIRED = [TIMED, ...expiriesOf([TIMED], new Map())];
+const RENEWAL: Call = { kind: 'put', value: 'b', condition: { kind: 'revision', revision: TIMED_REVISION } };
+const RENEWED = [
+  ...EXPIRED,
+  { ...operation(RENEWAL, { kind: 'written', revision: revisionAtMs(START_MS + 100) }, 100, 200), id: 2 },
+];
+
+test('Rule stale-reads-show-a-past-state: a key that was renewed in time must not be absent', () => {
+  assert.equal(verdict(EXPIRED, staleRead(null, 30, 150)), undefined);
+  assert.match(verdict(RENEWED, staleRead(null, 30, 150))!, /never absent: .* put b/);
+  assert.match(verdict(RENEWED, staleRead(null, 30, 300))!, /older than its bound: .* put b/);
+});
+
+test('a replica may have dropped a value that expired below the history floor', () => {
+  assert.equal(verdict(RENEWED, { ...staleRead(null, 30, 150), historyFloorMs: START_MS + 110 }), undefined);
+  assert.match(verdict(RENEWED, { ...staleRead(null, 30, 150), historyFloorMs: START_MS + 90 })!, /never absent/);
+});
+
+test('a stale read must not show a value that another read had found expired before its bound', () => {
+  const operations = [...EXPIRED, operation({ kind: 'get' }, { kind: 'absent' }, 110, 115)];
+  const found = { value: 'a', revision: TIMED_REVISION };
+  assert.equal(verdict(operations, staleRead(found, 50, 150)), undefined);
+  assert.match(verdict(operations, staleRead(found, 10, 150))!, /older than its bound: .* get/);
 });
 
 test('what nobody wrote, wrote later, or was told not to have written, is a violation', () => {
