@@ -124,5 +124,10 @@ export async function runOldCommand(nodes: Nodes, build: Build): Promise<void> {
   assert.match(await cairn(['feed', 'list']), /accounts.*paused/);
   assert.match(await cairn(['key', 'status']), new RegExp(FIXTURE_KEY_NAME));
   assert.match(await cairn(['mirror', 'status']), /source/);
-  if (hasFeature(build, 'splits')) assert.match(await cairn(['cluster', 'split']), /partition/);
+  if (!hasFeature(build, 'splits')) return;
+  assert.match(await cairn(['cluster', 'split']), /partition/);
+  // With escapes, this value would exceed the size limit, and commands up to 0.6.0 store escapes.
+  const indented = Buffer.from(`[${'\n\t\t1,'.repeat(140_000)}\n1]`);
+  await nodes.client(TODAY).putRaw(`${prefix}indented`, indented, { contentType: 'application/json' });
+  await cairn(['import'], 0, await cairn(['export', prefix]));
 }

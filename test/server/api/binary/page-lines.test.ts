@@ -48,6 +48,22 @@ test('a raw value whose line would not fit a frame comes as an item, in a page o
   ]);
 });
 
+test('JSON whose escapes may exceed 1 MiB comes as an item, and other JSON of that size as a line', async (t) => {
+  const { server } = await startServer(t);
+  const client = await RawClient.open(t, server.port);
+  const values = { a: '1', b: `[${'\t'.repeat(400_000)}\n]`, c: `[${' '.repeat(400_000)}]` };
+  const operations = Object.entries(values).map(([key, text]) => ({ put: { key: bytes(key), value: bytes(text) } }));
+  client.send({ id: 2, batch: { operations } });
+  await client.next();
+  client.send({ id: 3, range: { lines: true, credits: 3 } });
+  const pages = (await client.take(3)).map(({ rangePage }) => [text(rangePage!.lastKey), rangePage!.items!.length]);
+  assert.deepEqual(pages, [
+    ['a', 0],
+    ['', 1],
+    ['c', 0],
+  ]);
+});
+
 test('lines are refused with a count or a delimiter', async (t) => {
   const { server } = await startServer(t);
   const client = await RawClient.open(t, server.port);
