@@ -20,6 +20,8 @@ import type { AggregateOptions, FilteredCountOptions, KeyItem, QueryOptions, Sel
 import { requireProtocol } from './require-protocol.js';
 import type { RangeItem, RawRangeItem } from './results.js';
 
+const SPACE = 0x20;
+
 /** The first page is small, because the caller may leave its loop after a few items. */
 const FIRST_PAGE_ITEMS = 1000;
 /** The limit of a node. A sort without an index reads the whole prefix for each page. */
@@ -208,13 +210,19 @@ function readItem(scanner: JsonScanner, json: Uint8Array): RawRangeItem {
     else if (name === 'expiresAt') expiresAt = new Date(readString(scanner));
     else {
       scanner.value();
-      // A view would keep the whole page in memory.
-      if (name === 'value') bytes = Uint8Array.prototype.slice.call(json, scanner.valueStart, scanner.valueEnd);
+      if (name === 'value') bytes = storedText(json, scanner);
       else if (name === 'revision') revision = Number(scanner.valueText());
     }
   }
   if (keyBytes === null || !(revision > 0)) throw noPage('an item without a key or a revision');
   return { keyBytes, bytes, contentType: JSON_TYPE, revision, ...(expiresAt && { expiresAt }) };
+}
+
+/** A node adds no white space to a page, so any space around the value is stored. A view would keep the page in memory. */
+function storedText(json: Uint8Array, { valueStart: start, valueEnd: end }: JsonScanner): Uint8Array {
+  while (json[start - 1]! <= SPACE) start--;
+  while (json[end]! <= SPACE) end++;
+  return Uint8Array.prototype.slice.call(json, start, end);
 }
 
 function readString(scanner: JsonScanner): string {
