@@ -7,14 +7,6 @@ const MAX_NAME_BYTES = 4000;
 /** Revisions have at most so many digits. */
 const TICKET_DIGITS = 16;
 
-const LOCK_KEY = /^lock:\{[^}]+\}$/;
-const RENEWAL_OR_QUEUE_KEY = /^lock:\{[^}]+\}:renewed$|^lock-queue:\{[^}]+\}:\d{16}-/;
-
-/** Returns null for a key that no LockKeys can have. */
-export function lockKeyKind(key: string): 'lock' | 'renewal-or-queue' | null {
-  return LOCK_KEY.test(key) ? 'lock' : RENEWAL_OR_QUEUE_KEY.test(key) ? 'renewal-or-queue' : null;
-}
-
 /**
  * The keys of one lock. All have its name in braces, so they lie in one partition. `}` and `%` are
  * escaped in the name, so that no lock has keys of another one.

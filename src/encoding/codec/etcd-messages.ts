@@ -261,6 +261,7 @@ export interface EtcdWrite {
   /** Identifies the run of an import, in all its writes. */
   readonly importRun?: string;
   readonly maxResponseBytes?: number;
+  readonly ignoresCompaction?: boolean;
   /** For `grant` and `revoke`: the keys that the sender may write. */
   readonly writable?: readonly KeySpan[];
 }

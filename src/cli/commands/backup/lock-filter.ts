@@ -1,25 +1,14 @@
-// Locks and elections describe programs that run now. A restore that deleted a lock would let a second program acquire
-// it, and a lock that came back would have no holder to release it. So a restore into a running cluster skips each key
-// that is a lock now, or was one at the restored time (rule restores-leave-locks).
-//
-// In etcd, a lock is only a key with a lease. Other keys have leases too, so a lock is recognized by its name.
+// A restore into a running cluster skips each key that is a lock now, or was one at the restored time (rule
+// restores-leave-locks). encoding/import/lock-names.ts says why, and which keys are locks.
 
-import { etcdKindOf } from '../../../base/etcd-keys.js';
 import { ClientError } from '../../../client/errors.js';
 import type { CairnClient } from '../../../client/index.js';
-import { lockKeyKind } from '../../../client/locks/lock-keys.js';
 import { etcdKeyOf, NO_LEASE } from '../../../database/commands/etcd/layout.js';
 import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
+import { isEtcdLock, LEASE_PREFIX, Leases, lockKindOf, namesHolder } from '../../../encoding/import/lock-names.js';
 import type { Difference } from '../../../streams/backup/restore/differences.js';
 import { keyspaceState, readEtcd, throwUnless, type KeyspaceState } from '../etcd/keyspace-calls.js';
 import { KeyCount } from './conditional-writes.js';
-
-/** The locks of python-etcd3 and etcd3gw, and the leader key of Patroni. */
-const NAMED_LOCK = /^\{etcd\}(?:\/locks\/|.*\/leader$)/s;
-/** The services Lock and Election, Go's `concurrency` and npm's elections end a key with the id of its lease. */
-const ID_AT_END = /\/(-?[\da-f]{1,20})$/;
-/** A random lease id nearly always has this many digits. */
-const MIN_RANDOM_ID_DIGITS = 14;
 
 export class LockFilter {
   /** The keys of locks that differ from the restored state. */
@@ -29,6 +18,7 @@ export class LockFilter {
   readonly #client: CairnClient;
   readonly #historyAt: number | null;
   #keyspaceState: Promise<KeyspaceState> | null = null;
+  #leasesInHistory: Promise<Leases> | null = null;
 
   /** Values from the history lack their leases, so the filter reads those at the revision `historyAt`. */
   constructor(client: CairnClient, historyAt: number | null = null) {
@@ -47,53 +37,48 @@ export class LockFilter {
     return locks.size === 0 ? page : page.filter((difference) => !locks.has(difference));
   }
 
-  async isLock(difference: Difference): Promise<boolean> {
-    const { key, value } = difference.past;
-    if (!mayBeLock(key)) return false;
-    const kind = lockKeyKind(key.toString('latin1'));
-    if (kind === null) return this.#isEtcdLock(difference);
-    // An application may keep its own data under a key such as lock:{door}.
-    return kind !== 'lock' || namesHolder(value) || namesHolder(await this.#client.getRaw(key));
-  }
-
-  async #isEtcdLock({ past: { key, value }, nowRevision }: Difference): Promise<boolean> {
+  async isLock({ past: { key, value }, nowRevision }: Difference): Promise<boolean> {
     const name = key.toString('latin1');
-    if (isEtcdLock(name, value?.etcd?.lease ?? NO_LEASE)) return true;
-    if ((await (this.#keyspaceState ??= keyspaceState(this.#client))) !== 'open') return false;
-    if (nowRevision !== 0 && isEtcdLock(name, await this.#leaseOf(key, 0))) return true;
-    if (value === null || this.#historyAt === null) return false;
+    const kind = lockKindOf(name);
+    if (kind === null || kind === 'renewal-or-queue') return kind !== null;
+    if (kind === 'lock' ? namesHolder(value?.bytes) : isEtcdLock(name, value?.etcd?.lease ?? NO_LEASE)) return true;
+    if ((kind === 'lock' || nowRevision !== 0) && (await this.isHeld(key))) return true;
+    if (kind === 'lock' || value === null || this.#historyAt === null) return false;
     try {
       return isEtcdLock(name, await this.#leaseOf(key, this.#historyAt));
     } catch (error) {
-      if (!(error instanceof ClientError) || error.extra['etcd'] !== 'future_revision') throwUnless('compacted', error);
-      // The keyspace cannot be read at that revision, so the name alone decides. A lock that came back without its
-      // lease would never end.
-      return nowRevision === 0 && (NAMED_LOCK.test(name) || ID_AT_END.exec(name)![1]!.length >= MIN_RANDOM_ID_DIGITS);
+      // The keyspace has not changed since that revision, so the key was what it is now.
+      if (error instanceof ClientError && error.extra['etcd'] === 'future_revision') return false;
+      throwUnless('compacted', error);
+      // Below a compaction, a leader up to release 0.7.0 shows only which leases existed.
+      const leases = await (this.#leasesInHistory ??= readLeases(this.#client, this.#historyAt));
+      return nowRevision === 0 && leases.mayHold(name);
     }
+  }
+
+  /** Whether the key is a lock now. Its name must be of the kind `lock` or `etcd`. */
+  async isHeld(key: Buffer): Promise<boolean> {
+    const name = key.toString('latin1');
+    if (lockKindOf(name) === 'etcd') return isEtcdLock(name, await this.#leaseOf(key, 0));
+    return namesHolder((await this.#client.getRaw(key))?.bytes);
   }
 
   /** The revision 0 means now. */
   async #leaseOf(key: Buffer, revision: number): Promise<LeaseId> {
+    if ((await (this.#keyspaceState ??= keyspaceState(this.#client))) !== 'open') return NO_LEASE;
     const requestRange = { key: etcdKeyOf(key), revision, keysOnly: true };
     const { txn } = await readEtcd(this.#client, { success: [{ requestRange }] });
     return txn!.responses[0]!.responseRange!.kvs[0]?.lease ?? NO_LEASE;
   }
 }
 
+export async function readLeases(client: CairnClient, at?: number): Promise<Leases> {
+  const leases = new Leases();
+  for await (const { key } of client.rangeKeys({ prefix: LEASE_PREFIX, ...(at !== undefined && { at }) }))
+    leases.add(key);
+  return leases;
+}
+
 function mayBeLock(key: Buffer): boolean {
-  const name = key.toString('latin1');
-  return etcdKindOf(key) === 'key' ? NAMED_LOCK.test(name) || ID_AT_END.test(name) : lockKeyKind(name) !== null;
-}
-
-/** Whether the value is a StoredHolder. */
-function namesHolder(value: { readonly bytes: Uint8Array } | null): boolean {
-  const text = Buffer.from(value?.bytes ?? []);
-  return text.includes('"holder":') && text.includes('"ttlSeconds":');
-}
-
-function isEtcdLock(name: string, lease: LeaseId): boolean {
-  const id = BigInt.asIntN(64, lease);
-  return (
-    lease !== NO_LEASE && (NAMED_LOCK.test(name) || name.endsWith(`/${id.toString(16)}`) || name.endsWith(`/${id}`))
-  );
+  return lockKindOf(key.toString('latin1')) !== null;
 }

@@ -16,9 +16,10 @@ export function writeEtcd(client: CairnClient, write: Fields<EtcdWrite>): Promis
   return send(client, { etcd: { message: encodeEtcd('EtcdWrite', write) } }, { isRead: false });
 }
 
-/** The Txn must not write. */
+/** The Txn must not write. It can read the whole history, also below the last compaction. */
 export function readEtcd(client: CairnClient, txn: Fields<TxnRequest>): Promise<EtcdResult> {
-  return send(client, { etcd: { message: encodeEtcd('EtcdWrite', { txn }) } }, { isRead: true });
+  const message = encodeEtcd('EtcdWrite', { txn, ignoresCompaction: true });
+  return send(client, { etcd: { message } }, { isRead: true });
 }
 
 /** Needs the right `admin`. Nothing disables a keyspace, so the client may retry this request like a read. */

@@ -110,7 +110,7 @@ function evaluateWrite({ write, user }: EtcdCommand, evaluation: EtcdEvaluation)
   if (importStep) return evaluateImportStep(importStep, importRun, stored, evaluation);
   const refusal = runRefusal(importRun, stored);
   if (refusal !== null) return refusal;
-  if (txn) return evaluateTxn(txn, write.maxResponseBytes || Infinity, user, evaluation);
+  if (txn) return evaluateTxn(txn, write, user, evaluation);
   if (restore) return restoreEtcdKey(restore, evaluation);
   if (grant) return grantLease(grant, user, evaluation);
   if (revoke) return revokeLease(revoke.ID, writable, evaluation);
@@ -119,12 +119,12 @@ function evaluateWrite({ write, user }: EtcdCommand, evaluation: EtcdEvaluation)
 
 function evaluateTxn(
   request: TxnRequest,
-  maxResponseBytes: number,
+  { maxResponseBytes, ignoresCompaction = false }: EtcdWrite,
   user: Principal | undefined,
   evaluation: EtcdEvaluation,
 ): Outcome | NeedsFetch {
   const { state, revision } = evaluation;
-  const run = new TxnRun(state, revision, maxResponseBytes);
+  const run = new TxnRun(state, revision, maxResponseBytes || Infinity, ignoresCompaction);
   try {
     const txn = run.txn(request);
     if (!run.isComplete) return 'needs-fetch';

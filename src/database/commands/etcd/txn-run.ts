@@ -78,6 +78,7 @@ export class TxnRun {
   readonly #revision: Revision;
   /** What the sender has memory for (database/etcd/write-responses.ts). */
   readonly #maxResponseBytes: number;
+  readonly #ignoresCompaction: boolean;
   /** What the puts have stored, by etcd key. */
   readonly #written = new SmallMap<Uint8Array, KeyValue>(BY_KEY_BYTES);
   readonly #deleted: KeySpan[] = [];
@@ -87,10 +88,11 @@ export class TxnRun {
   #missedValues = 0;
   #responseBytes = 0;
 
-  constructor(state: State, revision: Revision, maxResponseBytes: number) {
+  constructor(state: State, revision: Revision, maxResponseBytes: number, ignoresCompaction: boolean) {
     this.#state = state;
     this.#revision = revision;
     this.#maxResponseBytes = maxResponseBytes;
+    this.#ignoresCompaction = ignoresCompaction;
   }
 
   /** Throws the error that rejects the whole Txn. */
@@ -203,8 +205,9 @@ export class TxnRun {
     const { revision } = request;
     const state = this.#known(this.#state.read(STATE_KEY));
     if (state === null || this.revisionProblem !== null) return [];
+    const minRevision = this.#ignoresCompaction ? 1 : compactRevisionOf(state);
     if (revision > this.#state.logRevision()) this.revisionProblem = etcdError('future_revision');
-    else if (revision < compactRevisionOf(state)) this.revisionProblem = etcdError('compacted');
+    else if (revision < minRevision) this.revisionProblem = etcdError('compacted');
     return this.revisionProblem === null ? this.#scanned(request, withValues, revision) : [];
   }
 
