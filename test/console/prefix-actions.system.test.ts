@@ -93,6 +93,31 @@ test('an import stays within its prefix, and names the line that the node refuse
   await page.getByRole('button', { name: 'Export 1 key', disabled: false }).waitFor();
 });
 
+test('an import leaves locks alone, and names them', { skip: NO_BROWSER }, async (t) => {
+  const { page, cluster, expected } = await openSharedConsole(t, { view: '#/data' });
+  expected.push(/ 404 /);
+  const holder = '{"holder":"a","ttlSeconds":60}';
+  await cluster.call('n1', 'POST', '/api/v1/kv/batch', `{"lock:{held}":${holder}}`);
+  await page.getByRole('button', { name: 'Import keys' }).click();
+  const lines = [
+    ['leases{etcd}00000000000000ab', '{"ttl":5}'],
+    ['lock:{door}', '1'],
+    ['lock:{held}', '1'],
+    ['lock:{other}', holder],
+    ['{etcd}job/ab', '1'],
+    ['{etcd}orders/7', '1'],
+  ];
+  await choose(page, lines.map(([key, value]) => `{"key":"${key}","value":${value}}\n`).join(''));
+  await page.getByText(/Left out: 3 keys of locks.*lock:\{held\}, lock:\{other\}, \{etcd\}job\/ab/).waitFor();
+  await page.getByRole('button', { name: 'Import 2 keys' }).click();
+  await page.getByText('Imported 2 keys').waitFor();
+  assert.deepEqual((await contents(cluster)).split('\n').slice(0, -2), [
+    '{"key":"lock:{door}","value":1}',
+    `{"key":"lock:{held}","value":${holder}}`,
+    '{"key":"{etcd}orders/7","value":1}',
+  ]);
+});
+
 test('a retry of an import does not undo a write that followed its first attempt', { skip: NO_BROWSER }, async (t) => {
   const { page, cluster, expected } = await openSharedConsole(t, { view: '#/data' });
   expected.push(/ 504 /);

@@ -8,6 +8,7 @@ import { count, visible } from '../parts/text.js';
 import { showToast } from '../parts/toasts.js';
 import { useBlocked } from '../state/session.js';
 import { FileError, MAX_FILE_BYTES } from './file-text.js';
+import { ConsoleLocks } from './import-locks.js';
 import { planImport, type ImportPlan } from './import-plan.js';
 import { ImportWriter } from './import-writer.js';
 
@@ -119,7 +120,8 @@ function useCheck(file: File | null, prefix: string, isPrepended: boolean): Chec
       // A part of the file that was read ahead must not bring the progress back.
       stopped.abort();
     };
-    planImport(file, { prefix, isPrepended }, clusterNow(), (share) => show({ share }), stopped.signal).then(
+    const onRead = (share: number): void => show({ share });
+    planImport(file, { prefix, isPrepended }, new ConsoleLocks(), clusterNow(), onRead, stopped.signal).then(
       (plan) => end({ plan }),
       (error: unknown) => end({ error: error instanceof FileError ? refusalOf(error) : error }),
     );
@@ -150,7 +152,7 @@ function Progress({ text, share }: { readonly text: string; readonly share: numb
 }
 
 function Preview({ plan, prefix }: { readonly plan: ImportPlan; readonly prefix: string }): JSX.Element {
-  const { keys, outside, expired, reserved, wrapped, first } = plan;
+  const { keys, outside, expired, reserved, locks, firstLocks, wrapped, first } = plan;
   return (
     <>
       <p role="status">
@@ -170,6 +172,13 @@ function Preview({ plan, prefix }: { readonly plan: ImportPlan; readonly prefix:
           Left out: {count(reserved, 'key')} with the state and the leases of an etcd keyspace. Run{' '}
           <code>cairn etcd enable</code> before the import, or the keys under <code>{'{etcd}'}</code> become ordinary
           keys.
+        </p>
+      )}
+      {locks > 0 && (
+        <p class="warning">
+          Left out: {count(locks, 'key')} of locks or elections, which belong to running programs:{' '}
+          <code>{firstLocks.map((key) => visible(key)).join(', ')}</code>
+          {locks > firstLocks.length && ', …'}
         </p>
       )}
       {wrapped > 0 && (

@@ -13,6 +13,12 @@ export interface Destination {
   readonly isPrepended: boolean;
 }
 
+/** Serves one pass over a file, and must see each of its lines. */
+export interface Locks {
+  /** `target` is `found` with the key that is written. If it is null, the line may still tell of a lease. */
+  skips(found: Entry, target: Entry | null): Promise<boolean>;
+}
+
 export interface ImportPlan {
   readonly keys: number;
   /** Left out, as they lack the prefix. */
@@ -21,12 +27,16 @@ export interface ImportPlan {
   readonly expired: number;
   /** Left out, as they are the state or the leases of the etcd keyspace. */
   readonly reserved: number;
+  /** Left out, as they belong to locks or elections. */
+  readonly locks: number;
+  readonly firstLocks: readonly string[];
   /** The number of written values that contain MongoDB's Extended JSON. */
   readonly wrapped: number;
   readonly first: readonly { readonly key: string; readonly preview: string }[];
 }
 
 const SHOWN_KEYS = 20;
+const SHOWN_LOCKS = 5;
 const PREVIEW_CHARACTERS = 120;
 const MAX_KEY_BYTES = 4096;
 const UTF_8 = new TextEncoder();
@@ -35,23 +45,29 @@ const UTF_8 = new TextEncoder();
 export async function planImport(
   file: Blob,
   destination: Destination,
+  locks: Locks,
   nowMs: number,
   onRead: (share: number) => void,
   signal: AbortSignal,
 ): Promise<ImportPlan> {
-  const plan = { keys: 0, outside: 0, expired: 0, reserved: 0, wrapped: 0, first: [] as ImportPlan['first'][number][] };
+  const plan = { keys: 0, outside: 0, expired: 0, reserved: 0, locks: 0, wrapped: 0 };
+  const first: ImportPlan['first'][number][] = [];
+  const firstLocks: string[] = [];
   for await (const found of fileEntries(fileText(file, onRead))) {
     signal.throwIfAborted();
     const entry = withTargetKey(found, destination);
+    const isLock = await locks.skips(found, entry);
     if (entry === null) plan.outside++;
-    else if (reservedKind(entry.key, entry.value) !== null) plan.reserved++;
+    else if (isLock) {
+      if (plan.locks++ < SHOWN_LOCKS) firstLocks.push(entry.key);
+    } else if (reservedKind(entry.key, entry.value) !== null) plan.reserved++;
     else if (isExpiredEntry(entry, nowMs)) plan.expired++;
     else {
       if (hasExtendedJson(entry.value)) plan.wrapped++;
-      if (plan.keys++ < SHOWN_KEYS) plan.first.push({ key: entry.key, preview: previewOf(entry) });
+      if (plan.keys++ < SHOWN_KEYS) first.push({ key: entry.key, preview: previewOf(entry) });
     }
   }
-  return plan;
+  return { ...plan, first, firstLocks };
 }
 
 /** The entry with the key that is written; null if it is left out. Throws a FileError. */

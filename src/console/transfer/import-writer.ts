@@ -5,6 +5,7 @@ import { ApiError, requestJson } from '../api/request.js';
 import type { Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';
 import { fileText } from './file-text.js';
+import { ConsoleLocks } from './import-locks.js';
 import { fitsBatch, isExpiredEntry, withTargetKey, type Destination } from './import-plan.js';
 
 const CHUNK_KEYS = 1_000;
@@ -37,10 +38,12 @@ export class ImportWriter {
   /** Ends at the first chunk with a key that the node refuses. The error names its line. */
   async write(file: Blob, destination: Destination): Promise<void> {
     const chunk = new Map<string, Entry>();
+    const locks = new ConsoleLocks();
     let length = 0;
     for await (const found of fileEntries(fileText(file, () => {}))) {
       const entry = withTargetKey(found, destination);
-      if (entry === null || reservedKind(entry.key, entry.value) !== null) continue;
+      if ((await locks.skips(found, entry)) || entry === null || reservedKind(entry.key, entry.value) !== null)
+        continue;
       // The keys of a chunk are written in any order. A repeated key starts a new chunk, so that its last line wins.
       if (chunk.has(entry.key) || chunk.size === CHUNK_KEYS || length + entry.value.length > CHUNK_LENGTH) {
         await this.#writeChunk([...chunk.values()]);

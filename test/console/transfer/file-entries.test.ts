@@ -20,6 +20,7 @@ function plan(content: string | Buffer, prefix = '', isPrepended = false): Promi
   return planImport(
     new Blob([content]),
     { prefix, isPrepended },
+    { skips: () => Promise.resolve(false) },
     Date.UTC(2026, 0),
     () => {},
     new AbortController().signal,
@@ -123,6 +124,8 @@ test('a plan leaves out what has expired or lacks the prefix, unless the prefix 
     outside: 1,
     expired: 1,
     reserved: 0,
+    locks: 0,
+    firstLocks: [],
     wrapped: 0,
     first: [{ key: 'p/b', preview: '[1, 2]' }],
   });

@@ -3,7 +3,7 @@ import { CairnError } from '../../../base/errors.js';
 import { withNameOf } from '../../../client/errors.js';
 import { jsonProblem } from '../../../encoding/codec/json-scan.js';
 import { parseLine, type ExportEnd, type OperationLine } from '../../../streams/backup/format/line-reader.js';
-import { parseLooseLine, type OnMistake } from '../transfer/loose-line.js';
+import { oncePerKind, parseLooseLine, type OnMistake } from '../transfer/loose-line.js';
 import { withClient } from '../../connect/connection.js';
 import { addConnectionOptions } from '../../connect/connection-options.js';
 import { UsageError } from '../../exit-code.js';
@@ -43,7 +43,7 @@ export function defineBatch(batch: Command, terminal: Terminal): void {
       `
 Each line is {"key": ..., "value": ...} or {"delete": key}. A "ttl" in seconds or an "expiresAt"
 makes a key expire. Binary data has "keyBase64", and "valueBase64" with a "contentType".
-Other members are ignored, with a warning. A condition such as "ifRevision" is an error.
+Other members are ignored, with a warning for each. A condition such as "ifRevision" is an error.
 
 The file may come from \`cairn range\` or from an export by HTTP. An item that has expired leaves its
 key absent. An HTTP export ends with a line that counts the others, and a wrong count is an error. With --whole-export
@@ -79,6 +79,7 @@ function runPlainBatch(terminal: Terminal, file: string, options: Options): Prom
     read: (isAhead) => oneByOne(readOperations(file, terminal, isWholeExport && !isAhead, { isQuiet: isAhead })),
     positionOf: ({ number }) => `line ${number}`,
     skipsExpired: false,
+    skipsLocks: false,
     startProgress: () => startProgress(terminal, 'line', 0),
     importCommand: isWholeExport ? 'cairn import' : 'cairn import --partial',
   });
@@ -109,7 +110,7 @@ async function runAtomicBatch(terminal: Terminal, file: string, options: Options
 /**
  * Reads the operations of a file and checks that each export in it is complete. Throws a UsageError
  * that names the line. A whole export comes from Cairn, so it must have nothing else. Other input
- * gets one warning for each kind of mistake that leaves its meaning clear.
+ * gets one warning for each mistake in a member that leaves its meaning clear.
  */
 async function* readOperations(
   file: string,
@@ -121,11 +122,9 @@ async function* readOperations(
   /** Operations of the current export. A file may hold several exports. */
   let count = 0;
   let hasEnded = false;
-  const warned = new Set<string>();
-  const onMistake: OnMistake = (kind, text) => {
-    if (!isQuiet && !warned.has(kind)) warn(terminal, `line ${number}: ${text}. Further lines like it get no warning`);
-    warned.add(kind);
-  };
+  const onMistake = oncePerKind((text) => {
+    if (!isQuiet) warn(terminal, `line ${number}: ${text}`);
+  });
   for await (const line of splitAtReturns(readLines(file, terminal))) {
     number++;
     if (isBlank(line)) continue;

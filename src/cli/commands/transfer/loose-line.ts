@@ -4,6 +4,7 @@
  * rest to the strict reader.
  */
 import {
+  escapedValue,
   parseAnyLine,
   parseLine,
   type ExportEnd,
@@ -15,8 +16,22 @@ import { parseDuration, timeToMs } from '../../../base/times.js';
 import { fromBase64 } from '../../../encoding/codec/base64.js';
 import { membersOf } from './import/json-members.js';
 
-/** `kind` is one of a few words, so that a caller can warn once of each. */
+/** `kind` names the mistake and its member, so that a caller can warn once of each. */
 export type OnMistake = (kind: string, text: string) => void;
+
+/** Every line of a file may have other member names. */
+const MAX_WARNINGS = 100;
+
+/** Passes on the first mistake of each kind. */
+export function oncePerKind(warn: (text: string) => void): OnMistake {
+  const kinds = new Set<string>();
+  return (kind, text) => {
+    if (kinds.size > MAX_WARNINGS || kinds.has(kind)) return;
+    kinds.add(kind);
+    const rest = kinds.size > MAX_WARNINGS ? 'Further mistakes of any kind' : 'Further lines like it';
+    warn(`${text}. ${rest} get no warning`);
+  };
+}
 
 /** The protocol has 32 bits for a ttl in whole seconds. */
 const MAX_WHOLE_TTL_SECONDS = 0xffff_ffff;
@@ -33,15 +48,18 @@ export function parseLooseLine(line: Buffer, onMistake: OnMistake): OperationLin
 
 function parseMended(line: Buffer, onMistake: OnMistake): OperationLine | ExportEnd {
   const found = membersOf(line, (name) =>
-    onMistake('twice', `${JSON.stringify(name.slice(0, 100))} appears twice; the last one is used`),
+    onMistake(`twice ${name}`, `${JSON.stringify(name.slice(0, 100))} appears twice; the last one is used`),
   );
   const members = new Map([...found].map(([name, json]) => [name, json.toString()]));
+  const value = found.get('value');
+  const escaped = value && escapedValue(line, value);
+  if (escaped) members.set('value', escaped.toString());
   const used = usedNames(members);
   if (used.length === 0) return parseAnyLine(line);
   refuseConditions(members);
   for (const name of members.keys()) {
     if (used.includes(name) || name === 'revision') continue;
-    onMistake('ignored', `the member ${JSON.stringify(name.slice(0, 100))} has no effect here, and is ignored`);
+    onMistake(`ignored ${name}`, `the member ${JSON.stringify(name.slice(0, 100))} has no effect here, and is ignored`);
     members.delete(name);
   }
   for (const name of used) if (name.endsWith('Base64')) mendBase64(members, name, onMistake);
@@ -88,7 +106,7 @@ function usedNames(members: ReadonlyMap<string, string>): string[] {
 function mendBase64(members: Map<string, string>, name: string, onMistake: OnMistake): void {
   const text = textOf(members.get(name));
   if (text === null || fromBase64(text) !== null || !/^[\w+/\s-]*(?:=\s*){0,2}$/.test(text)) return;
-  onMistake('base64', `"${name}" is not standard base64, but is decoded anyway`);
+  onMistake(`base64 ${name}`, `"${name}" is not standard base64, but is decoded anyway`);
   members.set(name, `"${Buffer.from(text, 'base64').toString('base64')}"`);
 }
 

@@ -12,6 +12,7 @@ import { beforeEndBySignal } from '../../process/end-signals.js';
 import { EXIT_CODES, exitCodeOf, missingRight, NotServingError } from '../../exit-code.js';
 import { isTyped } from '../../input/input.js';
 import { enableForImport, reservedKindOf } from '../etcd/keyspace-import.js';
+import { ImportLocks } from './import/import-locks.js';
 import { keyBytesOf, OperationSender, type Line } from './operation-sender.js';
 import { PlainLine } from './plain-line.js';
 import { keyCell, say, write, type Terminal } from '../../terminal/output.js';
@@ -32,6 +33,8 @@ export interface LineInput {
   positionOf(this: void, line: Line): string;
   /** Whether expired lines are skipped. Otherwise an expired line leaves its key absent. */
   readonly skipsExpired: boolean;
+  /** Whether the keys of locks and elections are left alone. */
+  readonly skipsLocks: boolean;
   /** The progress is told the number of each line. */
   startProgress(): Progress;
   /** The command that reads the file in the same way, and takes `--from-line`. */
@@ -47,6 +50,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
     const progress = input.startProgress();
     const writer = { batch: client.batch.bind(client), putSpans: putSpans.bind(null, client) };
     const sender = new OperationSender(writer, { ...options, name, mayRegroup: true }, (text) => say(terminal, text));
+    const locks = input.skipsLocks ? new ImportLocks(client) : null;
     let problem: Error | null = null;
     let expired = 0;
     let enabling: Promise<void> | null = null;
@@ -77,7 +81,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
       }
     };
     try {
-      for await (const lines of input.read(false)) {
+      for await (const lines of locks?.without(input.read(false)) ?? input.read(false)) {
         await add(lines);
         if (sender.isStopped) break;
       }
@@ -88,9 +92,11 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
     await sender.finish();
     forgetSignals();
     progress.stop();
+    locks?.report(terminal);
     const { written, failed } = sender;
+    const lockCount = locks?.skipped.count && { locks: locks.skipped.count };
     if (problem === null || written + failed > 0) {
-      await write(terminal, `${JSON.stringify({ written, failed, ...(expired > 0 && { expired }) })}\n`);
+      await write(terminal, `${JSON.stringify({ written, failed, ...(expired > 0 && { expired }), ...lockCount })}\n`);
     }
     if (problem !== null) {
       if (written > 0)
@@ -124,7 +130,8 @@ async function checkRights(client: CairnClient, input: LineInput): Promise<void>
   const { write: writable } = await client.rights();
   if (without(ALL_KEYS, writable).length === 0) return;
   try {
-    for await (const lines of input.read(true)) {
+    const pages = input.read(true);
+    for await (const lines of input.skipsLocks ? new ImportLocks(null).without(pages) : pages) {
       for (const line of lines) {
         const key = keyBytesOf(line.operation);
         if (covers(writable, key) || (input.skipsExpired && isExpiredLine(line)) || reservedKindOf(line) !== null)

@@ -7,9 +7,9 @@ import type { EtcdFields } from '../../../storage/lsm/record.js';
 import { UsualPutReader } from './usual-put.js';
 
 const PUT_MEMBERS = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttl', 'expiresAt', 'revision'];
-const ETCD_PUT_MEMBERS = [...PUT_MEMBERS, 'etcd'];
+export const ETCD_PUT_MEMBERS: readonly string[] = [...PUT_MEMBERS, 'etcd'];
 const DELETE_MEMBERS = ['delete', 'deleteBase64', 'revision'];
-const END_MEMBERS = ['done', 'count', 'revision', 'error'];
+export const END_MEMBERS: readonly string[] = ['done', 'count', 'revision', 'error'];
 const LEASE_ID = /^[\da-f]{1,16}$/;
 const [TAB, SPACE, COLON] = [0x09, 0x20, 0x3a];
 
@@ -129,12 +129,14 @@ function expiryOf(members: Members): Pick<LinePut, 'ttlSeconds' | 'expiresAt'> {
   throw invalidRequest(`expected "expiresAt" as 2030-01-31T12:00:00.000Z, found ${JSON.stringify(expiresAt)}`);
 }
 
-/** Returns null unless the value is escaped. Such a value includes the white space around it. */
-function unescapedValue(line: Buffer, valueStart: number, valueEnd: number): Buffer | null {
+/** Widens `json`, a view of the line, by the white space around it. Returns null unless the value is escaped. */
+export function escapedValue(line: Buffer, json: Buffer): Buffer | null {
+  const valueStart = json.byteOffset - line.byteOffset;
+  const valueEnd = valueStart + json.length;
   let end = valueEnd;
   while (line[end] === TAB || line[end] === SPACE) end++;
   if (end === valueEnd || !isEscaped(line.toString('latin1', valueEnd, end))) return null;
-  return Buffer.from(unescaped(line.subarray(line.lastIndexOf(COLON, valueStart) + 1, end)));
+  return line.subarray(line.lastIndexOf(COLON, valueStart) + 1, end);
 }
 
 /** The members of an object, as JSON text. */
@@ -149,9 +151,9 @@ class Members {
         const name = scanner.name();
         if (this.#json.has(name)) throw invalidRequest(`the member ${JSON.stringify(name)} appears twice`);
         scanner.value();
-        const { valueStart, valueEnd } = scanner;
-        const exact = name === 'value' ? unescapedValue(line, valueStart, valueEnd) : null;
-        this.#json.set(name, exact ?? line.subarray(valueStart, valueEnd));
+        const json = line.subarray(scanner.valueStart, scanner.valueEnd);
+        const escaped = name === 'value' ? escapedValue(line, json) : null;
+        this.#json.set(name, escaped === null ? json : Buffer.from(unescaped(escaped)));
       }
       scanner.finish();
     } catch (error) {

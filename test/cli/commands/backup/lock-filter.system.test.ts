@@ -110,3 +110,70 @@ for (const isCompacted of [false, true]) {
     await assertRestored('--prefix', '{etcd}', '--at', at);
   });
 }
+
+test('after a compaction, the lease of the past version decides, whatever the key looks like', async (t) => {
+  const { client, cairn, list } = await keyspaceNode(t);
+  await cairn('etcd', 'enable');
+  for (const ID of [7n, LEASE]) await writeEtcd(client, { grant: { ID, TTL: 3600 } });
+  const data = ['/locks/door', '/orders/20270102093000', '/orders/7', '/orders/a1b2c3d4e5f60718', '/team/leader'];
+  const all = (value: string | null): Record<string, string | null> =>
+    Object.fromEntries(data.map((name) => [name, value]));
+  await writeEtcd(client, changes({ '/job/7': '1' }, 7n));
+  const at = String((await writeEtcd(client, changes(all('1')))).revision);
+  for (const words of [['--prefix', '{etcd}'], ['{etcd}/locks/door'], ['{etcd}/orders/20270102093000']]) {
+    const { revision } = await writeEtcd(client, changes({ ...all(null), '/job/7': null }));
+    await writeEtcd(client, { compact: { revision } });
+    await cairn('restore', ...words, '--at', at);
+    assert.deepEqual(Object.keys(await list()), words.length === 2 ? data : [words[0]!.slice('{etcd}'.length)]);
+  }
+});
+
+test('Rule imports-leave-locks: no import writes a lock, or changes a held lock or its queue', async (t) => {
+  const { client, cairn, run } = await keyspaceNode(t);
+  await client.put('lock:{door}', 'open');
+  const releases = [await hold(client, 'old'), await hold(client, 'both')];
+  const files = [(await cairn('export')).out, (await cairn('export', '--format', 'csv')).out];
+  for (const release of releases) await release();
+  const release = await hold(client, 'both');
+  const locks = async (): Promise<object> => ({ ...(await revisionsOf(client, 'lock')), 'lock:{door}': 0 });
+  const before = await locks();
+
+  for (const file of files) {
+    await client.put('lock:{door}', 'shut');
+    assert.match((await run(['import', '--dry-run'], file)).err, /left alone.*: 4 keys[^]*would write 1 key/);
+    const { code, out, err } = await run(['import'], file);
+    assert.deepEqual([code, out], [0, '{"written":1,"failed":0,"locks":4}\n']);
+    assert.match(err, /left alone, because they belong to locks or elections: 4 keys: lock:\{both\}, /);
+    assert.equal((await client.get('lock:{door}'))?.value, 'open');
+  }
+  const changing = '{"delete":"lock:{both}"}\n{"key":"lock:{both}","value":1}\n{"delete":"lock:{both}:renewed"}\n';
+  assert.equal((await run(['import'], changing)).out, '{"written":0,"failed":0,"locks":3}\n');
+  assert.deepEqual(await locks(), before);
+  await release();
+});
+
+test('an import leaves the locks of etcd clients alone, by the leases of the file and of the cluster', async (t) => {
+  const { client, cairn, run, list } = await keyspaceNode(t);
+  await cairn('etcd', 'enable');
+  for (const ID of [LEASE, ENDED_LEASE]) await writeEtcd(client, { grant: { ID, TTL: 3600 } });
+  await writeEtcd(client, changes({ [`job/${ENDED_LEASE.toString(16)}`]: '1' }, ENDED_LEASE));
+  await writeEtcd(client, changes(locksOf(LEASE), LEASE));
+  await writeEtcd(client, changes({ 'orders/20270102093000': '1', 'team/leader': '1' }));
+  const [whole, expected] = [(await cairn('export')).out, Object.keys(await list())];
+  await writeEtcd(client, { revoke: { ID: ENDED_LEASE }, writable: [{ rangeEnd: Uint8Array.of(0) }] });
+  const withoutLeases = (await cairn('export', '{etcd}')).out;
+  const fed = '{"key":"{etcd}/locks/a","value":1,"etcd":{"createRevision":5,"version":1,"lease":"9"}}\n';
+
+  for (const file of [whole, withoutLeases + fed]) {
+    await writeEtcd(client, changes({ 'orders/20270102093000': null, 'team/leader': null }));
+    const { out, err } = await run(['import'], file);
+    assert.equal(out, '{"written":2,"failed":0,"locks":5}\n');
+    assert.match(err, /does not record whether they had a lease: 1 key: \{etcd\}team\/leader/);
+    const found = await list();
+    assert.deepEqual(
+      Object.keys(found),
+      expected.filter((name) => !name.endsWith(ENDED_LEASE.toString(16))),
+    );
+    for (const name of Object.keys(locksOf(LEASE))) assert.equal(found[name]!.lease, LEASE);
+  }
+});

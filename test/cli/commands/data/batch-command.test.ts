@@ -79,7 +79,7 @@ test('a wrong line is refused with its number and what is wrong; the lines befor
   assert.equal((await cairn(['get', 'last'])).code, 3);
 });
 
-test('members without effect are ignored, with one warning for each kind', async (t) => {
+test('members without effect are ignored, with one warning for each mistake in a member', async (t) => {
   const cairn = await node(t);
   const lines = [
     '{"key":"a","value":1.10,"ttl":0}',
@@ -91,7 +91,10 @@ test('members without effect are ignored, with one warning for each kind', async
   ];
   const { code, out, err } = await cairn(['batch', '--batch-size', '20000'], lines.join('\n'));
   assert.deepEqual([code, out], [0, '{"written":7,"failed":0}\n'], err);
-  assert.deepEqual(err.match(/(?<=^warning: line )\d/gm), ['1', '2', '3', '4']);
+  assert.deepEqual(
+    Array.from(err.matchAll(/^warning: line (\d): [^"]*"(\w+)"/gm), ([, line, name]) => `${line} ${name}`).join(', '),
+    '1 ttl, 2 tll, 2 iface, 2 ifAbsent, 2 done, 2 contentType, 3 value, 3 expiresAt, 4 key, 4 keyBase64, 4 valueBase64, 6 value',
+  );
   assert.deepEqual((await cairn(['range'])).out.replace(/,"revision":\d+|:"20.*Z"/g, '').split('\n'), [
     '{"key":"a","value":1.10}',
     '{"key":"b","value":1}',

@@ -6,11 +6,21 @@ import { gunzipSync } from 'node:zlib';
 import { temporaryDirectory, until } from '../../../integration/data-directory.js';
 import { keyspaceNode } from '../etcd/keyspace-node.js';
 
-const TEXTS = ['{\n  "a": 1.10,\r\n\t"b": "\\n"\n}\n', ' 1\n', '[\t 1]'];
+/** Its escapes exceed 1 MiB. */
+const INDENTED = `[\n${'\t'.repeat(360_000)}1]`;
+const TEXTS = [
+  '{\n  "a": 1.10,\r\n\t"b": "\\n"\n}\n',
+  ' 1\n',
+  '[\t 1]',
+  INDENTED,
+  '[1\t \t  \t]\t \t  \t',
+  '\r[12345678901234567890, -0, 1E2,"\\u00e9é\u2028😀"]\r',
+  '{"a":1,"a":2,"b":",\\"revision\\":7}"\n,"revision":7}',
+];
 
-test('JSON keeps its exact text', async (t) => {
+test('JSON keeps its exact text through every pair of commands', async (t) => {
   const [backup, feed] = [temporaryDirectory(t), temporaryDirectory(t)];
-  const { client, cairn, run, api } = await keyspaceNode(t, ['--feed-allow', feed, '--max-value-mb', '8']);
+  const { client, cairn, run, api, url } = await keyspaceNode(t, ['--feed-allow', feed, '--max-value-mb', '8']);
   const write = async (key: string, text: string): Promise<void> =>
     void (await client.putRaw(key, Buffer.from(text), { contentType: 'application/json' }));
   const writeAll = (prefix: string): Promise<unknown> => Promise.all(TEXTS.map((text, i) => write(prefix + i, text)));
@@ -26,11 +36,15 @@ test('JSON keeps its exact text', async (t) => {
       return Date.parse(restorableUntil ?? '') > nowMs;
     });
   };
+  const assertExact = async (prefix: string): Promise<void> => {
+    const short = (text: string): string => (text === INDENTED ? 'the indented text' : text.slice(0, 200));
+    assert.deepEqual((await textsOf(prefix)).map(short), [...TEXTS, ...TEXTS].map(short));
+  };
   const assertComesBack = async (words: readonly string[], input = ''): Promise<void> => {
     await cairn('del', '--prefix', 'k:', '--yes');
     const { code, err } = await run(words, input);
     assert.equal(code, 0, err);
-    assert.deepEqual(await textsOf('k:'), [...TEXTS, ...TEXTS]);
+    await assertExact('k:');
   };
   await cairn('feed', 'create', 'all', '--prefix', 'k:', '--to', join(feed, 'all'));
   await writeAll('k:full');
@@ -48,12 +62,45 @@ test('JSON keeps its exact text', async (t) => {
   const { revision } = await client.put('mark', 1);
   await backedUp();
 
-  await t.test('in full and incremental files of a backup', () =>
-    assertComesBack(['restore', backup, '--to', String(revision), '--prefix', 'k:']),
-  );
-  await t.test('in the files of a feed', () => assertComesBack(['batch'], fed));
-  await t.test('in an export', async () => assertComesBack(['import', '-'], (await cairn('export', 'k:')).out));
-  await t.test('in the output of range', async () => assertComesBack(['batch'], (await cairn('range', 'k:')).out));
+  const fromBackup = ['restore', backup, '--to', String(revision), '--prefix', 'k:'];
+  const fromHistory = ['restore', '--at', String(revision), '--prefix', 'k:'];
+  const exported = (await cairn('export', 'k:')).out;
+  const outputs = {
+    export: exported,
+    'an export with an unknown member': exported.replaceAll(/^\{"key"/gm, '{"db":0,"key"'),
+    range: (await cairn('range', 'k:')).out,
+    query: (await cairn('query', 'k:')).out,
+    'a range of HTTP': await (await fetch(`${url}/api/v1/kv/range?prefix=k:&download=true`)).text(),
+    'a feed': fed,
+  };
+
+  for (const [name, output] of Object.entries(outputs)) {
+    for (const words of [['import', '--partial'], ['batch'], ['batch', '--atomic']])
+      await t.test(`from ${name} to ${words.join(' ')}`, () => assertComesBack(words, output));
+  }
+  await t.test('from export to import', () => assertComesBack(['import'], exported));
+  await t.test('from export to import --key', async () => {
+    assert.equal((await run(['import', '--key', 'v2:{key}'], exported)).code, 0);
+    await assertExact('v2:k:');
+  });
+  for (const [name, words] of Object.entries({ backup: fromBackup, history: fromHistory })) {
+    await t.test(`from the ${name} to restore`, () => assertComesBack(words));
+    await t.test(`from the ${name} to restore --into`, async () => {
+      await cairn(...words, '--into', `${name}:`);
+      await assertExact(`${name}:`);
+    });
+  }
+  await t.test('from get -o raw to put --content-type', async () => {
+    for await (const { key } of client.rangeKeys({ prefix: 'k:' })) {
+      const { out } = await cairn('get', key, '-o', 'raw');
+      const { code, err } = await run(
+        ['put', `put:${key}`, '--file', '-', '--content-type', 'application/json'],
+        out.slice(0, -1),
+      );
+      assert.equal(code, 0, err);
+    }
+    await assertExact('put:');
+  });
   await t.test('in an export whose escaped line exceeds a frame', async () => {
     const text = `[${'\t'.repeat(6 << 20)}\n]`;
     await write('large', text);

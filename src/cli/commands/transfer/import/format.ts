@@ -5,6 +5,8 @@ import type { Decimal } from '../table/column-type.js';
 export interface Item extends Line {
   /** Counts the items of an array or an object from 1: they may all be in one line. */
   readonly ordinal?: number;
+  /** The lease of an etcd key, if the line records it. */
+  readonly lease?: bigint;
 }
 
 /** The options of `cairn import` that say how a file is read. */

@@ -16,6 +16,7 @@ import { keyBytesOf } from '../operation-sender.js';
 import { isExpiredLine, writeLines, type WriteOptions } from '../write-lines.js';
 import { positionText, type Item } from './format.js';
 import { FORMATS } from './formats.js';
+import { ImportLocks } from './import-locks.js';
 import { importProgress } from './import-progress.js';
 import { FORMAT_OPTIONS, readItems, type ItemOptions } from './read-items.js';
 
@@ -111,10 +112,11 @@ The file may be compressed with gzip. The format is detected from the content:
   consul   from \`consul kv export\`
   csv      a table with a header, and commas, semicolons or tabs; tsv: with tabs
 With --key, each JSON object or table row is stored whole as one value. Use it for mongoexport.
+The items of an export keep their values, and --key only gives them new keys.
 Without --key, a table has the columns key and value, or comes from \`cairn export --format csv\`.
 
-Expired items are skipped. A key that exists gets the value of the file, and other keys stay. You can run an
-import again: it writes the same values.
+Expired items, locks and elections are skipped. A key that exists gets the value of the file, and other keys stay.
+You can run an import again: it writes the same values.
 
 Examples:
   cairn import all.ndjson.gz
@@ -123,6 +125,7 @@ Examples:
   cairn import users.csv --key 'user:{id}' --json active,tags
   cairn import birds.csv --key 'bird:{#row}'
   mongoexport -d shop -c orders | cairn import --key 'order:{_id}' --extended-json unwrap
+  cairn export user: | cairn import --key 'v2:{key}'
   cairn import all_docs.json --records rows.doc --key 'doc:{_id}'
   consul kv export app/ | cairn import
   cairn import all.ndjson.gz --from-line 120001  continue where an import has stopped
@@ -147,6 +150,7 @@ async function runImport(terminal: Terminal, command: Command, file: string, opt
     read: (isAhead) => readItems(terminal, file, options, isAhead ? { isQuiet: true } : { progress }),
     positionOf: positionText,
     skipsExpired: true,
+    skipsLocks: true,
     startProgress: () => progress,
     importCommand: ['cairn import', ...readingFlags(command)].join(' '),
   });
@@ -171,11 +175,12 @@ function readingFlags(command: Command): string[] {
  */
 async function dryRun(terminal: Terminal, pages: AsyncIterable<readonly Item[]>, progress: Progress): Promise<void> {
   const shown: string[] = [];
+  const locks = new ImportLocks(null);
   let count = 0;
   let expired = 0;
   let largestBytes = 0;
   try {
-    for await (const items of pages) {
+    for await (const items of locks.without(pages)) {
       for (const item of items) {
         if (reservedKindOf(item) !== null) continue;
         checkKey(item);
@@ -189,6 +194,7 @@ async function dryRun(terminal: Terminal, pages: AsyncIterable<readonly Item[]>,
     progress.stop();
     await write(terminal, shown.join(''));
   }
+  locks.report(terminal);
   if (largestBytes > DEFAULT_VALUE_BYTES) {
     const flag = `--max-value-mb ${Math.ceil(largestBytes / (1 << 20))}`;
     warn(terminal, `the largest value has ${largestBytes} bytes, so the nodes need at least ${flag}`);

@@ -19,7 +19,7 @@ export async function* readArray(source: Source, options: ReadOptions): AsyncGen
       const parsed = parse(piece);
       if ('operation' in parsed) {
         count++;
-        yield itemOf(piece, parsed.operation);
+        yield itemOf(piece, parsed);
         continue;
       }
       // `jq --slurp` makes an array of an export.
@@ -41,7 +41,7 @@ export async function* readObject(source: Source, { format }: ReadOptions): Asyn
       const piece = await json.piece(ordinal);
       const value = checked(piece);
       const operation = inPiece(piece, () => jsonPut(name, value));
-      yield { ...itemOf(piece, operation), number, bytes: name.length + value.length };
+      yield { ...itemOf(piece, { operation }), number, bytes: name.length + value.length };
     }
     if ((await json.peek()) === END) return;
     if (format === undefined) throw severalObjects(json.line);

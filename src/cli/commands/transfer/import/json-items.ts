@@ -2,15 +2,22 @@
  * The items that JSON lines and arrays share: {"key","value"} as in an export, or plain records
  * with `--key`.
  */
-import { parseLine, type ExportEnd, type OperationLine } from '../../../../streams/backup/format/line-reader.js';
+import {
+  END_MEMBERS,
+  ETCD_PUT_MEMBERS,
+  parseLine,
+  type ExportEnd,
+  type LinePut,
+  type OperationLine,
+} from '../../../../streams/backup/format/line-reader.js';
 import { CairnError } from '../../../../base/errors.js';
-import type { BatchOperation } from '../../../../client/index.js';
 import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
-import { parseLooseLine } from '../loose-line.js';
+import { oncePerKind, parseLooseLine } from '../loose-line.js';
 import { positionText, type Item, type ReadOptions, type Source } from './format.js';
+import { membersOf } from './json-members.js';
 import { mistakeIn, withoutLayout, type Piece } from './json-stream.js';
-import { recordKeys } from './record-key.js';
+import { recordKeys, type KeyOfRecord } from './record-key.js';
 
 export interface RecordPiece extends Piece {
   /** The member `_id` beside the record. Elasticsearch keeps the id of a document outside of its `_source`. */
@@ -21,66 +28,87 @@ export type ParseItem = (piece: RecordPiece) => OperationLine | ExportEnd;
 
 const OTHER_MEMBERS =
   ". To store each object whole, name its key: --key 'user:{id}'. For an object of keys, use --format object";
+const AS_EXPORT = '. The file is read as an export, because its first record is a line of one';
 const WATCH_EVENT = /^\{"type":"(?:put|delete|expire)","key(?:Base64)?":/;
 const CONVERT_EVENTS =
   '. For the output of `cairn watch`, run: ' +
   `sed '/^{"type":"expire"/d; s/^{"type":"delete","key/{"delete/' FILE | cairn batch`;
 
 /** The parser throws a UsageError that names the line. */
-export function itemParser(source: Source, { key, partial }: ReadOptions): ParseItem {
-  let parse: ParseItem = ({ text }) => parseLine(text);
-  if (key !== undefined) parse = recordParser(key, source);
-  else if (partial === true) parse = looseParser(source);
+export function itemParser(source: Source, { key, partial, fromLine }: ReadOptions): ParseItem {
+  const parseItem: ParseItem = partial === true ? looseParser(source) : ({ text }) => parseLine(text);
+  const parse = key === undefined ? parseItem : keyedParser(recordKeys(key, source), parseItem, fromLine > 1);
   return (piece) => {
     try {
       return parse(piece);
     } catch (error) {
       const isRecord = error instanceof CairnError && error.extra?.['unknownMember'] !== undefined;
-      throw mistakeIn(piece, error, isRecord ? unknownMemberAdvice(piece) : '');
+      throw mistakeIn(
+        piece,
+        error,
+        isRecord ? unknownMemberAdvice(piece, key === undefined ? OTHER_MEMBERS : AS_EXPORT) : '',
+      );
     }
   };
 }
 
 /** Advises --partial only if that option makes the item valid. */
-function unknownMemberAdvice({ text }: Piece): string {
+function unknownMemberAdvice({ text }: Piece, advice: string): string {
   if (WATCH_EVENT.test(text.toString())) return CONVERT_EVENTS;
   try {
     parseLooseLine(text, () => undefined);
-    return `${OTHER_MEMBERS}. --partial ignores unknown members`;
+    return `${advice}. --partial ignores unknown members`;
   } catch {
-    return OTHER_MEMBERS;
+    return advice;
   }
 }
 
 function looseParser({ warn }: Source): ParseItem {
-  return (piece) =>
-    parseLooseLine(piece.text, (kind, text) =>
-      warn(kind, `${positionText(piece)}: ${text}. Further lines like it get no warning`),
-    );
+  let current: Piece;
+  const onMistake = oncePerKind((text) => warn(text, `${positionText(current)}: ${text}`));
+  return (piece) => parseLooseLine((current = piece).text, onMistake);
 }
 
-function recordParser(template: string, source: Source): ParseItem {
-  const keyOf = recordKeys(template, source);
+/** A plain record is stored whole, whereas an item of an export only gets a new key. The first record tells which. */
+function keyedParser(keyOf: KeyOfRecord, parseItem: ParseItem, isResumed: boolean): ParseItem {
   let records = 0;
-  return ({ text, outerId }) => {
-    const operation = jsonPut(keyOf(text, records + 1, outerId), text);
+  let isExport = false;
+  return (piece) => {
+    const { text, outerId } = piece;
+    if (records === 0) isExport = beginsExport(text, isResumed);
+    const item = isExport ? parseItem(piece) : null;
+    if (item !== null && 'count' in item) return item;
+    const old = item?.operation;
+    if (old !== undefined && 'delete' in old) throw new UsageError('--key cannot rename a line that deletes a key');
+    const record = jsonPut(keyOf(text, records + 1, { outerId, oldKey: old?.put }), text);
     // A failed attempt does not count, because the caller may parse the same text again.
     records++;
-    return { operation, revision: 0 };
+    return { operation: old === undefined ? record : { ...old, put: record.put }, revision: item?.revision ?? 0 };
   };
 }
 
-export function jsonPut(key: string, bytes: Uint8Array): OperationLine['operation'] {
-  if (key.isWellFormed()) return { put: key, bytes, contentType: 'application/json' };
+/** The members decide, so that an exported item with a mistake is rejected instead of being stored whole. */
+function beginsExport(text: Buffer, isResumed: boolean): boolean {
+  const members = membersOf(text);
+  const hasOnly = (known: readonly string[]): boolean => [...members.keys()].every((name) => known.includes(name));
+  const json = (name: string): string => members.get(name)?.toString() ?? '';
+  if (hasOnly(END_MEMBERS) && json('done') === 'true') return json('count') === '0' || isResumed;
+  const hasKey = json('key').startsWith('"') || members.has('keyBase64');
+  const hasValue = members.has('value') || members.has('valueBase64');
+  return hasOnly(ETCD_PUT_MEMBERS) && hasKey && hasValue && /^"?[1-9]/.test(json('revision'));
+}
+
+export function jsonPut(key: string | Uint8Array, bytes: Uint8Array): LinePut {
+  if (typeof key !== 'string' || key.isWellFormed()) return { put: key, bytes, contentType: 'application/json' };
   throw new UsageError(`expected a key of Unicode characters, found ${JSON.stringify(key.slice(0, 100))}`);
 }
 
-export function itemOf(piece: Piece, operation: BatchOperation): Item {
+export function itemOf(piece: Piece, { operation, etcd }: Omit<OperationLine, 'revision'>): Item {
   const { number, ordinal, text, hasLineEnds } = piece;
   const isLaidOut = hasLineEnds && 'bytes' in operation && isJson(operation);
   const stored = isLaidOut ? { ...operation, bytes: withoutLayout(operation.bytes, piece) } : operation;
-  const bytes = text.length;
-  return ordinal === undefined ? { number, operation: stored, bytes } : { number, operation: stored, bytes, ordinal };
+  const item = { number, operation: stored, bytes: text.length, ...(etcd && { lease: etcd.lease }) };
+  return ordinal === undefined ? item : { ...item, ordinal };
 }
 
 /** "valueBase64" may claim this content type for invalid JSON. Such bytes stay unchanged, for the node to reject. */

@@ -26,8 +26,8 @@ export async function* readJsonLines(source: Source, options: ReadOptions): Asyn
   // These lines are not parsed, so a mistake in them does not matter.
   while ((await json.peek()) !== END && json.line < firstParsedLine) {
     const line = await json.restOfLine();
-    if (options.key === undefined && !isBlank(line)) exports.skipped(line.text);
-    else exports.isEmpty = false;
+    if (isBlank(line)) exports.isEmpty = false;
+    else exports.skipped(line.text, options.key === undefined);
   }
   const whole = new WholeLines(json, parse, exports, options);
   for (let first = await json.peek(); first !== END; first = await json.peek()) {
@@ -42,10 +42,10 @@ export async function* readJsonLines(source: Source, options: ReadOptions): Asyn
     if ('count' in parsed) exports.ended(piece.number, parsed.count);
     else {
       exports.added(parsed.revision !== 0);
-      yield itemOf(piece, parsed.operation);
+      yield itemOf(piece, parsed);
     }
   }
-  if (options.partial !== true) exports.finish();
+  if (options.partial !== true) exports.finish(options.key === undefined ? null : source.warn);
 }
 
 /**
@@ -88,7 +88,7 @@ class WholeLines {
     const parsed = this.#tryParse(piece);
     if (parsed === null || 'count' in parsed) return false;
     this.#exports.added(parsed.revision !== 0);
-    this.#items.push(itemOf(piece, parsed.operation));
+    this.#items.push(itemOf(piece, parsed));
     return true;
   };
 
@@ -124,9 +124,10 @@ class ExportCheck {
     this.#needsEnd ||= hasRevision;
   }
 
-  skipped(line: Buffer): void {
+  /** A plain record may end like a line of an export, so only an item can show that the closing line is needed. */
+  skipped(line: Buffer, isItem: boolean): void {
     if (line.subarray(0, EXPORT_END.length).equals(EXPORT_END)) this.#reset();
-    else this.added(!this.#needsEnd && EXPORTED.test(line.subarray(-EXPORTED_BYTES).toString('latin1')));
+    else this.added(isItem && !this.#needsEnd && EXPORTED.test(line.subarray(-EXPORTED_BYTES).toString('latin1')));
     if (line.length === 1 && line[0] === OPEN_BRACE) this.#count = null;
   }
 
@@ -139,9 +140,13 @@ class ExportCheck {
     this.#reset();
   }
 
-  finish(): void {
-    const expected = 'the last line is not {"done":true,...}: the export was cut off';
-    if (this.#needsEnd) throw new UsageError(`${expected}. --partial accepts a part of an export`);
+  /** With `warn`, the closing line may be missing, as it is in the output of `cairn range`. */
+  finish(warn: Source['warn'] | null): void {
+    const expected = 'the last line is not {"done":true,...}';
+    if (this.#needsEnd && warn === null)
+      throw new UsageError(`${expected}: the export was cut off. --partial accepts a part of an export`);
+    if (this.#needsEnd)
+      warn?.('end', `${expected}: if the input is an export, it was cut off. --partial silences this warning`);
     // An export that fails at once leaves nothing in its pipe.
     if (this.isEmpty) {
       throw new UsageError(

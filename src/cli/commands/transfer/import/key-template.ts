@@ -58,16 +58,17 @@ export class KeyTemplate {
    * or empty member is a UsageError, as all such records would overwrite each other. The caller
    * adds the line.
    */
-  keyOf(textOf: (member: KeyMember) => string | undefined): string {
-    let key = this.#texts[0]!;
+  keyOf(textOf: (member: KeyMember) => string | Uint8Array | undefined): string | Uint8Array {
+    const parts: (string | Uint8Array)[] = [this.#texts[0]!];
     for (const [index, member] of this.members.entries()) {
       const text = textOf(member);
       if (text === undefined || text === '') {
         const found = text === undefined ? 'missing' : 'empty';
         throw new UsageError(`--key needs the field ${JSON.stringify(member.name)}, which is ${found} in this record`);
       }
-      key += text + this.#texts[index + 1]!;
+      parts.push(text, this.#texts[index + 1]!);
     }
-    return key;
+    if (parts.every((part) => typeof part === 'string')) return parts.join('');
+    return Buffer.concat(parts.map((part) => Buffer.from(part)));
   }
 }

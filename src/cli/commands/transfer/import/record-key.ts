@@ -10,22 +10,29 @@ import { KeyTemplate, ROW_NUMBER, rowNumberHint, type KeyMember } from './key-te
 const WRAPPED_TEXTS = ['$oid', '$numberLong', '$numberInt', '$numberDecimal', '$uuid'];
 const UUID_SUBTYPE = '04';
 
-type KeyOfRecord = (record: Buffer, rowNumber: number, outerId?: Buffer) => string;
+interface BesideRecord {
+  /** As in RecordPiece. */
+  readonly outerId: Buffer | undefined;
+  /** The key of an exported item, which `{key}` stands for even if the item has `keyBase64`. */
+  readonly oldKey: string | Uint8Array | undefined;
+}
+
+export type KeyOfRecord = (record: Buffer, rowNumber: number, beside: BesideRecord) => string | Uint8Array;
 
 /** The function checks the record too. It throws a UsageError or a CairnError without a line. */
 export function recordKeys(text: string, { warn }: Source): KeyOfRecord {
   const template = new KeyTemplate(text);
-  return (record, rowNumber, outerId) => {
+  return (record, rowNumber, { outerId, oldKey }) => {
     const members = membersOf(record);
     if (outerId !== undefined && !members.has('_id')) members.set('_id', outerId);
     for (const { name, path } of template.members) {
       if (path.length > 1 && members.has(name)) warn(`dotted ${name}`, dottedNameWarning(name));
     }
-    return template.keyOf((member) =>
-      member.name === ROW_NUMBER && !members.has(ROW_NUMBER)
-        ? String(rowNumber)
-        : textOf(member, fieldOf(members, member, '--key')),
-    );
+    return template.keyOf((member) => {
+      if (member.name === 'key' && oldKey !== undefined) return oldKey;
+      if (member.name === ROW_NUMBER && !members.has(ROW_NUMBER)) return String(rowNumber);
+      return textOf(member, fieldOf(members, member, '--key'));
+    });
   };
 }
 

@@ -31,10 +31,14 @@ export interface RowReader {
   readonly with: (types: ReadonlyMap<number, ToJson>) => FromRow<Put>;
 }
 
-function rowKeys(names: Cells, template: KeyTemplate, textOf: (cell: string) => string): FromRow<string> {
+/** `oldKey` is the key of an exported row, which `{key}` stands for even if the row has it in `keyBase64`. */
+type KeyOfRow = (cells: Cells, rowNumber: number, oldKey?: Put['put']) => Put['put'];
+
+function rowKeys(names: Cells, template: KeyTemplate, textOf: (cell: string) => string): KeyOfRow {
   const columns = new Map(template.members.map((member) => [member, columnOf(names, member.name)]));
-  return (cells, rowNumber) =>
+  return (cells, rowNumber, oldKey) =>
     template.keyOf((member) => {
+      if (member.name === 'key' && oldKey !== undefined) return oldKey;
       const column = columns.get(member)!;
       // The header has a column for every member except the row's number.
       return column === -1 ? String(rowNumber) : textOf(cells[column] ?? '');
@@ -106,7 +110,8 @@ export function exportReader(names: Cells, decimal: Decimal | undefined, templat
     const text = (name: ExportColumn): string => textOfCell(cell(name));
     const bytesOf = (name: ExportColumn): Buffer => fromBase64(text(name)) ?? refuse(`base64 in ${name}`, cell(name));
     if ((cell('key') === '') === (cell('keyBase64') === '')) refuse('either key or keyBase64', cell('key'));
-    const put = newKeyOf?.(cells, rowNumber) ?? (cell('key') === '' ? bytesOf('keyBase64') : text('key'));
+    const oldKey = cell('key') === '' ? bytesOf('keyBase64') : text('key');
+    const put = newKeyOf?.(cells, rowNumber, oldKey) ?? oldKey;
     const found = members.flatMap(({ column, label }) => (cells[column] ? label + jsonOf(cells[column]) : []));
     const kinds = [found.length > 0, cell('value') !== '', cell('valueBase64') !== ''].filter(Boolean).length;
     if (kinds !== 1) {

@@ -181,3 +181,71 @@ test('a dry run names the limit that large values need, and fails on a value tha
   assert.match((await dryRun(`{"key":"a","value":"${'x'.repeat(1 << 20)}"}\n`)).err, /--max-value-mb 2/);
   assert.equal((await dryRun('{"key":"a","valueBase64":"eA==","contentType":"application/json"}\n')).code, 2);
 });
+
+const EXPORTED = [
+  '{"key":"a","value":{"id":1.10},"revision":7,"expiresAt":"2099-01-01T00:00:00.000Z"}',
+  '{"keyBase64":"/w==","valueBase64":"aGk=","contentType":"text/plain","revision":8}',
+];
+const RENAMED =
+  '{"key":"v2:a","value":{"id":1.10},"expiresAt":"2099-01-01T00:00:00.000Z"}\n' +
+  '{"keyBase64":"djI6/w==","valueBase64":"aGk=","contentType":"text/plain"}\n';
+
+test('--key gives the items of an export new keys, and keeps their values, types and expiry', async () => {
+  const lines = [...EXPORTED, '{"done":true,"count":2}'];
+  const table =
+    'key,keyBase64,value.id,valueBase64,contentType,expiresAt,revision\n' +
+    'a,,1.10,,,2099-01-01T00:00:00.000Z,7\n,/w==,,aGk=,text/plain,,8\n';
+  for (const file of [lines.join('\n'), `[${lines.join()}]`, table]) {
+    const { code, out, err } = await dryRun(file, '--key', 'v2:{key}');
+    assert.deepEqual([code, out], [0, RENAMED], err);
+    assert.doesNotMatch(err, /warning/);
+  }
+  assert.match((await dryRun(EXPORTED[0]!, '--key', 'id:{value.id}')).out, /^\{"key":"id:1.10","value":\{"id":1.10\},/);
+  for (const [fromLine, count] of [
+    [2, 1],
+    [3, 0],
+  ]) {
+    const { code, err } = await dryRun(lines.join('\n'), '--key', 'v2:{key}', '--from-line', String(fromLine));
+    assert.equal(code, 0, err);
+    assert.match(err, new RegExp(`would write ${count} key`));
+  }
+});
+
+test('with --key, a missing closing line is a warning, and a wrong count an error', async () => {
+  const cut = await dryRun(EXPORTED.join('\n'), '--key', 'v2:{key}');
+  assert.deepEqual([cut.code, cut.out], [0, RENAMED]);
+  assert.match(cut.err, /if the input is an export, it was cut off/);
+  const short = await dryRun(`${EXPORTED[0]}\n{"done":true,"count":2}`, '--key', 'v2:{key}');
+  assert.equal(short.code, 2);
+  assert.match(short.err, /should have 2 lines/);
+});
+
+test('with --key, an exported item with a mistake is rejected, even in the first line', async () => {
+  const { code, out, err } = await dryRun(EXPORTED[0]!.replace('2099-01-01', 'soon'), '--key', 'v2:{key}');
+  assert.deepEqual([code, out], [2, '']);
+  assert.match(err, /line 1: expected "expiresAt"/);
+});
+
+test('with --key, a record that only resembles a line of an export is stored whole', async () => {
+  for (const record of [
+    '{"key":"a","value":1}',
+    '{"key":"a","value":1,"revision":7,"by":"Ann"}',
+    '{"done":true,"count":2}',
+  ])
+    assert.equal((await dryRun(record, '--key', 'r:{#row}')).out, `{"key":"r:1","value":${record}}\n`);
+});
+
+test('import --partial and batch name each member that they ignore, once', async (t) => {
+  const { cairn } = await node(t);
+  const file = '{"db":0,"key":"a","value":1}\n{"db":0,"key":"b","expiration":5,"type":"x","value":1}\n';
+  const many = Array.from({ length: 300 }, (_, i) => `{"key":"a","value":1,"m${i}":1}\n`).join('');
+  for (const words of [['import', '--partial'], ['batch']]) {
+    const { err } = await cairn(words, file);
+    assert.deepEqual(err.match(/line \d: the member "\w+"/g), [
+      'line 1: the member "db"',
+      'line 2: the member "expiration"',
+      'line 2: the member "type"',
+    ]);
+    assert.match((await cairn(words, many)).err, /"m100".*Further mistakes of any kind get no warning\n$/);
+  }
+});

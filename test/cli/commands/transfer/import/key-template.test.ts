@@ -7,7 +7,7 @@ const RECORD = new Map([
   ['address.city', 'Köln'],
   ['note', ''],
 ]);
-const keyOf = (template: string): string => new KeyTemplate(template).keyOf(({ name }) => RECORD.get(name));
+const keyOf = (template: string): unknown => new KeyTemplate(template).keyOf(({ name }) => RECORD.get(name));
 
 test('a template puts members between its texts', () => {
   assert.equal(keyOf('user:{id}'), 'user:7');
