@@ -29,6 +29,8 @@ export type ParseItem = (piece: RecordPiece) => OperationLine | ExportEnd;
 const OTHER_MEMBERS =
   ". To store each object whole, name its key: --key 'user:{id}'. For an object of keys, use --format object";
 const AS_EXPORT = '. The file is read as an export, because its first record is a line of one';
+/** Revisions are timestamps that passed this number in January 2025. Smaller ones come from other programs. */
+const MIN_EXPORTED_REVISION = 1e13;
 const WATCH_EVENT = /^\{"type":"(?:put|delete|expire)","key(?:Base64)?":/;
 const CONVERT_EVENTS =
   '. For the output of `cairn watch`, run: ' +
@@ -95,7 +97,8 @@ function beginsExport(text: Buffer, isResumed: boolean): boolean {
   if (hasOnly(END_MEMBERS) && json('done') === 'true') return json('count') === '0' || isResumed;
   const hasKey = json('key').startsWith('"') || members.has('keyBase64');
   const hasValue = members.has('value') || members.has('valueBase64');
-  return hasOnly(ETCD_PUT_MEMBERS) && hasKey && hasValue && /^"?[1-9]/.test(json('revision'));
+  const revision = Number(json('revision').replaceAll('"', ''));
+  return hasOnly(ETCD_PUT_MEMBERS) && hasKey && hasValue && revision >= MIN_EXPORTED_REVISION;
 }
 
 export function jsonPut(key: string | Uint8Array, bytes: Uint8Array): LinePut {

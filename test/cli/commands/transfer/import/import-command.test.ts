@@ -183,8 +183,8 @@ test('a dry run names the limit that large values need, and fails on a value tha
 });
 
 const EXPORTED = [
-  '{"key":"a","value":{"id":1.10},"revision":7,"expiresAt":"2099-01-01T00:00:00.000Z"}',
-  '{"keyBase64":"/w==","valueBase64":"aGk=","contentType":"text/plain","revision":8}',
+  '{"key":"a","value":{"id":1.10},"revision":244478433906708,"expiresAt":"2099-01-01T00:00:00.000Z"}',
+  '{"keyBase64":"/w==","valueBase64":"aGk=","contentType":"text/plain","revision":244478433906709}',
 ];
 const RENAMED =
   '{"key":"v2:a","value":{"id":1.10},"expiresAt":"2099-01-01T00:00:00.000Z"}\n' +
@@ -229,7 +229,8 @@ test('with --key, an exported item with a mistake is rejected, even in the first
 test('with --key, a record that only resembles a line of an export is stored whole', async () => {
   for (const record of [
     '{"key":"a","value":1}',
-    '{"key":"a","value":1,"revision":7,"by":"Ann"}',
+    '{"key":"a","value":1,"revision":7}',
+    '{"key":"a","value":1,"revision":244478433906708,"by":"Ann"}',
     '{"done":true,"count":2}',
   ])
     assert.equal((await dryRun(record, '--key', 'r:{#row}')).out, `{"key":"r:1","value":${record}}\n`);
