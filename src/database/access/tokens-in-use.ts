@@ -12,11 +12,18 @@ const MAX_IDLE_MS = 32 * DAY_MS;
 /** A busy connection reports the use of its token only once a minute. */
 const MIN_REPLACED_IDLE_MS = 5 * 60_000;
 
+interface Use {
+  firstMs: number;
+  lastMs: number;
+  /** The longest time between two uses. */
+  longestPauseMs: number;
+}
+
 export class TokensInUse {
   readonly #time: { readonly nowMs: number };
   /** The tokens that are not revoked, in the order of their expiry. */
   #tokens: readonly ListedToken[] = [];
-  #uses = new Map<string, { firstMs: number; lastMs: number }>();
+  #uses = new Map<string, Use>();
 
   constructor(time: { readonly nowMs: number }) {
     this.#time = time;
@@ -24,17 +31,18 @@ export class TokensInUse {
 
   changed(tokens: readonly ListedToken[]): void {
     this.#tokens = tokens.filter(({ isRevoked }) => !isRevoked).sort((a, b) => a.expiresAtMs - b.expiresAtMs);
-    this.#uses = new Map(
-      this.#tokens.map(({ id }) => [id, this.#uses.get(id) ?? { firstMs: Infinity, lastMs: -Infinity }]),
-    );
+    const unused: Use = { firstMs: Infinity, lastMs: -Infinity, longestPauseMs: 0 };
+    this.#uses = new Map(this.#tokens.map(({ id }) => [id, this.#uses.get(id) ?? { ...unused }]));
   }
 
   /** Ignores logins, and all other tokens that are not listed. */
   used(tokenId: string): void {
     const use = this.#uses.get(tokenId);
     if (use === undefined) return;
-    use.lastMs = this.#time.nowMs;
-    use.firstMs = Math.min(use.firstMs, use.lastMs);
+    const { nowMs } = this.#time;
+    if (use.lastMs === -Infinity) use.firstMs = nowMs;
+    else use.longestPauseMs = Math.max(use.longestPauseMs, nowMs - use.lastMs);
+    use.lastMs = nowMs;
   }
 
   /** Returns the token in use that expires first. */
@@ -49,14 +57,16 @@ export class TokensInUse {
 
   #isInUse(token: ListedToken): boolean {
     const { nowMs } = this.#time;
-    const { lastMs } = this.#uses.get(token.id)!;
+    const { lastMs, longestPauseMs } = this.#uses.get(token.id)!;
     const idleMs = nowMs - lastMs;
     if (nowMs >= token.expiresAtMs || idleMs >= MAX_IDLE_MS) return false;
-    if (idleMs < MIN_REPLACED_IDLE_MS) return true;
+    // The token of a periodic job counts as replaced only after the job has missed a run.
+    if (idleMs < longestPauseMs + MIN_REPLACED_IDLE_MS) return true;
     // Tokens that were long used side by side may belong to two programs, so the pause must be longer than the overlap.
     return !this.#tokens.some((next) => {
+      if (!mayReplace(next, token)) return false;
       const { firstMs } = this.#uses.get(next.id)!;
-      return firstMs <= nowMs && lastMs - firstMs < idleMs && mayReplace(next, token);
+      return firstMs <= nowMs && lastMs - firstMs < idleMs;
     });
   }
 }

@@ -98,6 +98,19 @@ test('the token of a nightly job is reported between its runs, although another 
   assert.deepEqual(expiring(access), ['t-nightly']);
 });
 
+test('the token of a monthly job is reported, although another program has begun to use a newer token', () => {
+  const access = peopledAccess();
+  const monthly = create(access, 't-monthly', 89);
+  for (let run = 0; run < 3; run++) {
+    if (run > 0) pass(access, 30);
+    monthly.refusal();
+  }
+  pass(access, 1);
+  create(access, 't-other', 90).refusal();
+  pass(access, 27);
+  assert.deepEqual(expiring(access), ['t-monthly']);
+});
+
 test('the log names an expiring token once a day', () => {
   const access = peopledAccess();
   create(access, 't-1', 30).refusal();
