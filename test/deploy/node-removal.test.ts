@@ -76,8 +76,15 @@ test('the advice to accept a smaller cluster ends the warnings', async (t) => {
   await cairn(cluster, 'node remove n2 n3');
   await untilMissing(cluster, 2);
   const [, advice] = /run `cairn (cluster accept-copies 1)`/.exec(await cairn(cluster, 'cluster status'))!;
-  assert.deepEqual(JSON.parse(await cairn(cluster, `${advice} -o json`)), { copies: 1 });
+  const tooMany = await cairn(cluster, 'cluster accept-copies 2');
+  assert.match(tooMany, /accepted copies: 2,.*\n.*only 1 copy instead of 2, so the cluster warns/);
+  assert.match(await cairn(cluster, 'cluster accept-copies 3'), /no acceptance applies.*\n.*only 1 copy instead of 3/);
+  const { code, out, err } = await runCli([...advice!.split(' '), '-o', 'json', '--management', addressOf(cluster)]);
+  assert.deepEqual([code, JSON.parse(out)], [0, { copies: 1 }]);
+  assert.equal(err, 'accepted copies: 1, with a replication factor of 3\n');
   await untilMissing(cluster, 0);
-  assert.doesNotMatch(await cairn(cluster, 'cluster status'), /Data has/);
+  const status = await cairn(cluster, 'cluster status');
+  assert.match(status, /^accepted copies: 1, with a replication factor of 3$/m);
+  assert.doesNotMatch(status, /Data has/);
   assert.doesNotMatch(await cairn(cluster, `doctor --data-dir ${temporaryDirectory(t)}`), /Data has/);
 });

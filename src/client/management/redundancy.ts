@@ -26,7 +26,13 @@ export function redundancyWithout(
   return { isReduced: copies < replicationFactor, text: `${remaining}. ${nextFailure(copies)}` };
 }
 
-function copiesText(copies: number, replicationFactor: number): string {
+export function acceptanceText(accepted: number, replicationFactor: number): string {
+  return accepted < replicationFactor
+    ? `accepted copies: ${accepted}, with a replication factor of ${replicationFactor}`
+    : `no acceptance applies: the cluster expects its replication factor of ${replicationFactor}`;
+}
+
+export function copiesText(copies: number, replicationFactor: number): string {
   const text = `${copies} ${copies === 1 ? 'copy' : 'copies'}`;
   return copies < replicationFactor ? `only ${text} instead of ${replicationFactor}` : text;
 }

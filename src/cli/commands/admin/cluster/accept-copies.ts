@@ -1,8 +1,10 @@
 import type { Command } from 'commander';
+import type { Redundancy } from '../../../../base/cluster-json.js';
 import * as calls from '../../../../client/management/calls.js';
+import { acceptanceText, copiesText } from '../../../../client/management/redundancy.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../../connect/call-management.js';
 import { wholeNumber } from '../../../input/numbers.js';
-import { writeRows, type Terminal } from '../../../terminal/output.js';
+import { say, warn, writeRows, type Terminal } from '../../../terminal/output.js';
 
 export function defineAcceptCopies(cluster: Command, terminal: Terminal): void {
   const command = cluster
@@ -20,6 +22,18 @@ Examples:
     .action(async (copies: number, options: ManagementOptions) => {
       const answer = await callManagement(options, calls.acceptCopies(copies));
       await writeRows(terminal, options.output, answer, ['ACCEPTED COPIES'], [[String(answer.copies)]]);
+      // The number is stored, so the command succeeds even if the status is unavailable.
+      const status = await callManagement(options, calls.getCluster).catch(() => null);
+      if (status?.members?.redundancy) sayOutcome(terminal, copies, status.members.redundancy);
     });
   addManagementOptions(command).setOptionValue('mayOmitToken', true);
+}
+
+/** The status may not show the new number yet, so `accepted` takes its place. */
+function sayOutcome(terminal: Terminal, accepted: number, redundancy: Redundancy): void {
+  const { copies, replicationFactor, missingCopies } = redundancy;
+  say(terminal, acceptanceText(accepted, replicationFactor));
+  if (copies >= accepted) return;
+  const consequence = missingCopies > 0 ? ', so the cluster warns about missing copies' : '';
+  warn(terminal, `the data has ${copiesText(copies, accepted)}${consequence}`);
 }

@@ -1,7 +1,7 @@
 import type { NodeEntry, ZoneEntry, ZoneStatus } from '../../../../base/cluster-json.js';
 import type { SplitStatus } from '../../../../base/split-json.js';
 import { problemsOf } from '../../../../client/management/node-problems.js';
-import { redundancyProblem } from '../../../../client/management/redundancy.js';
+import { acceptanceText, redundancyProblem } from '../../../../client/management/redundancy.js';
 import { describeSplit, partitionCount, partitionsHave } from '../../../../client/management/split-text.js';
 import { table } from '../../../terminal/output.js';
 import { upgradeState, type GroupView, type NodeView, type Overview } from './overview.js';
@@ -18,7 +18,7 @@ const MAX_TABLES = 3;
  * of those in trouble.
  */
 export function renderOverview(overview: Overview, allGroups: boolean, nowMs: number): string {
-  const { clusterId, revision, groups, waiting, moving, zones, splits, nodes } = overview;
+  const { clusterId, revision, groups, waiting, moving, zones, splits, nodes, redundancy } = overview;
   const isMoving = waiting + moving > 0;
   const unhealthy = unhealthyGroups(overview);
   const shown = allGroups ? groups : unhealthy.slice(0, MAX_GROUPS);
@@ -29,6 +29,7 @@ export function renderOverview(overview: Overview, allGroups: boolean, nowMs: nu
     nodeTable(overview, isMoving, nowMs),
     zones === undefined ? '' : renderZones(zones),
     `${groupsInWords(overview)}\n${splits === undefined ? '' : splitLines(splits, nodes)}`,
+    redundancy?.acceptedCopies ? `${acceptanceText(redundancy.acceptedCopies, redundancy.replicationFactor)}\n` : '',
     ...(isMoving ? [`partitions that move to other nodes: ${moving} now, ${waiting} waiting\n`] : []),
   ];
   if (shown.length > 0) {
