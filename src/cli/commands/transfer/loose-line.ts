@@ -55,7 +55,7 @@ function parseMended(line: Buffer, onMistake: OnMistake): OperationLine | Export
   const escaped = value && escapedValue(line, value);
   if (escaped) members.set('value', escaped.toString());
   const used = usedNames(members);
-  if (used.length === 0) return parseAnyLine(line);
+  if (used.length === 0) return parseIncomplete(line, members);
   refuseConditions(members);
   for (const name of members.keys()) {
     if (used.includes(name) || name === 'revision') continue;
@@ -71,6 +71,19 @@ function parseMended(line: Buffer, onMistake: OnMistake): OperationLine | Export
   const parsed = parseAnyLine(Buffer.from(`{${[...members].map(([name, json]) => `"${name}":${json}`).join(',')}}`));
   if (ttl === null || ttl === 0 || 'count' in parsed) return parsed;
   return { ...parsed, operation: { ...parsed.operation, ttlSeconds: ttl } };
+}
+
+/** An unknown member is no error here. The message names it after the cause, because it may be a misspelling. */
+function parseIncomplete(line: Buffer, members: ReadonlyMap<string, string>): OperationLine | ExportEnd {
+  try {
+    return parseAnyLine(line);
+  } catch (error) {
+    if (!(error instanceof CairnError) || error.extra?.['unknownMember'] === undefined || members.has('done'))
+      throw error;
+    const name = members.has('key') || members.has('keyBase64') ? 'value' : 'key';
+    const cause = `an item needs exactly one of "${name}" and "${name}Base64"`;
+    throw new CairnError(error.code, `${cause}; ${error.message}`, { extra: error.extra });
+  }
 }
 
 /** A ttl such as "10m" becomes its seconds. */

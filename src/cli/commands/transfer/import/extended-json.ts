@@ -81,9 +81,9 @@ function unwrapped(item: Item, { warn }: Source): Item {
     parts.push(json.subarray(copied, start), Buffer.from(plain));
     copied = end;
   }
-  const { number, ordinal, bytes } = item;
+  const { number, ordinal, bytes, lease } = item;
   const operation = { ...item.operation, bytes: Buffer.concat([...parts, json.subarray(copied)]) };
-  return { number, bytes, operation, ...(ordinal !== undefined && { ordinal }) };
+  return { number, bytes, operation, ...(ordinal !== undefined && { ordinal }), ...(lease !== undefined && { lease }) };
 }
 
 /** Finds the outermost wrappers, in the order of the text. */

@@ -250,3 +250,15 @@ test('import --partial and batch name each member that they ignore, once', async
     assert.match((await cairn(words, many)).err, /"m100".*Further mistakes of any kind get no warning\n$/);
   }
 });
+
+test('--partial names the missing member of an item before an unknown member', async () => {
+  const { code, err } = await dryRun('{"key":"p4","vaule":1}', '--partial');
+  assert.equal(code, 2);
+  assert.match(err, /line 1: an item needs exactly one of "value" and "valueBase64"; unknown member "vaule"/);
+  assert.match((await dryRun('{"kye":"a","value":1}', '--partial')).err, /one of "key" and "keyBase64"; unknown/);
+});
+
+test('--extended-json unwrap keeps the lease that makes a key a lock', async () => {
+  const line = '{"key":"{etcd}/locks/a","value":"$5","etcd":{"createRevision":5,"version":1,"lease":"9"}}\n';
+  assert.match((await dryRun(line, '--extended-json', 'unwrap')).err, /left alone.*: 1 key[^]*would write 0 keys/);
+});
