@@ -81,7 +81,7 @@ export async function writeLines(terminal: Terminal, options: WriteOptions, inpu
       }
     };
     try {
-      for await (const lines of locks?.without(input.read(false)) ?? input.read(false)) {
+      for await (const lines of locks?.without(input.read(false), options.batchSize) ?? input.read(false)) {
         await add(lines);
         if (sender.isStopped) break;
       }

@@ -147,7 +147,9 @@ test('Rule imports-leave-locks: no import writes a lock, or changes a held lock 
     assert.equal((await client.get('lock:{door}'))?.value, 'open');
   }
   const changing = '{"delete":"lock:{both}"}\n{"key":"lock:{both}","value":1}\n{"delete":"lock:{both}:renewed"}\n';
-  assert.equal((await run(['import'], changing)).out, '{"written":0,"failed":0,"locks":3}\n');
+  const { out, err } = await run(['import'], changing);
+  assert.equal(out, '{"written":0,"failed":0,"locks":2}\n');
+  assert.match(err, /: 2 keys: lock:\{both\}, lock:\{both\}:renewed\n/);
   assert.deepEqual(await locks(), before);
   await release();
 });

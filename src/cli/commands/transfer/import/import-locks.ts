@@ -14,10 +14,25 @@ import type { Item } from './format.js';
 /** The keys of all locks and leases begin in one of these ways. */
 const KEY_STARTS = ['lock:{', 'lock-queue:{', 'leases{etcd}', '{etcd}'].map((text) => Buffer.from(text));
 
+/** The limits of a group of items whose locks are read at the same time. */
+const MAX_GROUP_ITEMS = 500;
+const MAX_GROUP_BYTES = 1 << 20;
+
+/** A file may have several lines for one key. */
+class DistinctKeyCount extends KeyCount {
+  readonly #names = new Set<string>();
+
+  override add(key: Buffer): void {
+    const name = key.toString('latin1');
+    if (!this.#names.has(name)) super.add(key);
+    this.#names.add(name);
+  }
+}
+
 export class ImportLocks {
-  readonly skipped = new KeyCount();
+  readonly skipped = new DistinctKeyCount();
   /** These keys are written, although they were locks if they had a lease. */
-  readonly #doubtful = new KeyCount();
+  readonly #doubtful = new DistinctKeyCount();
   readonly #file = new FileLocks();
   readonly #cluster: ClusterLocks | null;
 
@@ -26,8 +41,9 @@ export class ImportLocks {
     this.#cluster = client && new ClusterLocks(client);
   }
 
-  async *without(pages: AsyncIterable<readonly Item[]>): AsyncGenerator<readonly Item[]> {
-    for await (const items of pages) {
+  /** A possible lock waits for more items, but for no more than the `batchSize` that its write waits for. */
+  async *without(pages: AsyncIterable<readonly Item[]>, batchSize = 1): AsyncGenerator<readonly Item[]> {
+    for await (const items of batchSize > 1 ? grouped(pages, Math.min(batchSize, MAX_GROUP_ITEMS)) : pages) {
       const candidates = items.filter(mayConcernLocks);
       if (candidates.length === 0) {
         yield items;
@@ -55,6 +71,32 @@ export class ImportLocks {
     sayKeys(terminal, 'named like locks, but the file does not record whether they had a lease:', this.#doubtful);
     say(terminal, 'an imported key has no lease and never expires, so delete those keys if they are locks');
   }
+}
+
+/** Arrays and tables yield single items. Without groups, each possible lock would take a round trip of its own. */
+async function* grouped(pages: AsyncIterable<readonly Item[]>, maxItems: number): AsyncGenerator<readonly Item[]> {
+  const group: Item[] = [];
+  let bytes = 0;
+  try {
+    for await (const items of pages) {
+      if (group.length === 0 && !items.some(mayConcernLocks)) {
+        yield items;
+        continue;
+      }
+      for (const item of items) {
+        group.push(item);
+        bytes += item.bytes;
+      }
+      if (group.length < maxItems && bytes < MAX_GROUP_BYTES) continue;
+      bytes = 0;
+      yield group.splice(0);
+    }
+  } catch (error) {
+    // The items before a mistake are still written.
+    yield group;
+    throw error;
+  }
+  yield group;
 }
 
 class ClusterLocks {
