@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MAX_PORTABLE_ESCAPED_BYTES } from '../../../../src/encoding/codec/items/item-line.js';
+import { DEFAULT_TCP_LIMITS } from '../../../../src/server/api/binary/limits.js';
 import { RawClient, bytes, startServer } from './harness.js';
 
 const text = (field: Uint8Array | null | undefined): string => Buffer.from(field ?? []).toString();
@@ -62,6 +64,21 @@ test('JSON whose escapes may exceed 1 MiB comes as an item, and other JSON of th
     ['', 1],
     ['c', 0],
   ]);
+});
+
+test('the smallest item that is too large for a line ends its page, so no item is dropped or reordered', async (t) => {
+  const length = Math.floor(MAX_PORTABLE_ESCAPED_BYTES / 3) + 1;
+  assert.ok(DEFAULT_TCP_LIMITS.rangePageBytes < length, 'a page must be smaller than such an item');
+  const { server } = await startServer(t);
+  const client = await RawClient.open(t, server.port);
+  const large = `[${'\t'.repeat(length - 2)}]`;
+  const values = { a: large, b: large, c: '1' };
+  const operations = Object.entries(values).map(([key, text]) => ({ put: { key: bytes(key), value: bytes(text) } }));
+  client.send({ id: 2, batch: { operations } });
+  await client.next();
+  client.send({ id: 3, range: { lines: true, credits: 5 } });
+  const pages = (await client.take(5)).map(({ rangePage }) => text(rangePage!.items![0]?.key ?? rangePage!.lastKey));
+  assert.deepEqual(pages, ['', 'a', '', 'b', 'c']);
 });
 
 test('lines are refused with a count or a delimiter', async (t) => {
