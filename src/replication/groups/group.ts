@@ -35,6 +35,9 @@ export interface PendingEntry<Answer = unknown> {
   done: EntryDone<Answer> | null;
 }
 
+/** Half an election timeout. */
+const MAX_STALLED_TICKS = 10;
+
 /**
  * A replica that lacks more entries than this is far behind. The limit equals Raft's `promotionLag`, and both grow by
  * `partitionLimitFactor`.
@@ -82,6 +85,9 @@ export class Group {
   isBeingRepaired = false;
   /** True while a repair waits for this replica to apply more entries. */
   delaysRepair = false;
+  #stalledTicks = 0;
+  /** The last index of the log at the last tick. */
+  #tickedIndex = 0;
   /** The log retains the entries above this index for a local reader, unless disk space is short. */
   keepsLogAbove = Infinity;
   /** Whether the host will call `ready()` at the end of the turn. */
@@ -139,14 +145,23 @@ export class Group {
 
   /**
    * Whether reads should wait for this replica to catch up. Other nodes serve the reads if the replica is far behind,
-   * which could take minutes, if it is being removed and will receive no more entries, if it is damaged, or if its
-   * disk is slow.
+   * which could take minutes, if it has stalled, if it is being removed and will receive no more entries, if it is
+   * damaged, or if its disk is slow.
    */
   get isCurrent(): boolean {
     const isBehind = this.heardCommit - this.appliedIndex > this.#maxBehind;
-    if (!this.isPresent || isBehind) return false;
+    if (!this.isPresent || isBehind || this.#stalledTicks >= MAX_STALLED_TICKS) return false;
     const { configuration, id, role } = this.raft;
     return role === 'leader' || (configuration.keeps(id) && !this.awaitsRepair && !this.isOnBadDisk);
+  }
+
+  /** A replica has stalled if its leader sends it none of the committed entries that it lacks, as before a snapshot. */
+  tick(): void {
+    const { lastIndex, leader } = this.raft;
+    const isStalled = leader !== NO_MEMBER && lastIndex < this.heardCommit && lastIndex === this.#tickedIndex;
+    this.#stalledTicks = isStalled ? this.#stalledTicks + 1 : 0;
+    this.#tickedIndex = lastIndex;
+    this.raft.tick();
   }
 
   /** Whether reads avoid this replica because it is damaged. A damaged leader is read until it has handed over. */

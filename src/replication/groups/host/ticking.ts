@@ -97,7 +97,7 @@ export class Ticking {
     for (const group of groups) {
       const { raft } = group;
       if (!group.isPresent || (group.isServing && isAlone(raft))) continue;
-      raft.tick();
+      group.tick();
       if (raft.hasReady) loop.turns.schedule(group);
     }
   }
