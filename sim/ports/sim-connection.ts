@@ -1,4 +1,5 @@
 import { assert } from '../../src/base/assert.js';
+import { bufferPool, type PooledBuffer } from '../../src/base/pooled-buffer.js';
 import type { Prng } from '../prng.js';
 import { NetworkError, type Connection } from '../../src/ports/network.js';
 import type { Scheduler } from './scheduler.js';
@@ -23,6 +24,9 @@ export interface ConnectionWorld {
 
 /** As in Node.js. */
 const MAX_READ_BYTES = 64 << 10;
+
+// The simulated nodes share one pool, so a view that outlives its buffer's release shows up as a damaged message.
+bufferPool.poisonsBuffers = true;
 
 function ignore(): void {}
 
@@ -87,10 +91,11 @@ export class SimConnection implements Connection {
     return this.#bufferedBytes;
   }
 
-  write(bytes: Uint8Array): void {
+  write(bytes: Uint8Array, _isComplete?: boolean, owner?: PooledBuffer): void {
     if (bytes.length === 0 || this.#isEnding || this.#isClosed) return;
-    this.#buffered.push(bytes);
+    this.#buffered.push(new Uint8Array(bytes));
     this.#bufferedBytes += bytes.length;
+    owner?.release();
     this.queuePump();
   }
 

@@ -1,7 +1,7 @@
 import { copyInto } from './bytes.js';
 
 /** From this length on, the native call is faster. */
-const NATIVE_BYTES = 384;
+export const NATIVE_COPY_BYTES = 384;
 
 /**
  * Copies `source` to or from shared memory, which must not overlap it. `set` does that byte by
@@ -9,6 +9,6 @@ const NATIVE_BYTES = 384;
  * memcpy, at 0.1 ns a byte.
  */
 export function copyShared(target: Uint8Array, at: number, source: Uint8Array): void {
-  if (source.length < NATIVE_BYTES) copyInto(target, at, source);
+  if (source.length < NATIVE_COPY_BYTES) copyInto(target, at, source);
   else Buffer.prototype.fill.call(target, source, at, at + source.length);
 }

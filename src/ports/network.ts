@@ -1,3 +1,5 @@
+import type { PooledBuffer } from '../base/pooled-buffer.js';
+
 /**
  * Byte streams between processes, as `node:net` gives them. Bytes arrive in order, or the
  * connection closes.
@@ -50,11 +52,11 @@ export interface Connection extends Certified {
   /** Called once, with the error when the stream broke. No other callback follows. */
   onClose: (error: Error | undefined) => void;
   /**
-   * Takes the bytes; the caller must not change them until `bufferedBytes` is 0. `isComplete`: the
-   * caller has collected all that it has for now, so they may leave within the call. No `onDrain`
-   * follows then.
+   * Sends or copies the bytes, so the caller may reuse their memory at once. `isComplete`: the caller has collected all
+   * that it has for now, so the bytes may leave within the call. If they all do, no `onDrain` follows. `owner` is a
+   * pooled buffer whose whole content is `bytes`. The connection takes it over, and the caller must not use it again.
    */
-  write(bytes: Uint8Array, isComplete?: boolean): void;
+  write(bytes: Uint8Array, isComplete?: boolean, owner?: PooledBuffer): void;
   /**
    * The bytes that the system has taken, and that the other end has not acknowledged, in a recent sample. 0 if the
    * system does not tell. Null if the first sample is still being taken.

@@ -104,14 +104,14 @@ export function networkConformance(name: string, make: () => NetworkWorld): void
     assert.ok(Buffer.concat(server.chunks).equals(expected));
   });
 
-  checkPair('written bytes may be changed when bufferedBytes is 0', async (client, server, world) => {
-    const part = new Uint8Array(300_000);
+  checkPair('written bytes may be changed at once', async (client, server, world) => {
+    const part = new Uint8Array(3_000_000);
     const sent: Uint8Array[] = [];
     for (let i = 1; i <= 3; i++) {
       sent.push(part.fill(i).slice());
-      client.connection.write(part);
-      await world.until(() => client.connection.bufferedBytes === 0);
+      client.connection.write(part, i === 1);
     }
+    part.fill(0);
     await world.until(() => server.receivedBytes === 3 * part.length);
     assert.ok(Buffer.concat(server.chunks).equals(Buffer.concat(sent)));
   });

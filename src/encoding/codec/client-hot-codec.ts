@@ -1,4 +1,5 @@
 import { readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
+import { copyShared, NATIVE_COPY_BYTES } from '../../base/shared-copy.js';
 import { FRAME_HEADER_BYTES } from './frame.js';
 import type { ByteWriter } from './items/byte-writer.js';
 import type { ItemView } from './versions.js';
@@ -90,7 +91,8 @@ function writeVarint(target: Uint8Array, offset: number, value: number): number 
 /** Copies `length` bytes. From shared memory, a loop beats `set` with a new view only for a few dozen bytes. */
 function copy(target: Uint8Array, at: number, source: Uint8Array, start: number, length: number): void {
   if (length <= SHORT_COPY_BYTES) for (let i = 0; i < length; i++) target[at + i] = source[start + i]!;
-  else target.set(source.subarray(start, start + length), at);
+  else if (length < NATIVE_COPY_BYTES) target.set(source.subarray(start, start + length), at);
+  else copyShared(target, at, source.subarray(start, start + length));
 }
 
 function bytesFieldBytes(length: number): number {

@@ -1,3 +1,4 @@
+import { allocateUnfilled } from '../../base/allocate-unfilled.js';
 import { readUint32, writeUint32 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 
@@ -160,7 +161,7 @@ export class FrameSplitter {
   #buffer(size: number): Uint8Array {
     const refusal = this.#budget?.grow(this.#partial?.length ?? 0, size) ?? null;
     if (refusal !== null) throw refusal;
-    return new Uint8Array(size);
+    return allocateUnfilled(size);
   }
 
   #check(length: number): void {

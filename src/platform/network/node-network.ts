@@ -1,6 +1,6 @@
 // The binary protocol and Raft reach sockets only through the network port. This is the real
 // network: TCP, with TLS or mutual TLS (mTLS). A system call costs more than a small response, so
-// all writes of a connection in one callback leave together.
+// all writes of a connection in one callback are copied into a pooled buffer, and leave together.
 
 import net from 'node:net';
 import { certified } from './certificates.js';
@@ -11,6 +11,8 @@ import { SocketReader, descriptorOf, NO_DESCRIPTOR, probeHandles, withReader, wr
 import { tlsReasonOf, secureClient, secureServer, type NetworkTls } from './secure-sockets.js';
 import { NetworkError, type Connection, type Listener, type Network } from '../../ports/network.js';
 import { errorMessage } from '../../base/error-message.js';
+import { Fifo } from '../../base/fifo.js';
+import { PooledBuffer } from '../../base/pooled-buffer.js';
 import { clearTimeout, nextTick, setImmediate, setTimeout } from '../real-timers.js';
 
 export interface NodeNetworkOptions {
@@ -33,11 +35,8 @@ export interface NodeNetworkOptions {
   readonly tls?: NetworkTls;
 }
 
-/**
- * Small writes of up to this many bytes together are copied into one buffer, which costs less than
- * a vectored write.
- */
-const SLAB_BYTES = 256 * 1024;
+/** Collecting more bytes than this saves nothing, and the buffer would have to grow. */
+const MAX_COLLECTED_BYTES = 1 << 20;
 const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
 /** How many connections may wait to be accepted. The system may allow fewer. */
 const BACKLOG = 1024;
@@ -173,7 +172,6 @@ function listenerOf(server: net.Server): Listener {
 class WriteCollector {
   #waiting: NodeConnection[] = [];
   #flushing: NodeConnection[] = [];
-  #slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
   readonly #batchesByTurn: boolean;
 
   constructor(batchesByTurn: boolean) {
@@ -184,23 +182,6 @@ class WriteCollector {
     // `nextTick` in a microtask runs after the last microtask. `queueMicrotask` would make an
     // AsyncResource.
     if (this.#waiting.push(connection) === 1) void RESOLVED.then(this.#afterMicrotasks);
-  }
-
-  /**
-   * Copies the chunks into the slab and writes that. All connections share the slab. When the
-   * system does not take the bytes within the call, which is rare, the socket keeps the slab and a
-   * new one replaces it. Returns what `send` returns.
-   */
-  writeTogether(connection: NodeConnection, chunks: readonly Uint8Array[]): boolean {
-    const slab = this.#slab;
-    let end = 0;
-    for (const chunk of chunks) {
-      slab.set(chunk, end);
-      end += chunk.length;
-    }
-    const isTaken = connection.send(slab.subarray(0, end));
-    if (connection.isSending) this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
-    return isTaken;
   }
 
   readonly #afterMicrotasks = (): void => nextTick(this.#afterCallback);
@@ -233,8 +214,9 @@ class NodeConnection implements Connection {
   readonly #descriptor: number;
   readonly #writes: WriteCollector;
   readonly #sendQueueBytes: NodeNetworkOptions['sendQueueBytes'];
-  readonly #chunks: Uint8Array[] = [];
-  #chunkBytes = 0;
+  #collected = new PooledBuffer();
+  /** The buffers that the socket may still read, in the order of their writes. */
+  readonly #sending = new Fifo<PooledBuffer>();
   #isEnding = false;
   #isPaused = false;
   #isReading = false;
@@ -266,18 +248,33 @@ class NodeConnection implements Connection {
   }
 
   get bufferedBytes(): number {
-    return this.#chunkBytes + this.#socket.writableLength;
+    return this.#collected.at + this.#socket.writableLength;
   }
 
   /** Drops bytes that are written after `end`, `destroy` or the close. */
-  write(bytes: Uint8Array, isComplete = false): void {
+  write(bytes: Uint8Array, isComplete = false, owner?: PooledBuffer): void {
     if (bytes.length === 0 || this.#isEnding || this.#socket.destroyed) return;
-    if (isComplete && this.#chunkBytes === 0) {
-      this.send(bytes);
+    if (this.#collected.at > 0) {
+      if (this.#collected.at + bytes.length > MAX_COLLECTED_BYTES) this.flush();
+      return this.#collect(bytes, owner);
+    }
+    if (!isComplete) {
+      this.#writes.add(this);
+      return this.#collect(bytes, owner);
+    }
+    const takenBytes = this.#writeAtOnce(bytes, bytes.length);
+    if (takenBytes === bytes.length) return owner?.release();
+    this.#collect(bytes, owner);
+    this.#writeToStream(takenBytes);
+  }
+
+  #collect(bytes: Uint8Array, owner: PooledBuffer | undefined): void {
+    if (owner !== undefined && this.#collected.at === 0) {
+      this.#collected = owner;
       return;
     }
-    this.#chunkBytes += bytes.length;
-    if (this.#chunks.push(bytes) === 1) this.#writes.add(this);
+    this.#collected.append(bytes);
+    owner?.release();
   }
 
   sendQueueBytes(): number | null {
@@ -310,44 +307,32 @@ class NodeConnection implements Connection {
 
   destroy(): void {
     this.#isEnding = true;
-    this.#dropChunks();
+    this.#collected.release();
     this.#socket.destroy();
   }
 
-  /** Hands the collected bytes to the socket. Returns what `send` returns. */
+  /** Hands the collected bytes to the socket. True if the system has taken them at once. Otherwise `onDrain` follows. */
   flush(): boolean {
-    const chunks = this.#chunks;
-    const socket = this.#socket;
-    let isTaken = false;
-    if (chunks.length === 0 || socket.destroyed) {
-      // There is nothing to send, or nobody to send it to.
-    } else if (chunks.length === 1) {
-      isTaken = this.send(chunks[0]!);
-    } else if (this.#chunkBytes <= SLAB_BYTES) {
-      isTaken = this.#writes.writeTogether(this, chunks);
-    } else {
-      socket.cork();
-      const last = chunks.length - 1;
-      for (let i = 0; i < last; i++) socket.write(chunks[i]!);
-      socket.write(chunks[last]!, this.#onTaken);
-      socket.uncork();
-    }
-    this.#dropChunks();
+    const collected = this.#collected;
+    if (this.#socket.destroyed) collected.release();
+    if (collected.at === 0) return false;
+    const takenBytes = this.#writeAtOnce(collected.bytes, collected.at);
+    const isTaken = takenBytes === collected.at;
+    if (isTaken) collected.release();
+    else this.#writeToStream(takenBytes);
     return isTaken;
   }
 
-  /** True if the system has taken all bytes at once. Otherwise `onDrain` follows by itself. */
-  send(bytes: Uint8Array): boolean {
-    const isDirect = this.#descriptor !== NO_DESCRIPTOR && !this.isSending;
-    const takenBytes = isDirect ? writeAtOnce(this.#descriptor, bytes) : 0;
-    if (takenBytes === bytes.length) return true;
-    this.#socket.write(takenBytes === 0 ? bytes : bytes.subarray(takenBytes), this.#onTaken);
-    return false;
+  /** Returns how many of the bytes before `end` the system has taken. They must not overtake bytes in the stream. */
+  #writeAtOnce(bytes: Uint8Array, end: number): number {
+    const isDirect = this.#descriptor !== NO_DESCRIPTOR && this.#socket.writableLength === 0;
+    return isDirect ? writeAtOnce(this.#descriptor, bytes, 0, end) : 0;
   }
 
-  /** The stream has bytes that the system has not taken yet. */
-  get isSending(): boolean {
-    return this.#socket.writableLength > 0;
+  #writeToStream(start: number): void {
+    const buffer = this.#collected.detach();
+    this.#sending.push(buffer);
+    this.#socket.write(buffer.view(start), this.#onTaken);
   }
 
   #startReading(reader: SocketReader | undefined): void {
@@ -369,16 +354,13 @@ class NodeConnection implements Connection {
     else socket.resume();
   }
 
-  readonly #onTaken = (): void => {
-    if (this.#socket.destroyed || this.bufferedBytes > 0) return;
+  readonly #onTaken = (error?: Error | null): void => {
+    // After a failure, callbacks may come out of order. The buffers are then left to the garbage collector.
+    if (error || this.#socket.destroyed) return;
+    this.#sending.shift()!.release();
+    if (this.bufferedBytes > 0) return;
     this.onDrain();
     // A TLS socket completes a write in the same turn only if that write begins within this callback.
-    if (this.#chunkBytes > 0 && this.isEncrypted) continueOutput(() => void this.flush());
+    if (this.#collected.at > 0 && this.isEncrypted) continueOutput(() => void this.flush());
   };
-
-  #dropChunks(): void {
-    // Setting `length` would call into V8's runtime.
-    while (this.#chunks.pop() !== undefined);
-    this.#chunkBytes = 0;
-  }
 }

@@ -1,11 +1,13 @@
 import { assert } from '../../base/assert.js';
 import { CairnError } from '../../base/errors.js';
 import { detour } from '../../base/failpoints.js';
-import { PEER_HEADER_BYTES, writePeerHeader, type PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
+import type { PooledBuffer } from '../../base/pooled-buffer.js';
+import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { TAG, decodePeerFrame } from '../../encoding/codec/peer-protocol.js';
 import { varintBytes, writeVarint } from '../../encoding/codec/varint.js';
 import { sleep } from '../../ports/backoff.js';
 import type { Bandwidth } from './bandwidth.js';
+import { FrameBuilder } from './frame-builder.js';
 import type { PeerIdentity } from './handshake.js';
 import type { PeerHost } from './host.js';
 import { writeBytes } from './message-writer.js';
@@ -16,15 +18,14 @@ import { BulkAborted, refusalOf } from './refusal.js';
 const PIECE_BYTES = 64 << 10;
 
 /** Encodes by hand, so that the bytes are copied only once. */
-function chunkFrame(data: Uint8Array, allocate: (bytes: number) => Uint8Array): Uint8Array {
+function chunkFrame(data: Uint8Array): PooledBuffer {
   const { length } = data;
   const message = length === 0 ? 0 : 1 + varintBytes(length) + length;
-  const frame = allocate(PEER_HEADER_BYTES + 1 + varintBytes(message) + message);
-  frame[PEER_HEADER_BYTES] = TAG.frame.bulkChunk;
-  const at = writeVarint(frame, PEER_HEADER_BYTES + 1, message);
-  writeBytes(frame, at, TAG.bulkChunk.data, data);
-  writePeerHeader(frame, 0, frame.length);
-  return frame;
+  const frame = new FrameBuilder();
+  frame.reserve(1 + varintBytes(message) + message);
+  frame.bytes[frame.at] = TAG.frame.bulkChunk;
+  frame.at = writeBytes(frame.bytes, writeVarint(frame.bytes, frame.at + 1, message), TAG.bulkChunk.data, data);
+  return frame.take()!;
 }
 
 interface Waiting<T> {
@@ -53,9 +54,6 @@ export class BulkSender implements SocketOwner {
   #responseWaiting: Waiting<Uint8Array> | null = null;
   #waitSweeps = 0;
   #lastBuffered = 0;
-  /** The socket may still hold the frames before `#framesEnd`. */
-  #frames: Uint8Array | null = null;
-  #framesEnd = 0;
 
   /** Both hellos must already have been exchanged on `socket`. */
   constructor(
@@ -96,7 +94,7 @@ export class BulkSender implements SocketOwner {
     if (waitMs > 0) await sleep(clock, waitMs);
     if (detour('peers-bulk-broken')) this.#socket.destroy('the connection broke');
     if (this.#failure !== null) throw this.#failure;
-    this.#socket.write(chunkFrame(data, (bytes) => this.#allocateFrame(bytes)));
+    this.#socket.writeAndRelease(chunkFrame(data));
     this.#totalBytes += data.length;
     counters.bulkSentBytes += data.length;
     if (this.#socket.bufferedBytes <= limits.maxBulkBufferedBytes) return;
@@ -104,16 +102,6 @@ export class BulkSender implements SocketOwner {
       this.#waitSweeps = 0;
       this.#roomWaiting = { resolve, reject };
     });
-  }
-
-  /** Frames share one buffer, because a buffer for each frame makes V8 collect the whole heap again and again. */
-  #allocateFrame(bytes: number): Uint8Array {
-    this.#frames ??= new Uint8Array(this.#host.limits.maxBulkBufferedBytes + 2 * PIECE_BYTES);
-    if (this.#socket.bufferedBytes === 0) this.#framesEnd = 0;
-    const start = this.#framesEnd;
-    if (start + bytes > this.#frames.length) return new Uint8Array(bytes);
-    this.#framesEnd += bytes;
-    return this.#frames.subarray(start, this.#framesEnd);
   }
 
   /**

@@ -1,3 +1,4 @@
+import { allocateUnfilled } from '../../base/allocate-unfilled.js';
 import { malformed } from '../../encoding/codec/peer-fields.js';
 import { PEER_HEADER_BYTES, writePeerHead } from '../../encoding/codec/peer-frame.js';
 import { TAG } from '../../encoding/codec/peer-protocol.js';
@@ -49,7 +50,7 @@ export class FrameParts {
       throw malformed(`${this.#totalBytes} bytes in parts`, `an empty part, or ${this.#bytes} bytes`);
     }
     if (this.#bytes < this.#totalBytes) return null;
-    const body = new Uint8Array(this.#totalBytes);
+    const body = allocateUnfilled(this.#totalBytes);
     let at = 0;
     for (const part of this.#parts) {
       body.set(part, at);

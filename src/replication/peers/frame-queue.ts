@@ -1,4 +1,5 @@
 import { Fifo } from '../../base/fifo.js';
+import type { PooledBuffer } from '../../base/pooled-buffer.js';
 import { PEER_HEADER_BYTES } from '../../encoding/codec/peer-frame.js';
 import { partHead } from './frame-parts.js';
 import type { PeerSocket } from './peer-socket.js';
@@ -11,7 +12,7 @@ type Output = Pick<PeerSocket, 'write' | 'bufferedBytes'>;
  */
 export class FrameQueue {
   readonly #partBytes: number;
-  readonly #frames = new Fifo<Uint8Array>();
+  readonly #frames = new Fifo<PooledBuffer>();
   /** How many bytes of the first frame's body have been written to the socket. */
   #sentBytes = 0;
   #bytes = 0;
@@ -29,9 +30,10 @@ export class FrameQueue {
     return this.#bytes;
   }
 
-  push(frame: Uint8Array): void {
+  /** The queue releases the frame. */
+  push(frame: PooledBuffer): void {
     this.#frames.push(frame);
-    this.#bytes += frame.length;
+    this.#bytes += frame.at;
   }
 
   /** Gives the socket about one part. Call this after `push`, and when the socket has drained. */
@@ -45,17 +47,16 @@ export class FrameQueue {
   }
 
   clear(): void {
-    while (!this.isEmpty) this.#frames.shift();
+    while (!this.isEmpty) this.#frames.shift()!.release();
     this.#sentBytes = 0;
     this.#bytes = 0;
   }
 
   #writeNext(socket: Output): void {
-    const frame = this.#frames.peek()!;
+    const frame = this.#frames.peek()!.view();
     if (frame.length <= this.#partBytes) {
-      this.#frames.shift();
       this.#bytes -= frame.length;
-      socket.write(frame);
+      socket.write(frame, this.#frames.shift());
       return;
     }
     const body = frame.subarray(PEER_HEADER_BYTES);
@@ -65,7 +66,7 @@ export class FrameQueue {
     this.#sentBytes += data.length;
     this.#bytes -= data.length;
     if (this.#sentBytes < body.length) return;
-    this.#frames.shift();
+    this.#frames.shift()!.release();
     this.#sentBytes = 0;
     this.#bytes -= PEER_HEADER_BYTES;
   }

@@ -222,7 +222,7 @@ export class IncomingLink implements SocketOwner, Flushable {
   }
 
   get #room(): number {
-    return this.#host.limits.maxQueuedBytes - this.#socket.bufferedBytes - this.#frame.pendingBytes;
+    return this.#host.limits.maxQueuedBytes - this.#socket.bufferedBytes - this.#frame.at;
   }
 
   #respond(id: number, body: Uint8Array, status: number): void {
@@ -237,7 +237,7 @@ export class IncomingLink implements SocketOwner, Flushable {
     at = writeVarintField(bytes, at, TAG.answer.id, id);
     at = writeBytes(bytes, at, TAG.answer.body, body);
     frame.at = writeVarintField(bytes, at, TAG.answer.status, status);
-    if (frame.pendingBytes >= this.#host.limits.frameTargetBytes) {
+    if (frame.at >= this.#host.limits.frameTargetBytes) {
       this.flush();
     } else if (!this.#isAwake) {
       this.#isAwake = true;
@@ -249,8 +249,8 @@ export class IncomingLink implements SocketOwner, Flushable {
     this.#isAwake = false;
     const frame = this.#frame.take();
     if (frame === null) return;
-    this.#socket.write(frame);
     this.#host.counters.sentFrames++;
-    this.#host.counters.sentBytes += frame.length;
+    this.#host.counters.sentBytes += frame.at;
+    this.#socket.writeAndRelease(frame);
   }
 }

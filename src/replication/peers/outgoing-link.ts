@@ -1,5 +1,6 @@
 import { CairnError } from '../../base/errors.js';
 import { detour, failpoint } from '../../base/failpoints.js';
+import type { PooledBuffer } from '../../base/pooled-buffer.js';
 import { FEATURE_VERSIONS } from '../../base/versions.js';
 import type { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { MAX_FRAME_ITEMS, TAG, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
@@ -349,7 +350,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
   }
 
   get #pendingBytes(): number {
-    return this.#frame.pendingBytes + this.#urgent.pendingBytes + this.#heartbeats.maxBytes;
+    return this.#frame.at + this.#urgent.at + this.#heartbeats.maxBytes;
   }
 
   get #waitingBytes(): number {
@@ -399,7 +400,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     const urgent = this.#urgent.take();
     if (urgent !== null) {
       this.#count(urgent);
-      socket.write(urgent);
+      socket.writeAndRelease(urgent);
     }
     const frame = this.#frame.take();
     if (frame === null) return;
@@ -408,7 +409,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     if (waits) {
       this.#queue.push(frame);
       this.#queue.pump(socket);
-    } else socket.write(frame);
+    } else socket.writeAndRelease(frame);
   }
 
   /**
@@ -417,15 +418,15 @@ export class OutgoingLink implements SocketOwner, Flushable {
   #mustWait(): boolean {
     if (!this.#queue.isEmpty) return true;
     const { partBytes } = this.#host.limits;
-    const { pendingBytes } = this.#frame;
+    const pendingBytes = this.#frame.at;
     if (this.#bufferedBytes + pendingBytes > partBytes) this.#bufferedBytes = this.#socket!.bufferedBytes;
     return this.#bufferedBytes + pendingBytes > partBytes;
   }
 
-  #count(frame: Uint8Array): void {
-    this.#bufferedBytes += frame.length;
+  #count({ at: frameBytes }: PooledBuffer): void {
+    this.#bufferedBytes += frameBytes;
     this.#host.counters.sentFrames++;
-    this.#host.counters.sentBytes += frame.length;
+    this.#host.counters.sentBytes += frameBytes;
   }
 
   drained(): void {

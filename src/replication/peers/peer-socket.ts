@@ -1,3 +1,4 @@
+import type { PooledBuffer } from '../../base/pooled-buffer.js';
 import { PeerFrameSplitter } from '../../encoding/codec/peer-frame.js';
 import { MAX_PEER_HELLO_BYTES, encodePeerFields, type PeerFrameFields } from '../../encoding/codec/peer-protocol.js';
 import type { Clock } from '../../ports/clock.js';
@@ -89,10 +90,15 @@ export class PeerSocket {
     return this.#stream.bufferedBytes;
   }
 
-  write(frame: Uint8Array): void {
+  /** See `Connection.write` for `owner`. */
+  write(frame: Uint8Array, owner?: PooledBuffer): void {
     if (!this.#isOpen) return;
     this.#writtenBytes += frame.length;
-    this.#stream.write(frame);
+    this.#stream.write(frame, false, owner);
+  }
+
+  writeAndRelease(frame: PooledBuffer): void {
+    this.write(frame.view(), frame);
   }
 
   writeFields(fields: PeerFrameFields): void {

@@ -22,6 +22,8 @@ const POOLED_BYTES_OF_QUEUE = MAX_QUEUED_BYTES - GUARANTEED_BYTES;
 /** Three queues can count the same request, such as forwarded calls, the coordinator and patches. */
 const MIN_QUEUE_POOL_BYTES = 3 * POOLED_BYTES_OF_QUEUE;
 const PEERS = 2;
+const SPARE_BUFFER_SHARE = 1 / 4;
+const MAX_SPARE_BUFFER_BYTES = 16 << 20;
 /** The stages of the memory budget other than `response`. Each may exceed the budget by one message. */
 const MESSAGE_STAGES = 5;
 // These queues share the pool: the router, forwarded calls, the coordinator, writes that wait for locked keys, check
@@ -31,6 +33,8 @@ const QUEUES = 15;
 
 export interface MemoryAccount {
   readonly budgetBytes: number;
+  /** The limit for the unused buffers of base/pooled-buffer.ts. */
+  readonly spareBufferBytes: number;
   /** Infinity if all queues can be full at once. */
   readonly queuePoolBytes: number;
   /** What a busy node uses even if no request waits. */
@@ -42,7 +46,9 @@ export function memoryAccount(machine: Machine): MemoryAccount {
   const sizes = defaultSizes(machine);
   const budgetBytes = memoryBudgetBytes(machine);
   const steadyBytes = neededBytes(sizes) + bufferBytes(sizes) + budgetBytes;
+  const spareBufferBytes = Math.min(SPARE_BUFFER_SHARE * budgetBytes, MAX_SPARE_BUFFER_BYTES);
   const bounded = {
+    spareBufferBytes,
     largeCursors: 1.5 * sizes.blockCacheSizeBytes,
     waitingBodies: queuedRequestBytes(budgetBytes),
     messageOverdrafts: MESSAGE_STAGES * MAX_ENTRY_BYTES,
@@ -62,5 +68,5 @@ export function memoryAccount(machine: Machine): MemoryAccount {
   const fullPoolBytes = QUEUES * POOLED_BYTES_OF_QUEUE;
   const queuePoolBytes = leftBytes >= fullPoolBytes ? Infinity : Math.max(leftBytes, MIN_QUEUE_POOL_BYTES);
   const worstCaseBytes = withoutPool + Math.min(queuePoolBytes, fullPoolBytes);
-  return { budgetBytes, queuePoolBytes, steadyBytes, worstCaseBytes };
+  return { budgetBytes, spareBufferBytes, queuePoolBytes, steadyBytes, worstCaseBytes };
 }

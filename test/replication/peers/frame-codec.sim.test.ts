@@ -32,7 +32,7 @@ function bodyOf(messages: readonly Message[], packs = false): Uint8Array {
   const bytes = frame.take();
   if (bytes === null) return new Uint8Array(0);
   const splitter = new PeerFrameSplitter(Infinity);
-  splitter.push(bytes);
+  splitter.push(bytes.view());
   assert.ok(splitter.next(), 'the frame is whole and its checksum right');
   return splitter.bytes.slice(splitter.start, splitter.end);
 }
@@ -233,7 +233,7 @@ test('the heartbeats of 64 groups in one round take less than 16 bytes each', ()
 test('an append that does not fit into the room is not written', () => {
   const frame = new FrameBuilder();
   assert.equal(writeMessage(frame, append(1, 5000), 5000), false);
-  assert.equal(frame.pendingBytes, 0);
+  assert.equal(frame.at, 0);
   assert.equal(frame.take(), null);
   assert.ok(writeMessage(frame, append(1, 5000), 6000));
 });
@@ -243,7 +243,7 @@ test('frames that were taken keep their bytes while later ones are written', () 
   const taken: { bytes: Uint8Array; copy: Buffer }[] = [];
   for (let i = 1; i < 300; i++) {
     writeMessage(frame, append(i, (i * 37) % 3000), Infinity);
-    const bytes = frame.take()!;
+    const bytes = frame.take()!.view();
     taken.push({ bytes, copy: Buffer.from(bytes) });
   }
   for (const { bytes, copy } of taken) assert.ok(copy.equals(bytes));

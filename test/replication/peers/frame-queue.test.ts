@@ -4,6 +4,7 @@ import { Prng } from '../../../sim/prng.js';
 import { FrameParts, type FramePart } from '../../../src/replication/peers/frame-parts.js';
 import { FrameQueue } from '../../../src/replication/peers/frame-queue.js';
 import { FrameReader } from '../../../src/replication/peers/frame-reader.js';
+import { PooledBuffer } from '../../../src/base/pooled-buffer.js';
 import { encodePeerFrame, PeerFrameSplitter } from '../../../src/encoding/codec/peer-frame.js';
 
 const PART_BYTES = 100;
@@ -14,7 +15,7 @@ class Socket {
   bufferedBytes = 0;
 
   write(bytes: Uint8Array): void {
-    this.written.push(bytes);
+    this.written.push(bytes.slice());
     this.bufferedBytes += bytes.length;
   }
 }
@@ -52,7 +53,9 @@ test('frames of any length come out of the queue as they went in, and what passe
       if (i < 20) {
         const body = bodyOf(prng, prng.between(1, 5 * PART_BYTES));
         queued.push(Buffer.from(body).toString('hex'));
-        queue.push(encodePeerFrame(body));
+        const frame = new PooledBuffer();
+        frame.append(encodePeerFrame(body));
+        queue.push(frame);
       }
       if (prng.chance(0.5)) {
         const body = bodyOf(prng, 5);

@@ -68,7 +68,7 @@ function hello(fields: HelloFields = {}): Uint8Array {
 function frameOf(...messages: readonly Message[]): Uint8Array {
   const frame = new FrameBuilder();
   for (const message of messages) writeMessage(frame, message as never, Infinity);
-  return frame.take()!;
+  return frame.take()!.view();
 }
 
 /** Nodes a and b that are connected, and x, which is anything. */

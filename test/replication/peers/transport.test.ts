@@ -283,7 +283,7 @@ test('Rule nothing-new-before-the-version: an open connection packs appends once
   };
   const unpacked = new FrameBuilder();
   for (const message of messages) writeMessage(unpacked, message, Infinity);
-  assert.equal(await sentBytes(), unpacked.pendingBytes);
+  assert.equal(await sentBytes(), unpacked.at);
   version.current++;
-  assert.ok((await sentBytes()) < unpacked.pendingBytes);
+  assert.ok((await sentBytes()) < unpacked.at);
 });

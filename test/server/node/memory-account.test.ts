@@ -14,8 +14,8 @@ function* sizes(fromMb: number, toMb = 1 << 20): Generator<number> {
   for (let memoryMb = fromMb; memoryMb <= toMb; memoryMb = Math.ceil(1.01 * memoryMb)) yield memoryMb;
 }
 
-test('from 4 GiB on, the pool does not limit the queues', () => {
-  for (const memoryMb of [...sizes(4096), Infinity]) assert.equal(accountOf(memoryMb).queuePoolBytes, Infinity);
+test('from 4.1 GiB on, the pool does not limit the queues', () => {
+  for (const memoryMb of [...sizes(4200), Infinity]) assert.equal(accountOf(memoryMb).queuePoolBytes, Infinity);
 });
 
 test('from 3.3 GiB on, the worst case fits into the memory', () => {

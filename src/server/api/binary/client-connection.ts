@@ -189,7 +189,7 @@ export class ClientConnection implements Session {
         waits = this.#share.isWaiting;
         break;
       }
-      if (this.host.writer.pendingBytes >= maxBytes) this.#output.flush();
+      if (this.host.writer.at >= maxBytes) this.#output.flush();
     }
     this.#output.flush(true);
     this.#reading = false;
@@ -422,7 +422,7 @@ export class ClientConnection implements Session {
     if (outcome !== 'blocked') {
       this.#underWay.confirmedGet(call);
       this.#writeGet(call.id, outcome, 0);
-      if (host.writer.pendingBytes >= this.#output.maxBytes) this.#output.flush();
+      if (host.writer.at >= this.#output.maxBytes) this.#output.flush();
       return true;
     }
     get.isBlocked = true;

@@ -4,9 +4,12 @@
 
 import { errorOrThrow, SlowClientError, type CairnError } from '../../../base/errors.js';
 import { Fifo } from '../../../base/fifo.js';
+import { PooledBuffer } from '../../../base/pooled-buffer.js';
 import {
   MAX_PROGRESS_FRAME_BYTES,
   MAX_PUT_ANSWER_FRAME_BYTES,
+  maxGetAnswerFrameBytes,
+  writeGetAnswerFrame,
   writeProgressFrame,
   writePutAnswerFrame,
 } from '../../../encoding/codec/client-hot-codec.js';
@@ -22,9 +25,7 @@ import type { Clock } from '../../../ports/clock.js';
 import type { Connection } from '../../../ports/network.js';
 import { SMALL_MESSAGE_BYTES, type MemoryBudget, type MemoryShare } from '../../../ports/memory-budget.js';
 import { MAX_PAGE_WAIT_MS } from '../../../ports/response-memory.js';
-import type { AnswerWriter } from './answer-writer.js';
 import type { TcpLimits } from './limits.js';
-import { PageBuffers } from './page-buffers.js';
 import type { PageFrame } from './page-stream.js';
 import type { RequestsUnderWay } from './requests-under-way.js';
 import { answerTooLarge } from './unary-requests.js';
@@ -33,8 +34,8 @@ import { UnsentBytes } from './unsent-bytes.js';
 export interface OutputHost {
   readonly limits: TcpLimits;
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly writer: AnswerWriter;
-  readonly sparePageBuffers: Uint8Array[];
+  /** Collects the responses of the connection that is running. */
+  readonly writer: PooledBuffer;
   readonly memory: MemoryBudget;
 }
 
@@ -44,6 +45,9 @@ interface Deferred {
   readonly settle: (refusal: CairnError | null) => void;
 }
 
+/** The generated code would allocate a buffer for a value of this size. */
+const MIN_POOLED_VALUE_BYTES = 2 << 10;
+
 export class ConnectionOutput {
   /** At least `maxBufferedBytes` wait for the client, until `drained` is called. */
   isFull = false;
@@ -51,7 +55,6 @@ export class ConnectionOutput {
   readonly unsent: UnsentBytes;
   readonly #host: OutputHost;
   readonly #underWay: RequestsUnderWay;
-  readonly #pageBuffers: PageBuffers;
   /** The puts that were acknowledged since the last write: id, revision, id, revision. */
   #putAnswers: number[] = [];
   /** The progress notices of watches, in the same form. */
@@ -70,7 +73,6 @@ export class ConnectionOutput {
     this.#delivery = host.memory.share('delivery');
     this.#host = host;
     this.#underWay = underWay;
-    this.#pageBuffers = new PageBuffers(this.unsent, host.sparePageBuffers);
   }
 
   /** The output is full at this size. While memory is short, many small responses must not add up either. */
@@ -90,21 +92,15 @@ export class ConnectionOutput {
   /** Call `flush` next. */
   addPage({ maxBytes, write }: PageFrame): void {
     const { writer } = this.#host;
-    const buffer = this.#pageBuffers.lend(maxBytes);
-    if (buffer === null) {
-      writer.reserve(maxBytes);
-      writer.at = write(writer.bytes, writer.at);
-    } else {
-      this.#write(writer.take());
-      this.#write(buffer.subarray(0, write(buffer, 0)));
-    }
+    writer.reserve(maxBytes);
+    writer.at = write(writer.bytes, writer.at);
   }
 
   /** Queues the response, or an error instead if it is too large. */
   add(response: ResponseFields, maxFrameBytes: number, isReserved = false): void {
     const id = response.id ?? CONNECTION_ID;
-    let frame = encodeResponseFrame(response);
-    let code = response.error?.code ?? OK;
+    const pooled = encodeLongGet(response);
+    const frame = pooled?.view() ?? encodeResponseFrame(response);
     const messageBytes = frame.length - FRAME_HEADER_BYTES;
     const error =
       messageBytes > maxFrameBytes
@@ -112,14 +108,16 @@ export class ConnectionOutput {
         : messageBytes > SMALL_MESSAGE_BYTES && !isReserved
           ? this.#noRoomFor(response, messageBytes)
           : null;
+    this.#underWay.answered(id, error?.code ?? response.error?.code ?? OK);
     if (error !== null) {
-      frame = encodeResponseFrame({ id, error: errorToWire(error) });
-      code = error.code;
+      this.#frames.push(encodeResponseFrame({ id, error: errorToWire(error) }));
+    } else if (pooled === null && messageBytes <= SMALL_MESSAGE_BYTES) {
+      this.#frames.push(frame);
+    } else {
+      // The next answer of this turn must find this one counted.
+      this.flush();
+      this.#write(frame, false, pooled ?? undefined);
     }
-    this.#underWay.answered(id, code);
-    this.#frames.push(frame);
-    // The next answer of this turn must find this one counted.
-    if (error === null && messageBytes > SMALL_MESSAGE_BYTES) this.flush();
   }
 
   /**
@@ -136,26 +134,19 @@ export class ConnectionOutput {
     const writer = this.#host.writer;
     if (this.#putAnswers.length > 0) this.#writePutAnswers();
     if (this.#progress.length > 0) this.#writeProgress();
-    if (this.#frames.length > 0) {
-      const frames = this.#frames;
-      this.#frames = [];
-      for (const each of frames) {
-        if (each.length <= SMALL_MESSAGE_BYTES) writer.append(each);
-        else {
-          this.#write(writer.take());
-          this.#write(each);
-        }
-      }
-    }
-    if (writer.pendingBytes > 0) this.#write(writer.take(), isComplete);
+    if (this.#frames.length > 0) for (const frame of this.#frames.splice(0)) writer.append(frame);
+    if (writer.at === 0) return;
+    // The writer must be empty first, because a write can free memory for which another connection waits.
+    const responses = writer.detach();
+    this.#write(responses.view(), isComplete, responses);
   }
 
-  #write(bytes: Uint8Array, isComplete = false): void {
-    if (bytes.length === 0 || this.#isClosed) return;
+  #write(bytes: Uint8Array, isComplete: boolean, owner?: PooledBuffer): void {
+    if (this.#isClosed) return;
     this.#underWay.written();
     this.writtenBytes += bytes.length;
     // A full connection waits for `onDrain`, which does not follow bytes that leave at once.
-    this.unsent.write(bytes, isComplete && !this.isFull);
+    this.unsent.write(bytes, isComplete && !this.isFull, owner);
     if (this.unsent.bufferedBytes >= this.maxBytes) this.isFull = true;
   }
 
@@ -185,7 +176,6 @@ export class ConnectionOutput {
   /** The system has taken all bytes. Returns whether the output was full. */
   drained(): boolean {
     if (!this.unsent.drained()) return false;
-    this.#pageBuffers.reclaim();
     if (!this.isFull) return false;
     this.isFull = false;
     if (!this.#awaitsMemory) this.#delivery.release();
@@ -244,4 +234,15 @@ export class ConnectionOutput {
     this.#putAnswers = [];
     this.#progress = [];
   }
+}
+
+/** Null for all responses but those to a get of a long value. */
+function encodeLongGet({ id, get }: ResponseFields): PooledBuffer | null {
+  if (!get?.value || get.value.length < MIN_POOLED_VALUE_BYTES) return null;
+  const { value, revision, expiresAtMs, contentType, stalenessMs } = get;
+  const frame = new PooledBuffer();
+  frame.reserve(maxGetAnswerFrameBytes(value.length, contentType?.length ?? 0));
+  const fields = [revision ?? 0, expiresAtMs ?? 0, contentType ?? '', stalenessMs ?? 0] as const;
+  frame.at = writeGetAnswerFrame(frame.bytes, 0, id!, value, 0, value.length, ...fields);
+  return frame;
 }

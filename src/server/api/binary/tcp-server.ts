@@ -1,3 +1,4 @@
+import { PooledBuffer } from '../../../base/pooled-buffer.js';
 import { CairnError } from '../../../base/errors.js';
 import { SILENT_LOGGER, type Logger } from '../../../base/logger.js';
 import { HotRequestReader } from '../../../encoding/codec/client-hot-codec.js';
@@ -16,7 +17,6 @@ import { operationOf } from '../operations/table.js';
 import { statusOfOutcome } from '../problem.js';
 import { RequestGate, type GatedPort } from '../request-gate.js';
 import { WriterPool } from '../writer-pool.js';
-import { AnswerWriter } from './answer-writer.js';
 import { ClientConnection, type ConnectionHost } from './client-connection.js';
 import type { ClusterMapFields } from './cluster-map-answer.js';
 import { DEFAULT_TCP_LIMITS, type TcpLimits } from './limits.js';
@@ -71,8 +71,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
   readonly random: Pick<Random, 'uint32'>;
   clusterMap!: () => ClusterMapFields;
   dataOrigin!: () => string;
-  readonly writer = new AnswerWriter();
-  readonly sparePageBuffers: Uint8Array[] = [];
+  readonly writer = new PooledBuffer();
   readonly writers = new WriterPool();
   readonly reader = new HotRequestReader();
   readonly memory: MemoryBudget;

@@ -2,6 +2,7 @@
 // socket shows progress only after a whole write. So a long output is passed to the socket in pieces.
 
 import { Fifo } from '../../../base/fifo.js';
+import type { PooledBuffer } from '../../../base/pooled-buffer.js';
 import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
 import type { Connection } from '../../../ports/network.js';
 
@@ -9,12 +10,18 @@ const PLAIN = { maxWholeBytes: 2 << 20, pieceBytes: 1 << 20 };
 /** A TLS socket keeps a buffer of the size of its largest write. A usual page of a range is still written whole. */
 const ENCRYPTED = { maxWholeBytes: 320 << 10, pieceBytes: 64 << 10 };
 
+interface Piece {
+  readonly bytes: Uint8Array;
+  /** The last piece of a pooled buffer releases that buffer. */
+  readonly owner: PooledBuffer | undefined;
+}
+
 export class UnsentBytes {
   /** False for a mirror, which may take minutes to read what it is sent. */
   mayEvict = true;
   readonly #stream: Connection;
   readonly #share: MemoryShare;
-  readonly #pieces = new Fifo<Uint8Array>();
+  readonly #pieces = new Fifo<Piece>();
   readonly #sizes: typeof PLAIN;
   #piecesBytes = 0;
 
@@ -29,12 +36,16 @@ export class UnsentBytes {
     return this.#piecesBytes + this.#stream.bufferedBytes;
   }
 
-  write(bytes: Uint8Array, isComplete: boolean): void {
+  /** The bytes must not change until they are sent. Then their `owner` is released. */
+  write(bytes: Uint8Array, isComplete: boolean, owner?: PooledBuffer): void {
     const { maxWholeBytes, pieceBytes } = this.#sizes;
     if (this.#piecesBytes === 0 && this.#stream.bufferedBytes + bytes.length <= maxWholeBytes) {
-      this.#stream.write(bytes, isComplete && this.#share.bytes === 0);
+      this.#stream.write(bytes, isComplete && this.#share.bytes === 0, owner);
     } else {
-      for (let at = 0; at < bytes.length; at += pieceBytes) this.#pieces.push(bytes.subarray(at, at + pieceBytes));
+      for (let at = 0; at < bytes.length; at += pieceBytes) {
+        const isLast = at + pieceBytes >= bytes.length;
+        this.#pieces.push({ bytes: bytes.subarray(at, at + pieceBytes), owner: isLast ? owner : undefined });
+      }
       this.#piecesBytes += bytes.length;
       this.writePieces(pieceBytes);
     }
@@ -58,9 +69,10 @@ export class UnsentBytes {
 
   writePieces(maxBufferedBytes: number): void {
     while (this.#piecesBytes > 0 && this.#stream.bufferedBytes < maxBufferedBytes) {
-      const piece = this.#pieces.shift()!;
-      this.#piecesBytes -= piece.length;
-      this.#stream.write(piece);
+      const { bytes, owner } = this.#pieces.shift()!;
+      this.#piecesBytes -= bytes.length;
+      this.#stream.write(bytes);
+      owner?.release();
     }
   }
 
