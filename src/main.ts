@@ -17,6 +17,7 @@ import { defaultSizes, LARGE_MACHINE, MIN_MEMORY_SHARE, type Machine } from './s
 import { EDGE_SIZES, isEdge } from './server/config/mirror.js';
 import { forgetFormat1 } from './replication/cluster/members/node-identity.js';
 import { readCheckedIdentity } from './server/node/claim-identity.js';
+import { bufferPool } from './base/pooled-buffer.js';
 import { memoryAccount } from './server/node/memory-account.js';
 import type { NodeJobs } from './server/node/node-jobs.js';
 import { openNode, type Node } from './server/node/node.js';
@@ -43,6 +44,7 @@ import { LOG_THREADS, LogThreadWriter } from './platform/threads/log-thread-writ
 import { ExpiryMonitor } from './platform/network/certificate-expiry.js';
 import { MirrorCaExpiries, openSourceAccess } from './platform/network/mirror-source.js';
 import { collectWhenIdle } from './platform/process/idle-collection.js';
+import { paceCollections } from './platform/process/collection-pacing.js';
 import { collectClosedNode } from './platform/process/closed-node-collection.js';
 import { collectUnderPressure } from './platform/process/pressure-collection.js';
 import { concurrentDiskReads } from './platform/process/machine-limits.js';
@@ -148,7 +150,8 @@ export async function startNode(
   const adminPassword = adminPasswordOf(config);
   const clock = new NodeClock();
   const tls = config.tlsCert === '' ? null : new NodeTls(config, logger, clock);
-  const { budgetBytes, queuePoolBytes } = memoryAccount(machine);
+  const { budgetBytes, queuePoolBytes, spareBufferBytes } = memoryAccount(machine);
+  bufferPool.maxSpareBytes = spareBufferBytes;
   const queuePool = new QueuePool(queuePoolBytes);
   const plugins = pluginsOf(config, machine, queuePool, tls, clock, logger);
   const disk = new NodeDisk();
@@ -317,7 +320,7 @@ async function openClientPorts(
   options.directoryToken.open(node.current.access.known.hasUsers, ports.logger);
   descriptors.start();
   if (isEdge(config)) open.push(collectWhenIdle());
-  open.push(collectUnderPressure(machine.memoryBytes, memory));
+  open.push(collectUnderPressure(machine.memoryBytes, memory), paceCollections(machine.memoryBytes));
   const httpOptions = { certificate: tls?.forClients ?? null, descriptors };
   const served = await serveClients(node.current, {
     ...config,

@@ -1,3 +1,5 @@
+import { allocateUnfilled } from './allocate-unfilled.js';
+
 /**
  * Memory for the payloads of entries. Small payloads share slabs, so they cost no allocation of
  * their own. A slab is freed when no payload in it is referenced. Payloads can't stay in the log's
@@ -26,11 +28,11 @@ export class PayloadSlabs {
    */
   reserve(length: number): number {
     if (length > this.#largeBytes) {
-      this.#use(new Uint8Array(length));
+      this.#use(allocateUnfilled(length));
       return 0;
     }
     if (this.#used + length > this.#slab.length) {
-      this.#slab = new Uint8Array(this.#slabBytes);
+      this.#slab = allocateUnfilled(this.#slabBytes);
       this.#used = 0;
     }
     this.forgetLarge();

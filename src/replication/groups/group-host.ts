@@ -82,7 +82,7 @@ export class GroupHost {
   readonly #engine: Engine;
   readonly #revisionClock: RevisionClock;
   readonly #loop: TurnLoop;
-  readonly #memory = new EntryMemory();
+  readonly #memory: EntryMemory;
   readonly #fences: FencedCommits;
   readonly #deadlines: Timer;
   readonly #ticking: Ticking;
@@ -99,6 +99,7 @@ export class GroupHost {
     this.nodeId = options.nodeId;
     this.tickMs = options.tickMs;
     this.#engine = engine;
+    this.#memory = new EntryMemory(options.groups.length);
     this.#revisionClock = options.revisionClock;
     this.clusterClocks = new ClusterClocks(meta, groups, clock, options.revisionClock);
     // When the engine closes, it aborts imports of snapshots. That does no harm: the manifest still

@@ -4,7 +4,8 @@ import type { Group } from '../group.js';
 import { PayloadSlabs } from '../../../base/payload-slabs.js';
 
 const SHARED_SLAB_BYTES = 256 * 1024;
-const GROUP_SLAB_BYTES = 8 * 1024;
+/** The slabs of all partitions have this size together. With few partitions, entries of kilobytes then share slabs too. */
+const ALL_GROUP_SLABS_BYTES = 2 << 20;
 
 /**
  * Allocates memory for entry payloads. Single-member groups share slabs, because they free entries on apply. Other
@@ -15,14 +16,19 @@ export class EntryMemory {
   readonly #shared = new PayloadSlabs(SHARED_SLAB_BYTES);
   /** The index is the id of the group. */
   readonly #byGroup: (PayloadSlabs | undefined)[] = [];
+  readonly #groupSlabBytes: number;
   #lastUsed = this.#shared;
+
+  constructor(partitionCount: number) {
+    this.#groupSlabBytes = Math.min(SHARED_SLAB_BYTES, Math.floor(ALL_GROUP_SLABS_BYTES / partitionCount));
+  }
 
   /** Room that is reserved in the result is valid until the next call. */
   of(group: Group): PayloadSlabs {
     if (group.raft.configuration.members.length === 1) return this.#shared;
     // Otherwise each group would keep its last large entry.
     this.#lastUsed.forgetLarge();
-    this.#lastUsed = this.#byGroup[group.groupId] ??= new PayloadSlabs(GROUP_SLAB_BYTES);
+    this.#lastUsed = this.#byGroup[group.groupId] ??= new PayloadSlabs(this.#groupSlabBytes);
     return this.#lastUsed;
   }
 

@@ -18,7 +18,7 @@ function entriesOf(...payloads: readonly Uint8Array[]): Entry[] {
 }
 
 test('received entries keep their bytes when the chunk that they came in is gone', () => {
-  const memory = new EntryMemory();
+  const memory = new EntryMemory(256);
   const chunk = new Uint8Array(4000).map((_, i) => i % 251);
   const parts = [chunk.subarray(7, 107), chunk.subarray(107, 107), chunk.subarray(200, 3900), chunk.subarray(110, 130)];
   const expected = parts.map((part) => [...part]);
@@ -32,7 +32,7 @@ test('received entries keep their bytes when the chunk that they came in is gone
 });
 
 test('in a cluster the entries of a quiet group keep no memory of others, and little of their own', () => {
-  const memory = new EntryMemory();
+  const memory = new EntryMemory(256);
   const quiet = memory.own(FIRST, entriesOf(new Uint8Array(100)))[0]!;
   const busy = memory.own(SECOND, entriesOf(new Uint8Array(100)))[0]!;
   assert.notEqual(quiet.data.buffer, busy.data.buffer);
@@ -42,15 +42,20 @@ test('in a cluster the entries of a quiet group keep no memory of others, and li
 });
 
 test('groups with one member share memory, as their entries live shortly', () => {
-  const memory = new EntryMemory();
+  const memory = new EntryMemory(256);
   assert.equal(memory.of(groupOf(3, 1)), memory.of(groupOf(4, 1)));
   assert.notEqual(memory.of(FIRST), memory.of(SECOND));
 });
 
 test('the memory of a group does not keep its last large entry', () => {
-  const memory = new EntryMemory();
+  const memory = new EntryMemory(256);
   const slabs = memory.of(FIRST);
   memory.own(FIRST, entriesOf(new Uint8Array(1 << 20)));
   memory.of(SECOND);
   assert.ok(slabs.bytes.length <= 8192);
+});
+
+test('with one partition, entries of kilobytes share their memory', () => {
+  const [first, second] = new EntryMemory(1).own(FIRST, entriesOf(new Uint8Array(2000), new Uint8Array(20_000)));
+  assert.equal(first!.data.buffer, second!.data.buffer);
 });
