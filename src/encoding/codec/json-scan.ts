@@ -20,11 +20,10 @@ const COLON = 0x3a;
 const BACKSLASH = 0x5c;
 const OPEN_BRACKET = 0x5b;
 const CLOSE_BRACKET = 0x5d;
+const LETTER_E = 0x65;
+const LETTER_U = 0x75;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
-
-const IN_ARRAY = 0;
-const IN_OBJECT = 1;
 
 /** 1: the byte needs a check in a string (quote, backslash, control character, not ASCII). */
 const SPECIAL_IN_STRING = new Uint8Array(256);
@@ -33,11 +32,15 @@ SPECIAL_IN_STRING.fill(1, 0x80);
 SPECIAL_IN_STRING[QUOTE] = 1;
 SPECIAL_IN_STRING[BACKSLASH] = 1;
 
+/** 1: the byte forms an escape together with the backslash before it. */
+const SHORT_ESCAPE = new Uint8Array(256);
+for (const character of '"\\/bfnrt') SHORT_ESCAPE[character.charCodeAt(0)] = 1;
+
 /** A double has room for any 308 integer digits. Longer numbers and exponents need a check. */
 const SAFE_INTEGER_DIGITS = 308;
 
 /** After this many plain bytes, a string is read in steps of WORDS_BYTES. */
-const LONG_RUN_BYTES = 24;
+const LONG_RUN_BYTES = 32;
 const WORDS_BYTES = 16;
 /** For less text than this, a DataView costs more than it saves. */
 const MIN_VIEW_BYTES = 128;
@@ -65,17 +68,19 @@ export class JsonScanner {
   nameIsEscaped = false;
 
   #bytes: Uint8Array = new Uint8Array(0);
-  /** A view of `#bytes`, made for the first long string. */
+  /** A view of `#bytes`. A short text may have none. */
   #words: DataView | null = null;
   #textStart = 0;
   #end = 0;
   #at = 0;
   #first = true;
   #sawEscape = false;
+  /** By depth, the closing bracket of each open array or object. */
   readonly #containers = new Uint8Array(MAX_JSON_DEPTH + 1);
 
   reset(bytes: Uint8Array, start: number, end: number): void {
     if (bytes !== this.#bytes) this.#words = null;
+    if (end - start >= MIN_VIEW_BYTES) this.#words ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#bytes = bytes;
     this.#textStart = start;
     this.#end = end;
@@ -162,65 +167,63 @@ export class JsonScanner {
     return decodeText(this.#bytes, 'utf8', start, end);
   }
 
-  /** Checks one value of any kind and sets `valueStart` and `valueEnd` to its span. */
+  /**
+   * Checks one value of any kind and sets `valueStart` and `valueEnd` to its span. A call costs as much as a short token,
+   * so this loop handles the usual tokens itself, and calls other methods only for white space and rare tokens.
+   */
   value(): void {
     const bytes = this.#bytes;
     const end = this.#end;
+    const words = this.#words;
     const containers = this.#containers;
     let at = this.#skipWhiteSpace(this.#at);
     let depth = 0;
+    let isName = false;
     this.valueStart = at;
     for (;;) {
-      // Here a value begins.
-      const byte = at < end ? bytes[at]! : -1;
+      // Here a value or a member's name begins.
+      let byte = at < end ? bytes[at]! : -1;
+      while (byte === SPACE || byte === LINE_FEED) byte = ++at < end ? bytes[at]! : -1;
+      if (byte < SPACE) byte = this.#byte((at = this.#skipWhiteSpace(at)));
       if (byte === QUOTE) {
-        at = this.#string(at + 1);
+        at = endOfPlainRun(bytes, words, at + 1, end);
+        at = at < end && bytes[at] === QUOTE ? at + 1 : this.#string(at);
+        if (isName) {
+          if (at >= end || bytes[at] !== COLON) at = this.#colon(at);
+          at++;
+          isName = false;
+          continue;
+        }
+      } else if (isName) {
+        this.#refuse(at, 'a member name in double quotes');
       } else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) {
         if (++depth > MAX_JSON_DEPTH)
           this.#refuse(at, `at most ${MAX_JSON_DEPTH} nested arrays and objects`, 'one more');
+        containers[depth] = byte === OPEN_BRACE ? CLOSE_BRACE : CLOSE_BRACKET;
         at = this.#skipWhiteSpace(at + 1);
-        if (byte === OPEN_BRACE) {
-          containers[depth] = IN_OBJECT;
-          if (this.#byte(at) !== CLOSE_BRACE) {
-            at = this.#nestedName(at);
-            continue;
-          }
-        } else {
-          containers[depth] = IN_ARRAY;
-          if (this.#byte(at) !== CLOSE_BRACKET) continue;
+        if (this.#byte(at) !== containers[depth]) {
+          isName = byte === OPEN_BRACE;
+          continue;
         }
-        depth--;
-        at++;
       } else if (byte === MINUS || (byte >= ZERO && byte <= NINE)) {
-        at = this.#number(at);
+        at = endOfUsualNumber(bytes, at, end) || this.#number(at);
       } else {
         at = this.#literal(at, byte);
       }
       // Here a value has ended.
-      for (;;) {
+      for (; ; depth--, at++) {
         if (depth === 0) {
-          this.valueEnd = at;
-          this.#at = at;
+          this.valueEnd = this.#at = at;
           return;
         }
-        at = this.#skipWhiteSpace(at);
-        const next = at < end ? bytes[at]! : -1;
-        if (containers[depth] === IN_OBJECT) {
-          if (next === COMMA) {
-            at = this.#nestedName(this.#skipWhiteSpace(at + 1));
-            break;
-          }
-          if (next !== CLOSE_BRACE) this.#refuse(at, "',' or '}' after a member");
-        } else {
-          if (next === COMMA) {
-            at = this.#skipWhiteSpace(at + 1);
-            break;
-          }
-          if (next !== CLOSE_BRACKET) this.#refuse(at, "',' or ']' after an element");
-        }
-        depth--;
-        at++;
+        byte = at < end ? bytes[at]! : -1;
+        if (byte <= SPACE) byte = this.#byte((at = this.#skipWhiteSpace(at)));
+        isName = containers[depth] === CLOSE_BRACE;
+        if (byte === COMMA) break;
+        if (byte !== containers[depth])
+          this.#refuse(at, isName ? "',' or '}' after a member" : "',' or ']' after an element");
       }
+      at++;
     }
   }
 
@@ -255,119 +258,67 @@ export class JsonScanner {
     this.nameStart = at + 1;
     this.nameEnd = after - 1;
     this.nameIsEscaped = this.#sawEscape;
-    const colon = this.#skipWhiteSpace(after);
-    if (this.#byte(colon) !== COLON) this.#refuse(colon, "':' after a member name");
-    return colon + 1;
+    return this.#colon(after) + 1;
   }
 
-  /** Reads a member's name and colon. Returns the offset of the value. */
-  #nestedName(at: number): number {
-    if (this.#byte(at) !== QUOTE) this.#refuse(at, 'a member name in double quotes');
-    const colon = this.#skipWhiteSpace(this.#string(at + 1));
-    if (this.#byte(colon) !== COLON) this.#refuse(colon, "':' after a member name");
-    return this.#skipWhiteSpace(colon + 1);
+  /** Returns the offset of the colon that follows a member's name. */
+  #colon(from: number): number {
+    const at = this.#skipWhiteSpace(from);
+    if (this.#byte(at) !== COLON) this.#refuse(at, "':' after a member name");
+    return at;
   }
 
-  /** `from` is the offset after the opening quote. Returns the offset after the closing one. */
+  /** Reads the rest of a string. Returns the offset after the closing quote. */
   #string(from: number): number {
-    const words = this.#words;
-    let at = from;
-    if (words !== null) {
-      // Once the text has a view, most strings end here, without a look at each byte.
-      for (const last = Math.min(this.#end - 4, from + MIN_VIEW_BYTES); at <= last; at += 4) {
-        const special = specialBits(words.getInt32(at, true)) & HIGH_BITS;
-        if (special === 0) continue;
-        // A subtraction borrows only from later bytes, so the lowest bit is that of a special byte.
-        at += (31 - Math.clz32(special & -special)) >>> 3;
-        if (words.getUint8(at) === QUOTE) return at + 1;
-        break;
-      }
-    }
-    return this.#restOfString(at);
-  }
-
-  #restOfString(from: number): number {
     const bytes = this.#bytes;
+    const words = this.#words;
     const end = this.#end;
-    let at = from;
-    for (;;) {
-      const stop = end - at > MIN_VIEW_BYTES ? at + LONG_RUN_BYTES : end;
-      while (at < stop && SPECIAL_IN_STRING[bytes[at]!] === 0) at++;
-      if (at >= stop) {
-        if (at >= end) this.#refuse(at, "'\"' at the end of a string");
-        at = this.#skipPlainWords(at);
-        continue;
-      }
+    for (let at = from; ;) {
+      at = endOfPlainRun(bytes, words, at, end);
+      if (at >= end) this.#refuse(at, "'\"' at the end of a string");
       const byte = bytes[at]!;
       if (byte === QUOTE) return at + 1;
       if (byte === BACKSLASH) {
         this.#sawEscape = true;
-        at = this.#escape(at + 1);
+        at = at + 1 < end && SHORT_ESCAPE[bytes[at + 1]!] === 1 ? at + 2 : this.#unicodeEscape(at + 1);
       } else if (byte < SPACE) {
         this.#refuse(at, 'an escape for a control character in a string');
+      } else if (byte >= 0xc2 && byte <= 0xdf && at + 2 < end && bytes[at + 2]! < 0x80) {
+        // Latin scripts have single characters of two bytes among ASCII.
+        at = isContinuation(bytes[at + 1]!) ? at + 2 : this.#utf8(at);
+      } else if (byte >= 0x80) {
+        at = this.#utf8(at);
       } else {
-        at = this.#utf8(at, byte);
+        at = skipPlainWords(words!, at, end);
       }
     }
-  }
-
-  /** Skips string bytes that need no validation, five times as fast as a byte loop. May stop early. */
-  #skipPlainWords(from: number): number {
-    const bytes = this.#bytes;
-    const words = (this.#words ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.length));
-    let at = from;
-    for (const last = this.#end - WORDS_BYTES; at <= last; at += WORDS_BYTES) {
-      const front = specialBits(words.getInt32(at, true)) | specialBits(words.getInt32(at + 4, true));
-      const back = specialBits(words.getInt32(at + 8, true)) | specialBits(words.getInt32(at + 12, true));
-      if (((front | back) & HIGH_BITS) !== 0) break;
-    }
-    return at;
   }
 
   /** `at` is the offset after the backslash. */
-  #escape(at: number): number {
-    switch (this.#byte(at)) {
-      case QUOTE:
-      case BACKSLASH:
-      case 0x2f: // slash
-      case 0x62: // b
-      case 0x66: // f
-      case 0x6e: // n
-      case 0x72: // r
-      case 0x74: // t
-        return at + 1;
-      case 0x75: // u
-        for (let i = 1; i <= 4; i++) {
-          if (!isHexDigit(this.#byte(at + i))) this.#refuse(at + i, 'four hexadecimal digits after \\u');
-        }
-        return at + 5;
-      default:
-        return this.#refuse(at, 'one of "\\/bfnrtu after a backslash');
+  #unicodeEscape(at: number): number {
+    if (this.#byte(at) !== LETTER_U) this.#refuse(at, 'one of "\\/bfnrtu after a backslash');
+    for (let i = 1; i <= 4; i++) {
+      if (!isHexDigit(this.#byte(at + i))) this.#refuse(at + i, 'four hexadecimal digits after \\u');
     }
+    return at + 5;
   }
 
-  /** Reads a character of 2 to 4 bytes: shortest form, no surrogates (RFC 3629). */
-  #utf8(at: number, lead: number): number {
-    const second = this.#byte(at + 1);
-    if (lead >= 0xc2 && lead <= 0xdf) {
-      if (isContinuation(second)) return at + 2;
-    } else if (lead >= 0xe0 && lead <= 0xef) {
-      const least = lead === 0xe0 ? 0xa0 : 0x80;
-      const most = lead === 0xed ? 0x9f : 0xbf;
-      if (second >= least && second <= most && isContinuation(this.#byte(at + 2))) return at + 3;
-    } else if (lead >= 0xf0 && lead <= 0xf4) {
-      const least = lead === 0xf0 ? 0x90 : 0x80;
-      const most = lead === 0xf4 ? 0x8f : 0xbf;
-      if (
-        second >= least &&
-        second <= most &&
-        isContinuation(this.#byte(at + 2)) &&
-        isContinuation(this.#byte(at + 3))
-      ) {
-        return at + 4;
-      }
+  /** Reads a run of characters of 2 to 4 bytes: shortest form, no surrogates (RFC 3629). */
+  #utf8(from: number): number {
+    const bytes = this.#bytes;
+    const end = this.#end;
+    let at = from;
+    for (let lead = bytes[at]!; lead >= 0x80; lead = at < end ? bytes[at]! : 0) {
+      const length = lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4;
+      const least = lead === 0xe0 ? 0xa0 : lead === 0xf0 ? 0x90 : 0x80;
+      const most = lead === 0xed ? 0x9f : lead === 0xf4 ? 0x8f : 0xbf;
+      const isWhole = lead >= 0xc2 && lead <= 0xf4 && at + length <= end;
+      if (!isWhole || bytes[at + 1]! < least || bytes[at + 1]! > most) this.#refuse(at, 'valid UTF-8');
+      if (length > 2 && !(isContinuation(bytes[at + 2]!) && isContinuation(bytes[at + length - 1]!)))
+        this.#refuse(at, 'valid UTF-8');
+      at += length;
     }
-    return this.#refuse(at, 'valid UTF-8');
+    return at;
   }
 
   #number(from: number): number {
@@ -379,7 +330,7 @@ export class JsonScanner {
     let closeLook = at - integerStart > SAFE_INTEGER_DIGITS;
     if (this.#byte(at) === POINT) at = this.#digits(at + 1, "a digit after '.'");
     const byte = this.#byte(at);
-    if (byte === 0x65 || byte === 0x45) {
+    if ((byte | 0x20) === LETTER_E) {
       closeLook = true;
       const sign = this.#byte(at + 1);
       at = this.#digits(sign === PLUS || sign === MINUS ? at + 2 : at + 1, 'a digit in the exponent');
@@ -446,6 +397,45 @@ export function jsonProblem(bytes: Uint8Array, start: number, length: number): C
     if (error instanceof CairnError) return error;
     throw error;
   }
+}
+
+/** Returns the offset of the next byte that is special in a string, or `end`. With `words`, a long run ends early. */
+function endOfPlainRun(bytes: Uint8Array, words: DataView | null, from: number, end: number): number {
+  let at = from;
+  if (words !== null) {
+    for (; at + 4 <= end; at += 4) {
+      const special = specialBits(words.getInt32(at, true)) & HIGH_BITS;
+      // A subtraction borrows only from later bytes, so the lowest bit is that of a special byte.
+      if (special !== 0) return at + ((31 - Math.clz32(special & -special)) >>> 3);
+      if (at - from >= LONG_RUN_BYTES) return at;
+    }
+  }
+  while (at < end && SPECIAL_IN_STRING[bytes[at]!] === 0) at++;
+  return at;
+}
+
+/** The offset after a number such as `12` or `12.5`. 0 for all other numbers, and for mistakes. */
+function endOfUsualNumber(bytes: Uint8Array, from: number, end: number): number {
+  let hasPoint = false;
+  for (let at = from; at < end && at - from < SAFE_INTEGER_DIGITS; at++) {
+    const byte = bytes[at]!;
+    if (byte >= ZERO && byte <= NINE) continue;
+    if (at === from || bytes[at - 1] === POINT || (!hasPoint && bytes[from] === ZERO && at > from + 1)) return 0;
+    if (byte !== POINT || hasPoint) return (byte | 0x20) === LETTER_E ? 0 : at;
+    hasPoint = true;
+  }
+  return 0;
+}
+
+/** Skips the bytes of a long string that need no validation. May stop early. */
+function skipPlainWords(words: DataView, from: number, end: number): number {
+  let at = from;
+  for (; at + WORDS_BYTES <= end; at += WORDS_BYTES) {
+    const front = specialBits(words.getInt32(at, true)) | specialBits(words.getInt32(at + 4, true));
+    const back = specialBits(words.getInt32(at + 8, true)) | specialBits(words.getInt32(at + 12, true));
+    if (((front | back) & HIGH_BITS) !== 0) break;
+  }
+  return at;
 }
 
 /**

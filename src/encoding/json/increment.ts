@@ -33,7 +33,7 @@ export function incrementedValue(
   }
   const pointer = parsePointer(path);
   if (found === null && path === '') return { value: digitsOf(by), sum: by };
-  const text = new JsonText(found?.value ?? NO_MEMBERS);
+  const text = new JsonText(found?.value ?? NO_MEMBERS, pointer.steps.length);
   const node = findValue(text, pointer);
   const sum = node === null ? by : numberAt(path, text, node) + by;
   if (!Number.isSafeInteger(sum)) throw failed(path, `a sum with a magnitude below 2^53, found ${sum}`);

@@ -1,11 +1,12 @@
 import { CairnError } from '../../base/errors.js';
+import { MAX_JSON_DEPTH } from '../codec/json-scan.js';
 import { Container, Item, newName, TextValue } from './draft.js';
 import { equalValues } from './equal.js';
 import { JsonText } from './json-text.js';
 import { ABSENT_MEMBER, REPEATED } from './member-finder.js';
 import { kindOf, parseOperations, type Operation } from './operations.js';
 import { arrayIndex, shortened, type Pointer } from './pointer.js';
-import { patchedValue } from './patched-value.js';
+import { checkPatchedDepth, withinSizeLimit } from './patched-value.js';
 import { writeDraft } from './write.js';
 
 /**
@@ -36,11 +37,27 @@ export class JsonPatch {
    * `too_large`, or `patch_failed` with the index of the `operation` and its `path`.
    */
   apply(target: Uint8Array, maxValueBytes: number): Uint8Array {
-    const document = new PatchedDocument(new TextValue(new JsonText(target), 0), maxValueBytes * READ_FACTOR);
+    const text = new JsonText(target, Math.max(0, ...this.#operations.map(levelsReadBy)));
+    const document = new PatchedDocument(new TextValue(text, 0), maxValueBytes * READ_FACTOR);
     this.#operations.forEach((operation, index) => document.run(operation, index));
     this.readBytes = document.readBytes;
-    return patchedValue(writeDraft(document.root.draft, maxValueBytes), maxValueBytes);
+    const result = withinSizeLimit(writeDraft(document.root.draft, maxValueBytes), maxValueBytes);
+    if (this.#operations.some(mayNestTooDeeply)) checkPatchedDepth(result);
+    return result;
   }
+}
+
+/** How many levels of the stored value the operation needs. A later operation may reach into a moved value. */
+function levelsReadBy(operation: Operation): number {
+  if ('from' in operation) return Infinity;
+  const { op, path } = operation;
+  return path.steps.length + (op === 'test' ? operation.value.text.depth(operation.value.value) : 0);
+}
+
+function mayNestTooDeeply(operation: Operation): boolean {
+  if ('from' in operation) return operation.path.steps.length > operation.from.steps.length;
+  if (operation.op === 'remove') return false;
+  return operation.path.steps.length + operation.value.text.depth(operation.value.value) > MAX_JSON_DEPTH;
 }
 
 class PatchedDocument {

@@ -26,6 +26,8 @@ const LINK = 2;
 const FIELDS = 3;
 const SLAB_NUMBERS = 2048;
 const MAX_SHARED_NUMBERS = SLAB_NUMBERS / 2;
+/** A whole outline begins with room for one value in this many bytes of text, and grows if the text has more. */
+const USUAL_VALUE_BYTES = 6;
 
 /** The outlines of short texts share a slab, because an allocation costs more than indexing a request. */
 let slab = new Uint32Array(0);
@@ -36,7 +38,7 @@ let slabUsed = 0;
  * in the order of the text; 0 is the whole document. The name of a member is a value too, and the
  * member's own value is the next: in `{"a":[5]}` the name is 1, the array 2 and the 5 is 3.
  *
- * The outline takes up to 6 bytes of memory for each byte of text (`[1,1,1...`).
+ * The outline usually takes 2 bytes of memory for each byte of text, and at most 12 (`[1,1,1...`).
  */
 export class JsonText {
   readonly bytes: Buffer;
@@ -44,17 +46,19 @@ export class JsonText {
   /** Where the outline of this text begins in `#outline`. */
   readonly #base: number;
 
-  /** The text must have passed `validateJson`. This only checks its brackets again. */
-  constructor(text: Uint8Array) {
+  /**
+   * The text must have passed `validateJson`. This only checks its brackets again. The outline has the children of
+   * arrays and objects only for the outermost `levels`. Deeper arrays and objects seem empty, but have their whole text.
+   */
+  constructor(text: Uint8Array, levels: number = Infinity) {
     const bytes = text instanceof Buffer ? text : Buffer.from(text.buffer, text.byteOffset, text.length);
     this.bytes = bytes;
-    // Room for as many values as a text can have. Unused pages are never touched and take no
-    // memory.
-    const outline = roomFor(FIELDS * ((bytes.length >> 1) + 1));
-    const base = outline === slab ? slabUsed : 0;
-    this.#outline = outline;
-    this.#base = base;
+    const mostNumbers = FIELDS * ((bytes.length >> 1) + 1);
+    const usualNumbers = levels === Infinity ? FIELDS * Math.ceil(bytes.length / USUAL_VALUE_BYTES) : 0;
+    let outline = roomFor(Math.min(mostNumbers, Math.max(usualNumbers, MAX_SHARED_NUMBERS)));
+    let base = outline === slab ? slabUsed : 0;
     const open: number[] = [];
+    let words: DataView | undefined;
     let count = 0;
     let at = 0;
     while (at < bytes.length) {
@@ -71,12 +75,22 @@ export class JsonText {
         outline[base + container * FIELDS + LINK] = count;
         continue;
       }
+      if (base + (count + 1) * FIELDS > outline.length) {
+        outline = doubled(outline.subarray(base, base + count * FIELDS));
+        base = 0;
+      }
       const entry = base + count * FIELDS;
       outline[entry + START] = at;
       outline[entry + LINK] = 0;
       if (byte === OPEN_BRACE || byte === OPEN_BRACKET) {
-        open.push(count);
-        at++;
+        if (open.length < levels) {
+          open.push(count);
+          at++;
+        } else {
+          words ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+          outline[entry + END] = at = endOfContainer(bytes, words, at);
+          outline[entry + LINK] = count + 1;
+        }
       } else {
         if (byte === QUOTE) {
           at++;
@@ -97,6 +111,8 @@ export class JsonText {
     }
     if (count === 0 || open.length > 0) throw notJson();
     if (outline === slab) slabUsed += count * FIELDS;
+    this.#outline = outline;
+    this.#base = base;
   }
 
   start(value: number): number {
@@ -155,6 +171,17 @@ export class JsonText {
     return children;
   }
 
+  /** How many arrays and objects are nested in each other, from this value on: 0 for `5`, and 2 for `[[],{}]`. */
+  depth(value: number): number {
+    const ends: number[] = [];
+    let deepest = 0;
+    for (let inner = value; inner < this.next(value); inner++) {
+      while (inner === ends.at(-1)) ends.pop();
+      if (this.isArray(inner) || this.isObject(inner)) deepest = Math.max(deepest, ends.push(this.next(inner)));
+    }
+    return deepest;
+  }
+
   /** A string without its quotes and escapes. */
   string(value: number): string {
     const [start, end] = [this.start(value), this.end(value)];
@@ -192,6 +219,52 @@ function roomFor(length: number): Uint32Array {
     slabUsed = 0;
   }
   return slab;
+}
+
+function doubled(outline: Uint32Array): Uint32Array {
+  const larger = new Uint32Array(2 * outline.length);
+  larger.set(outline);
+  return larger;
+}
+
+/**
+ * The offset after the array or object that begins at `start`. Only brackets and backslashes need a closer look. Between
+ * them, the parity of the quotes tells whether a string is open, and that is computed for four bytes at a time.
+ */
+function endOfContainer(bytes: Uint8Array, words: DataView, start: number): number {
+  let depth = 0;
+  let quotes = 0;
+  for (let at = start; at < bytes.length; at++) {
+    for (; at + 4 <= bytes.length; at += 4) {
+      const word = words.getInt32(at, true);
+      if (bracketBits(word) !== 0) break;
+      quotes ^= quoteBits(word);
+    }
+    for (; at < bytes.length && !isBracketLike(bytes[at]!); at++) if (bytes[at] === QUOTE) quotes ^= 0x80;
+    const byte = bytes[at];
+    if (byte === BACKSLASH) at++;
+    else if (((quotes ^ (quotes >>> 8) ^ (quotes >>> 16) ^ (quotes >>> 24)) & 0x80) !== 0) continue;
+    else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth++;
+    else if (byte !== undefined && --depth === 0) return at + 1;
+  }
+  throw notJson();
+}
+
+/** True for brackets, braces, a backslash and `|`. The last two occur only in strings. */
+function isBracketLike(byte: number): boolean {
+  return (byte | 0x20) >= OPEN_BRACE && (byte | 0x20) <= CLOSE_BRACE;
+}
+
+/** Has the high bit of each byte for which `isBracketLike` is true. */
+function bracketBits(word: number): number {
+  const folded = (word | 0x2020_2020) & 0x7f7f_7f7f;
+  return (folded + 0x0505_0505) & ~(folded + 0x0202_0202) & ~word & 0x8080_8080;
+}
+
+/** Has the high bit of each byte that is a quote. */
+function quoteBits(word: number): number {
+  const other = word ^ 0x2222_2222;
+  return ~(((other & 0x7f7f_7f7f) + 0x7f7f_7f7f) | other) & 0x8080_8080;
 }
 
 function endsWord(byte: number): boolean {

@@ -2,7 +2,7 @@ import { invalidRequest, CairnError } from '../../base/errors.js';
 import { validateJson } from '../codec/json-scan.js';
 import { JsonText } from './json-text.js';
 import { ABSENT_MEMBER, MemberFinder } from './member-finder.js';
-import { patchedValue } from './patched-value.js';
+import { withinSizeLimit } from './patched-value.js';
 import { pointerTo, shortened } from './pointer.js';
 import { TextWriter } from './write.js';
 
@@ -33,10 +33,11 @@ export class MergePatch {
    * position and text; new ones come last. Throws `patch_failed` or `too_large`.
    */
   apply(target: Uint8Array | null, maxValueBytes: number): Uint8Array {
-    const result = new TextWriter(maxValueBytes);
+    const result = new TextWriter(maxValueBytes, (target?.length ?? 0) + this.#patch.bytes.length);
     if (target === null) writeWithoutNulls(this.#patch, 0, result);
-    else new Merge(new JsonText(target), this.#patch, result).write(0, 0);
-    return patchedValue(result.written(), maxValueBytes);
+    else new Merge(new JsonText(target, this.#patch.depth(0)), this.#patch, result).write(0, 0);
+    // The result needs no validation. Each of its parts is valid text, and has the same depth as where it comes from.
+    return withinSizeLimit(result.written(), maxValueBytes);
   }
 
   /**

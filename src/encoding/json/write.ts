@@ -5,10 +5,12 @@ import { ABSENT_MEMBER } from './member-finder.js';
 import { Item, TextValue, type Container, type Draft, type UnchangedRun } from './draft.js';
 
 const COMMA = Buffer.from(',');
+/** Most patches add less than this, so the result is not copied into a larger buffer. */
+const SPARE_BYTES = 256;
 
 /** Returns the text of a draft, or null if the text is longer than `maxBytes`. */
 export function writeDraft(draft: Draft, maxBytes: number): Uint8Array | null {
-  const target = new TextWriter(maxBytes);
+  const target = new TextWriter(maxBytes, draft.text.end(draft.value) - draft.text.start(draft.value) + SPARE_BYTES);
   write(draft, target);
   return target.written();
 }
@@ -47,13 +49,13 @@ function writeRun({ text, children, isArray }: Container, { first, end }: Unchan
 /** A buffer that grows as needed, up to a limit. */
 export class TextWriter {
   readonly #maxBytes: number;
-  /** Most texts are short, and the `Buffer` pool saves them an allocation. */
-  #bytes: Uint8Array = Buffer.allocUnsafe(256);
+  #bytes: Uint8Array;
   #length = 0;
   #isFull = false;
 
-  constructor(maxBytes: number) {
+  constructor(maxBytes: number, expectedBytes: number) {
     this.#maxBytes = maxBytes;
+    this.#bytes = Buffer.allocUnsafe(Math.min(expectedBytes, maxBytes));
   }
 
   /** Returns false, without copying, when there is no room left. `written` then returns null. */

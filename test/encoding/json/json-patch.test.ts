@@ -126,3 +126,27 @@ test('errors show no value of the key', () => {
   const operations = [{ op: 'test', path: '/password', value: 'guess' }];
   assert.doesNotMatch(refusal(() => patched('{"password":"secret"}', operations)).message, /secret/);
 });
+
+test('brackets, quotes and backslashes in the strings of skipped values do not end those values', () => {
+  const strings = ['}', ']]', '\\', '"', '\\"}', '|{', 'é]', '\\\\'].map((text) => JSON.stringify(text));
+  for (const string of strings) {
+    for (let shift = 0; shift < 8; shift++) {
+      const skipped = `[${' '.repeat(shift)}${string},{${string}:[${string}]},"${'x'.repeat(shift)}"]`;
+      assert.equal(
+        patched(`{"a":${skipped},"n":1,"z":${skipped}}`, [{ op: 'replace', path: '/n', value: 2 }]),
+        `{"a":${skipped},"n":2,"z":${skipped}}`,
+      );
+    }
+  }
+});
+
+test('a test looks as deep into the stored value as its own value is nested', () => {
+  const holds = (value: unknown): boolean => patched('{"a":[[ [] ],{ }]}', [{ op: 'test', path: '/a', value }]) !== '';
+  assert.ok(holds([[[]], {}]));
+  for (const value of [[], [[], {}], [[[1]], {}]]) assert.equal(refusal(() => holds(value)).code, 'patch_failed');
+});
+
+test('a patch reaches the last of far more values than a text usually has', () => {
+  const list = (last: number): string => `[${'0,'.repeat(50_000)}${last}]`;
+  assert.equal(patched(list(0), [{ op: 'replace', path: '/50000', value: 1 }]), list(1));
+});
