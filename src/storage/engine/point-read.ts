@@ -1,7 +1,8 @@
 import { assert } from '../../base/assert.js';
 import { compareRanges } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
-import type { Block } from '../lsm/table/block.js';
+import { retainRecord } from '../lsm/record-copy.js';
+import { MAX_REUSED_BLOCK_BYTES, type Block } from '../lsm/table/block.js';
 import { ABSENT, FOUND, type BlockReceiver, type FindResult, type TableReader } from '../lsm/table/table-reader.js';
 import { findTable } from '../lsm/version/version.js';
 import { ANSWER_ABSENT, ANSWER_BEFORE, type SearchWaiter } from './block-reader/block-reader.js';
@@ -228,7 +229,12 @@ export class PointRead implements SearchWaiter, BlockReceiver {
 
   #done(bytes: Uint8Array, start: number, length: number, revision: Revision): void {
     this.#shared.versions.unpin(this.#walk.view);
-    this.#resolve({ record: this.#shared.copies.copy(this.#hash, bytes, start, length), revision });
+    // A large record stays in its block, which all its reads share.
+    const record =
+      length > MAX_REUSED_BLOCK_BYTES
+        ? retainRecord(bytes, start, length)
+        : this.#shared.copies.copy(this.#hash, bytes, start, length);
+    this.#resolve({ record, revision });
   }
 
   loadFailed(error: unknown): void {

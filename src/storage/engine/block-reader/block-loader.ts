@@ -2,6 +2,7 @@
 // `Disk` run concurrently, but the main thread has to decode their blocks. So loads wait in a queue. The thread
 // takes them while the files are in the page cache, and `Disk` helps when the thread waits for the device.
 
+import { allocateUnfilled } from '../../../base/allocate-unfilled.js';
 import { CairnError, type CorruptionError } from '../../../base/errors.js';
 import { Fifo } from '../../../base/fifo.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -192,7 +193,7 @@ function cancelledRead(): CairnError {
 }
 
 export async function readFileRange(file: DiskFile, range: BlockHandle): Promise<Uint8Array> {
-  const bytes = new Uint8Array(range.sizeBytes);
+  const bytes = allocateUnfilled(range.sizeBytes);
   for (let attempt = 1; ; attempt++) {
     try {
       await readExactly(file, bytes, range.offset);

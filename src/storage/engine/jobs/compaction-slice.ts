@@ -15,6 +15,7 @@ import type { TableReader } from '../../lsm/table/table-reader.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Random } from '../../../ports/random.js';
+import { CompressedForms } from './compressed-forms.js';
 import { STEP_BYTES } from './steps.js';
 import { SyncBlockSource, type SharedTable } from './sync-block-source.js';
 import { TableWriter } from './table-writer.js';
@@ -78,11 +79,12 @@ export function* compactionSliceSteps(
 ): Generator<void, CompactionSliceOutput> {
   let writer: TableWriter | null = null;
   const encryption = { keys: input.keys, random };
+  const compressedForms = new CompressedForms();
+  const table = { ...input.table, knownCompression: compressedForms.take };
   const open = (): TableBuilder =>
-    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, encryption, input.isPreallocated))
-      .builder;
+    (writer ??= new TableWriter(disk, input.path, input.fileNumber, table, encryption, input.isPreallocated)).builder;
   try {
-    const resumeAfter = yield* mergeSliceSteps(disk, input, open);
+    const resumeAfter = yield* mergeSliceSteps(disk, input, open, compressedForms);
     return { table: (writer as TableWriter | null)?.finish() ?? null, resumeAfter };
   } finally {
     (writer as TableWriter | null)?.close();
@@ -96,10 +98,12 @@ export function* mergeSliceSteps(
   disk: SyncDisk,
   input: MergeInput,
   openTarget: () => MergeTarget,
+  compressedForms: CompressedForms | null = null,
 ): Generator<void, Uint8Array | null> {
   const stopFlags = input.stopFlags.map((buffer) => new Int32Array(buffer));
   const isTold = (): boolean => detour('engine-slice-ended') || stopFlags.some((flag) => Atomics.load(flag, 0) > 0);
   const source = new SyncBlockSource(disk, input.keys);
+  source.compressedForms = compressedForms;
   const liveReplicas = new Set(input.liveReplicas);
   const olderRows = new OlderTables(input.olderRows);
   try {

@@ -22,6 +22,7 @@ import {
   writeDamageNote,
   type DamageNote,
 } from '../damage/read-errors.js';
+import type { CompressedForms } from './compressed-forms.js';
 
 /** An open table of the main thread. */
 export interface SharedTable {
@@ -38,6 +39,8 @@ export interface SharedTable {
 /** Larger blocks get memory of their own. */
 const SCRATCH_BYTES = 64 * 1024;
 const SLAB_BYTES = 64 * 1024;
+/** The native library decompresses larger blocks. It allocates their memory, but is three times as fast. */
+const MAX_DECODED_BYTES = 12 * 1024;
 
 /** All sources of a thread share one decoder. */
 let decoder: Lz4Decoder | undefined;
@@ -56,6 +59,8 @@ function read(file: SyncFile, target: Uint8Array, offset: number): void {
 
 /** Reads tables for a merge in a worker. It keeps no blocks: a merge reads each one once. */
 export class SyncBlockSource implements BlockSource {
+  /** A compaction sets this, to get the compressed form of each block. */
+  compressedForms: CompressedForms | null = null;
   readonly #disk: SyncDisk;
   readonly #keyring: Keyring;
   readonly #files = new Map<number, SyncFile>();
@@ -159,9 +164,15 @@ export class SyncBlockSource implements BlockSource {
       stored = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);
       read(file, stored, offset);
     }
-    const contents = decodeBlock(meta, offset, stored, (decoder ??= new Lz4Decoder(SCRATCH_BYTES)));
+    let compressed = null as Uint8Array | null;
+    const contents = decodeBlock(meta, offset, stored, {
+      decompress: (input) => (decoder ??= new Lz4Decoder(MAX_DECODED_BYTES)).decompress((compressed = input)),
+    });
     // Cursors keep views of blocks, but the next read overwrites `#scratch` and the decoder's buffer.
-    return new Block(contents.length <= SCRATCH_BYTES ? this.#copyToSlab(contents) : contents, file.path);
+    const isScratch = contents.length <= (compressed === null ? SCRATCH_BYTES : MAX_DECODED_BYTES);
+    const kept = isScratch ? this.#copyToSlab(contents) : contents;
+    if (compressed !== null) this.compressedForms?.remember(fileNumber, kept, compressed);
+    return new Block(kept, file.path);
   }
 
   /** An ArrayBuffer costs more than decoding a block, so consecutive blocks share a slab. Slabs are never reused. */

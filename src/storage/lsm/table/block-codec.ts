@@ -50,12 +50,17 @@ export function locationChecksum(fileNumber: number, offset: number, bytes: Uint
   return crc32c(bytes, crc32c(location));
 }
 
+/** Returns the LZ4 form of a block if that is known already, and otherwise null. */
+export type KnownCompression = (raw: Uint8Array) => Uint8Array | null;
+
 /** Encodes the blocks of one new table. */
 export class BlockEncoder {
   readonly #fileNumber: number;
   readonly #encryption: { readonly cipher: FileCipher; readonly random: Random } | null;
+  readonly #knownCompression: KnownCompression | undefined;
 
-  constructor(fileNumber: number, encryption: TableEncryption | null) {
+  constructor(fileNumber: number, encryption: TableEncryption | null, knownCompression?: KnownCompression) {
+    this.#knownCompression = knownCompression;
     this.#fileNumber = fileNumber;
     const cipher = encryption && new Keyring(encryption.keys).forWriting('table', fileNumber);
     this.#encryption = encryption && cipher && { cipher, random: encryption.random };
@@ -80,7 +85,7 @@ export class BlockEncoder {
     let payload = raw;
     let encoding = COMPRESSION_NONE;
     if (compress && raw.length <= MAX_BLOCK_BYTES) {
-      const packed = lz4Compress(raw);
+      const packed = this.#knownCompression?.(raw) ?? lz4Compress(raw);
       // Saving less than an eighth does not pay for decompressing at every read.
       if (packed.length <= raw.length - (raw.length >>> 3)) {
         payload = packed;
@@ -115,7 +120,7 @@ export function decodeBlock(
   { fileNumber, cipher }: TableIdentity,
   offset: number,
   bytes: Uint8Array,
-  decoder?: Lz4Decoder,
+  decoder?: Pick<Lz4Decoder, 'decompress'>,
 ): Uint8Array {
   const where = (): string => blockName(fileNumber, offset);
   const trailerAt = bytes.length - BLOCK_TRAILER_BYTES;

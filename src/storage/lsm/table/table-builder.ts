@@ -16,7 +16,7 @@ import {
   writeRevisionTrailer,
 } from '../row-key.js';
 import { BlockBuilder } from './block-builder.js';
-import { BlockEncoder, type TableEncryption } from './block-codec.js';
+import { BlockEncoder, type KnownCompression, type TableEncryption } from './block-codec.js';
 import { addToBloomFilter, bloomFilterBytes, rowHash } from './bloom-filter.js';
 import { CompressionBackoff } from './compression-backoff.js';
 import { FOOTER_BYTES, type BlockHandle } from './format.js';
@@ -36,6 +36,7 @@ export interface TableOptions {
   /** 0: no filter. */
   readonly bloomBitsPerRow: number;
   readonly compress: boolean;
+  readonly knownCompression?: KnownCompression;
 }
 
 /** Measured with bench/micro/table.ts; FORMAT.md has the reasons. */
@@ -45,6 +46,9 @@ export const DEFAULT_TABLE_OPTIONS: TableOptions = {
   bloomBitsPerRow: 10,
   compress: true,
 };
+
+/** The buffer for stored blocks gets this much room, so that slightly larger values fit too. */
+const GROWTH = 1.25;
 
 export interface FinishedTable extends TableProperties {
   readonly sizeBytes: number;
@@ -61,7 +65,7 @@ export class TableBuilder {
   readonly #encoder: BlockEncoder;
   readonly #block: BlockBuilder;
   /** Holds a block in its stored form. All data blocks share it, so that they leave no garbage. */
-  readonly #stored: Uint8Array;
+  #stored: Uint8Array;
   readonly #backoff: CompressionBackoff;
   readonly #index = new TableIndexBuilder();
   #offset = 0;
@@ -98,7 +102,7 @@ export class TableBuilder {
     this.#fileNumber = fileNumber;
     this.#options = { ...DEFAULT_TABLE_OPTIONS, ...options };
     this.#sink = sink;
-    this.#encoder = new BlockEncoder(fileNumber, encryption);
+    this.#encoder = new BlockEncoder(fileNumber, encryption, options.knownCompression);
     this.#block = new BlockBuilder(this.#options.restartInterval, this.#options.blockSizeBytes);
     this.#backoff = new CompressionBackoff(this.#options.blockSizeBytes);
     this.#stored = new Uint8Array(2 * this.#options.blockSizeBytes);
@@ -214,9 +218,11 @@ export class TableBuilder {
 
   #closeBlock(): void {
     const raw = this.#block.finish();
+    const mostBytes = raw.length + this.#encoder.overheadBytes;
+    if (mostBytes > this.#stored.length) this.#stored = new Uint8Array(Math.ceil(GROWTH * mostBytes));
     const compress = this.#options.compress && this.#backoff.shouldTry(raw.length);
     const handle = this.#write(this.#encoder.encode(this.#offset, raw, compress, this.#stored));
-    if (compress) this.#backoff.tried(handle.sizeBytes < raw.length + this.#encoder.overheadBytes);
+    if (compress) this.#backoff.tried(handle.sizeBytes < mostBytes);
     this.#index.add(this.#separator, this.#separatorRevision, handle.sizeBytes);
     this.#block.reset();
   }
