@@ -11,6 +11,7 @@ import {
   targetsReadmeLines,
   type TargetsByRuntime,
 } from '../server/targets/report.js';
+import { SIZED_CALLS, SIZED_STORES, sizedFigureName, VALUE_KILOBYTES, type SizedStore } from '../server/value-sizes.js';
 import { HEADLINES, HTTP_SERVERS, TABLES, type PageTable } from './contents.js';
 import { growthLines } from './growth-table.js';
 
@@ -61,6 +62,7 @@ function linesOf(block: string, find: Find): string[] {
   if (block === 'growing-cluster') return growthLines(find);
   if (block === 'secure-nodes') return secureNodesLines(find);
   if (block === 'everyday-calls') return everydayLines(find);
+  if (block === 'value-sizes') return valueSizeLines(find);
   if (block === 'tenths') return tenthsLines(find);
   const table = TABLES[block];
   if (table === undefined) throw new Error(`expected a block of bench/page/contents.ts, found "${block}"`);
@@ -112,6 +114,23 @@ function everydayLines(find: Find): string[] {
   });
   const alignments = head.map((_, column) => (column === 0 ? '---' : '---:'));
   return [head, alignments, ...body].map((cells) => `| ${head.map((_, column) => cells[column] ?? '').join(' | ')} |`);
+}
+
+function valueSizeLines(find: Find): string[] {
+  const head = ['CPU time of all nodes', ...Object.values(SIZED_STORES), 'full collections'];
+  const columns = [...(Object.keys(SIZED_STORES) as SizedStore[]), 'collections' as const];
+  const body = Object.entries(SIZED_CALLS).flatMap(([call, title]) =>
+    VALUE_KILOBYTES.map((kilobytes) => {
+      const cells = columns.map((column) => {
+        if (column === 'redis' && call === 'patch') return '';
+        const figure = find(sizedFigureName(call, kilobytes, column));
+        return figure === undefined ? NOT_MEASURED : seriesText(figure.ours).trim();
+      });
+      return [`${title}, ${kilobytes} KB`, ...cells];
+    }),
+  );
+  const alignments = head.map((_, column) => (column === 0 ? '---' : '---:'));
+  return [head, alignments, ...body].map((cells) => `| ${cells.join(' | ')} |`);
 }
 
 function tenthsLines(find: Find): string[] {

@@ -7,6 +7,7 @@ const PAGE_ROWS = [
   'secure-nodes',
   'cluster-cost',
   'everyday-calls',
+  'value-sizes',
   'binary-get-redis',
   'binary-put',
   'range',

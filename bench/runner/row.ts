@@ -6,7 +6,7 @@ export interface Figure {
   readonly against: string;
   /** The result: a ratio to the reference, or a figure of its own. */
   readonly value: number;
-  readonly unit: 'x' | 'µs' | 'ms' | 's' | 'MB' | 'GB' | '/s';
+  readonly unit: 'x' | 'µs' | 'ms' | 's' | 'MB' | 'GB' | '/s' | '';
   /** Null for a figure that is only reported. */
   readonly bar: Bar | null;
   readonly ours: Series;

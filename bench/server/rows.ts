@@ -15,6 +15,7 @@ import { etcdFirstPage } from './etcd/first-page.js';
 import { etcdGrowth } from './etcd/growth.js';
 import { kubernetes } from './etcd/kubernetes.js';
 import { everydayCalls } from './everyday-calls.js';
+import { valueSizes } from './value-sizes.js';
 import { feeds } from './feeds.js';
 import { growingCluster } from './growing-cluster/growing-cluster.js';
 import { importExport } from './import-export.js';
@@ -58,6 +59,7 @@ export const rows: readonly Row[] = [
   binaryPut,
   clientCpu,
   everydayCalls,
+  valueSizes,
   range,
   batch,
   importExport,
