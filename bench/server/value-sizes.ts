@@ -80,7 +80,8 @@ const STARTS: Record<SizedStore, (bench: Bench) => Promise<Store>> = {
   async one({ folder }) {
     const file = path.join(folder, 'collections');
     fs.writeFileSync(file, '');
-    const counter = new URL(`../runner/count-collections.js?file=${encodeURIComponent(file)}`, import.meta.url);
+    const counter = new URL('../runner/count-collections.js', import.meta.url);
+    counter.searchParams.set('file', file);
     const node = await startCairn(folder, [], root, process.execPath, ['env', `NODE_OPTIONS=--import=${counter.href}`]);
     return { ...cairnStore([node]), collections: () => fs.statSync(file).size };
   },
