@@ -117,7 +117,7 @@ function everydayLines(find: Find): string[] {
 }
 
 function valueSizeLines(find: Find): string[] {
-  const head = ['CPU time of all nodes', ...Object.values(SIZED_STORES), 'full collections'];
+  const head = ['call', ...Object.values(SIZED_STORES), 'full garbage collections'];
   const columns = [...(Object.keys(SIZED_STORES) as SizedStore[]), 'collections' as const];
   const body = Object.entries(SIZED_CALLS).flatMap(([call, title]) =>
     VALUE_KILOBYTES.map((kilobytes) => {
