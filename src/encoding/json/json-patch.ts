@@ -1,12 +1,12 @@
 import { CairnError } from '../../base/errors.js';
-import { MAX_JSON_DEPTH } from '../codec/json-scan.js';
+import { jsonProblem, MAX_JSON_DEPTH } from '../codec/json-scan.js';
 import { Container, Item, newName, TextValue } from './draft.js';
 import { equalValues } from './equal.js';
 import { JsonText } from './json-text.js';
 import { ABSENT_MEMBER, REPEATED } from './member-finder.js';
 import { kindOf, parseOperations, type Operation } from './operations.js';
 import { arrayIndex, shortened, type Pointer } from './pointer.js';
-import { checkPatchedDepth, withinSizeLimit } from './patched-value.js';
+import { withinSizeLimit } from './patched-value.js';
 import { writeDraft } from './write.js';
 
 /**
@@ -42,7 +42,12 @@ export class JsonPatch {
     this.#operations.forEach((operation, index) => document.run(operation, index));
     this.readBytes = document.readBytes;
     const result = withinSizeLimit(writeDraft(document.root.draft, maxValueBytes), maxValueBytes);
-    if (this.#operations.some(mayNestTooDeeply)) checkPatchedDepth(result);
+    const deepening = this.#operations.findLastIndex(mayNestTooDeeply);
+    // Each part of the result is valid text, so only its depth can be wrong.
+    if (deepening !== -1 && jsonProblem(result, 0, result.length) !== null) {
+      const expected = `a result with at most ${MAX_JSON_DEPTH} nested arrays and objects, found more`;
+      throw patchFailed(deepening, this.#operations[deepening]!.path, expected);
+    }
     return result;
   }
 }
@@ -193,11 +198,15 @@ class PatchedDocument {
   }
 
   #fail(path: Pointer, expected: string): never {
-    const pointer = shortened(path.text);
-    throw new CairnError('patch_failed', `operation ${this.#index}, ${JSON.stringify(pointer)}: expected ${expected}`, {
-      extra: { operation: this.#index, path: pointer },
-    });
+    throw patchFailed(this.#index, path, expected);
   }
+}
+
+function patchFailed(operation: number, path: Pointer, expected: string): CairnError {
+  const pointer = shortened(path.text);
+  return new CairnError('patch_failed', `operation ${operation}, ${JSON.stringify(pointer)}: expected ${expected}`, {
+    extra: { operation, path: pointer },
+  });
 }
 
 /** Names the position at the first `depth` steps, for errors. */

@@ -150,3 +150,13 @@ test('a patch reaches the last of far more values than a text usually has', () =
   const list = (last: number): string => `[${'0,'.repeat(50_000)}${last}]`;
   assert.equal(patched(list(0), [{ op: 'replace', path: '/50000', value: 1 }]), list(1));
 });
+
+test('a result that is nested too deeply names the operation and its path', () => {
+  const deep = `${'['.repeat(100)}${']'.repeat(100)}`;
+  const path = `/a${'/0'.repeat(99)}/-`;
+  const operations = `[{"op":"add","path":"/b","value":1},{"op":"add","path":"${path}","value":${deep}}]`;
+  assert.throws(() => new JsonPatch(Buffer.from(operations)).apply(Buffer.from(`{"a":${deep}}`), 1 << 20), {
+    code: 'patch_failed',
+    message: /^operation 1, "\/a\/0.*at most 128 nested/,
+  });
+});
