@@ -14,13 +14,15 @@ import { garbageCollector, type CollectGarbage } from './garbage-collector.js';
 
 /** V8 itself starts a full collection after 64 MiB of new buffers. */
 const MAX_HEADROOM_BYTES = 64 << 20;
-const HEADROOM_SHARE = 1 / 8;
+/** A small node has no memory to spare, and so keeps V8's own limit. */
+const HEADROOM_SHARE = 1 / 32;
 /** A heap that is large beside the headroom keeps V8's own limit. */
 const MIN_GROWTH_PERCENT = 50;
 const MAX_GROWTH_PERCENT = 300;
 const PERCENT_STEP = 25;
 /** A buffer that outlives two steps moves to the old generation, so a step must exceed the requests in flight. */
 const STEPS_PER_HEADROOM = 4;
+const MIN_STEP_BYTES = 8 << 20;
 const CHECK_INTERVAL_MS = 5;
 /** After this many checks without a step, V8's own collections are frequent enough. */
 const MAX_QUIET_CHECKS = 200;
@@ -43,6 +45,7 @@ export function isFullCollection(entry: PerformanceEntry): boolean {
 /** Each full collection starts the checks of buffers, which an idle node soon stops. Returns a function that ends it all. */
 export function paceCollections(memoryBytes: number): () => void {
   const headroomBytes = headroomBytesOf(memoryBytes);
+  const stepBytes = Math.max(MIN_STEP_BYTES, headroomBytes / STEPS_PER_HEADROOM);
   let collect: CollectGarbage | null = null;
   let timer: NodeJS.Timeout | undefined;
   let lowestBytes = Infinity;
@@ -50,7 +53,7 @@ export function paceCollections(memoryBytes: number): () => void {
   const check = (): void => {
     const bufferBytes = getHeapStatistics().external_memory;
     lowestBytes = Math.min(lowestBytes, bufferBytes);
-    if (bufferBytes - lowestBytes >= headroomBytes / STEPS_PER_HEADROOM) {
+    if (bufferBytes - lowestBytes >= stepBytes) {
       (collect ??= garbageCollector())({ type: 'minor' });
       [lowestBytes, quietChecks] = [getHeapStatistics().external_memory, 0];
     }

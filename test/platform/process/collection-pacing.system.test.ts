@@ -13,7 +13,7 @@ import { garbageCollector } from '../../../src/platform/process/garbage-collecto
 const MIB = 1 << 20;
 
 test('the headroom shrinks with the memory, and a large heap keeps the limit of V8', () => {
-  assert.deepEqual([256 * MIB, 512 * MIB, Infinity].map(headroomBytesOf), [32 * MIB, 64 * MIB, 64 * MIB]);
+  assert.deepEqual([256 * MIB, 512 * MIB, Infinity].map(headroomBytesOf), [8 * MIB, 16 * MIB, 64 * MIB]);
   const percents = [8, 32, 128, 200].map((heapMib) => heapGrowthPercent(heapMib * MIB, 64 * MIB));
   assert.deepEqual(percents, [300, 200, 50, 0]);
 });
