@@ -124,7 +124,9 @@ function valueSizeLines(find: Find): string[] {
       const cells = columns.map((column) => {
         if (column === 'redis' && call === 'patch') return '';
         const figure = find(sizedFigureName(call, kilobytes, column));
-        return figure === undefined ? NOT_MEASURED : seriesText(figure.ours).trim();
+        if (figure === undefined) return NOT_MEASURED;
+        const text = seriesText(figure.ours).trim();
+        return column === 'collections' ? String(Number(text)) : text;
       });
       return [`${title}, ${kilobytes} KB`, ...cells];
     }),
