@@ -243,19 +243,3 @@ export interface HistorySample<Value = number> {
   /** Bytes per second that compactions have written. */
   readonly compactedBytes: Value;
 }
-
-/** A slow request as `GET /api/v1/slow-requests` shows it. */
-export interface SlowRequestJson {
-  readonly at: string;
-  readonly protocol: string;
-  readonly kind: string;
-  readonly durationMs: number;
-  readonly requestId: string;
-  /**
-   * An HTTP status; `ok` or an error code of the binary protocol; or `aborted` if the client has
-   * left.
-   */
-  readonly status: number | string;
-  /** Null: the request has no key, or several. */
-  readonly partition: number | null;
-}

@@ -82,6 +82,15 @@ export function prefixRange(prefix: string): KeyRange {
   return { startKey, endKey: successorOfPrefix(startKey) };
 }
 
+/** The longest prefix that all keys of the range have, as a view of its start. */
+export function enclosingPrefix({ startKey, endKey }: KeyRange): Uint8Array {
+  if (endKey === null) return startKey.subarray(0, 0);
+  let length = 0;
+  while (length < startKey.length && startKey[length] === endKey[length]) length++;
+  const endsWithPrefix = endKey.length === length + 1 && endKey[length] === startKey[length]! + 1;
+  return startKey.subarray(0, endsWithPrefix ? length + 1 : length);
+}
+
 /** The least key above all keys with the prefix, or null if there is none. */
 export function successorOfPrefix(prefix: Uint8Array): Uint8Array | null {
   let length = prefix.length;

@@ -210,6 +210,8 @@ const VERSIONS = {
   19: [
     /** The first write of a session's slot has a row of its own. An earlier leader would repeat that write. */
     'first-write-rows',
+    /** `sizes` in the aggregate of a query step. An earlier release would respond with groups. */
+    'key-sizes',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

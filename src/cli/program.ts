@@ -196,6 +196,21 @@ const CLUSTER_COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./commands/admin/cluster-command.js')).defineCluster,
   },
   {
+    usage: 'top',
+    summary: 'show which users, clients, calls, prefixes and keys cause the load',
+    load: async () => (await import('./commands/diagnosis/top-command.js')).defineTop,
+  },
+  {
+    usage: 'slow',
+    summary: 'list the slow requests of all nodes, with their users, keys and plans',
+    load: async () => (await import('./commands/diagnosis/slow-command.js')).defineSlow,
+  },
+  {
+    usage: 'du [prefix]',
+    summary: 'show which prefixes and values are large, and what else fills the disks',
+    load: async () => (await import('./commands/diagnosis/du-command.js')).defineDu,
+  },
+  {
     usage: 'node',
     summary: 'list, verify, drain and remove nodes; set weights and leaders',
     load: async () => (await import('./commands/admin/node-command.js')).defineNode,

@@ -113,7 +113,7 @@ import type {
 import { readRights } from './rights.js';
 import { runTransaction } from './run-transaction.js';
 import { TOLERANCES } from './tolerated-options.js';
-import type { ReadEntries, TransactionCalls, TransactionChanges } from './transaction-attempt.js';
+import type { ReadEntries, TransactionCalls, Conflict, TransactionChanges } from './transaction-attempt.js';
 import { TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 import { parsedAnswer, sendTxn, txnRequestFields } from './txn.js';
@@ -356,9 +356,10 @@ export class BinaryClient {
     return runTransaction(work, limits, calls, this.#transactionQueues, this.#calls.ports);
   }
 
-  async #commit({ reads, writes }: TransactionChanges, options: CallOptions): Promise<boolean> {
+  async #commit({ reads, writes }: TransactionChanges, options: CallOptions): Promise<Conflict | null> {
     try {
-      return (await this.txnRaw({ compare: reads, success: writes }, options)).succeeded;
+      const { succeeded, failedCompare = -1 } = await this.txnRaw({ compare: reads, success: writes }, options);
+      return succeeded ? null : { key: (reads.length === 1 ? reads[0] : reads[failedCompare])?.key };
     } catch (error) {
       throw withNameOf(error, (position) => {
         const write = writes[position]!;

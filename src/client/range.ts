@@ -180,7 +180,7 @@ export async function* rangePages(
       limit.lastError = error;
       await limit.waitFor(pool.pause(failures, retryAfterMs(error)));
     } finally {
-      stream.stop();
+      stream.stop(limit.hasPassed);
     }
   }
 }

@@ -76,6 +76,8 @@ export type BatchResult =
 export interface TxnAnswer<Result> {
   /** True if all comparisons held and `success` was executed. False if `failure` was executed. */
   readonly succeeded: boolean;
+  /** The position in `compare` of a comparison that was false. Nodes before 0.8.0 do not report it. */
+  readonly failedCompare?: number;
   /** The revision of all changes, or the revision that was read if nothing changed. */
   readonly revision: number;
   /** One result for each executed operation. The result of a `get` is null if the key does not exist. */

@@ -7,7 +7,7 @@ import type { Timer } from '../ports/clock.js';
 import type { ClientPorts } from './client-ports.js';
 import { ConflictError, DeadlineError } from './errors.js';
 import type { CallOptions } from './options.js';
-import { TransactionAttempt, type TransactionCalls } from './transaction-attempt.js';
+import { TransactionAttempt, type Conflict, type TransactionCalls } from './transaction-attempt.js';
 import { TransactionTurn, type TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 
@@ -62,6 +62,7 @@ export async function runTransaction<T>(
       turn.limit(attempt);
       const outcome = await time.waitFor(() => attempt.run(work)).finally(() => attempt.end());
       let attemptMs = ports.clock.monotonicMs() - beganMs;
+      let { conflict } = attempt;
       let isOutdated = false;
       if (outcome !== null) {
         const { changes } = attempt;
@@ -70,12 +71,14 @@ export async function runTransaction<T>(
         if (!turn.wasTaken && !time.isLastAttempt) {
           const waiting = turn.take(attempt, attemptMs, time.maxWaitMs);
           if (waiting !== null) await time.waitFor(() => waiting);
-          isOutdated = waiting !== null && turn.isOutdated(attempt);
+          conflict = waiting === null ? null : turn.conflictOf(attempt);
+          isOutdated = conflict !== null;
         }
         if (!isOutdated) {
           turn.limitCommit();
           const sentMs = ports.clock.monotonicMs();
-          if (await calls.commit(changes, time.commitOptions)) {
+          conflict = await calls.commit(changes, time.commitOptions);
+          if (conflict === null) {
             turn.committed(attempt);
             return outcome.result;
           }
@@ -83,7 +86,7 @@ export async function runTransaction<T>(
         }
       }
       readsInSteps ||= outcome === null || attempt.hasReadInSteps;
-      time.countConflict(attemptMs);
+      time.countConflict(attemptMs, conflict);
       if (isOutdated) continue;
       turn.limit(null);
       await time.pause(attemptMs);
@@ -100,6 +103,8 @@ export async function runTransaction<T>(
 class TransactionTime {
   /** Attempts that had to be given up. */
   #conflicts = 0;
+  /** The key of the last conflict that has named one. */
+  #conflictKey: string | undefined;
   readonly #limits: TransactionLimits;
   readonly #ports: ClientPorts;
   readonly #dueMs: number;
@@ -141,7 +146,8 @@ class TransactionTime {
   }
 
   /** Throws a ConflictError if no further attempt may follow the one that took `attemptMs`. */
-  countConflict(attemptMs: number): void {
+  countConflict(attemptMs: number, conflict: Conflict | null): void {
+    if (conflict?.key !== undefined) this.#conflictKey = Buffer.from(conflict.key).toString();
     const wasLast = this.isLastAttempt;
     this.#conflicts++;
     if (wasLast || (this.#isLostToConflicts && this.#leftMs < LAST_ATTEMPT_MS + 2 * attemptMs)) throw this.#conflict();
@@ -184,7 +190,13 @@ class TransactionTime {
     const conflicts = this.#conflicts;
     const times = conflicts === 1 ? 'once' : `${conflicts} times`;
     const problem = `the transaction was tried ${times}, and each time something that it had read was changed by others`;
-    return new ConflictError('precondition_failed', problem, 'refused', { extra: { attempts: conflicts } });
+    const extra = { attempts: conflicts, ...(this.#conflictKey !== undefined && { key: this.#conflictKey }) };
+    return new ConflictError('precondition_failed', problem + this.#lastConflict, 'refused', { extra });
+  }
+
+  get #lastConflict(): string {
+    const key = this.#conflictKey;
+    return key === undefined ? '' : `; the last conflict was on the key ${JSON.stringify(key)}`;
   }
 
   readonly #onAbort = (): void => this.#over.abort(this.#limits.signal!.reason);
@@ -193,7 +205,8 @@ class TransactionTime {
     if (this.#isLostToConflicts) return this.#conflict();
     const passed = `the deadline of ${this.#limits.deadlineMs} ms passed before the transaction was complete`;
     const attempts = this.#conflicts === 1 ? 'one earlier attempt' : `${this.#conflicts} earlier attempts`;
-    const problem = this.#conflicts === 0 ? passed : `${passed}; ${attempts} conflicted with other writes`;
+    const problem =
+      this.#conflicts === 0 ? passed : `${passed}; ${attempts} conflicted with other writes${this.#lastConflict}`;
     return new DeadlineError('deadline_exceeded', problem, 'not_executed');
   }
 }

@@ -147,9 +147,12 @@ export class PageStream<Page> implements Call {
     this.#channel?.expectSilence(this.#id);
   }
 
-  stop(): void {
+  /** `isLate` tells the node that the deadline has passed. */
+  stop(isLate = false): void {
     if (this.#ended) return;
-    this.#channel?.tell(encodeRequestFrame({ id: this.#id, rangeStop: { rangeId: this.#id } }));
+    this.#channel?.tell(
+      encodeRequestFrame({ id: this.#id, rangeStop: { rangeId: this.#id, ...(isLate && { isLate }) } }),
+    );
     this.#release();
   }
 

@@ -25,8 +25,13 @@ export interface TransactionCalls {
   read(keys: readonly Uint8Array[], options: ReadOptions & { everywhere?: boolean }): Promise<ReadEntries>;
   /** `onTimestamp` gets the revision that the range shows, also when it is empty. */
   range(options: RangeOptions, onTimestamp: (revision: number) => void): AsyncGenerator<RawRangeItem, void, undefined>;
-  /** Resolves with false, and writes nothing, if a key has changed since it was read. */
-  commit(changes: TransactionChanges, options: CallOptions): Promise<boolean>;
+  /** Resolves with a conflict, and writes nothing, if a key has changed since it was read. */
+  commit(changes: TransactionChanges, options: CallOptions): Promise<Conflict | null>;
+}
+
+export interface Conflict {
+  /** A key that has changed. A node before 0.8.0 does not say which. */
+  readonly key: Uint8Array | undefined;
 }
 
 export interface TransactionChanges {
@@ -68,6 +73,8 @@ const CLOCK_PAUSE_MS = 5;
 export class TransactionAttempt implements Transaction {
   /** A read has followed the first one, so it needed a read timestamp of all partitions. */
   hasReadInSteps = false;
+  /** Set if a key has changed between two reads. */
+  conflict: Conflict | null = null;
   readonly #calls: TransactionCalls;
   readonly #options: CallOptions;
   readonly #clock: Clock;
@@ -137,6 +144,10 @@ export class TransactionAttempt implements Transaction {
   /** The revision that the attempt has read, 0 for an absent key. */
   revisionOf(name: string): number {
     return revisionOf(this.#reads.get(name)?.entry);
+  }
+
+  keyOf(name: string): Uint8Array | undefined {
+    return this.#reads.get(name)?.key;
   }
 
   puts(name: string): boolean {
@@ -268,13 +279,13 @@ export class TransactionAttempt implements Transaction {
     try {
       const all = [...before.map(({ key }) => key), ...keys];
       const { revision, entries } = await this.#calls.read(all, { ...this.#options, everywhere });
-      if (before.some(({ entry }, i) => revisionOf(entry) !== revisionOf(entries[i]))) {
+      const changed = before.find(({ entry }, i) => revisionOf(entry) !== revisionOf(entries[i]));
+      if (changed !== undefined) {
         this.#mustRepeat = true;
-        throw new ConflictError(
-          'precondition_failed',
-          'another client changed a key that the transaction had read',
-          'refused',
-        );
+        this.conflict = changed;
+        const key = Buffer.from(changed.key).toString();
+        const problem = `another client changed the key ${JSON.stringify(key)}, which the transaction had read`;
+        throw new ConflictError('precondition_failed', problem, 'refused', { extra: { key } });
       }
       this.#keep(keys, entries.slice(before.length));
       if (everywhere) chosen = revision;

@@ -1,6 +1,6 @@
 import { KeyLatches, type LatchRequest } from '../base/key-latches.js';
 import type { Clock, Timer } from '../ports/clock.js';
-import type { TransactionAttempt } from './transaction-attempt.js';
+import type { Conflict, TransactionAttempt } from './transaction-attempt.js';
 
 /** A turn lasts for the duration of this many attempts, within the bounds below. */
 const ATTEMPTS_OF_TURN = 4;
@@ -78,13 +78,13 @@ export class TransactionTurn {
   }
 
   /** Whether an earlier turn has overwritten something that the attempt has read. */
-  isOutdated(attempt: TransactionAttempt): boolean {
+  conflictOf(attempt: TransactionAttempt): Conflict | null {
     const { overwritten } = this.#queues;
-    if (overwritten.size === 0) return false;
+    if (overwritten.size === 0) return null;
     for (const name of attempt.readKeys.keys()) {
-      if (attempt.revisionOf(name) <= (overwritten.get(name) ?? -1)) return true;
+      if (attempt.revisionOf(name) <= (overwritten.get(name) ?? -1)) return { key: attempt.keyOf(name) };
     }
-    return false;
+    return null;
   }
 
   /** Ends the turn, and tells those who wait what the attempt has overwritten. */

@@ -145,7 +145,7 @@ function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
 /** Decodes the response to `request`. Throws a ClientError if the number of results does not match the request. */
 function txnAnswer(
   request: TxnFields,
-  { succeeded, revision, results }: NonNullable<ResponseFields['txn']>,
+  { succeeded, revision, results, failedCompare }: NonNullable<ResponseFields['txn']>,
 ): TxnAnswer<RawTxnResult> {
   const operations = (succeeded ? request.success : request.failure) ?? [];
   const found = results ?? [];
@@ -159,6 +159,7 @@ function txnAnswer(
     succeeded: succeeded ?? false,
     revision: revision ?? 0,
     results: operations.map((operation, i) => resultOf(operation, found[i]!)),
+    ...(typeof failedCompare === 'number' && { failedCompare }),
   };
 }
 

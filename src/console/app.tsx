@@ -10,6 +10,7 @@ import { ClusterView } from './cluster/cluster-view.js';
 import { MirrorLink } from './cluster/mirror-state.js';
 import { DataView } from './data/data-view.js';
 import { hasDrafts } from './data/open-key.js';
+import { DiagnosisView } from './diagnosis/diagnosis-view.js';
 import { FeedsView } from './feeds/feeds-view.js';
 import { IndexesView } from './indexes/indexes-view.js';
 import { Login } from './login.js';
@@ -42,6 +43,7 @@ const VIEWS: Readonly<Record<View, ViewEntry>> = {
   query: { title: 'Query', shortcut: 'q', Page: QueryView, rights: ['read'] },
   indexes: { title: 'Indexes', shortcut: 'i', Page: IndexesView, rights: ['read', 'admin'] },
   cluster: { title: 'Cluster', shortcut: '2', Page: ClusterView, rights: ['metrics'] },
+  diagnosis: { title: 'Diagnosis', shortcut: '8', Page: DiagnosisView, rights: ['metrics'] },
   schemas: { title: 'Schemas', shortcut: '3', Page: SchemasView, rights: ['read', 'write', 'admin'] },
   access: { title: 'Access', shortcut: '4', Page: AccessView },
   backups: { title: 'Backups', shortcut: '5', Page: BackupsView, rights: ['backup'] },

@@ -5,7 +5,8 @@
 // and also shows each request as code. This folder runs in browsers, so it must not use Node.js.
 
 import type { ClockSteps } from '../../base/clock-steps.js';
-import type { ClusterStatus, MemberEntry, NodeStatuses, SlowRequestJson } from '../../base/cluster-json.js';
+import type { ClusterStatus, MemberEntry, NodeAnswers, NodeStatuses } from '../../base/cluster-json.js';
+import type { ClusterSlowRequests, DiskUsageJson, LoadJson, SizesJson } from '../../base/diagnosis-json.js';
 import type { EtcdLeaseKeysJson, EtcdLeasePageJson, EtcdStatusJson } from '../../base/etcd-json.js';
 import type { FeedListJson, FeedStartJson, StoredFeedJson } from '../../base/feed-json.js';
 import type { IntegrityJson } from '../../base/integrity-json.js';
@@ -46,12 +47,28 @@ export const getNodeStatuses: Call<NodeStatuses> = call('GET', '/cluster/nodes')
 export const getHistoryWindow: Call<{ readonly clockSteps?: ClockSteps }> = call('GET', '/history-window');
 export const getSamples: Call<json.NodeSamples> = call('GET', '/history');
 export const getClusterSamples: Call<json.ClusterSamples> = call('GET', '/cluster/history');
-export const listSlowRequests: Call<json.List<SlowRequestJson>> = call('GET', '/slow-requests');
+export const listSlowRequests: Call<ClusterSlowRequests> = call('GET', '/cluster/slow-requests');
+export const getDiskUsage: Call<NodeAnswers<DiskUsageJson>> = call('GET', '/cluster/disk-usage');
 export const listPlugins: Call<PluginsJson> = call('GET', '/plugins');
 export const compactTables: Call<{ durationMs: number }> = call('POST', '/compact');
 export const upgradeCluster: Call<{ version: number }> = call('POST', '/cluster/upgrade');
 export const getSplit: Call<SplitProgress> = call('GET', '/cluster/split');
 export const cancelSplit: Call<SplitProgress> = call('DELETE', '/cluster/split');
+
+/** The response comes after `seconds`. */
+export function observeLoad(seconds: number, limit: number): Call<LoadJson> {
+  return call('GET', `/cluster/load${query({ seconds, limit })}`);
+}
+
+export function getSizes(
+  prefix: string,
+  delimiters: readonly string[],
+  limit: number,
+  largest: number,
+): Call<SizesJson> {
+  const grouping = delimiters.map((delimiter) => `&delimiter=${encodeURIComponent(delimiter)}`).join('');
+  return call('GET', `/sizes${query({ prefix, limit, largest })}${grouping}`);
+}
 
 /** The split continues after the response. */
 export function beginSplit(partitions: number): Call<SplitProgress> {

@@ -22,7 +22,6 @@ import { LastHour } from './last-hour.js';
 import { MirrorState } from './mirror-state.js';
 import { NodeTable } from './node-table.js';
 import { PartitionMap } from './partition-map.js';
-import { SlowRequestsCard } from './slow-requests.js';
 import { PlannedSplit, SplitState } from './split-state.js';
 import { ZoneTable } from './zone-table.js';
 
@@ -65,7 +64,6 @@ export function ClusterView(): JSX.Element {
       <IntegrityTable nodes={state.nodes} />
       <EtcdState />
       <BackupState />
-      <SlowRequestsCard node={state.asked} />
       {dialog === 'add' && <AddNodeDialog state={state} onClose={() => setDialog(null)} />}
       {dialog === 'compact' && (
         <Confirm

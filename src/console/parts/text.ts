@@ -21,12 +21,7 @@ export function shortNumber(number: number): string {
   return SHORT.format(number);
 }
 
-export function bytes(size: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
-  const step = Math.min(units.length - 1, size < 1 ? 0 : Math.floor(Math.log2(size) / 10));
-  const amount = size / 1024 ** step;
-  return `${step === 0 || amount >= 100 ? Math.round(amount) : amount.toFixed(1)} ${units[step]}`;
-}
+export { sizeText as bytes } from '../../base/size-text.js';
 
 export function duration(milliseconds: number): string {
   const seconds = Math.round(milliseconds / 1000);

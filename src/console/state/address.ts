@@ -1,7 +1,18 @@
 import { computed, signal } from '@preact/signals';
 import type { QueryParameters } from '../query/query-form.js';
 
-const VIEWS = ['data', 'query', 'indexes', 'schemas', 'access', 'backups', 'feeds', 'plugins', 'cluster'] as const;
+const VIEWS = [
+  'data',
+  'query',
+  'indexes',
+  'schemas',
+  'access',
+  'backups',
+  'feeds',
+  'plugins',
+  'cluster',
+  'diagnosis',
+] as const;
 export type View = (typeof VIEWS)[number];
 
 /** What the page shows: the part of its address behind `#`. It can be shared and bookmarked. */

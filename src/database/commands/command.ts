@@ -213,11 +213,13 @@ export interface Answer extends EtcdResult {
   readonly deletedCount?: number;
   /**
    * A batch has one result for each operation, in their order, and `revision` is the highest one. A
-   * transaction has the results of the operations that ran.
+   * transaction has the results of the operations that ran, and a delete of many those of its entries.
    */
   readonly results?: readonly Outcome[];
   /** Whether all comparisons of a transaction held. */
   readonly succeeded?: boolean;
+  /** The position of a comparison that was false. A node of 0.7.0 does not report it. */
+  readonly failedCompare?: number;
   /**
    * The version that a get or an increment in a transaction found, or null if the key is absent.
    * After an increment its value is the new number alone.

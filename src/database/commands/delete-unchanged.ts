@@ -2,7 +2,7 @@ import { compareBytes } from '../../base/bytes.js';
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { applyChange, dropIfTooLarge, maxChangeBytes, staleRowsOf } from './apply-change.js';
 import type { CommandRoute, CommandSpec } from './command-spec.js';
-import type { DeleteUnchanged, Done, Outcome } from './command.js';
+import type { Answer, DeleteUnchanged, Done, Outcome } from './command.js';
 import { copyKey, type Key } from './key.js';
 import { partsOf, withSender } from './parts.js';
 import { NOT_HERE } from './state.js';
@@ -117,7 +117,9 @@ function sumOf(outcomes: readonly Outcome[]): Outcome {
     // An unknown outcome matters most: the caller must not think that those keys are still there.
     else if (failure === null || outcome.code === 'deadline_exceeded') failure = outcome;
   }
-  if (failure === null) return { revision, deletedCount };
+  if (failure === null) {
+    return { revision, deletedCount, results: outcomes.flatMap((part) => (part as Answer).results ?? part) };
+  }
   if (deletedCount === 0) return failure;
   return new CairnError(failure.code, failure.message, { extra: { ...failure.extra, deleted: deletedCount } });
 }

@@ -5,7 +5,7 @@ import type { RowWriter } from '../../replication/groups/rows.js';
 import type { Outcome, Txn } from './command.js';
 import type { WriteLimits } from './write-limits.js';
 import { NOT_HERE, type NeedsFetch, type State } from './state.js';
-import { answerOf, TxnView, writeChanges } from './txn-view.js';
+import { answerOf, txnAnswer, TxnView, writeChanges } from './txn-view.js';
 import type { OperationResult } from './content.js';
 
 /** Evaluates a transaction whose keys are all in this partition. */
@@ -19,15 +19,13 @@ export function evaluateTxn(
   if (!isInMemory(txn, state)) return 'needs-fetch';
   const view = TxnView.over(state, limits);
   try {
-    const succeeded = view.meets(txn.compares);
+    const failedCompare = view.firstFailed(txn.compares);
+    const succeeded = failedCompare === -1;
     const results = runAll(txn, succeeded, view);
     writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
     const answered = rows.count > 0 ? revision : state.revision;
-    return {
-      revision: answered,
-      succeeded,
-      results: results.map((result) => answerOf(result, answered, state.clockSteps)),
-    };
+    const answers = results.map((result) => answerOf(result, answered, state.clockSteps));
+    return txnAnswer(answered, succeeded, answers, failedCompare);
   } catch (error) {
     return errorOrThrow(error);
   }

@@ -5,6 +5,7 @@ import { COMPARE, type CompareFields } from './compare.js';
 import { patchOf } from './patch.js';
 import { putOf } from './put.js';
 import { operationSpecOf } from './txn-operation.js';
+import { txnAnswer } from './txn-view.js';
 import type { OperationFields } from './command-spec.js';
 import { hashKey, type Key } from './key.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
@@ -74,9 +75,10 @@ function incrementOf(key: Key, { path, by, createParents }: NonNullable<Operatio
   return { kind: 'increment', key, path: path ?? '', by: by ?? 0 };
 }
 
-export function txnAnswerFields({ revision, succeeded, results = [] }: Answer): TxnAnswerFields {
+export function txnAnswerFields({ revision, succeeded, results = [], failedCompare }: Answer): TxnAnswerFields {
   return {
     revision,
+    failedCompare: failedCompare ?? null,
     succeeded: succeeded === true,
     results: results.map((result): ResultFields => {
       // Only a batch has errors among its results.
@@ -88,14 +90,11 @@ export function txnAnswerFields({ revision, succeeded, results = [] }: Answer): 
 }
 
 /** Returns null if the answer does not belong to this transaction. */
-export function txnAnswerOf(txn: Txn, { revision, succeeded, results }: TxnAnswerFields): Answer | null {
+export function txnAnswerOf(txn: Txn, { revision, succeeded, results, failedCompare }: TxnAnswerFields): Answer | null {
   const operations = succeeded ? txn.success : txn.failure;
   if ((results ?? []).length !== operations.length) return null;
-  return {
-    revision: revision ?? 0,
-    succeeded: succeeded ?? false,
-    results: operations.map((operation, i) => resultOf(operation, results![i]!)),
-  };
+  const answers = operations.map((operation, i) => resultOf(operation, results![i]!));
+  return txnAnswer(revision ?? 0, succeeded ?? false, answers, failedCompare ?? -1);
 }
 
 function resultOf({ kind }: TxnOperation, { revision, deleted, found }: ResultFields): Answer {

@@ -6,12 +6,12 @@ export interface TxnPart {
   readonly partition: number;
   readonly txn: Txn;
   /** The positions of the part's operations in the lists of the whole transaction. */
-  readonly positions: { readonly success: readonly number[]; readonly failure: readonly number[] };
+  readonly positions: Readonly<Record<List | 'compares', readonly number[]>>;
 }
 
 interface GrowingPart extends TxnPart {
   readonly txn: Txn & { readonly compares: Compare[] } & Record<List, TxnOperation[]>;
-  readonly positions: Record<List, number[]>;
+  readonly positions: Record<List | 'compares', number[]>;
 }
 
 type List = 'success' | 'failure';
@@ -19,7 +19,12 @@ type List = 'success' | 'failure';
 /** Splits a transaction by partition. The first part is that of the primary partition. */
 export function txnPartsOf(whole: Txn, primary: number): readonly TxnPart[] {
   const parts = [emptyPart(primary)];
-  for (const compare of whole.compares) partIn(parts, compare.key.partition).txn.compares.push(compare);
+  for (let i = 0; i < whole.compares.length; i++) {
+    const compare = whole.compares[i]!;
+    const { txn, positions } = partIn(parts, compare.key.partition);
+    txn.compares.push(compare);
+    positions.compares.push(i);
+  }
   addOperations(parts, 'success', whole.success);
   addOperations(parts, 'failure', whole.failure);
   return parts;
@@ -44,7 +49,7 @@ function partIn(parts: GrowingPart[], partition: number): GrowingPart {
 
 function emptyPart(partition: number): GrowingPart {
   const txn: GrowingPart['txn'] = { kind: 'txn', compares: [], success: [], failure: [] };
-  return { partition, txn, positions: { success: [], failure: [] } };
+  return { partition, txn, positions: { compares: [], success: [], failure: [] } };
 }
 
 /** Gives an error of a part the position that the operation has in the whole transaction. */

@@ -55,6 +55,11 @@ function foundOf({ contentType, expiry, expiresAt }: Content, value: Uint8Array,
   return { value, contentType, expiry, expiresAt, revision };
 }
 
+/** `failedCompare` is -1 if no comparison is known to be false. */
+export function txnAnswer(revision: Revision, succeeded: boolean, results: Answer[], failedCompare: number): Answer {
+  return failedCompare === -1 ? { revision, succeeded, results } : { revision, succeeded, results, failedCompare };
+}
+
 export const WRITTEN: OperationResult = { kind: 'written' };
 
 /** One partition as a transaction sees it: the stored state with its own writes on top. */
@@ -105,13 +110,14 @@ export class TxnView {
     return found;
   }
 
-  /** Whether all comparisons hold. */
-  meets(compares: readonly Compare[]): boolean {
-    for (const compare of compares) {
+  /** The position of the first comparison that is false, or -1. */
+  firstFailed(compares: readonly Compare[]): number {
+    for (let i = 0; i < compares.length; i++) {
+      const compare = compares[i]!;
       if (!holds(compare, compare.target === 'value' ? this.#find(compare.key, 'compare') : this.peek(compare.key)))
-        return false;
+        return i;
     }
-    return true;
+    return -1;
   }
 
   /** Throws the error for which the whole transaction must be refused. */

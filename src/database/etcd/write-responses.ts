@@ -15,13 +15,13 @@ const GROWTH = 8;
 /** The keys exist as objects and encoded. */
 const COPIES = 2;
 
-/** The receiver must release `encoded`, which a large response has instead of its other fields. */
+/** The receiver must release `encoded`, which a large response has instead of its other fields. They are in `decoded`. */
 export async function writeWithinBudget(
   name: 'PutResponse' | 'DeleteRangeResponse' | 'TxnResponse',
   memory: MemoryBudget,
   caller: MemoryWait['caller'],
   write: (maxResponseBytes: number) => Promise<HasHeader>,
-): Promise<HasHeader & { readonly encoded?: SharedBytes }> {
+): Promise<HasHeader & { readonly encoded?: SharedBytes; readonly decoded?: HasHeader }> {
   const share = memory.share('response');
   for (let maxBytes = SMALL_MESSAGE_BYTES; ;) {
     try {
@@ -30,7 +30,7 @@ export async function writeWithinBudget(
       const { header, ...fields } = response;
       const chunk = encodeEtcd(name, fields);
       share.resize(chunk.buffer.byteLength);
-      return { header, encoded: { chunks: [chunk], release: () => share.release() } };
+      return { header, decoded: response, encoded: { chunks: [chunk], release: () => share.release() } };
     } catch (error) {
       share.release();
       const neededBytes = errorOrThrow(error).extra?.['responseBytes'];

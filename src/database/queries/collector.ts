@@ -14,6 +14,7 @@ import type { TimeSlice } from '../../ports/slice.js';
 import { BestItems } from './best-items.js';
 import type { Plan, Sink } from './plan.js';
 import { keyDirectionOf, RankView, type Order, type Rank } from './rank.js';
+import { SizeCollector } from './size-collector.js';
 
 /** One page of a request by one plan, as plain data. */
 export interface Task {
@@ -37,11 +38,12 @@ interface Collects extends Sink {
 /** Groups of this size take about 0.1 ms. */
 const GROUPS_AT_ONCE_BYTES = 1024;
 
-export type Collector = PageCollector | GroupCollector;
+export type Collector = PageCollector | GroupCollector | SizeCollector;
 
 /** `bound` is that of the collector into which this one will be merged. */
 export function collectorOf({ request, plan, after }: Task, bound: Rank | null = null): Collector {
-  return request.kind === 'query' ? new PageCollector(request, plan.order, after, bound) : new GroupCollector(request);
+  if (request.kind === 'query') return new PageCollector(request, plan.order, after, bound);
+  return request.sizes === undefined ? new GroupCollector(request) : new SizeCollector(request.prefix, request.sizes);
 }
 
 export async function mergePartial(collector: Collector, partial: Uint8Array, slice: TimeSlice): Promise<void> {

@@ -246,6 +246,8 @@ export class PageRead {
 
 /** The newest feature that another node needs for a step of this task, and the task's description for an error. */
 function stepFeatureOf({ request }: Task): { readonly feature: Feature; readonly what: string } {
+  if (request.kind === 'aggregate' && request.sizes !== undefined)
+    return { feature: 'key-sizes', what: 'summing the sizes' };
   if (request.kind === 'query' && request.fields !== undefined) {
     return { feature: 'projections', what: 'a query for "fields"' };
   }

@@ -1,6 +1,7 @@
 // What the service and the layers above it share with the execution of queries.
 import type { CairnError } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
+import type { PlanJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import type { Caller, ReadOptions } from '../reads/scan.js';
 
@@ -9,6 +10,8 @@ export interface QueryOptions extends Pick<ReadOptions, 'consistency' | 'minRevi
   readonly readTimestamp?: Revision;
   /** Returns the items in key order with any plan. The request must have neither `sort` nor a cursor. */
   readonly keyOrder?: { readonly afterKey: Uint8Array | null };
+  /** Gets the read of the query, whose plan and counts the caller can look at, even if the query fails. */
+  readonly progress?: { read: { readonly json: PlanJson } | null } | undefined;
   /** The query ends when the caller is gone. */
   readonly caller?: Caller;
   /** The requesting user. A node that executes a step checks the rights again. */

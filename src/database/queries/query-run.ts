@@ -28,6 +28,7 @@ import { decodeQueryCursor, encodeQueryCursor, wrapQueryCursor, type QueryCursor
 import type { QueryOptions } from './query-options.js';
 import { CancellableSlice, type QuerySlices } from './query-slices.js';
 import type { Order, Rank } from './rank.js';
+import { SizeCollector } from './size-collector.js';
 
 export interface QueryRunOptions extends Omit<PageReadOptions, 'gate'>, Pick<PointQueryOptions, 'indexes' | 'gate'> {
   readonly timestamps: TimestampPins;
@@ -165,7 +166,9 @@ export class QueryRun implements RunningQuery {
     this.check();
     stats.byIndex++;
     stats.examined += examined;
-    return this.#pageJson(items, [], revision, { index: this.#pointQuery!.indexName, sortsInMemory: false, examined });
+    const json = { index: this.#pointQuery!.indexName, sortsInMemory: false, examined };
+    if (this.#client.progress) this.#client.progress.read = { json };
+    return this.#pageJson(items, [], revision, json);
   }
 
   async #answerAt(timestamp: PinnedTimestamp): Promise<Uint8Array> {
@@ -175,7 +178,9 @@ export class QueryRun implements RunningQuery {
     const planning = (this.#planning = this.#planningAt(timestamp, unreadable));
     this.check();
     if (request.explain) {
-      return Buffer.from(JSON.stringify({ ...(await this.#explain(planning, timestamp)), warnings: this.#warnings() }));
+      const { warnings: ofIndexes = [], ...explanation } = await this.#explain(planning, timestamp);
+      const warnings = [...(this.#warnings() ?? []), ...ofIndexes];
+      return Buffer.from(JSON.stringify({ ...explanation, ...(warnings.length > 0 && { warnings }) }));
     }
     for (;;) {
       const plan = await planner.choose(planning);
@@ -232,6 +237,7 @@ export class QueryRun implements RunningQuery {
     if (page.plan.index === null) stats.byScan++;
     else stats.byIndex++;
     const { revision } = timestamp;
+    if (collector instanceof SizeCollector) return Buffer.from(JSON.stringify(collector.report(revision)));
     // A change of plan depends on the keys of other prefixes, and so does the number of keys that each plan examines.
     const isHidden = plan.isTentative === true && this.#client.isAdmin?.() === false;
     const json = isHidden ? { ...planJsonOf(plan, this.#request), examined: collector.count } : page.json;
@@ -244,7 +250,9 @@ export class QueryRun implements RunningQuery {
   #pageBy(plan: Plan, timestamp: PinnedTimestamp): AdaptiveRead {
     const task = { request: this.#request, plan, after: this.#after() };
     const open = (attempt: Task): PageRead => new PageRead(this.#options, this, attempt, timestamp);
-    return (this.#page = new AdaptiveRead(this.#options.clock, task, this.#partitions, open));
+    this.#page = new AdaptiveRead(this.#options.clock, task, this.#partitions, open);
+    if (this.#client.progress) this.#client.progress.read = this.#page;
+    return this.#page;
   }
 
   /** Only a read shows what a shared index costs, so an administrator's `explain` runs such a query briefly. */

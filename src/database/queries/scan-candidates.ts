@@ -9,6 +9,7 @@ import { keyAfter } from '../reads/user-keys.js';
 import { mergePartial, type Collector, type Task } from './collector.js';
 import type { QueryJobs } from './morsel-job.js';
 import type { Candidates, PlanRead } from './plan.js';
+import { SizeCollector } from './size-collector.js';
 
 export interface ScanCandidatesOptions {
   readonly clock: Clock;
@@ -49,6 +50,7 @@ export class ScanCandidates implements Candidates {
     const scan = { startKey, endKey, reverse: false, keysOnly: false };
     const job: MorselJob = {
       kind: 'job',
+      skipsValues: sink instanceof SizeCollector,
       run: (morsel, dropped) => executor.run('queryMorsel', { scan: morsel, task, bound: sink.bound, dropped }, 'scan'),
     };
     const options = { engine, clock, groups, indexes, revision, gate, slice, scan };

@@ -5,7 +5,7 @@ import { keyName, type Key } from '../commands/key.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { MultiGetResult, ReadOptions } from '../reads/scan.js';
 import { inList } from '../commands/evaluate-txn.js';
-import { answerOf, TxnView } from '../commands/txn-view.js';
+import { answerOf, txnAnswer, TxnView } from '../commands/txn-view.js';
 import type { FoundContent } from '../commands/content.js';
 
 /** Keys that are read at a time. Only their values and the results are in memory. */
@@ -43,12 +43,14 @@ export async function readTxn(
 
   await load([...txn.compares, ...txn.success, ...txn.failure]);
   const view = new TxnView({ find: ({ bytes }) => found.get(keyName(bytes)) ?? null, violation: () => null }, 0);
-  let succeeded = true;
+  let failedCompare = -1;
   for (const [i, compare] of txn.compares.entries()) {
     if (!found.has(keyName(compare.key.bytes))) await load(txn.compares.slice(i));
-    succeeded = view.meets([compare]);
-    if (!succeeded) break;
+    if (view.firstFailed([compare]) === -1) continue;
+    failedCompare = i;
+    break;
   }
+  const succeeded = failedCompare === -1;
   const branch = succeeded ? 'success' : 'failure';
   const results: Answer[] = [];
   for (const [i, get] of txn[branch].entries()) {
@@ -60,7 +62,7 @@ export async function readTxn(
     }
     keptBytes += results[i]!.found?.value.length ?? 0;
   }
-  return { revision, succeeded, results };
+  return txnAnswer(revision, succeeded, results, failedCompare);
 }
 
 function contentOf({ value, contentType, revision, expiresAtMs }: StoredVersion): FoundContent {

@@ -22,7 +22,7 @@ import type { PreparedPart } from './prepare-step.js';
 import { encodeCommitRecord, recordKey } from './records.js';
 import { typed } from './rpcs.js';
 import { inWhole, type TxnPart } from '../commands/txn-parts.js';
-import { answerOf, TxnView, writeChanges } from '../commands/txn-view.js';
+import { answerOf, txnAnswer, TxnView, writeChanges } from '../commands/txn-view.js';
 import type { OperationResult } from '../commands/content.js';
 
 /** The deletion of a commit record takes no more than this. */
@@ -118,8 +118,8 @@ export class CommitStep extends Step {
     const effort = new Effort();
     const view = TxnView.over(state, limits, effort);
     try {
-      const holdsHere = view.meets(primary.txn.compares);
-      const succeeded = holdsHere && others.every(({ prepared }) => prepared.holds);
+      const failedHere = view.firstFailed(primary.txn.compares);
+      const succeeded = failedHere === -1 && others.every(({ prepared }) => prepared.holds);
       const branch = succeeded ? 'success' : 'failure';
       for (const { part, prepared } of others) {
         const { problem } = prepared[branch];
@@ -140,7 +140,7 @@ export class CommitStep extends Step {
       const record = encodeCommitRecord({ succeeded, partitions });
       rows.put(TRANSACTIONS, recordKey('commit-record', primary.partition, live.attempt), record, 0, '');
       this.#succeeded = succeeded;
-      return { revision, succeeded, results };
+      return txnAnswer(revision, succeeded, results, succeeded ? -1 : firstFailedOf(primary, failedHere, others));
     } catch (error) {
       return inWhole(errorOrThrow(error), primary);
     }
@@ -152,4 +152,13 @@ export class CommitStep extends Step {
     if (this.#cleansUp) cleanupQueue.clear(primary.partition);
     live.commits({ revision, succeeded: this.#succeeded });
   }
+}
+
+/** The position of the first false comparison in the whole transaction, or -1 if no part has reported one. */
+function firstFailedOf(primary: TxnPart, failedHere: number, others: readonly PreparedTxnPart[]): number {
+  const positions = [
+    primary.positions.compares[failedHere],
+    ...others.map(({ part, prepared }) => part.positions.compares[prepared.failedCompare]),
+  ].filter((position) => position !== undefined);
+  return positions.length === 0 ? -1 : Math.min(...positions);
 }

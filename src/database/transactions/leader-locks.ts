@@ -134,6 +134,12 @@ export class LeaderLocks implements LockTable {
     return verdict;
   }
 
+  lockedKeyText(group: Group, work: Work): string {
+    const keys = workSpecOf(work).keys(work);
+    const key = keys.find(({ bytes }) => this.#holderOf(group, bytes) !== null);
+    return key === undefined ? 'a key' : `the key ${JSON.stringify(Buffer.from(key.bytes).toString().slice(0, 200))}`;
+  }
+
   /** The age of the transaction that has the key, or null. */
   #holderOf({ partition, raft }: Group, key: Uint8Array): Age | null {
     const intent = this.#options.records.holderOf(partition, key);
@@ -199,7 +205,7 @@ export class LeaderLocks implements LockTable {
     const timer = clock.setTimer(Math.max(0, beganMs + maxWaitMs - nowMs), () => {
       this.#leave(waiting);
       const waitedMs = Math.round(clock.monotonicMs() - beganMs);
-      done(keyLocked(`other transactions have kept the key locked for ${waitedMs} ms`));
+      done(keyLocked(`other transactions have kept ${this.lockedKeyText(group, work)} locked for ${waitedMs} ms`));
     });
     const waiting: Waiting = { group, work, done, sinceMs: beganMs, bytes, timer, isOver: false };
     const { waiting: all } = this.#use(group.partition);

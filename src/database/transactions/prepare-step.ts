@@ -43,6 +43,8 @@ export interface PreparedPart {
   readonly revision: Revision;
   /** Whether the part's comparisons hold. */
   readonly holds: boolean;
+  /** The position of the first false comparison in the part, or -1 if none is known. */
+  readonly failedCompare: number;
   /** When the first of the values that were read expires. */
   readonly ends: Revision;
   /** The epoch of the schemas that its values were checked with. */
@@ -151,7 +153,8 @@ export class PrepareStep extends Step {
     const maxBytes = maxPartReadBytes(partitionCount, txn.success.length > 0 && txn.failure.length > 0);
     const effort = (): Effort => (allowance === 'full' ? new Effort() : new Effort(maxBytes, maxBytes));
     const compared = TxnView.over(state, limits);
-    const isHolding = compared.meets(txn.compares);
+    const failedCompare = compared.firstFailed(txn.compares);
+    const isHolding = failedCompare === -1;
     // If a comparison fails here, the failure branch will certainly run.
     const evaluate = (succeeded: boolean): EvaluatedBranch =>
       withFixedExpiries(tryBranch(txn, succeeded, state, limits, effort()), revision, state);
@@ -182,7 +185,7 @@ export class PrepareStep extends Step {
     decodeIntent(record, 1);
     rows.put(TRANSACTIONS, key, record, 0, '');
     const ends = Math.min(compared.ends, success.ends, failure.ends);
-    return { revision, holds: isHolding, ends, schemaEpoch: state.schemaEpoch, success, failure };
+    return { revision, holds: isHolding, failedCompare, ends, schemaEpoch: state.schemaEpoch, success, failure };
   }
 
   /**
@@ -194,7 +197,15 @@ export class PrepareStep extends Step {
     const record = encodeIntent({ age, keys: [this.keys[0]!.bytes], success: [], failure: [], indexEpoch: 0 });
     rows.put(TRANSACTIONS, recordKey('intent', group.partition, attempt), record, 0, '');
     const refused = { problem, results: [] };
-    return { revision, holds: false, ends: LATEST, schemaEpoch: state.schemaEpoch, success: refused, failure: refused };
+    return {
+      revision,
+      holds: false,
+      failedCompare: -1,
+      ends: LATEST,
+      schemaEpoch: state.schemaEpoch,
+      success: refused,
+      failure: refused,
+    };
   }
 
   override appended(revision: Revision): void {

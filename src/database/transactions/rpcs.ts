@@ -101,10 +101,11 @@ export const PREPARE: Rpc<PrepareRequest, Vote> = {
     encode: (vote) => {
       if (!isPrepared(vote))
         return peerWire.LockAnswer.encode({ revision: vote.revision, recorded: vote.bytes }).finish();
-      const { revision, holds, ends, schemaEpoch, success, failure } = vote;
+      const { revision, holds, failedCompare, ends, schemaEpoch, success, failure } = vote;
       return peerWire.LockAnswer.encode({
         revision,
         holds,
+        failedCompare: failedCompare === -1 ? null : failedCompare,
         ends: ends === LATEST ? 0 : ends,
         schemaEpoch,
         success: branchFields(success),
@@ -112,7 +113,7 @@ export const PREPARE: Rpc<PrepareRequest, Vote> = {
       }).finish();
     },
     decode: (bytes) => {
-      const { revision, holds, ends, schemaEpoch, success, failure, recorded } = decodePeerMessage(
+      const { revision, holds, failedCompare, ends, schemaEpoch, success, failure, recorded } = decodePeerMessage(
         peerWire.LockAnswer,
         bytes,
       );
@@ -120,6 +121,7 @@ export const PREPARE: Rpc<PrepareRequest, Vote> = {
       return {
         revision,
         holds,
+        failedCompare: failedCompare ?? -1,
         ends: ends === 0 ? LATEST : ends,
         schemaEpoch,
         success: branchOf(success ?? {}),

@@ -23,6 +23,8 @@ export interface LockTable {
    * Whether the work may take place now. Call it in the same synchronous step as its evaluation.
    */
   judge(group: Group, work: Work): Verdict;
+  /** Names a locked key of the work, for an error. */
+  lockedKeyText(group: Group, work: Work): string;
   /**
    * Queues the work until its keys are free. Returns why it can't wait, or null. `sinceMs` is when
    * it began to wait, if it has waited before.

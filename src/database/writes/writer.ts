@@ -256,7 +256,10 @@ export class Writer {
       if (verdict !== 'free' && locks.resolves.flush(group.partition, this)) verdict = locks.judge(group, work);
       if (verdict !== 'free') {
         const answered = this.#answeredAt(group, work, fetched);
-        return answered ?? (verdict === 'wait' ? 'locked' : keyLocked('an older transaction has locked a key'));
+        if (answered !== null) return answered;
+        return verdict === 'wait'
+          ? 'locked'
+          : keyLocked(`an older transaction has locked ${locks.lockedKeyText(group, work)}`);
       }
     }
     if (work.kind !== 'step') return this.#host.nextRevision(group);

@@ -2,8 +2,7 @@
 // these paths is a security hole. So the decisions that do not depend on the protocol are made here: authentication
 // (who sends it), authorization (RBAC rights to the cluster), rate limiting, and at the end of a request its metrics,
 // its line in the audit log and the slow request log. A protocol only finds the token and the address. Rights to keys
-// are checked by the service that a user gets (access/guarded-service.ts). No method allocates unless it refuses,
-// audits or logs.
+// are checked by the service that a user gets (access/guarded-service.ts).
 
 import type { Authenticator } from '../../database/access/authenticator.js';
 import type { Identity } from '../../database/access/identity.js';
@@ -14,6 +13,8 @@ import { CairnError } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
 import type { Certified } from '../../ports/network.js';
 import type { AuditLog } from '../observability/audit-log.js';
+import type { LoadProfiler } from '../observability/load-profiler.js';
+import { RequestDetails } from '../observability/request-details.js';
 import { FIELD_NAMES, type RequestOutcome, type RequestSeries } from '../observability/request-metrics.js';
 import { NO_SLOW_REQUEST_LOG, type SlowRequestLog } from '../observability/slow-requests.js';
 
@@ -44,6 +45,9 @@ export interface AdmittedRequest {
   readonly requestId: string;
   /** The client's address; '' while nothing needs it. */
   readonly address: string;
+  /** Undefined for an anonymous client. */
+  readonly user: string | undefined;
+  readonly details: RequestDetails;
   /** The partition of the key; -1 without a key and with several. */
   readonly partition: number;
   /** Null without an audit log. */
@@ -57,6 +61,7 @@ export interface AdmissionOptions {
   readonly rateLimits?: RateLimits;
   readonly audit?: Pick<AuditLog, 'record'> | null;
   readonly slowRequests?: SlowRequestLog;
+  readonly profiler?: LoadProfiler;
 }
 
 /** The requirement of calls that read or write keys. */
@@ -69,8 +74,10 @@ export class Admission {
   readonly #rateLimits: RateLimits;
   readonly #audit: Pick<AuditLog, 'record'> | null;
   readonly #slowRequests: SlowRequestLog;
+  readonly #profiler: LoadProfiler | null;
 
-  constructor({ access = null, rateLimits = NO_RATE_LIMITS, audit = null, slowRequests }: AdmissionOptions) {
+  constructor({ access = null, rateLimits = NO_RATE_LIMITS, audit = null, slowRequests, profiler }: AdmissionOptions) {
+    this.#profiler = profiler ?? null;
     this.#access = access;
     this.#rateLimits = rateLimits;
     this.#audit = audit;
@@ -94,6 +101,25 @@ export class Admission {
 
   get isAudited(): boolean {
     return this.#audit !== null;
+  }
+
+  /** True while somebody runs `cairn top`. */
+  get isProfiling(): boolean {
+    return this.#profiler !== null && this.#profiler.isActive;
+  }
+
+  /** Infinity if no request counts as slow. */
+  get slowMs(): number {
+    return this.#slowRequests.thresholdMs;
+  }
+
+  /** Must be called once when a request begins. See `RequestDetails.weight`. */
+  sample(series: RequestSeries): number | null {
+    return this.isProfiling ? this.#profiler!.sample(series) : null;
+  }
+
+  newDetails(weight: number | null): RequestDetails {
+    return new RequestDetails(weight, this.#audit !== null);
   }
 
   needsUser({ right, isAboutAccess }: Demand): boolean {
@@ -149,12 +175,13 @@ export class Admission {
 
   /** Counts, times and logs a request. Must be called exactly once for each request. */
   ended(request: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
-    const { series } = request;
+    const { series, details } = request;
     series.count(outcome, durationMs);
+    if (details.hasFailedComparison) series.failedComparisons++;
     if (request.isFromPlugin !== true) series.hasUserRequests = true;
-    if (this.#audit !== null) this.record(request, outcome, durationMs);
+    this.observe(request, outcome, durationMs);
     if (durationMs < this.#slowRequests.thresholdMs) return;
-    const { partition, requestId } = request;
+    const { partition, requestId, user, address } = request;
     this.#slowRequests.report({
       protocol: series.protocol,
       kind: series.label,
@@ -162,16 +189,28 @@ export class Admission {
       durationMs,
       outcome,
       requestId,
+      user,
+      address,
+      details,
     });
   }
 
+  /** Passes a request that has ended to the audit log and to `cairn top`. */
+  observe(request: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
+    if (this.#audit !== null) this.record(request, outcome, durationMs);
+    if (this.isProfiling && request.details.weight !== 0) this.#profiler!.add(request);
+  }
+
   /** Writes the line of the audit log. Call it only if `isAudited`. */
-  record({ series, audited, address, requestId }: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
+  record(request: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
+    const { series, audited, address, requestId, details } = request;
     const { user, what, names } = audited!;
     // Anonymous clients must not fill the disk with long names.
     const shown = user === null && (outcome === 401 || outcome === 429) ? shortened(names) : names;
     const result = { [FIELD_NAMES[series.protocol].outcome]: outcome, durationMs: Math.round(durationMs * 100) / 100 };
-    this.#audit!.record({ user, address, requestId, what, ...shown, ...result });
+    const writes = details.writes!;
+    const written = (writes.isUsed || series.traffic === 'write') && writes.fields(names['key']);
+    this.#audit!.record({ user, address, requestId, what, ...shown, ...written, ...result });
   }
 }
 

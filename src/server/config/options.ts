@@ -16,6 +16,7 @@ import {
   mebibytes,
   oneOf,
   parseHosts,
+  parseNetworks,
   parsePartitionCount,
   port,
   trueOrFalse,
@@ -279,6 +280,16 @@ export const OPTIONS = {
       'additional host names that this node accepts in the Host header of HTTP requests, separated by commas: ' +
       'db.example',
     parse: parseHosts,
+    isList: true,
+  },
+  trustedProxies: {
+    flag: 'trusted-proxy',
+    placeholder: '<addresses>',
+    defaultText: '',
+    help:
+      'IP addresses or networks of your HTTP proxies, separated by commas: 10.0.0.5,10.1.0.0/24. ' +
+      "Only their X-Forwarded-For header is taken as the client's address",
+    parse: parseNetworks,
     isList: true,
   },
   feedAllow: {

@@ -3,6 +3,7 @@
 
 import { commaList } from '../../base/comma-list.js';
 import { hostName } from '../../base/host-name.js';
+import { parseNetwork } from '../../base/ip-networks.js';
 import { parseAllowed } from '../../base/sink-address.js';
 import { parseDuration, type DurationUnit } from '../../base/times.js';
 
@@ -47,6 +48,12 @@ export function parseHosts(text: string): string[] {
     if (hostName(entry) !== '' && !hasPort) return entry;
     throw new Error(`expected names of hosts without a port, such as db.example, found "${entry}"`);
   });
+}
+
+export function parseNetworks(text: string): string[] {
+  const entries = commaList(text);
+  for (const entry of entries) parseNetwork(entry);
+  return entries;
 }
 
 /** Validates an entry of `--feed-allow`. It is kept as written, so that the operator recognises it in lists. */

@@ -36,6 +36,8 @@ import { observeIndexes, observeQueries } from '../observability/query-metrics.j
 import { observeMemoryBudget, observeQueues } from '../observability/queue-metrics.js';
 import { observeSplits } from '../observability/split-metrics.js';
 import { observeZones } from '../observability/zone-metrics.js';
+import { samplesBy } from '../observability/durations.js';
+import { tableBytesOf } from './disk-usage.js';
 import type { Node } from './node.js';
 
 export interface ObserveOptions extends Pick<ObservedProcess, 'startedAtMs' | 'diskSpace'> {
@@ -101,6 +103,9 @@ export function registerMetrics(node: Node, logins: Logins, options: ObserveOpti
   observeMirror(metrics, node.identity.clusterId, () => node.mirror.status());
   observePlugins(metrics, node.identity.clusterId, options.plugins ?? null);
   metrics.observeNode(node, loopDelay);
+  const content =
+    'Bytes of table files by what they hold: values with their history, indexes, remembered_responses or other';
+  metrics.gauge('cairn_table_bytes', content, ['content'], () => samplesBy('content', tableBytesOf(node)));
   observeGroups(metrics, node.host.groups);
   observeMoves(metrics, node.membership);
   observeSplits(metrics, node.identity.clusterId, node.splits, clock);

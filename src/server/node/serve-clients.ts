@@ -10,6 +10,7 @@ import { startHttpServer, type HttpServerOptions, type SwitchedServer } from '..
 import { HISTORY, type MetricsHistory } from '../observability/metrics-history.js';
 import type { RequestGate } from '../api/request-gate.js';
 import { startManagementServer, type ManagementServerOptions } from '../api/management/management-server.js';
+import { LoadProfiler } from '../observability/load-profiler.js';
 import { SlowRequests, RecentSlowRequests } from '../observability/slow-requests.js';
 import { clusterMapFields, votersOf } from '../api/binary/cluster-map-answer.js';
 import { TcpServer, type TcpServerOptions } from '../api/binary/tcp-server.js';
@@ -21,6 +22,7 @@ import type { ConsoleFile, Http } from '../../ports/http.js';
 import type { Network } from '../../ports/network.js';
 import type { Passwords } from '../../ports/passwords.js';
 import type { Random } from '../../ports/random.js';
+import { serveDiagnosis } from './diagnosis.js';
 import { monitorLeaders, monitorTokens, monitorWrites, type Monitor } from './monitors.js';
 import type { Node } from './node.js';
 import type { PluginStatus } from '../../ports/plugins.js';
@@ -44,6 +46,7 @@ export interface ClientOptions extends ObserveOptions {
   readonly queuePool: QueuePool;
   readonly corsOrigins: readonly string[];
   readonly allowedHosts: readonly string[];
+  readonly trustedProxies: readonly string[];
   /** The nodes of the cluster, as far as the options name them. */
   readonly cluster: readonly { readonly host: string }[];
   /** 0: no request is logged as slow. */
@@ -121,7 +124,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
   const shared = sharedOptions(node, parts, options);
   serveHistory(node, history);
   observe(served, shared, options);
-  const open: { close(): void }[] = [parts.slowRequestLog, history];
+  const open: { close(): void }[] = [parts.slowRequestLog, parts.profiler, history];
   const close = (): void => {
     options.plugins?.close();
     for (const part of [...open.splice(0).reverse(), ...served.jobs.splice(0)]) part.close();
@@ -144,7 +147,7 @@ export async function serveClients(node: Node, options: ClientOptions): Promise<
     ports.management = management.port;
     const servers = { http, tcp, etcd, management };
     return {
-      ...listenersOf(served, options, servers),
+      ...listenersOf(served, options, servers, parts.profiler),
       prepare: (reopened) => prepare(reopened, served, parts, options, servers),
       close,
     };
@@ -195,6 +198,7 @@ function lastingParts(served: Served, options: ClientOptions) {
     rateLimits: new RateLimits(options.rateLimit),
     slowRequestLog,
     slowRequests: new RecentSlowRequests(slowRequestLog, clock),
+    profiler: new LoadProfiler(clock, options.random),
     history: startHistory(() => served.node, options),
   };
 }
@@ -213,7 +217,8 @@ function observe(served: Served, shared: SharedOptions, options: ClientOptions):
 }
 
 /** The options that all ports share. */
-function sharedOptions(node: Node, { ports, logins, rateLimits, slowRequests }: LastingParts, options: ClientOptions) {
+function sharedOptions(node: Node, parts: LastingParts, options: ClientOptions) {
+  const { ports, logins, rateLimits, slowRequests, profiler } = parts;
   const { host, gate, clock, random, logger, metrics, maxValueBytes, corsOrigins, audit, plugins = null } = options;
   const onChanged = (change: RecordedChange): void => recordChange(change, options);
   return {
@@ -237,6 +242,9 @@ function sharedOptions(node: Node, { ports, logins, rateLimits, slowRequests }: 
     random,
     logger,
     slowRequests,
+    profiler,
+    diagnosis: serveDiagnosis(node, { profiler, slowRequests, clock }),
+    trustedProxies: options.trustedProxies,
     audit,
     rateLimits,
     corsOrigins,
@@ -337,6 +345,7 @@ function listenersOf(
   served: Served,
   options: ClientOptions,
   servers: Servers,
+  profiler: LoadProfiler,
 ): Omit<ClientListeners, 'prepare' | 'close'> {
   const { http, tcp, etcd, management } = servers;
   let drained: Promise<void> | undefined;
@@ -357,6 +366,7 @@ function listenersOf(
     async drain(timeoutMs) {
       const overMs = options.clock.monotonicMs() + timeoutMs;
       await drainData(timeoutMs);
+      profiler.close();
       // The management port closes last, so that readyz can report the shutdown.
       await management.drain(Math.max(0, overMs - options.clock.monotonicMs()));
     },

@@ -14,7 +14,7 @@ const REQUEST_HELP = {
   },
   tcp: {
     requests: 'Requests of the binary protocol answered, by kind and error code; ok: without an error',
-    aborted: 'Requests of the binary protocol whose client disconnected before the response',
+    aborted: 'Requests of the binary protocol whose client disconnected or gave up before the response',
     duration: 'Time from reading a request of the binary protocol to its last answer, by kind',
   },
   etcd: {
@@ -50,6 +50,12 @@ export class Metrics {
       this.traffic.series.flatMap(({ protocol, label: kind, partialFailures }) =>
         Array.from(partialFailures, ([code, value]) => ({ labels: { protocol, kind, code }, value })),
       ),
+    );
+    const failed = 'Transactions in which a comparison was false, and writes whose condition was false';
+    this.counter('cairn_failed_comparisons_total', failed, ['protocol', 'kind'], () =>
+      this.traffic.series
+        .filter(({ label, failedComparisons }) => failedComparisons > 0 || label === 'txn')
+        .map(({ protocol, label: kind, failedComparisons: value }) => ({ labels: { protocol, kind }, value })),
     );
     this.histogram('cairn_log_write_duration_seconds', 'Time that a synced write of the write-ahead log takes', () => [
       [{}, this.#logWrites],

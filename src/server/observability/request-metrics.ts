@@ -42,6 +42,7 @@ export class RequestSeries {
   /** The server errors of requests that are counted as successes, by error code. */
   readonly partialFailures = new Map<string, number>();
   aborted = 0;
+  failedComparisons = 0;
   /** True once a request has ended that no plugin has sent. Gets that memory answers may leave it false. */
   hasUserRequests = false;
   #ok = 0;

@@ -1,11 +1,12 @@
-import type { SlowRequestJson } from '../../base/cluster-json.js';
+import type { SlowRequestJson } from '../../base/diagnosis-json.js';
+import { namedBytes } from '../../encoding/codec/items/named-bytes.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock, Timer } from '../../ports/clock.js';
+import { bytesOfName, type RequestDetails } from './request-details.js';
 import { FIELD_NAMES, type Protocol, type RequestOutcome } from './request-metrics.js';
 
 const MAX_REQUESTS = 100;
 
-/** A slow request, without its key and value: both may be personal data, and many people read logs. */
 export interface SlowRequest {
   readonly protocol: Protocol;
   /** The label of the operation in the metrics, for example `put`. */
@@ -15,6 +16,11 @@ export interface SlowRequest {
   readonly partition: number;
   readonly durationMs: number;
   readonly requestId: string;
+  /** The log has none of the following members, because they may be personal data, and many people read logs. */
+  readonly user: string | undefined;
+  /** '' if it is not known. */
+  readonly address: string;
+  readonly details: Pick<RequestDetails, 'key' | 'prefix' | 'read'>;
 }
 
 export interface SlowRequestLog {
@@ -79,15 +85,15 @@ export class SlowRequests implements SlowRequestLog {
   }
 }
 
-/**
- * Remembers the last slow requests, also those that are not logged, and passes them on to the log.
- */
+type RequestNames = Pick<RequestDetails, 'key' | 'prefix'> & { readonly plan: SlowRequestJson['plan'] };
+
+/** Remembers the last slow requests, also those that are not logged, and passes them on to the log. */
 export class RecentSlowRequests implements SlowRequestLog {
   readonly thresholdMs: number;
   readonly #log: SlowRequestLog;
   readonly #clock: Pick<Clock, 'wallMs'>;
   /** The next request goes to the index `#count % MAX_REQUESTS`. */
-  readonly #ring: { readonly endedAtMs: number; readonly request: SlowRequest }[] = [];
+  readonly #ring: (Omit<SlowRequest, 'details'> & RequestNames & { readonly endedAtMs: number })[] = [];
   #count = 0;
 
   constructor(log: SlowRequestLog, clock: Pick<Clock, 'wallMs'>) {
@@ -97,15 +103,19 @@ export class RecentSlowRequests implements SlowRequestLog {
   }
 
   report(request: SlowRequest): void {
-    this.#ring[this.#count++ % MAX_REQUESTS] = { endedAtMs: this.#clock.wallMs(), request };
+    const { details, ...rest } = request;
+    // The read of a query holds a whole page, so the list keeps only the plan.
+    const names = { key: details.key, prefix: details.prefix, plan: details.read?.json };
+    this.#ring[this.#count++ % MAX_REQUESTS] = { endedAtMs: this.#clock.wallMs(), ...rest, ...names };
     this.#log.report(request);
   }
 
   /** The newest comes first. */
   get items(): SlowRequestJson[] {
     const next = this.#count % MAX_REQUESTS;
-    return [...this.#ring.slice(next), ...this.#ring.slice(0, next)].reverse().map(({ endedAtMs, request }) => {
-      const { protocol, kind, outcome, partition, durationMs, requestId } = request;
+    return [...this.#ring.slice(next), ...this.#ring.slice(0, next)].reverse().map((request) => {
+      const { endedAtMs, protocol, kind, outcome, partition, durationMs, requestId } = request;
+      const { user, address, key, prefix, plan } = request;
       return {
         at: new Date(endedAtMs).toISOString(),
         protocol,
@@ -114,6 +124,11 @@ export class RecentSlowRequests implements SlowRequestLog {
         status: outcome,
         partition: partition === -1 ? null : partition,
         requestId,
+        ...(user !== undefined && { user }),
+        ...(address !== '' && { address }),
+        ...(key !== null && namedBytes('key', bytesOfName(key))),
+        ...(prefix !== null && namedBytes('prefix', bytesOfName(prefix))),
+        ...(plan && { plan }),
       };
     });
   }

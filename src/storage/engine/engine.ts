@@ -42,6 +42,7 @@ import { isUserScan, type RowBounds, type ScanRange } from './range-cursors.js';
 import { seekLimits, SeekMemory } from './seek-memory.js';
 import { firstMorsel } from './morsel.js';
 import { estimateRows } from './row-estimate.js';
+import { bytesBySpace } from './space-sizes.js';
 import { shareTable, type SharedScan } from './shared-scan.js';
 import type { ReplicaSplits } from './split/replica-splits.js';
 import { StoredReplicas } from './stored-replicas.js';
@@ -358,13 +359,17 @@ export class Engine {
     };
   }
 
-  /** Estimates the number of rows in a range without I/O. `rowBytes` is their mean size. */
-  estimateRows(range: Omit<ScanRange, 'at'>, rowBytes: number): number {
+  /** Estimates the number of rows in a range without I/O. `rowBytes` is their mean size, if it is known. */
+  estimateRows(range: Omit<ScanRange, 'at'>, rowBytes?: number): number {
     const pinned = new PinnedSources(this.#memtables, this.#versions);
     const memtables = pinned.held.map(({ memtable }) => memtable);
     const rows = estimateRows(memtables, pinned.view.levels.flat(), range, rowBytes);
     pinned.release();
     return rows;
+  }
+
+  bytesBySpace(): Map<number, number> {
+    return bytesBySpace(this.#versions.current.levels.flat());
   }
 
   // --- Maintenance.

@@ -12,9 +12,9 @@ export function estimateRows(
   memtables: readonly Memtable[],
   tables: readonly OpenTable[],
   { spaces, startKey, endKey }: Omit<ScanRange, 'at'>,
-  rowBytes: number,
+  rowBytes: number | undefined,
 ): number {
-  const rowsPerBlock = Math.ceil(DEFAULT_ENGINE_TABLE_OPTIONS.blockSizeBytes! / Math.max(MIN_ROW_BYTES, rowBytes));
+  const blockBytes = DEFAULT_ENGINE_TABLE_OPTIONS.blockSizeBytes!;
   let rows = 0;
   for (const space of spaces) {
     const lower = makeRowKey(space, startKey);
@@ -23,7 +23,11 @@ export function estimateRows(
     for (const memtable of memtables) rows += rowsBetween(memtable, lower, upper);
     for (const { file, reader } of tables) {
       if (compareBytes(file.largestRow, lower) < 0 || compareBytes(file.smallestRow, upper) >= 0) continue;
-      const { index } = reader.meta;
+      const { index, properties } = reader.meta;
+      const rowsPerBlock =
+        rowBytes === undefined
+          ? properties.rowCount / index.count
+          : Math.ceil(blockBytes / Math.max(MIN_ROW_BYTES, rowBytes));
       rows += rowsPerBlock * (index.find(upper, 0, upper.length, LATEST) - index.find(lower, 0, lower.length, LATEST));
     }
   }

@@ -89,7 +89,7 @@ export class DiskSpace {
     if (this.tree === null) return freeBytes;
     const { versions, frozenBytes, isMerging } = this.tree;
     const log = this.log?.usage;
-    const leastBytes = freeBytes + versions.heldBytes + (log?.heldBytes ?? 0) + (this.#options.ballast?.bytes ?? 0);
+    const leastBytes = freeBytes + versions.heldBytes + (log?.heldBytes ?? 0) + this.ballastBytes;
     // Files that are being written or removed are neither free nor held, and must not count as lost.
     const mostBytes =
       isMerging() || versions.isRemoving || log?.isChanging === true ? Infinity : leastBytes + frozenBytes();
@@ -103,6 +103,10 @@ export class DiskSpace {
   update(): void {
     this.#isInReserve = this.surplusBytes < 0 || (this.#wasExhausted && this.#isBallastNeededForDeletes);
     if (this.#isInReserve && !this.#isWatching) void this.#watch(this.tree!);
+  }
+
+  get ballastBytes(): number {
+    return this.#options.ballast?.bytes ?? 0;
   }
 
   /** Less than the reserve is free. It changes at flushes and compactions, and is checked each second while true. */

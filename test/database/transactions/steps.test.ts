@@ -74,6 +74,7 @@ function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; re
   const found = {
     revision: 100,
     holds: true,
+    failedCompare: -1,
     ends: LATEST,
     schemaEpoch: 0,
     success: branch,

@@ -11,6 +11,9 @@ const REQUEST: SlowRequest = {
   durationMs: 1234.56,
   outcome: 200,
   requestId: 'a-1',
+  user: 'ann',
+  address: '10.0.0.7',
+  details: { key: 'secret', prefix: null, read: null },
 };
 
 function start(): { log: LogLines; clock: ManualClock; slowRequests: SlowRequests } {

@@ -17,6 +17,7 @@ import {
   entryMembers,
   jsonObject,
   keyCell,
+  printable,
   say,
   table,
   valueCell,
@@ -71,7 +72,9 @@ async function runTxn(terminal: Terminal, file: string, options: Options): Promi
   else if (options.output === 'table') await write(terminal, answerTable(operations, answer));
   else await write(terminal, Buffer.concat(answer.results.flatMap((result) => [rawLine(terminal, result), LINE_FEED])));
   if (answer.succeeded) return;
-  say(terminal, 'a comparison was false, so the "failure" operations were executed');
+  const failed = txn.compares[answer.failedCompare ?? -1];
+  const which = failed ? `: compare[${answer.failedCompare}], on the key ${printable(keyCell(failed.key.bytes))}` : '';
+  say(terminal, `a comparison was false, so the "failure" operations were executed${which}`);
   throw new ReportedError(EXIT_CODES.conflict);
 }
 
@@ -115,13 +118,18 @@ function operationOf(operation: Operation): TxnOperation {
 }
 
 /** Formats the result as the HTTP API does. */
-function answerJson({ succeeded, revision, results }: TxnAnswer<RawTxnResult>): string {
+function answerJson({ succeeded, revision, results, failedCompare }: TxnAnswer<RawTxnResult>): string {
   const texts = results.map((result) => {
     if (result === null) return 'null';
     if (isEntry(result)) return jsonObject(entryMembers(result));
     return jsonObject({ deleted: result.deleted?.toString(), revision: String(result.revision) });
   });
-  return jsonObject({ succeeded: String(succeeded), revision: String(revision), results: `[${texts.join(',')}]` });
+  return jsonObject({
+    succeeded: String(succeeded),
+    revision: String(revision),
+    results: `[${texts.join(',')}]`,
+    failedCompare: failedCompare?.toString(),
+  });
 }
 
 function answerTable(operations: readonly Operation[], { results }: TxnAnswer<RawTxnResult>): string {

@@ -43,8 +43,7 @@ export async function proclaim({ leader, value }: ProclaimRequest, kv: EtcdKv, l
 /** Also succeeds for a former leader. */
 export async function resign({ leader }: ResignRequest, kv: EtcdKv): Promise<HasHeader> {
   if (leader === null) throw etcdError('missing_leader_key');
-  const { header } = await writeAs(leader, { requestDeleteRange: { key: leader.key } }, kv);
-  return { header };
+  return writeAs(leader, { requestDeleteRange: { key: leader.key } }, kv);
 }
 
 export async function currentLeader({ name }: LeaderRequest, kv: EtcdKv): Promise<LeaderResponse> {

@@ -11,7 +11,7 @@ export async function lock({ name, lease }: LockRequest, waiter: Waiter): Promis
   return { header: { revision }, key };
 }
 
-export async function unlock({ key }: UnlockRequest, kv: EtcdKv): Promise<HasHeader> {
-  const { header } = await kv.deleteRange({ key, rangeEnd: NO_VALUE, prevKv: false });
-  return { header };
+/** The client gets only the header of the result. The audit log also learns whether the key existed. */
+export function unlock({ key }: UnlockRequest, kv: EtcdKv): Promise<HasHeader> {
+  return kv.deleteRange({ key, rangeEnd: NO_VALUE, prevKv: false });
 }

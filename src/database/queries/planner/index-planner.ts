@@ -27,6 +27,7 @@ import { unlessDamaged } from '../../../replication/groups/damage-refusal.js';
 import { AccessPath, wantedOf, type Wanted } from './access-path.js';
 import type { PricedPlan, Union } from './costs.js';
 import { contestOf, hasFewRows, idealPath, rankPlans } from './estimates.js';
+import { irregularWarnings } from './irregular-values.js';
 import { Sample } from './sample.js';
 import { suggestIndex } from './suggestion.js';
 import { findUnions, type UnionSearch } from './unions.js';
@@ -70,6 +71,7 @@ export class IndexPlanner implements Planner {
     const choice = await this.#chooseOrRefuse(hasAll ? planning : { ...planning, unreadable: new Set(building) });
     const suggestedIndex = await this.suggest(planning);
     return {
+      warnings: await irregularWarnings(this.#fittingPaths(planning, choice), this.#sampleOf(planning)),
       plan: this.#planToRead(choice, planning),
       rejected: Array.from(choice.rejected, ([{ name }, reason]) => ({ index: name, reason: reason() })).sort((a, b) =>
         a.index < b.index ? -1 : 1,
@@ -81,15 +83,22 @@ export class IndexPlanner implements Planner {
   /** Treats an index that is still being built as ready, and gives no preference to an index that the request names. */
   async suggest(planning: Planning): Promise<IndexDefinitionJson | null> {
     const wanted = wantedBy(planning);
-    const paths = this.#options.indexes.known
-      .filter(({ prefix }) => startsWith(wanted.prefix, prefix))
-      .map((index) => new AccessPath(index, wanted))
-      .filter(({ misfit }) => misfit === null);
+    const paths = this.#fittingPaths(planning, null);
     const unready: AccessPath[] = [];
     for (const path of paths) if (!(await this.#isReady(path.index, planning))) unready.push(path);
     const unions = this.#mayUseUnion(planning) ? (await this.#findUnions(planning, null)).unions : [];
     const contest = { ...contestOf(paths, planning, true), unions };
     return suggestIndex(planning.request.prefix, wanted, contest, unready, this.#sampleOf(planning));
+  }
+
+  /** The indexes that could serve the request by themselves, and those that `choice` reads. */
+  #fittingPaths(planning: Planning, choice: Choice | null): AccessPath[] {
+    const wanted = wantedBy(planning);
+    const chosen = new Set(choice === null ? [] : pathsOf(choice).map(({ index }) => index));
+    return this.#options.indexes.known
+      .filter(({ prefix }) => startsWith(wanted.prefix, prefix))
+      .map((index) => new AccessPath(index, wanted))
+      .filter(({ misfit, index }) => misfit === null || chosen.has(index));
   }
 
   open(index: IndexPlan, read: PlanRead): Candidates {

@@ -113,6 +113,14 @@ export class Sample {
     return count;
   }
 
+  /** The first range of a path has the irregular rows under the query's prefix. */
+  async countIrregular({ ranges: [range] }: AccessPath, max: number): Promise<number> {
+    const { start: startKey, end: endKey, indexPrefix } = range!;
+    let count = 0;
+    await this.#walk(INDEXES, { startKey, endKey, indexPrefix }, false, () => ++count < max);
+    return count;
+  }
+
   /** Up to `max` values from each end of the prefix. */
   values(max: number): Promise<SampledValues> {
     if (this.#values?.max !== max) this.#values = { max, ends: this.#readValues(max) };

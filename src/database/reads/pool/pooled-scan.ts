@@ -118,10 +118,11 @@ export class PooledScan implements ItemSource {
   async #readOwn(own: NodeScan, limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     const { keys } = this.#pool;
     const tally = this.#tally;
+    const skipsValues = this.#reduction.kind === 'job' && this.#reduction.skipsValues === true;
     await own.read(Math.min(limit, this.#ownKeys - tally.keys), maxBytes, (item) => {
       keys.main++;
       tally.keys++;
-      tally.bytes += item.length;
+      if (!skipsValues) tally.bytes += item.length;
       take(item);
     });
     this.done = own.done;

@@ -34,6 +34,8 @@ export interface ScanPoolOptions {
 /** Reduces morsels with a job of a higher layer. Its summaries have their own bytes. */
 export interface MorselJob {
   readonly kind: 'job';
+  /** The job looks only at the lengths of values, so it suits workers even if the values are large. */
+  readonly skipsValues?: boolean;
   /** `dropped[0]` is not 0 once nobody waits for the result, so that a long job can give up. */
   run(scan: SharedScan, dropped: Int32Array): Promise<ReduceScanOutput>;
 }

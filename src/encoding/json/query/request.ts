@@ -66,7 +66,16 @@ export interface GroupOrder {
   readonly limit?: number;
 }
 
+/** Sums the sizes of all keys of the prefix, instead of grouping JSON values. */
+export interface SizesRequest {
+  readonly delimiters: readonly string[];
+  /** How many of the largest groups, and of the largest values, the response lists. */
+  readonly limit: number;
+  readonly largest: number;
+}
+
 export interface AggregateRequest extends Selection, GroupOrder {
+  readonly sizes?: SizesRequest;
   readonly kind: 'aggregate';
   readonly groupBy: readonly GroupBy[];
   readonly compute: readonly Compute[];

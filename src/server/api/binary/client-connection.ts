@@ -35,6 +35,7 @@ import {
 } from '../../../encoding/codec/client-protocol.js';
 import { FrameSplitter } from '../../../encoding/codec/frame.js';
 import { keyLengthProblem } from '../../../database/commands/write-limits.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Connection } from '../../../ports/network.js';
 import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
@@ -44,7 +45,8 @@ import { FOR_KEYS, type AuditedCall } from '../admission.js';
 import { BodyShare } from '../body-share.js';
 import { withinBudget } from '../budgeted-reads.js';
 import { networkOf } from '../client-address.js';
-import { clippedKey, type Session } from '../operations/binary-request.js';
+import { clippedKey } from '../../observability/audited-writes.js';
+import type { Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
 import { countPartialFailure } from '../partial-failures.js';
 import type { RequestGate } from '../request-gate.js';
@@ -268,7 +270,8 @@ export class ClientConnection implements Session {
    */
   #admit(id: number, series: RequestSeries, request: Request | null): void {
     const underWay = this.#underWay;
-    underWay.begin(id, series, this.host.admission.isAudited ? this.#auditedNames(request) : null);
+    const names = this.host.admission.isAudited ? this.#auditedNames(request) : null;
+    underWay.begin(id, series, names, this.#splitter.end - this.#splitter.start);
     this.#partition = -1;
     if (request !== null && this.#state === 'hello') this.#hello(request);
     else if (id === CONNECTION_ID) {
@@ -392,6 +395,7 @@ export class ClientConnection implements Session {
       return;
     }
     const underWay = this.#underWay;
+    if (underWay.isSampled) underWay.details.noteKey(bytes, keyStart, keyLength);
     const { service, host } = this;
     const outcome = withinBudget(
       service.tryGet(bytes, keyStart, keyLength, options, underWay.readMs),
@@ -401,7 +405,7 @@ export class ClientConnection implements Session {
     if (typeof outcome === 'object') {
       this.#heldGets.add(underWay.hold(outcome.group.partition), bytes, keyStart, keyLength, outcome);
     } else if (outcome !== 'blocked') {
-      underWay.memoryGet();
+      underWay.memoryGet(outcome === 'found' ? service.found.length : 0);
       this.#writeGet(id, outcome, options.consistency === 'stale' ? stalenessField(service.stalenessMs) : 0);
     } else this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
   }
@@ -420,7 +424,8 @@ export class ClientConnection implements Session {
       return false;
     }
     if (outcome !== 'blocked') {
-      this.#underWay.confirmedGet(call);
+      if (this.#underWay.readMs - call.startedMs >= host.admission.slowMs) this.#heldGets.noteKey(get);
+      this.#underWay.confirmedGet(call, outcome === 'found' ? service.found.length : 0);
       this.#writeGet(call.id, outcome, 0);
       if (host.writer.at >= this.#output.maxBytes) this.#output.flush();
       return true;
@@ -472,10 +477,15 @@ export class ClientConnection implements Session {
     this.#streams.get(id)?.more(credits);
   }
 
-  endStream(id: number): void {
+  endStream(id: number, isLate: boolean): void {
     this.#underWay.forget();
-    if (this.#streams.get(id) !== undefined) this.#underWay.answered(id, OK);
+    const stream = this.#streams.get(id);
+    if (stream !== undefined) this.#underWay.answered(id, stream.hasResult && !isLate ? OK : 'aborted');
     this.#streams.remove(id);
+  }
+
+  detailsOf(id: number): RequestDetails | undefined {
+    return this.#underWay.detailsOf(id);
   }
 
   leaveUnrecorded(id: number): void {
@@ -522,6 +532,7 @@ export class ClientConnection implements Session {
     const { limits } = this.host;
     if (page.maxBytes > limits.maxFrameBytes) this.answerError(id, answerTooLarge(limits.maxFrameBytes));
     else this.#output.addPage(page);
+    this.#underWay.sent(id, page.maxBytes);
     // The stream reads on in the same turn, so `acceptsPages` must already count this page.
     this.#output.flush();
     if (share !== undefined && share.bytes > 0) this.#output.unsent.absorb(share);

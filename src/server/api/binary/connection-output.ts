@@ -108,6 +108,7 @@ export class ConnectionOutput {
         : messageBytes > SMALL_MESSAGE_BYTES && !isReserved
           ? this.#noRoomFor(response, messageBytes)
           : null;
+    this.#underWay.sent(id, messageBytes);
     this.#underWay.answered(id, error?.code ?? response.error?.code ?? OK);
     if (error !== null) {
       this.#frames.push(encodeResponseFrame({ id, error: errorToWire(error) }));

@@ -88,6 +88,12 @@ export class HeldGets implements ConfirmationWaiter {
 
   takeAll(): BinaryCall[] {
     this.isReady = false;
+    for (const get of this.#gets) this.noteKey(get);
     return this.#gets.splice(0).map(({ call }) => call);
+  }
+
+  /** Only a get that turns out to be slow needs a copy of its key. */
+  noteKey({ call, keyStart, keyLength }: HeldGet): void {
+    call.details.noteKey(this.keys, keyStart, keyLength);
   }
 }

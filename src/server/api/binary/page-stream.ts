@@ -65,6 +65,11 @@ export abstract class ServerPageStream<Owner extends StreamOwner = StreamOwner> 
     return !this.#hasSentPage && this.workload !== null && this.owner.acceptsPages;
   }
 
+  /** False until the client has something that it can use. A client that stops the stream earlier has given up. */
+  get hasResult(): boolean {
+    return this.#hasSentPage;
+  }
+
   /** Ends the stream with an error after which its client requests the rest. */
   interrupt(reason: CairnError): void {
     this.end(reason);

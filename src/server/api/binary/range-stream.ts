@@ -66,6 +66,11 @@ export class RangeStream extends ServerPageStream<RangeOwner> {
     return 'scan';
   }
 
+  /** A count needs all its pages. */
+  override get hasResult(): boolean {
+    return super.hasResult && !this.#countOnly;
+  }
+
   start(service: Service, fields: RangeFields): void {
     this.begin(async () => {
       const options = readOptionsOf(fields);

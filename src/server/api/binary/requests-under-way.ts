@@ -1,4 +1,5 @@
 import { IdMap } from '../../../base/id-map.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
@@ -20,6 +21,7 @@ export class BinaryCall implements AdmittedRequest {
   readonly series: RequestSeries;
   readonly partition: number;
   readonly startedMs: number;
+  readonly details: RequestDetails;
   readonly #connection: RequestsUnderWay;
   readonly #names: Names;
 
@@ -28,6 +30,7 @@ export class BinaryCall implements AdmittedRequest {
     this.series = series;
     this.partition = partition;
     this.startedMs = connection.readMs;
+    this.details = connection.details;
     this.#connection = connection;
     this.#names = names;
   }
@@ -38,6 +41,10 @@ export class BinaryCall implements AdmittedRequest {
 
   get address(): string {
     return this.#connection.address;
+  }
+
+  get user(): string | undefined {
+    return this.#connection.user ?? undefined;
   }
 
   get isFromPlugin(): boolean {
@@ -64,6 +71,10 @@ export class RequestsUnderWay {
   #series: RequestSeries | null = null;
   #id = 0;
   #names: Names = null;
+  #weight: number | null = null;
+  #requestBytes = 0;
+  /** A Get that memory answers usually needs none. */
+  #details: RequestDetails | null = null;
   #memoryGets = 0;
   /** Who sends the requests; null while authentication is off. */
   user: string | null = null;
@@ -83,10 +94,37 @@ export class RequestsUnderWay {
     this.readMs = this.#observers.clock.monotonicMs();
   }
 
-  begin(id: number, series: RequestSeries, names: Names): void {
+  begin(id: number, series: RequestSeries, names: Names, requestBytes: number): void {
+    this.#weight = this.#observers.admission.sample(series);
+    this.#requestBytes = requestBytes;
+    this.#details = null;
     this.#id = id;
     this.#series = series;
     this.#names = names;
+  }
+
+  /** Whether `cairn top` counts the request that began last. */
+  get isSampled(): boolean {
+    return this.#weight !== null && this.#weight > 0;
+  }
+
+  /** The details of the request that began last. */
+  get details(): RequestDetails {
+    if (this.#details !== null) return this.#details;
+    this.#details = this.#observers.admission.newDetails(this.#weight);
+    this.#details.bytes = this.#requestBytes;
+    return this.#details;
+  }
+
+  /** Returns undefined if the request has been counted already. */
+  detailsOf(id: number): RequestDetails | undefined {
+    return this.#series !== null && id === this.#id ? this.details : this.#waiting.get(id)?.details;
+  }
+
+  /** Adds the size of a response, or of a page, before the request is counted. */
+  sent(id: number, bytes: number): void {
+    const details = this.#observers.admission.isProfiling ? this.detailsOf(id) : undefined;
+    if (details !== undefined) details.bytes += bytes;
   }
 
   /** Whether the request that began last waits for its answer. */
@@ -110,7 +148,8 @@ export class RequestsUnderWay {
   }
 
   /** Memory has answered a Get that was held. */
-  confirmedGet(call: BinaryCall): void {
+  confirmedGet(call: BinaryCall, valueBytes: number): void {
+    call.details.bytes += valueBytes;
     this.#observers.admission.ended(call, OK, this.readMs - call.startedMs);
   }
 
@@ -125,10 +164,13 @@ export class RequestsUnderWay {
   }
 
   /** The request that began last is a Get that memory has answered. It is counted by `written`. */
-  memoryGet(): void {
+  memoryGet(valueBytes: number): void {
     this.#memoryGets++;
     const { admission, clock } = this.#observers;
-    if (admission.isAudited) admission.record(this.#take(-1), OK, clock.monotonicMs() - this.readMs);
+    if (admission.isAudited || this.isSampled) {
+      this.details.bytes += valueBytes;
+      admission.observe(this.#take(-1), OK, clock.monotonicMs() - this.readMs);
+    }
     this.#series = null;
   }
 
@@ -137,7 +179,7 @@ export class RequestsUnderWay {
     return this.#series !== null && id === this.#id ? this.#series : this.#waiting.get(id)?.series;
   }
 
-  /** `code` is `OK` or that of the error. */
+  /** `code` is `OK`, `aborted`, or the code of the error. */
   answered(id: number, code: string, nowMs = this.#observers.clock.monotonicMs()): void {
     const isBeingRead = this.#series !== null && id === this.#id;
     const call = isBeingRead ? this.#take(-1) : this.#waiting.take(id);

@@ -6,12 +6,13 @@ import type { Request, ResponseFields } from '../../../encoding/codec/client-pro
 import type { StoredVersion } from '../../../encoding/codec/versions.js';
 import { answerFields } from '../../../database/commands/command-codec.js';
 import { primaryPartitionOf } from '../../../database/commands/command-table.js';
-import type { Answer, Outcome, Txn } from '../../../database/commands/command.js';
+import type { Answer, Command, Done, Outcome, Txn } from '../../../database/commands/command.js';
 import { hashKey } from '../../../database/commands/key.js';
 import { plainPut } from '../../../database/commands/put.js';
 import { isReadOnly } from '../../../database/commands/txn.js';
 import { keyLengthProblem, valueProblem } from '../../../database/commands/write-limits.js';
 import type { Caller, ReadOptions } from '../../../database/reads/scan.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import type { MemoryShare } from '../../../ports/memory-budget.js';
 import type { Recipient } from '../../../ports/response-memory.js';
 import { isLarge, sendLargeVersion, sendReadOnlyTxn } from '../budgeted-reads.js';
@@ -43,6 +44,8 @@ export interface AnswerSink extends Caller, Recipient {
   answerError(id: number, error: CairnError): void;
   /** Counts a server error among the parts of the coming response. Absent if another node counts the request. */
   reportParts?(id: number, outcomes: readonly unknown[]): void;
+  /** Returns undefined if the request has been counted already. Absent if another node counts the request. */
+  detailsOf?(id: number): RequestDetails | undefined;
   /** Logs an unexpected error and returns the one to answer with. */
   unexpected(error: unknown, id: number): CairnError;
 }
@@ -92,7 +95,7 @@ export class UnaryRequests {
     const value = bytes.subarray(valueStart, valueStart + valueLength);
     const key = hashKey(bytes.subarray(keyStart, keyStart + keyLength), this.checks.partitionCount);
     sink.began('write', key.partition);
-    this.service.write(plainPut(key, value, retry, ttlSeconds), (outcome) => {
+    this.#execute(sink, id, plainPut(key, value, retry, ttlSeconds), (outcome) => {
       sink.ended('write');
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
       else sink.answerPut(id, outcome.revision);
@@ -107,7 +110,7 @@ export class UnaryRequests {
     const { kind } = command;
     const call = returnsValues === true ? 'read' : 'write';
     sink.began(call, kind === 'batch' ? -1 : primaryPartitionOf(command));
-    this.service.write(command, (outcome) => {
+    this.#execute(sink, id, command, (outcome) => {
       sink.ended(call);
       if (outcome instanceof CairnError) sink.answerError(id, outcome);
       else if (kind === 'put' || kind === 'patch') sink.answerPut(id, outcome.revision);
@@ -118,11 +121,15 @@ export class UnaryRequests {
     });
   }
 
+  #execute(sink: AnswerSink, id: number, command: Command, done: Done): void {
+    this.service.write(command, sink.detailsOf?.(id)?.observe(command, done) ?? done);
+  }
+
   #readTxn(sink: AnswerSink, id: number, txn: Txn): void {
     const answered = sendReadOnlyTxn(
       sink,
       txn,
-      (own, done) => this.service.write(own, done),
+      (own, done) => this.#execute(sink, id, own, done),
       (answer, share) => sink.answerWithin(answerFields('txn', answer, id), share),
     );
     trackRead(sink, id, primaryPartitionOf(txn), answered);
@@ -136,6 +143,8 @@ export class UnaryRequests {
       return;
     }
     const key = hashKey(copyBytes(bytes), this.checks.partitionCount);
+    const details = sink.detailsOf?.(id);
+    if (details !== undefined) details.key = key.bytes;
     const isStale = options.consistency === 'stale';
     let stalenessMs = 0;
     const read: ReadOptions = isStale

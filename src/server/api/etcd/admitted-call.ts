@@ -10,10 +10,12 @@ import type { HasHeader } from '../../../encoding/codec/etcd-messages.js';
 import { encodeEtcdView, type Fields } from '../../../encoding/codec/etcd-protocol.js';
 import type { GrpcCall, GrpcClient, GrpcReceiver, SharedBytes } from '../../../ports/grpc.js';
 import type { MemoryBudget } from '../../../ports/memory-budget.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import type { RequestOutcome, RequestSeries } from '../../observability/request-metrics.js';
 import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
 import { asCairnError } from '../problem.js';
 import type { RequestGate } from '../request-gate.js';
+import { noteRequest } from './call-details.js';
 import { grpcFailureOf, type Credential } from './failures.js';
 import type { Method, MethodCaller, MethodHost } from './method.js';
 
@@ -48,19 +50,24 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
 {
   abstract readonly isUnary: boolean;
   readonly series: RequestSeries;
+  readonly details: RequestDetails;
   identity: Identity | null = null;
   onAborted: (() => void) | null = null;
   protected readonly host: Host;
   protected readonly call: GrpcCall;
   protected readonly method: Kind;
   protected names: AuditedCall['names'] | null = null;
+  /** The request of a unary call. Its keys are named only if the call turns out to be slow or sampled. */
+  protected request: object | null = null;
   readonly #connection: EtcdConnection;
   readonly #startedMs: number;
+  #openingMs: number | null = null;
   #isCounted = false;
 
   constructor(connection: EtcdConnection<Host>, call: GrpcCall, method: Kind, series: RequestSeries) {
     this.series = series;
     this.host = connection.host;
+    this.details = this.host.admission.newDetails(this.host.admission.sample(series));
     this.call = call;
     this.method = method;
     this.#connection = connection;
@@ -104,7 +111,7 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   }
 
   get audited(): AuditedCall {
-    return { what: `etcd ${this.series.label}`, names: this.names ?? {}, user: this.identity?.user ?? null };
+    return { what: `etcd ${this.series.label}`, names: this.names ?? {}, user: this.user ?? null };
   }
 
   audit(names: AuditedCall['names']): void {
@@ -184,6 +191,8 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   protected respond(response: Response): boolean {
     const header = this.host.members.header(response.header?.revision ?? 0);
     const message = encodeEtcdView(this.method.response, { ...response, header });
+    this.details.bytes += message.length;
+    if (response.encoded) for (const { length } of response.encoded.chunks) this.details.bytes += length;
     return this.isUnary ? this.call.sendLast(message, response.encoded) : this.call.send(message, response.encoded);
   }
 
@@ -214,7 +223,16 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   protected count(outcome: RequestOutcome): void {
     if (this.#isCounted) return;
     this.#isCounted = true;
-    this.host.admission.ended(this, outcome, this.host.clock.monotonicMs() - this.#startedMs);
+    const { admission, clock } = this.host;
+    const durationMs = this.#openingMs ?? clock.monotonicMs() - this.#startedMs;
+    if (this.request !== null && (this.details.isSampled || durationMs >= admission.slowMs))
+      noteRequest(this.details, this.method, this.request);
+    admission.ended(this, outcome, durationMs);
+  }
+
+  /** From now on, the call waits for other clients. That time does not count toward its duration. */
+  protected beginsWaiting(): void {
+    this.#openingMs = this.host.clock.monotonicMs() - this.#startedMs;
   }
 }
 

@@ -45,6 +45,8 @@ interface Description<In extends MessageName, Out extends MessageName> extends R
   cost?(request: EtcdMessages[In]): number;
   /** The key, range or lease for the audit log. A request on a stream gets a line only if it has such names. */
   audited?(request: EtcdMessages[In]): AuditedCall['names'] | null;
+  /** The keys of a request that may have several, with their prefix `{etcd}`. The compared keys come first. */
+  keys?(request: EtcdMessages[In]): { readonly key: Uint8Array; readonly isWritten: boolean }[];
   /** Replaces the error of a call that is not admitted with a more helpful error. */
   explain?(error: CairnError, host: MethodHost): CairnError;
 }

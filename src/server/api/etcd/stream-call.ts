@@ -19,7 +19,7 @@ export interface StreamHost extends CallHost {
 /** A request above the rate limit waits, because an error would end all watches or leases of its stream. */
 const RATE_LIMIT_PAUSE_MS = 100;
 
-/** A call with any number of messages. It is counted when it opens, so a long stream is not a slow request. */
+/** A call with any number of messages. It is counted when it opens, so a long stream is not a slow request. Lock and Campaign are counted at their end, because only then is their outcome known. */
 export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implements ResponseStream<object> {
   readonly isUnary = false;
   #handler: RequestHandler<object> | null = null;
@@ -55,8 +55,9 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
     try {
       this.#handler = this.method.open(this, host, this);
       host.streams.add(this);
-      this.count(OK);
-      if (!this.isOpen) this.#close();
+      if (this.isWaiter) this.beginsWaiting();
+      else this.count(OK);
+      if (!this.isOpen) this.aborted();
     } catch (error) {
       this.endWithThrown(error);
     }
@@ -92,6 +93,7 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
     if (this.rateRefusal(request) !== null) {
       return sleep(clock, RATE_LIMIT_PAUSE_MS).then(() => this.#pass(request) ?? undefined);
     }
+    if (this.isWaiter) this.request ??= request;
     if (admission.isAudited) this.names = this.method.audited?.(request) ?? null;
     if (this.names !== null) admission.record(this, 'received', 0);
     return this.#handler!.receive(request);
@@ -102,7 +104,7 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
   }
 
   send(response: object): void {
-    if (this.respond(response)) return;
+    if (this.respond(response)) return this.count(OK);
     this.end(new CairnError('unavailable', 'too many responses are queued for slow clients; open the stream again'));
   }
 
@@ -111,8 +113,8 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
   }
 
   reportFailure(error: unknown): void {
-    // Until the stream has a handler, an error is counted as the outcome of the call.
-    if (this.#handler !== null && this.isOpen) countPartialFailure(this.series, [error]);
+    // Until the call is counted, an error is its outcome.
+    if (this.#handler !== null && this.isOpen && !this.isWaiter) countPartialFailure(this.series, [error]);
   }
 
   override end(error: CairnError | null): void {
@@ -132,7 +134,7 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
   }
 
   override aborted(): void {
-    if (this.#handler === null) super.aborted();
+    if (this.#handler === null || this.isWaiter) super.aborted();
     this.#close();
   }
 

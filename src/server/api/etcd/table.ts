@@ -4,7 +4,7 @@
 import { CairnError } from '../../../base/errors.js';
 import { LOGIN_GRACE_MS } from '../../../database/access/auth-config.js';
 import { writeWithinBudget } from '../../../database/etcd/write-responses.js';
-import { compactNames, keyNames, leaseNames, spanNames, txnCost, txnNames } from '../operations/etcd-write.js';
+import { compactNames, keyNames, leaseNames, spanNames, txnCost, txnKeys, txnNames } from '../operations/etcd-write.js';
 import { CONCURRENCY_METHODS } from './concurrency.js';
 import { AUTH_METHODS } from './auth/auth-methods.js';
 import { checkHealth, watchHealth } from './health.js';
@@ -54,6 +54,7 @@ export const METHODS: Readonly<Record<string, Method>> = {
     response: 'TxnResponse',
     cost: txnCost,
     audited: txnNames,
+    keys: txnKeys,
     call: (request, { etcd, memory }, caller) =>
       writeWithinBudget('TxnResponse', memory, caller, (bytes) => etcd.kv(caller.identity).txn(request, bytes)),
   }),

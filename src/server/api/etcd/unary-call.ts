@@ -7,6 +7,7 @@ import type { OpenRequests } from '../open-requests.js';
 import { throwIf } from '../problem.js';
 import { interrupted } from '../request-gate.js';
 import { AdmittedCall, type CallHost } from './admitted-call.js';
+import { observedWrite } from './call-details.js';
 import type { UnaryMethod } from './method.js';
 
 /** The memory of a running call beside its request. It bounds the calls that still run after they were cancelled. */
@@ -75,10 +76,13 @@ export class EtcdUnaryCall extends AdmittedCall<UnaryMethod, UnaryHost> {
       if (!this.isOpen) return this.aborted();
       host.executing.add(this);
       this.identity = host.admission.current(this.identity);
-      const request = decodeEtcd(method.request, message);
+      const request = (this.request = decodeEtcd(method.request, message));
+      this.details.bytes += message.length;
       if (host.admission.isAudited) this.names = method.audited?.(request) ?? null;
       throwIf(this.refusal() ?? this.rateRefusal(request));
-      const response: object = await method.call(request, host, this);
+      const response: object = await (method.traffic === 'write'
+        ? observedWrite(this.details, method, request, method.call(request, host, this))
+        : method.call(request, host, this));
       if (!this.isOpen) this.aborted();
       if (this.respond(response)) this.count(OK);
       else this.end(responseDropped(method));

@@ -23,6 +23,7 @@ import type { Command, Done } from '../../../database/commands/command.js';
 import { ofUnknownClient } from '../../../streams/mirror/forwarding.js';
 import type { Service } from '../../../database/service/service.js';
 import type { MemoryShare } from '../../../ports/memory-budget.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import type { AuditedCall } from '../admission.js';
 import type { Body, FieldsOf } from '../binary/requests.js';
 import { UnaryRequests, type AnswerSink, type CallKind } from '../binary/unary-requests.js';
@@ -208,6 +209,10 @@ class MirrorSink implements AnswerSink {
 
   reportParts(_: number, outcomes: readonly unknown[]): void {
     this.#session.reportParts?.(this.#id, outcomes);
+  }
+
+  detailsOf(): RequestDetails | undefined {
+    return this.#session.detailsOf(this.#id);
   }
 
   unexpected(error: unknown): CairnError {

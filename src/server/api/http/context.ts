@@ -13,6 +13,7 @@ import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
 import { OpenRequests, type ListedRequest } from '../open-requests.js';
 import { RequestGate, type GatedPort } from '../request-gate.js';
+import { TrustedProxies } from '../trusted-proxies.js';
 import { WriterPool } from '../writer-pool.js';
 import { BrowserGuard, type BrowserGuardOptions } from './browser-guard.js';
 import { PipeliningDetector } from './pipelining-detector.js';
@@ -42,6 +43,7 @@ export type RequestStage = 'waiting' | 'executing' | 'streaming' | 'detached';
 /** An `Exchange`, as its context sees it. */
 interface OpenExchange extends ListedRequest {
   readonly stage: RequestStage;
+  readAddress(): void;
   useCurrentNode(): void;
   endStream(reason: CairnError): void;
   abandon(): void;
@@ -65,6 +67,8 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
   readonly clockSteps?: () => ClockSteps;
   /** Whether the node rejects writes until its disk has caught up. Default: never. */
   readonly hasStalledWrites?: () => boolean;
+  /** The addresses and networks whose X-Forwarded-For is believed. Default: none. */
+  readonly trustedProxies?: readonly string[];
   readonly metrics: Metrics;
   readonly clock: Clock;
   readonly random: Pick<Random, 'uint32'>;
@@ -72,6 +76,7 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
 }
 
 const SCRATCH_BYTES = 64 << 10;
+const MAX_ADDRESS_DELAY_MS = 1000;
 const noRevision = (): number => 0;
 
 /**
@@ -100,6 +105,7 @@ export class HttpContext implements GatedPort {
   readonly requestIds: RequestIds;
   readonly limits: HttpLimits;
   readonly guard: BrowserGuard;
+  readonly proxies: TrustedProxies;
   readonly memory: MemoryBudget;
   readonly turnLimit: TurnLimit;
   readonly key = new KeyDecoder();
@@ -115,6 +121,7 @@ export class HttpContext implements GatedPort {
   /** The streams that may wait for their clients beyond the server's timeout. */
   readonly slowStreams = new Set<object>();
   #inFlight = 0;
+  #willReadAddresses = false;
   #idleCallbacks: (() => void)[] = [];
   readonly #jsonHeads: string[] = [];
   #service!: Service;
@@ -140,6 +147,7 @@ export class HttpContext implements GatedPort {
     this.memory = options.memory ?? new MemoryBudget(DEFAULT_MEMORY_BUDGET_BYTES, options.clock);
     this.turnLimit = new TurnLimit(options.clock);
     this.guard = new BrowserGuard(options);
+    this.proxies = new TrustedProxies(options.trustedProxies ?? []);
     this.gate = options.gate ?? new RequestGate(options.clock);
     this.gate.add(this);
     this.switchTo(options);
@@ -193,6 +201,19 @@ export class HttpContext implements GatedPort {
   dataHeaders(partition: number): string {
     const node = `\r\nX-Cairn-Node: ${this.nodeId}`;
     return partition === -1 ? node : `${node}\r\nX-Cairn-Partition: ${partition}`;
+  }
+
+  /**
+   * A slow request needs its client's address, which is gone once the client has left. Reading the address for each
+   * request would cost 3 % of a get, so a timer reads the addresses of the requests that are open.
+   */
+  readAddressesSoon(): void {
+    if (this.#willReadAddresses || this.admission.slowMs === Infinity) return;
+    this.#willReadAddresses = true;
+    this.clock.setTimer(Math.min(MAX_ADDRESS_DELAY_MS, this.admission.slowMs / 2), () => {
+      this.#willReadAddresses = false;
+      for (const exchange of this.exchanges.all) exchange.readAddress();
+    });
   }
 
   /** Counts a request that is answered later. `end` must follow. */

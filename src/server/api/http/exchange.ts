@@ -10,12 +10,14 @@ import type { Revision } from '../../../base/times.js';
 import type { Command, Done } from '../../../database/commands/command.js';
 import type { needsWrite } from '../../../database/commands/command-spec.js';
 import { hashKey, type Key } from '../../../database/commands/key.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import type { RequestSeries } from '../../observability/request-metrics.js';
 import type { BodyHandler, HttpResponse } from '../../../ports/http.js';
 import type { MemoryShare } from '../../../ports/memory-budget.js';
 import type { Service } from '../../../database/service/service.js';
 import { withRetry } from '../../../database/writes/idempotency/idempotency-keys.js';
 import type { AuditedCall, Right } from '../admission.js';
+import { ipAddressText } from '../client-address.js';
 import { countPartialFailure } from '../partial-failures.js';
 import { throwIf } from '../problem.js';
 import { interrupted } from '../request-gate.js';
@@ -38,7 +40,8 @@ export class Exchange implements AnswerTarget {
   readonly isAboutAccess: boolean;
   service: Service;
   readonly allowance: Allowance | null;
-  readonly address: string;
+  address: string;
+  readonly details: RequestDetails;
   readonly audited: AuditedCall | null;
   readonly series: RequestSeries;
   readonly startedMs: number;
@@ -77,6 +80,7 @@ export class Exchange implements AnswerTarget {
     this.service = target.service;
     this.allowance = target.allowance;
     this.address = target.address;
+    this.details = target.details;
     this.audited = target.audited;
     this.series = target.series;
     this.startedMs = target.startedMs;
@@ -90,12 +94,21 @@ export class Exchange implements AnswerTarget {
     this.wantsValue = target.context.headers.wantsValue;
     this.context.begin();
     this.context.exchanges.add(this);
+    this.context.readAddressesSoon();
     if (target.isArriving && this.bodyState === 'complete') this.context.pipelining.pending(this.response);
     this.response.onAborted(() => this.#abort());
   }
 
   get requestId(): string {
     return this.context.requestIds.textOf(this.id);
+  }
+
+  get user(): string | undefined {
+    return this.identity?.user;
+  }
+
+  readAddress(): void {
+    if (this.address === '' && this.#isOpen) this.address = ipAddressText(this.response.getRemoteAddress());
   }
 
   /** False once the request is answered or the client has gone. Do not use the response then. */
@@ -123,7 +136,8 @@ export class Exchange implements AnswerTarget {
 
   /** Executes a command. With an Idempotency-Key it takes effect once. */
   write(command: Command, done: Done): void {
-    this.service.write(withRetry(command, this.idempotencyKey, '', this.identity?.user), done);
+    const sent = withRetry(command, this.idempotencyKey, '', this.identity?.user);
+    this.service.write(sent, this.details.observe(command, done));
   }
 
   /** Sends the answer unless the client has gone. `body` is read before this returns. */
@@ -176,6 +190,7 @@ export class Exchange implements AnswerTarget {
   /** Records the request in metrics and logs now, because its streamed response may last for days. */
   streamBegins(status: number): void {
     this.#isCounted = true;
+    this.#readAddressIfSlow();
     requestEnded(this, status);
     // Such a stream has no end that a half-closed client could wait for.
     this.response.onHalfClosed?.(() => this.endStream(HALF_CLOSED));
@@ -184,6 +199,7 @@ export class Exchange implements AnswerTarget {
   /** Ends the exchange of a streamed answer. The caller ends the response itself. */
   streamed(status: number): void {
     if (!this.#isOpen) return;
+    this.#readAddressIfSlow();
     this.#finish();
     if (!this.#isCounted) requestEnded(this, status);
   }
@@ -208,6 +224,7 @@ export class Exchange implements AnswerTarget {
 
   /** A response that can't be sent at once is counted as in flight before the exchange ends, so a drain waits. */
   #send(write: () => void): void {
+    this.#readAddressIfSlow();
     this.#isOpen = false;
     try {
       // A response that closes the connection is written later, in a cork of its own.
@@ -216,6 +233,12 @@ export class Exchange implements AnswerTarget {
     } finally {
       this.#finish();
     }
+  }
+
+  /** After a blocked event loop, the response may come before the timer of `readAddressesSoon`. */
+  #readAddressIfSlow(): void {
+    const { clock, admission } = this.context;
+    if (clock.monotonicMs() - this.startedMs >= admission.slowMs / 2) this.readAddress();
   }
 
   #finish(): void {

@@ -7,6 +7,7 @@ import { FOREIGN_USER_NAME } from '../../../database/access/auth-config.js';
 import type { Identity } from '../../../database/access/identity.js';
 import type { Allowance } from '../../../database/access/rate-limits.js';
 import type { Service } from '../../../database/service/service.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import { UNKNOWN_KIND, type RequestKind, type RequestSeries } from '../../observability/request-metrics.js';
 import type { HttpRequest, HttpResponse, HttpRoute, RouteHandler } from '../../../ports/http.js';
 import { FOR_KEYS, MAX_AUDITED_ID_LENGTH, type Demand, type AuditedCall, type Right } from '../admission.js';
@@ -175,7 +176,7 @@ export class Routes<Calls extends DataCalls> {
       response.close();
       return null;
     }
-    const { headers, admission, guard } = context;
+    const { headers, admission, guard, proxies } = context;
     const framingProblem = kind === 'other' ? headers.read(request) : headers.readFew(request);
     const target = new HandledRequest(context, response, checks);
     target.headOnly = kind === 'head';
@@ -194,7 +195,8 @@ export class Routes<Calls extends DataCalls> {
       }
     }
     const { identity } = target;
-    if (checks.isAboutAccess || admission.needsAddress(identity))
+    if (!proxies.isEmpty) target.address = proxies.clientOf(ipAddressText(response.getRemoteAddress()), request);
+    else if (checks.isAboutAccess || admission.needsAddress(identity) || target.details.isSampled)
       target.address = ipAddressText(response.getRemoteAddress());
     if (refusal === null && !checks.isUnlimited) {
       const { address } = target;
@@ -280,6 +282,7 @@ class HandledRequest implements AnswerTarget {
   readonly series: RequestSeries;
   readonly startedMs: number;
   readonly id: RequestId;
+  readonly details: RequestDetails;
   readonly isArriving = true;
   identity: Identity | null = null;
   service: Service;
@@ -302,6 +305,11 @@ class HandledRequest implements AnswerTarget {
     this.startedMs = context.clock.monotonicMs();
     this.id = context.requestIds.idOf(context.headers.requestId);
     this.service = context.serviceFor(null);
+    this.details = context.admission.newDetails(context.admission.sample(route.series));
+  }
+
+  get user(): string | undefined {
+    return this.identity?.user;
   }
 
   get requestId(): string {

@@ -17,7 +17,7 @@ import type { Splits } from '../../../database/splits/splits.js';
 import { encryptionProgress, reportsEncryption, usesEncryption } from './encryption-progress.js';
 
 /** A healthy node answers at once, and one that hangs must not delay the answer. */
-const ANSWER_MS = 1000;
+export const ANSWER_MS = 1000;
 
 export const STATUS: Rpc<null, ClusterStatus> = {
   number: peerWire.Rpc.STATUS,
@@ -140,24 +140,26 @@ export async function withEncryptionOfAll(
 /** Asks all other nodes that `status` names. `own` is the answer of this node. */
 export async function askAllNodes<Answer extends { readonly nodeId: string }>(
   status: ClusterStatus,
-  own: Answer,
+  own: Answer | Promise<Answer>,
   ask: (nodeId: string, timeoutMs: number) => Promise<Answer>,
+  timeoutMs = ANSWER_MS,
 ): Promise<NodeAnswers<Answer>> {
   const others = status.nodes.filter(({ id }) => id !== status.nodeId);
-  const outcomes = await Promise.allSettled(others.map(({ id }) => ask(id, ANSWER_MS)));
+  const [first, outcomes] = await Promise.all([own, Promise.allSettled(others.map(({ id }) => ask(id, timeoutMs)))]);
   return {
-    items: [own, ...outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []))],
+    items: [first, ...outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []))],
     unreachable: outcomes.flatMap((outcome, i) =>
-      outcome.status === 'rejected' ? [{ id: others[i]!.id, reason: reasonOf(outcome.reason as Error) }] : [],
+      outcome.status === 'rejected'
+        ? [{ id: others[i]!.id, reason: reasonOf(outcome.reason as Error, timeoutMs) }]
+        : [],
     ),
   };
 }
 
-function reasonOf(error: Error): string {
+function reasonOf(error: Error, timeoutMs: number): string {
   const code = error instanceof CairnError ? error.code : null;
   // The message of a lost request is written for writes, whose outcome would be unknown.
-  if (code === 'deadline_exceeded') return `no answer within ${ANSWER_MS} ms`;
-  if (code === 'not_implemented')
-    return 'the node runs an earlier release, which shows its status only on its own management port';
+  if (code === 'deadline_exceeded') return `no answer within ${timeoutMs} ms`;
+  if (code === 'not_implemented') return 'the node runs an earlier release, which does not report this to other nodes';
   return error.message;
 }

@@ -5,7 +5,8 @@ import type { Allowance } from '../../../database/access/rate-limits.js';
 import { CairnError } from '../../../base/errors.js';
 import type { Request } from '../../../encoding/codec/client-protocol.js';
 import type { Command } from '../../../database/commands/command.js';
-import { MAX_USER_KEY_BYTES } from '../../../storage/lsm/row-key.js';
+import { clippedKey } from '../../observability/audited-writes.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Random } from '../../../ports/random.js';
@@ -69,7 +70,9 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   /** Adds a range or a watch. Returns false if it has refused it. */
   addStream(stream: ServerPageStream): boolean;
   continueStream(id: number, credits: number): void;
-  endStream(id: number): void;
+  /** `isLate`: the client's deadline has passed. */
+  endStream(id: number, isLate: boolean): void;
+  detailsOf(id: number): RequestDetails | undefined;
   /** This request, which waits for its answer, is neither counted, timed nor audited. */
   leaveUnrecorded(id: number): void;
   /** The client is a mirror, which may take minutes to read what it is sent. */
@@ -93,15 +96,6 @@ export const NO_NAMES = (): AuditedCall['names'] => ({});
 
 export function rangeNames({ startKey, endKey }: Pick<FieldsOf<'range'>, 'startKey' | 'endKey'>): AuditedCall['names'] {
   return { startKey: clippedKey(startKey), ...(endKey && { endKey: clippedKey(endKey) }) };
-}
-
-/**
- * Cuts what is too long for a key: such a request is refused, and its line must not fill the audit
- * log.
- */
-export function clippedKey(key: Uint8Array | null | undefined): string {
-  if (!key) return '';
-  return Buffer.from(key.buffer, key.byteOffset, Math.min(key.length, MAX_USER_KEY_BYTES)).toString('utf8');
 }
 
 /** A write. It is decoded into a command, which goes to the leader of its partition. */

@@ -13,9 +13,10 @@ import type {
   TxnRequest,
 } from '../../../encoding/codec/etcd-messages.js';
 import { decodeEtcd } from '../../../encoding/codec/etcd-protocol.js';
+import { clippedKey } from '../../observability/audited-writes.js';
 import type { AuditedCall } from '../admission.js';
 import { NO_BYTES, type FieldsOf } from '../binary/requests.js';
-import { commandRequest, clippedKey, rangeNames } from './binary-request.js';
+import { commandRequest, rangeNames } from './binary-request.js';
 import type { Operation } from './operation.js';
 
 type Names = AuditedCall['names'];
@@ -74,6 +75,12 @@ export function txnNames(txn: TxnRequest): Names {
   const writes = accesses.filter(({ kind }) => kind !== 'read');
   const first = writes[0] ?? accesses[0];
   return { ...(first && spanNames(first)), writes: String(writes.length) };
+}
+
+export function txnKeys(txn: TxnRequest): { readonly key: Uint8Array; readonly isWritten: boolean }[] {
+  return accessesOf(txn).flatMap((access) =>
+    isOneKey(access) ? { key: userKeyOf(access.key), isWritten: access.kind !== 'read' } : [],
+  );
 }
 
 export function leaseNames({ ID }: LeaseRequest): Names {

@@ -22,7 +22,8 @@ export function answerFilteredCount(target: AnswerTarget, query: Query, { scan, 
   answerLater(target, async (exchange) => {
     let stalenessMs = 0;
     const onStaleness = (ms: number): number => (stalenessMs = ms);
-    const json = await exchange.service.query(request, { caller: exchange, onStaleness, ...consistencyOf(query) });
+    const options = { caller: exchange, onStaleness, progress: exchange.details, ...consistencyOf(query) };
+    const json = await exchange.service.query(request, options);
     const { groups, revision, warnings } = JSON.parse(Buffer.from(json).toString()) as GroupsJson;
     const headers = `application/json${exchange.context.dataHeaders(-1)}${stalenessHeader(isStale, stalenessMs)}`;
     exchange.answer(200, headers, JSON.stringify({ count: groups[0]?.count ?? 0, revision, warnings }));

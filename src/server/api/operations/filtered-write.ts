@@ -40,6 +40,7 @@ import {
 } from './openapi-parts.js';
 import type { Operation } from './operation.js';
 import { SELECTION } from './query-schemas.js';
+import { observedCalls } from '../observed-calls.js';
 import { auditedPrefix, QUERY_PROBLEMS } from './query.js';
 
 const DELETE_MEMBERS = {
@@ -159,8 +160,11 @@ function filteredWrite<Kind extends ChangeKind>(kind: Kind, body: Schema): Opera
         const request = parseFilteredWrite(kind, json ?? new Uint8Array(0), session.host.dataOrigin());
         const selected = selectedKeysOf(keys ?? [], request);
         const call = selected.length > 0 ? sessionCallOf(slot ?? {}) : null;
+        const details = session.detailsOf(id);
+        if (details !== undefined) details.prefix = request.query.prefix;
         const stream = new SinglePageStream(id, session, async (caller) => {
-          const { service, host, identity, allowance } = session;
+          const { host, identity, allowance } = session;
+          const service = observedCalls(session.service, details);
           checkRights(identity, request);
           const context = { service, clock: host.clock, limits: host.limits, caller, allowance };
           const step = new FilteredWriteStep(context, request, call);
@@ -189,10 +193,12 @@ function selectedKeysOf(keys: NonNullable<FieldsOf<'patchMany'>['keys']>, reques
 }
 
 async function answer(exchange: Exchange, kind: ChangeKind, json: Uint8Array): Promise<void> {
-  const { context, service, identity, allowance, audited } = exchange;
+  const { context, identity, allowance, audited, details } = exchange;
   if (audited !== null) Object.assign(audited.names, auditedPrefix({ json }));
   const request = parseFilteredWrite(kind, json, context.dataOrigin());
   checkRights(identity, request);
+  details.prefix = request.query.prefix;
+  const service = observedCalls(exchange.service, details);
   const { clock, limits, random } = context;
   const step = new FilteredWriteStep({ service, clock, limits, caller: exchange, allowance }, request);
   const result = await step.run();

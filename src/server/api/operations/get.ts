@@ -162,6 +162,7 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
     const { key, headers, memory } = target.context;
     const path = request.getUrl();
     key.decode(path, KEY_OFFSET);
+    target.details.key = key.text();
     let consistency = LINEARIZABLE;
     let isRaw = false;
     let at = 0;

@@ -75,6 +75,7 @@ export const MULTI_GET: Operation<'multiGet'> = {
       for (const key of keys) throwIf(keyLengthProblem(key.length));
       const { maxBatchKeys, maxFrameBytes } = session.host.limits;
       if (keys.length > maxBatchKeys) throw tooManyKeys(keys.length, maxBatchKeys);
+      session.detailsOf(id)?.noteKeys(keys, (key) => key);
       const answered = withResponseMemory(session, maxFrameBytes, (memory) =>
         sendMany(session, id, keys, options, memory),
       );
@@ -90,6 +91,7 @@ function handleBatchGet(target: AnswerTarget, _request: HttpRequest, query: Quer
     const { context } = exchange;
     const requested = readKeyList(context, body);
     exchange.allowance?.charge(requested.length);
+    exchange.details.noteKeys(requested, ({ key }) => key);
     const attempt = (memory: ResponseMemory): Promise<void> => read(exchange, requested, at, consistency, memory);
     exchange.failOn(withResponseMemory(exchange, context.limits.maxBodyBytes, attempt));
   });

@@ -105,6 +105,7 @@ function handlePatch(target: AnswerTarget, request: HttpRequest, query: Query): 
     key.decode(request.getUrl(), KEY_OFFSET);
     const early = key.hashed(partitionCount);
     exchange.partition = early.partition;
+    exchange.details.key = early.bytes;
     const format = formatOf(headers.contentType);
     const condition = writeCondition(target);
     const expiry = expiryParameter(query);

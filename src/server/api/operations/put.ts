@@ -97,6 +97,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest): void {
     key.decode(request.getUrl(), KEY_OFFSET);
     const early = key.hashed(partitionCount);
     exchange.partition = early.partition;
+    exchange.details.key = early.bytes;
     const { contentType } = headers;
     const isJson = isJsonContentType(contentType);
     if (!isJson) checkRawContentType(contentType);

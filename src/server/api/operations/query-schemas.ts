@@ -127,7 +127,7 @@ export const INDEX = object({
   partitions: integer,
 });
 
-const plan = object(
+export const PLAN = object(
   {
     index: {
       type: ['string', 'null'],
@@ -150,13 +150,18 @@ const warnings: Schema = {
 
 export const EXPLANATION: Schema = {
   ...object(
-    { plan, rejected: array(object({ index: string, reason: string })), suggestedIndex: INDEX_DEFINITION, warnings },
+    {
+      plan: PLAN,
+      rejected: array(object({ index: string, reason: string })),
+      suggestedIndex: INDEX_DEFINITION,
+      warnings,
+    },
     ['plan', 'rejected'],
   ),
   description: 'the query plan, returned if `explain` is true',
 };
 
-export const QUERY_PAGE = object({ items: array(item), revision, cursor: string, plan, warnings }, [
+export const QUERY_PAGE = object({ items: array(item), revision, cursor: string, plan: PLAN, warnings }, [
   'items',
   'revision',
   'plan',
@@ -168,4 +173,4 @@ const group = object({
   values: { type: 'object', additionalProperties: { type: ['number', 'string', 'null'] } },
 });
 
-export const GROUPS = object({ groups: array(group), revision, plan, warnings }, ['groups', 'revision', 'plan']);
+export const GROUPS = object({ groups: array(group), revision, plan: PLAN, warnings }, ['groups', 'revision', 'plan']);

@@ -9,7 +9,7 @@ import { SinglePageStream } from '../binary/single-page-stream.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { consistencyOf, LINEARIZABLE, stalenessHeader, type Consistency } from '../http/request/query.js';
-import { clippedKey } from './binary-request.js';
+import { clippedKey } from '../../observability/audited-writes.js';
 import type { DataCalls } from './data-calls.js';
 import {
   CONSISTENCY,
@@ -79,11 +79,13 @@ export const QUERY: Operation<'query'> = {
     handle(session, { id }, fields) {
       const request = parseMessage(fields);
       const { at: _, ...consistency } = readOptionsOf(fields);
+      const progress = session.detailsOf(id);
+      if (progress !== undefined) progress.prefix = request.prefix;
       const stream = new SinglePageStream(id, session, (caller) =>
         withQueryMemory(session, caller, request, async (memory) => {
           let stalenessMs = 0;
           const onStaleness = (ms: number): number => (stalenessMs = stalenessField(ms));
-          const json = await session.service.query(request, { caller, onStaleness, memory, ...consistency });
+          const json = await session.service.query(request, { caller, onStaleness, memory, progress, ...consistency });
           memory.growTo(json.length);
           if (caller.isOpen) session.answerWithin({ id, query: { json, stalenessMs } }, memory.share);
           return null;
@@ -131,10 +133,18 @@ function readRoute(parse: Parse): Pick<Route<DataCalls>, 'method' | 'right' | 'i
 
 function answer(exchange: Exchange, request: AnyRequest, consistency: Consistency): Promise<void> {
   if (exchange.audited !== null) exchange.audited.names['prefix'] = request.prefix;
+  const progress = exchange.details;
+  progress.prefix = request.prefix;
   let stalenessMs = 0;
   const onStaleness = (ms: number): number => (stalenessMs = ms);
   return withQueryMemory(exchange, exchange, request, async (memory) => {
-    const json = await exchange.service.query(request, { caller: exchange, onStaleness, memory, ...consistency });
+    const json = await exchange.service.query(request, {
+      caller: exchange,
+      onStaleness,
+      memory,
+      progress,
+      ...consistency,
+    });
     memory.growTo(json.length);
     const staleness = stalenessHeader(consistency !== LINEARIZABLE, stalenessMs);
     exchange.answer(200, `application/json${exchange.context.dataHeaders(-1)}${staleness}`, json);
@@ -145,7 +155,7 @@ function answer(exchange: Exchange, request: AnyRequest, consistency: Consistenc
  * A query without room returns its permit, so a whole burst soon waits for memory, behind queries that may each run for
  * long. The wait therefore follows the query's timeout (rule busy-nodes-queue).
  */
-function withQueryMemory<T>(
+export function withQueryMemory<T>(
   recipient: Recipient,
   caller: Caller,
   { timeoutMs }: AnyRequest,

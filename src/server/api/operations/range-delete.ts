@@ -12,6 +12,7 @@ import { receiveJson } from '../http/request/body.js';
 import { readMembers, type JsonMembers } from '../http/request/json-members.js';
 import { boundaryBytes } from '../http/request/range-query.js';
 import { throwIf } from '../problem.js';
+import { observedCalls } from '../observed-calls.js';
 import { commandRequest, rangeNames } from './binary-request.js';
 import {
   boolean,
@@ -128,7 +129,9 @@ export const DELETE_UNCHANGED: Operation<'deleteUnchanged'> = {
 };
 
 async function run(exchange: Exchange, { deletion, parameters }: DeletionRequest): Promise<void> {
-  const { context, service, identity } = exchange;
+  const { context, identity, details } = exchange;
+  const service = observedCalls(exchange.service, details);
+  details.noteRange(deletion);
   // The range is in the body, which the audit log does not read.
   if (exchange.audited !== null) {
     Object.assign(exchange.audited.names, rangeNames(deletion), deletion.isDry ? { dryRun: 'true' } : {});

@@ -1,5 +1,6 @@
 import { CairnError } from '../../../base/errors.js';
 import { GroupedKeys } from '../../../base/key-groups.js';
+import { NO_BYTES } from '../binary/requests.js';
 import type { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { writeItemLines } from '../../../encoding/codec/items/item-line.js';
 import { groupObject } from '../../../encoding/codec/items/list-item.js';
@@ -149,6 +150,7 @@ export const RANGE: Operation<'range'> = {
     audited: rangeNames,
     isForwarded: false,
     handle(session, { id }, fields) {
+      session.detailsOf(id)?.noteRange({ startKey: fields.startKey ?? NO_BYTES, endKey: fields.endKey ?? null });
       const stream = new RangeStream(id, fields, session, session.host.limits);
       if (session.addStream(stream)) stream.start(session.service, fields);
     },
@@ -160,12 +162,13 @@ export const RANGE_MORE = connectionOperation<'rangeMore'>(RANGE, (session, _, {
   session.continueStream(rangeId ?? 0, credits ?? 0),
 );
 
-export const RANGE_STOP = connectionOperation<'rangeStop'>(RANGE, (session, _, { rangeId }) =>
-  session.endStream(rangeId ?? 0),
+export const RANGE_STOP = connectionOperation<'rangeStop'>(RANGE, (session, _, { rangeId, isLate }) =>
+  session.endStream(rangeId ?? 0, isLate === true),
 );
 
 function handleRange(target: AnswerTarget, request: HttpRequest, query: Query): void {
   const range = readRangeQuery(query, target.context);
+  target.details.noteRange(range.scan);
   if (query.has('filter')) return answerFilteredCount(target, query, range);
   const isStream = !target.headOnly && (range.isDownload || acceptsNdjson(request.getHeader('accept')));
   const answer = range.scan.countOnly ? answerCount : isStream ? streamRange : answerPage;

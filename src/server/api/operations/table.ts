@@ -25,6 +25,7 @@ import { VERIFY } from './management/verify.js';
 import { COMPACT } from './management/compact.js';
 import { CONSOLE } from './management/console.js';
 import { DESCRIPTION } from './management/description.js';
+import { DIAGNOSIS } from './management/diagnosis.js';
 import { ETCD_LEASE_LISTS } from './management/etcd-leases.js';
 import { ETCD_KEYSPACE } from './management/etcd.js';
 import { FEEDS } from './management/feeds.js';
@@ -34,6 +35,7 @@ import { RECENT_HISTORY } from './management/history.js';
 import { MIRROR_ROLE } from './management/mirror-role.js';
 import { ROLES } from './management/roles.js';
 import { SETTINGS } from './management/settings.js';
+import { SIZES } from './management/sizes.js';
 import { SPLIT } from './management/split.js';
 import { TOKENS } from './management/tokens.js';
 import { USERS } from './management/users.js';
@@ -103,6 +105,8 @@ const OPERATIONS = {
   compact: COMPACT,
   verify: VERIFY,
   history: RECENT_HISTORY,
+  diagnosis: DIAGNOSIS,
+  sizes: SIZES,
   historyWindow: HISTORY_WINDOW,
   description: DESCRIPTION,
 } satisfies { readonly [B in Body]: Operation<B> } & Readonly<Record<string, HttpOperation>>;

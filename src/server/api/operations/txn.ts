@@ -136,6 +136,7 @@ export const TXN: Operation<'txn'> = {
           object(
             {
               succeeded: boolean,
+              failedCompare: { ...integer, description: 'the position in `compare` of a false comparison, from 0' },
               revision,
               results: array({ oneOf: [txnResult, { type: 'null' }] }),
               hint: { ...string, description: 'a warning that a merge patch has a name such as "$set"' },
@@ -210,7 +211,7 @@ function answer(exchange: Exchange, outcome: Outcome, hint: string | null): void
     exchange.fail(outcome);
     return;
   }
-  const { revision, succeeded, results } = outcome;
+  const { revision, succeeded, results, failedCompare } = outcome;
   const { context, partition } = exchange;
   const { writer } = context;
   writer.reset();
@@ -220,8 +221,9 @@ function answer(exchange: Exchange, outcome: Outcome, hint: string | null): void
     // Only a batch has errors among its results.
     writeResult(writer, result as Answer);
   }
-  if (hint === null) writer.ascii(']}');
-  else writer.utf8(`],"hint":${JSON.stringify(hint)}}`);
+  writer.ascii(failedCompare === undefined ? ']' : `],"failedCompare":${failedCompare}`);
+  if (hint === null) writer.ascii('}');
+  else writer.utf8(`,"hint":${JSON.stringify(hint)}}`);
   exchange.answerValues(`${context.jsonHead(partition)}${revision}"`, writer.view());
 }
 

@@ -29,6 +29,7 @@ export const VERSIONS: Operation<'versions'> = {
       const { service } = sink.requests;
       throwIf(keyLengthProblem(given?.length ?? 0));
       const key = hashKey(copyBytes(given!), service.partitionCount);
+      sink.detailsOf?.(id)?.noteKey(key.bytes);
       const answered = withResponseMemory(sink, 0, async (memory) => {
         const { versions, ...page } = await service.versions(key, {
           before: before ?? 0,

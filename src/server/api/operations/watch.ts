@@ -94,6 +94,8 @@ export const WATCH: Operation<'watch'> = {
     audited: ({ ranges }) => (ranges?.length === 1 ? rangeNames(ranges[0]!) : {}),
     isForwarded: false,
     handle(session, { id }, fields) {
+      const [first] = fields.ranges ?? [];
+      if (first?.startKey) session.detailsOf(id)?.noteRange({ startKey: first.startKey, endKey: first.endKey ?? null });
       const stream = new WatchStream(id, fields, session);
       if (session.addStream(stream)) stream.start(session.service, fields);
     },
@@ -117,6 +119,7 @@ function progressBytes(revision: number): Uint8Array {
 
 function handleWatch(target: AnswerTarget, request: HttpRequest, query: Query): void {
   const options = readWatchQuery(query, request.getQuery(), request.getHeader('last-event-id'), target.context);
+  if (options.ranges.length > 0) target.details.noteRange(options.ranges[0]!);
   answerLater(target, async (exchange) => {
     if (target.headOnly) return exchange.answer(200, EVENT_STREAM, '');
     const watch = await exchange.service.openWatch(options);

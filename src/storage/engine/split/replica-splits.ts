@@ -14,7 +14,7 @@ export class ReplicaSplits {
   readonly #flush: () => Promise<void>;
   /** Resolves when the latest copy for a split uses no file any more. */
   #copying: Promise<unknown> = Promise.resolve();
-  #sampling: Promise<void> | null = null;
+  readonly #samplings = new Set<Promise<void>>();
 
   constructor(context: ChildTablesContext, flush: () => Promise<void>) {
     this.#context = context;
@@ -27,7 +27,7 @@ export class ReplicaSplits {
     return replicaBytes(this.#versions.current, replicaId, makeRowKey(spaceOf(replicaId, namespace), key));
   }
 
-  /** Visits one version for each `strideBytes` of the replica's tables. Only one call may run at a time. */
+  /** Visits one version for each `strideBytes` of the replica's tables. */
   async sampleVersions(
     replicaId: number,
     strideBytes: number,
@@ -42,8 +42,8 @@ export class ReplicaSplits {
       }
     };
     const done = visitAll().finally(() => this.#versions.unpin(view));
-    this.#sampling = done.catch(() => {});
-    await done;
+    this.#samplings.add(done);
+    await done.finally(() => this.#samplings.delete(done));
   }
 
   /**
@@ -91,6 +91,6 @@ export class ReplicaSplits {
   /** Resolves when neither a copy nor a sample uses a file. */
   async idle(): Promise<void> {
     await this.#copying;
-    if (this.#sampling !== null) await this.#sampling;
+    if (this.#samplings.size > 0) await Promise.allSettled(this.#samplings);
   }
 }

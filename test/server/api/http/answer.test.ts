@@ -78,6 +78,8 @@ test('what a slow reader gets is its own answer, although the buffer has been us
     allowance: null,
     address: '',
     audited: null,
+    user: undefined,
+    details: context.admission.newDetails(null),
     isLast: false,
     bodyState: 'complete' as const,
   };
@@ -114,6 +116,8 @@ test('a client that leaves just before the last answer of its connection is coun
     allowance: null,
     address: '',
     audited: null,
+    user: undefined,
+    details: context.admission.newDetails(null),
     isLast: true,
     bodyState: 'complete' as const,
   });

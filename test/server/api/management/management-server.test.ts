@@ -240,9 +240,7 @@ test('any node gives the last hour of all, and names a node of an earlier releas
   assert.deepEqual(await (await fetch(`http://127.0.0.1:${port}/api/v1/cluster/history`)).json(), {
     stepSeconds: 10,
     items: [own.nodeId, 'n2'].map((nodeId) => ({ nodeId, samples: [] })),
-    unreachable: [
-      { id: 'n3', reason: 'the node runs an earlier release, which shows its status only on its own management port' },
-    ],
+    unreachable: [{ id: 'n3', reason: 'the node runs an earlier release, which does not report this to other nodes' }],
   });
 });
 

@@ -67,6 +67,7 @@ export async function startMemoryManagement(
     compact: unexpected,
     history: { samples: [] },
     recentSlowRequests: { items: [], thresholdMs: Infinity },
+    diagnosis: { load: unexpected, slowRequests: unexpected, diskUsage: unexpected, estimateKeys: () => 0 },
     ...options,
   });
   t.after(() => server.close());

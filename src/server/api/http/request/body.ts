@@ -75,6 +75,7 @@ function run(
   isRaw: boolean,
 ): void {
   exchange.stage = 'executing';
+  exchange.details.bytes += body.length;
   try {
     // A client can hold the body back for days, and its token may be revoked meanwhile.
     const refusal = exchange.context.admission.refusal(exchange.identity, exchange);

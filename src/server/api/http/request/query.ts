@@ -56,6 +56,19 @@ export function booleanParameter(query: Query, name: string): boolean {
   throw invalidRequest(`${name}: expected true or false, found "${value}"`);
 }
 
+/** The bounds have the names of a JSON Schema, so that they can describe the parameter too. */
+export function integerParameter(
+  query: Query,
+  name: string,
+  bounds: Record<'minimum' | 'maximum' | 'default', number>,
+): number {
+  const text = query.get(name) ?? String(bounds.default);
+  if (/^\d+$/.test(text) && Number(text) >= bounds.minimum && Number(text) <= bounds.maximum) return Number(text);
+  throw invalidRequest(
+    `${name}: expected a whole number from ${bounds.minimum} to ${bounds.maximum}, found "${text.slice(0, 40)}"`,
+  );
+}
+
 /** How old the answer to a read may be. It is empty for a linearizable read. */
 export type Consistency = Pick<ReadOptions, 'consistency' | 'minRevision'>;
 export const LINEARIZABLE: Consistency = {};

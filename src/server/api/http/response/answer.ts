@@ -100,6 +100,7 @@ export function writeLastAnswer(
 ): void {
   const { context, response } = target;
   const kept = typeof body === 'string' ? body : copyBytes(body);
+  target.details.bytes += kept.length;
   let isAborted = false;
   response.onAborted(() => (isAborted = true));
   context.begin();
@@ -132,6 +133,7 @@ export function requestEnded(target: AnswerTarget, status: number | 'aborted'): 
  */
 function sendBody(target: AnswerTarget, response: HttpResponse, body: string | Uint8Array): void {
   const sizeBytes = typeof body === 'string' ? Buffer.byteLength(body) : body.length;
+  target.details.bytes += sizeBytes;
   const isWhole = response.tryEnd(body, sizeBytes)[1];
   if (!isWhole) sendRest(target, body, sizeBytes);
 }

@@ -14,6 +14,8 @@ import type { Feeds } from '../../../../streams/feeds/feeds.js';
 import type { AuditedFields } from '../../../observability/audit-log.js';
 import type { MetricsHistory, NodeHistory } from '../../../observability/metrics-history.js';
 import type { Service } from '../../../../database/service/service.js';
+import type { DiskUsageJson, SlowRequestJson } from '../../../../base/diagnosis-json.js';
+import type { NodeLoad } from '../../../observability/load-profiler.js';
 import type { RecentSlowRequests } from '../../../observability/slow-requests.js';
 import type { Members } from '../../management/members.js';
 import type { DataCalls } from '../data-calls.js';
@@ -47,8 +49,25 @@ export interface ManagementCalls extends DataCalls {
   readonly integrity: { ofNode(nodeId: string, request: { readonly start: boolean }): Promise<IntegrityJson> };
   readonly history: Pick<MetricsHistory, 'samples'>;
   readonly recentSlowRequests: Pick<RecentSlowRequests, 'items' | 'thresholdMs'>;
+  readonly diagnosis: DiagnosisCalls;
   /** Default: the node has no console. */
   readonly consoleFiles?: readonly ConsoleFile[];
+}
+
+export interface LoadRequest {
+  readonly durationMs: number;
+  readonly limit: number;
+}
+
+type NodeCall<Request, Response> = (nodeId: string, timeoutMs: number, request: Request) => Promise<Response>;
+
+/** Asks any node of the cluster, including this one. */
+export interface DiagnosisCalls {
+  readonly load: NodeCall<LoadRequest, NodeLoad>;
+  readonly slowRequests: NodeCall<null, { readonly nodeId: string; readonly items: readonly SlowRequestJson[] }>;
+  readonly diskUsage: NodeCall<null, DiskUsageJson>;
+  /** A rough number of keys in the cluster, from this node's replicas and without I/O. */
+  estimateKeys(prefix: string): number;
 }
 
 export interface AccessCalls {

@@ -41,30 +41,6 @@ const clusterHistory = object({
   },
   unreachable: unreachableSchema,
 });
-const slowRequests = object({
-  thresholdMs: {
-    type: ['number', 'null'],
-    description:
-      'the duration in milliseconds at which a request counts as slow; null if slow requests are not recorded',
-  },
-  items: array(
-    object({
-      at: { ...time, description: 'when the node sent its response to the slow request' },
-      protocol: { enum: ['http', 'tcp', 'etcd'] },
-      kind: { ...string, description: 'the kind of request, named as in the labels of the Prometheus metrics' },
-      durationMs: integer,
-      status: {
-        type: ['integer', 'string'],
-        description: 'the HTTP status code; for other protocols "ok", "aborted" or an error code',
-      },
-      partition: {
-        type: ['integer', 'null'],
-        description: "the partition of the request's key; null if the request has no key, or several keys",
-      },
-      requestId: string,
-    }),
-  ),
-});
 
 /** What the nodes have measured lately, for the console. */
 export const RECENT_HISTORY = managementOperation(
@@ -95,17 +71,5 @@ export const RECENT_HISTORY = managementOperation(
     },
     handle: (target, _request, _query, { history }) =>
       writeJson(target, { stepSeconds: STEP_SECONDS, samples: history.samples }),
-  },
-  {
-    method: 'get',
-    path: '/api/v1/slow-requests',
-    right: 'metrics',
-    operationId: 'slowRequests',
-    summary: 'List recent slow requests',
-    description: 'The last 100 slow requests of this node, newest first.',
-    responses: { 200: described('the slow requests, without their keys and values', slowRequests) },
-    // A threshold of Infinity becomes null.
-    handle: (target, _request, _query, { recentSlowRequests: { thresholdMs, items } }) =>
-      writeJson(target, { thresholdMs, items }),
   },
 );

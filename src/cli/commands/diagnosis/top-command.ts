@@ -1,0 +1,130 @@
+import type { Command } from 'commander';
+import {
+  LOAD_LISTS,
+  MAX_LOAD_ENTRIES,
+  MAX_LOAD_SECONDS,
+  type LoadCounts,
+  type LoadJson,
+} from '../../../base/diagnosis-json.js';
+import { sizeText } from '../../../base/size-text.js';
+import { observeLoad } from '../../../client/management/calls.js';
+import { HIDDEN, HIDDEN_NOTE, LOAD_TITLES, loadName, rateText } from '../../../client/management/diagnosis-text.js';
+import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
+import { NotServingError } from '../../exit-code.js';
+import { LONGEST_TIMER_MS, wholeNumber } from '../../input/numbers.js';
+import { cell, printable, rawRows, say, table, write, type Terminal } from '../../terminal/output.js';
+import { ownSequence } from '../../terminal/terminal-guard.js';
+import { setTimeout as after } from 'node:timers/promises';
+import { requireRelease, unreachableLines, warnOfUnreachable } from './node-answers.js';
+
+type Options = ManagementOptions & { readonly seconds?: number; readonly limit?: number; readonly once?: true };
+
+const REPORT = { seconds: 5, limit: 5 };
+const REFRESH_SECONDS = 2;
+const CLEAR_SCREEN = '\x1b[H\x1b[2J';
+/** The lines of the screen beside the entries: the summary, and a header for each list. */
+const FIXED_LINES = 3 + 2 * LOAD_LISTS.length;
+const MEASURES = ['REQUESTS/S', 'SHARE', 'BYTES/S', 'CONFLICTS/S'];
+
+export function defineTop(top: Command, terminal: Terminal): void {
+  top
+    .option(
+      '--seconds <count>',
+      `how long to observe (default: ${REPORT.seconds}, or ${REFRESH_SECONDS} between refreshes)`,
+      wholeNumber(1, MAX_LOAD_SECONDS),
+    )
+    .option(
+      '--limit <count>',
+      `show this many names by requests, by bytes and by conflicts (default: ${REPORT.limit}, or what fits)`,
+      wholeNumber(1, MAX_LOAD_ENTRIES),
+    )
+    .option('--once', 'print one report, also at a terminal')
+    .addHelpText(
+      'after',
+      `
+Observes the requests on all ports of all nodes. At a terminal, the report refreshes until Ctrl-C.
+The counts are estimates: a busy node samples its requests. Bytes include requests and responses.
+A conflict is a failed comparison of a transaction, or a failed condition of a write.
+
+The command needs the right "metrics". It shows only the keys and prefixes that you may read.
+Administrators see all keys and user names.
+
+Examples:
+  cairn top
+  cairn top --once --seconds 10 --limit 20
+  cairn top -o json                              one report, with sums instead of rates`,
+    )
+    .action(runTop.bind(null, terminal));
+  addManagementOptions(top);
+}
+
+async function runTop(terminal: Terminal, options: Options): Promise<void> {
+  if (options.output === 'table' && terminal.stdout.isTTY === true && options.once !== true)
+    return refresh(terminal, options);
+  const load = await observe(options, options.seconds ?? REPORT.seconds, options.limit ?? REPORT.limit);
+  warnOfUnreachable(terminal, load);
+  if (options.output === 'json') return write(terminal, `${JSON.stringify(load)}\n`);
+  if (options.output === 'table') return write(terminal, reportOf(load));
+  const rows = LOAD_LISTS.flatMap((list) =>
+    load[list].map((entry) => [
+      LOAD_TITLES[list],
+      loadName(list, entry),
+      ...[entry.requests, entry.bytes, entry.conflicts].map(String),
+    ]),
+  );
+  return write(terminal, rawRows(rows));
+}
+
+/** After the first report, an outage does not end the command: that is when an operator needs it. */
+async function refresh(terminal: Terminal, options: Options): Promise<never> {
+  const { seconds = REFRESH_SECONDS } = options;
+  const screen = terminal.stdout as { readonly rows?: number };
+  say(terminal, `observing the cluster for ${seconds} s; Ctrl-C ends`);
+  for (let isFirst = true; ; isFirst = false) {
+    const fitting = Math.floor(((screen.rows || Infinity) - FIXED_LINES) / LOAD_LISTS.length);
+    let text: string;
+    try {
+      const load = await observe(options, seconds, options.limit ?? Math.max(1, Math.min(REPORT.limit, fitting)));
+      text =
+        reportOf(load) +
+        unreachableLines(load)
+          .map((line) => `${line}\n`)
+          .join('');
+    } catch (error) {
+      if (isFirst || !(error instanceof NotServingError)) throw error;
+      text = `${printable(error.message)}; trying again\n`;
+      await after(1000 * seconds);
+    }
+    await write(terminal, ownSequence(terminal.stdout, CLEAR_SCREEN) + text);
+  }
+}
+
+function observe(options: Options, seconds: number, limit: number): Promise<LoadJson> {
+  const timeoutMs = Math.min(LONGEST_TIMER_MS, options.timeoutMs + 1000 * seconds);
+  return requireRelease(options, 'top', callManagement({ ...options, timeoutMs }, observeLoad(seconds, limit)));
+}
+
+function reportOf(load: LoadJson): string {
+  const { seconds, total, nodes } = load;
+  if (total.requests === 0) return `no requests in ${seconds} s\n`;
+  const cellsOf = ({ requests, bytes, conflicts }: LoadCounts): string[] => [
+    rateText(requests, seconds),
+    `${Math.round((100 * requests) / total.requests)}%`,
+    sizeText(bytes / seconds),
+    rateText(conflicts, seconds),
+  ];
+  const [requests, , bytes, conflicts] = cellsOf(total);
+  const byNode = nodes.map((node) => `${node.nodeId} ${cellsOf(node)[1]}`).join(', ');
+  const lists = LOAD_LISTS.filter((list) => load[list].length > 0);
+  const rows = lists.flatMap((list) => [
+    [],
+    [...MEASURES, LOAD_TITLES[list].toUpperCase()],
+    ...load[list].map((entry) => [...cellsOf(entry), loadName(list, entry)]),
+  ]);
+  const [, header = [], ...rest] = rows;
+  const hasHidden = rows.some((row) => row.at(-1) === HIDDEN);
+  return (
+    `Estimates over ${seconds} s: ${requests} requests/s, ${bytes}/s, ${conflicts} conflicts/s\n${cell(`Nodes: ${byNode}`)}\n\n` +
+    `${table(header, rest)}${hasHidden ? `\n${HIDDEN_NOTE}\n` : ''}`
+  );
+}

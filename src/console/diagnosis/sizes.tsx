@@ -1,0 +1,118 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { DISK_PARTS, type SizesJson } from '../../base/diagnosis-json.js';
+import * as calls from '../../client/management/calls.js';
+import { nameText, sizeRows } from '../../client/management/diagnosis-text.js';
+import { send } from '../api/request.js';
+import { Button } from '../parts/button.js';
+import { Card } from '../parts/card.js';
+import { Field } from '../parts/fields.js';
+import { Pending } from '../parts/states.js';
+import { Table } from '../parts/table.js';
+import { bytes, capitalized, visible } from '../parts/text.js';
+import { useLoaded, usePolledCall } from '../state/poll.js';
+import { MissingNodes } from './missing-nodes.js';
+
+const EVERY_MS = 60_000;
+const PARTS = Object.keys(DISK_PARTS) as (keyof typeof DISK_PARTS)[];
+const DISK_COLUMNS = {
+  Node: 'text',
+  ...Object.fromEntries(Object.values(DISK_PARTS).map((title) => [capitalized(title), 'number' as const])),
+  Free: 'number',
+} as const;
+/** The key tree has the same levels. */
+const DELIMITERS = ['/', ':'];
+
+export function DisksCard(): JSX.Element {
+  const { value, error, again } = usePolledCall(calls.getDiskUsage, EVERY_MS);
+  return (
+    <Card name="disks" title="Disks">
+      {value === null ? (
+        <Pending what="the disks" error={error} onRetry={again} />
+      ) : (
+        <Table columns={DISK_COLUMNS} aria-labelledby="disks-title">
+          {value.items.map((disk) => (
+            <tr key={disk.nodeId}>
+              <td>{disk.nodeId}</td>
+              {PARTS.map((part) => (
+                <td key={part} class="number">
+                  {bytes(disk[part])}
+                </td>
+              ))}
+              <td class="number">{disk.freeBytes === null ? '-' : bytes(disk.freeBytes)}</td>
+            </tr>
+          ))}
+        </Table>
+      )}
+      <MissingNodes answers={value} />
+    </Card>
+  );
+}
+
+/** The nodes read every key of the prefix, so the card measures only on request. */
+export function PrefixSizesCard(): JSX.Element {
+  const [draft, setDraft] = useState('');
+  const [run, setRun] = useState<{ readonly prefix: string } | null>(null);
+  const read = run && ((signal: AbortSignal) => send(calls.getSizes(run.prefix, DELIMITERS, 50, 10), { signal }));
+  const { value, error } = useLoaded(read, [run]);
+  const measure = (prefix: string): void => {
+    setDraft(prefix);
+    setRun({ prefix });
+  };
+  const onSubmit = (event: Event): void => {
+    event.preventDefault();
+    measure(draft);
+  };
+  return (
+    <Card name="sizes" title="Sizes">
+      <form class="card-bar sizes-bar" onSubmit={onSubmit}>
+        <Field label="Prefix" value={draft} onInput={setDraft} placeholder="all keys" />
+        <Button type="submit">Measure</Button>
+      </form>
+      {value !== null && <SizeTables sizes={value} onOpen={measure} />}
+      {value === null && run !== null && <Pending what="the sizes" error={error} onRetry={() => measure(run.prefix)} />}
+      <p class="note">
+        The nodes read all keys of the prefix. Sizes are uncompressed, and for one replica.
+        {value?.isExact === false && ' There are so many prefixes that their sizes are lower bounds.'}
+      </p>
+    </Card>
+  );
+}
+
+function SizeTables({
+  sizes,
+  onOpen,
+}: {
+  readonly sizes: SizesJson;
+  readonly onOpen: (prefix: string) => void;
+}): JSX.Element {
+  return (
+    <div class="load-lists">
+      <Table columns={{ Prefix: 'text', Keys: 'number', Size: 'number' }} isShort aria-label="The largest prefixes">
+        {sizeRows(sizes).map(({ name, prefix, keys, bytes: size }, i) => (
+          <tr key={i}>
+            <td class="mono">
+              {prefix === undefined ? (
+                name
+              ) : (
+                <Button kind="quiet" onClick={() => onOpen(prefix)}>
+                  {visible(name)}
+                </Button>
+              )}
+            </td>
+            <td class="number">{keys}</td>
+            <td class="number">{bytes(size)}</td>
+          </tr>
+        ))}
+      </Table>
+      <Table columns={{ 'Largest values': 'text', Size: 'number' }} isShort aria-label="The largest values">
+        {sizes.largest.map(({ key, keyBase64, bytes: size }, i) => (
+          <tr key={i}>
+            <td class="mono">{visible(nameText(key, keyBase64)!)}</td>
+            <td class="number">{bytes(size)}</td>
+          </tr>
+        ))}
+      </Table>
+    </div>
+  );
+}

@@ -1,0 +1,41 @@
+// Tells `RequestDetails` what a call of the etcd port names, and what it has written.
+
+import { CairnError } from '../../../base/errors.js';
+import { hasEtcdChanges } from '../../../database/commands/etcd/response-changes.js';
+import type { TxnResponse } from '../../../encoding/codec/etcd-messages.js';
+import { clippedKey } from '../../observability/audited-writes.js';
+import type { RequestDetails } from '../../observability/request-details.js';
+import type { Method } from './method.js';
+
+export function noteRequest(details: RequestDetails, method: Method, request: object): void {
+  const { key, startKey, endKey } = method.audited?.(request) ?? {};
+  const keys = method.keys?.(request) ?? [];
+  if (keys.length > 0) details.noteKeys(keys, (each) => each.key);
+  else if (key !== undefined) details.key = key;
+  else if (startKey !== undefined) {
+    details.noteRange({ startKey: Buffer.from(startKey), endKey: endKey === undefined ? null : Buffer.from(endKey) });
+  }
+}
+
+/** Resolves with the response of `writing`. */
+export async function observedWrite(
+  details: RequestDetails,
+  method: Method,
+  request: object,
+  writing: Promise<object>,
+): Promise<object> {
+  const { writes } = details;
+  const written = writes === null ? [] : (method.keys?.(request) ?? []).filter(({ isWritten }) => isWritten);
+  const end = writes?.begin(written.map(({ key }) => clippedKey(key)));
+  try {
+    const response: Partial<TxnResponse> & { readonly decoded?: TxnResponse } = await writing;
+    const result = response.decoded ?? response;
+    end?.(null);
+    details.hasFailedComparison = method.label === 'txn' && result.succeeded === false;
+    if (writes !== null && hasEtcdChanges(result)) writes.changed(result.header?.revision ?? 0);
+    return response;
+  } catch (error) {
+    if (error instanceof CairnError) end?.(error);
+    throw error;
+  }
+}

@@ -1,0 +1,103 @@
+// The list of slow requests, `cairn top` and the audit log all need to know what a request has touched. The handlers
+// tell that to one object for each request.
+//
+// Any request may turn out to be slow, so each request notes its first key or its prefix, which costs one short copy.
+// Everything else is noted only if the request is sampled or audited.
+
+import { copyBytes } from '../../base/bytes.js';
+import { CairnError } from '../../base/errors.js';
+import { enclosingPrefix, type KeyRange } from '../../base/key-ranges.js';
+import type { PlanJson } from '../../base/query-json.js';
+import { specOf } from '../../database/commands/command-table.js';
+import { hasOneKey, type Command, type Done, type Outcome } from '../../database/commands/command.js';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
+import { AuditedWrites } from './audited-writes.js';
+
+/** A key or a prefix. Text stands for its UTF-8 bytes. */
+export type KeyName = string | Uint8Array;
+
+/** A sampled request with more keys notes this many, evenly spaced. */
+const MAX_SAMPLED_KEYS = 16;
+
+export class RequestDetails {
+  /** For how many requests this request stands in `cairn top`. Null if nobody was looking when it began. */
+  readonly weight: number | null;
+  /** Null without an audit log. */
+  readonly writes: AuditedWrites | null;
+  /** The key, or the first of several keys. */
+  key: KeyName | null = null;
+  /** Only for a sampled request with several keys. */
+  sampledKeys: KeyName[] | null = null;
+  keyCount = 1;
+  prefix: KeyName | null = null;
+  /** The running or finished read of a query. */
+  read: { readonly json: PlanJson } | null = null;
+  /** The size of the request and of its response. */
+  bytes = 0;
+  /** True if a condition of a write, or a comparison of a transaction, did not hold. */
+  hasFailedComparison = false;
+  /** The key of the failed comparison, if a sampled request has several keys. */
+  conflictKey: KeyName | null = null;
+
+  constructor(weight: number | null, isAudited: boolean) {
+    this.weight = weight;
+    this.writes = isAudited ? new AuditedWrites() : null;
+  }
+
+  get isSampled(): boolean {
+    return this.weight !== null && this.weight > 0;
+  }
+
+  /** Copies the bytes. */
+  noteKey(bytes: Uint8Array, start = 0, length = bytes.length): void {
+    this.key = copyBytes(bytes, start, Math.min(length, MAX_USER_KEY_BYTES));
+  }
+
+  noteKeys<T>(items: readonly T[], keyOf: (item: T) => KeyName): void {
+    if (items.length === 0) return;
+    this.key = ownName(keyOf(items[0]!));
+    if (items.length === 1 || !this.isSampled) return;
+    const length = Math.min(items.length, MAX_SAMPLED_KEYS);
+    const step = items.length / length;
+    this.keyCount = items.length;
+    this.sampledKeys = Array.from({ length }, (_, i) => ownName(keyOf(items[Math.floor(i * step)]!)));
+  }
+
+  noteRange(range: KeyRange): void {
+    this.prefix = ownName(enclosingPrefix(range));
+  }
+
+  /** Notes the keys of the request's only command. Returns the callback to use instead of `done`. */
+  observe(command: Command, done: Done): Done {
+    const audited = this.writes?.observe(command, done) ?? done;
+    if (hasOneKey(command)) {
+      if (this.key === null) this.noteKey(command.key.bytes);
+      if (command.condition === null) return audited;
+    } else this.noteKeys(specOf(command).keys(command), ({ bytes }) => bytes);
+    const compared =
+      command.kind === 'txn' && this.isSampled ? command.compares.map(({ key }) => ownName(key.bytes)) : [];
+    return (outcome) => {
+      this.#noteOutcome(outcome, compared);
+      audited(outcome);
+    };
+  }
+
+  #noteOutcome(outcome: Outcome, compared: readonly KeyName[]): void {
+    if (outcome instanceof CairnError) {
+      // Other errors have this code too, such as a write to an etcd keyspace that is not enabled.
+      this.hasFailedComparison =
+        outcome.code === 'precondition_failed' && outcome.extra?.['currentRevision'] !== undefined;
+      return;
+    }
+    this.hasFailedComparison = (outcome.txn ?? outcome).succeeded === false;
+    this.conflictKey = compared[outcome.failedCompare ?? -1] ?? null;
+  }
+}
+
+function ownName(name: KeyName): KeyName {
+  return typeof name === 'string' ? name : copyBytes(name, 0, Math.min(name.length, MAX_USER_KEY_BYTES));
+}
+
+export function bytesOfName(name: KeyName): Buffer {
+  return Buffer.from(name).subarray(0, MAX_USER_KEY_BYTES);
+}
