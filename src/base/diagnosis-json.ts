@@ -81,18 +81,10 @@ export type SizesLine =
   | (SizesJson & { readonly done: true })
   | { readonly done: false; readonly error: { readonly detail: string; readonly status: number } };
 
-/** What a data directory holds, with the title of each part. */
-export const DISK_PARTS = {
-  liveBytes: 'live data',
-  historyBytes: 'history',
-  indexBytes: 'indexes',
-  rememberedResponseBytes: 'remembered responses',
-  logBytes: 'log',
-  ballastBytes: 'ballast',
-  otherBytes: 'other',
-} as const;
+/** What a data directory holds. */
+export type DiskPart = `${'live' | 'history' | 'index' | 'rememberedResponse' | 'log' | 'ballast' | 'other'}Bytes`;
 
-export interface DiskUsageJson extends Readonly<Record<keyof typeof DISK_PARTS, number>> {
+export interface DiskUsageJson extends Readonly<Record<DiskPart, number>> {
   readonly nodeId: string;
   /** Null if the free space cannot be measured. */
   readonly freeBytes: number | null;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import {
   Agent,
   createServer,
@@ -10,6 +11,7 @@ import {
   type ServerResponse,
 } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test, { type TestContext } from 'node:test';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
@@ -159,3 +161,27 @@ test('deploy/: the longest keys pass the load balancers, in paths, queries and t
     await send('GET', /<(.+)>/.exec(String(headers['link']))![1]!);
   }
 });
+
+for (const kind of LOAD_BALANCERS) {
+  test(`deploy/: behind ${kind}, a node has the client's address, whatever the client claims`, async (t) => {
+    const obstacle = missing(kind);
+    if (obstacle !== false) return t.skip(obstacle);
+    const directory = temporaryDirectory(t);
+    const file = join(directory, 'audit.log');
+    const node = await startServer(join(directory, 'data'), ['--audit-log', file, '--trusted-proxy', '127.0.0.1']);
+    afterwards(t, () => node.stop('SIGKILL'));
+    const address = { host: '127.0.0.1', http: node.httpPort, management: node.managementPort };
+    const proxyPort = await startLoadBalancer(t, kind, new Map(NODES.map((name) => [name, address])), directory);
+    for (const [key, port] of Object.entries({ proxied: proxyPort, direct: node.httpPort })) {
+      const headers = { 'X-Forwarded-For': '10.6.6.6' };
+      const sent = request({ host: '127.0.0.1', port, localAddress: '127.0.0.9', path: `/api/v1/kv/${key}`, headers });
+      await text(((await once(sent.end(), 'response')) as [IncomingMessage])[0]);
+      const lineOf = (): string | undefined =>
+        readFileSync(file, 'utf8')
+          .split('\n')
+          .find((line) => line.includes(`"${key}"`));
+      await until('the audit line', () => lineOf() !== undefined);
+      assert.match(lineOf()!, /"address":"127\.0\.0\.9"/);
+    }
+  });
+}

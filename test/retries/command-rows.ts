@@ -92,7 +92,23 @@ async function importEtcd(stage: RealStage): Promise<void> {
 
 export const COMMAND_ROWS: Rows<RealTrial> = {
   ...reads('cairn ', [
-    ...['get', 'range', 'ls', 'count', 'query', 'aggregate', 'sql', 'log', 'diff', 'watch', 'export', 'doctor'],
+    ...[
+      'get',
+      'range',
+      'ls',
+      'top',
+      'slow',
+      'du',
+      'count',
+      'query',
+      'aggregate',
+      'sql',
+      'log',
+      'diff',
+      'watch',
+      'export',
+      'doctor',
+    ],
     ...['schema get', 'schema check', 'schema types', 'index list', 'model list', 'model predict', 'plugin list'],
     ...['cluster status', 'node list', 'node verify', 'backup status', 'key status', 'etcd status', 'mirror status'],
     ...['auth status', 'auth login', 'auth can-i', 'user list', 'role list', 'role get', 'token list'],

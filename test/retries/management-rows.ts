@@ -31,6 +31,7 @@ function sentOnce(row: typeof once, requests: Readonly<Record<string, readonly s
 export const MANAGEMENT_ROWS: Rows<RealTrial> = {
   ...reads('management.', [
     ...['getCluster', 'getNodeStatuses', 'getHistoryWindow', 'getSamples', 'getClusterSamples', 'getSplit'],
+    ...['observeLoad', 'getDiskUsage', 'getSizes'],
     ...['listSlowRequests', 'listPlugins', 'compactTables', 'verifyNode', 'getVerification'],
     ...['getSession', 'logIn', 'setTokenCookie', 'checkRight', 'listAccess', 'getAccess'],
     ...['listSchemas', 'getSchema', 'checkSchema', 'listIndexes', 'getIndex'],

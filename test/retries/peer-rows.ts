@@ -201,6 +201,7 @@ function askQuiet({ caller }: PeerStage, kind: 'store' | 'find', lengthInRevisio
 export const PEER_ROWS: Rows<SimTrial> = {
   ...reads('peer ', [
     ...['CALL (read)', 'GETS', 'PART', 'QUERY_STEP', 'CHANGES', 'RUN', 'REPAIR', 'FIND_RECORD', 'INDEX_PROGRESS'],
+    ...['LOAD', 'SLOW_REQUESTS', 'DISK_USAGE'],
     ...['REPORT', 'STATUS', 'HISTORY', 'VERIFY', 'CONFIRM_TERMS', 'ETCD_ADDRESS'],
     ...['MEMBERSHIP (gone)', 'SPLIT (progress)', 'SPLIT_STEP (report, flush)', 'ACCESS (known)'],
     ...['BACKUP (progress, find, key)', 'FEEDS (progress, find)', 'ETCD_LEASE (ttl, keys, list)', 'ETCD_QUIET (find)'],

@@ -62,9 +62,7 @@ export function observeLoad(seconds: number, limit: number): Call<LoadJson> {
 
 export function getSizes(
   prefix: string,
-  delimiters: readonly string[],
-  limit: number,
-  largest: number,
+  { delimiters = [], limit, largest }: { delimiters?: readonly string[]; limit?: number; largest?: number } = {},
 ): Call<SizesJson> {
   const grouping = delimiters.map((delimiter) => `&delimiter=${encodeURIComponent(delimiter)}`).join('');
   return call('GET', `/sizes${query({ prefix, limit, largest })}${grouping}`);

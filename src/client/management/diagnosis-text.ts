@@ -1,6 +1,6 @@
 // The words in which the command and the console show the load, slow requests and sizes. Callers escape the results.
 
-import type { LoadEntry, LoadList, SizesJson, SlowRequestJson, KeySizes } from '../../base/diagnosis-json.js';
+import type { DiskPart, LoadEntry, LoadList, SizesJson, SlowRequestJson, KeySizes } from '../../base/diagnosis-json.js';
 
 export const HIDDEN = '(hidden)';
 export const HIDDEN_NOTE = 'A key or prefix is hidden unless you may read it. Administrators see all names.';
@@ -11,6 +11,16 @@ export const LOAD_TITLES: Readonly<Record<LoadList, string>> = {
   prefixes: 'prefix',
   keys: 'key',
 };
+export const DISK_TITLES: Readonly<Record<DiskPart, string>> = {
+  liveBytes: 'live data',
+  historyBytes: 'history',
+  indexBytes: 'indexes',
+  rememberedResponseBytes: 'remembered responses',
+  logBytes: 'log',
+  ballastBytes: 'ballast',
+  otherBytes: 'other',
+};
+export const DISK_PARTS = Object.keys(DISK_TITLES) as DiskPart[];
 
 export function nameText(text: string | undefined, base64: string | undefined): string | undefined {
   return text ?? (base64 === undefined ? undefined : `${base64} (base64)`);

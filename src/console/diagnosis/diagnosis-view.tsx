@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { LOAD_LISTS, type LoadJson, type LoadList } from '../../base/diagnosis-json.js';
+import type { LoadJson, LoadList } from '../../base/diagnosis-json.js';
 import * as calls from '../../client/management/calls.js';
 import { HIDDEN_NOTE, LOAD_TITLES, loadName, rateText } from '../../client/management/diagnosis-text.js';
 import { managementSnippets } from '../code/admin-snippets.js';
@@ -14,6 +14,7 @@ import { MissingNodes } from './missing-nodes.js';
 import { DisksCard, PrefixSizesCard } from './sizes.js';
 import { SlowRequestsCard } from './slow-requests.js';
 
+const LOAD_LISTS = Object.keys(LOAD_TITLES) as LoadList[];
 const OBSERVE_LOAD = calls.observeLoad(2, 5);
 const PAUSE_MS = 1_000;
 

@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { DISK_PARTS, type SizesJson } from '../../base/diagnosis-json.js';
+import type { SizesJson } from '../../base/diagnosis-json.js';
 import * as calls from '../../client/management/calls.js';
-import { nameText, sizeRows } from '../../client/management/diagnosis-text.js';
+import { DISK_PARTS, DISK_TITLES, nameText, sizeRows } from '../../client/management/diagnosis-text.js';
 import { send } from '../api/request.js';
 import { Button } from '../parts/button.js';
 import { Card } from '../parts/card.js';
@@ -14,14 +14,13 @@ import { useLoaded, usePolledCall } from '../state/poll.js';
 import { MissingNodes } from './missing-nodes.js';
 
 const EVERY_MS = 60_000;
-const PARTS = Object.keys(DISK_PARTS) as (keyof typeof DISK_PARTS)[];
 const DISK_COLUMNS = {
   Node: 'text',
-  ...Object.fromEntries(Object.values(DISK_PARTS).map((title) => [capitalized(title), 'number' as const])),
+  ...Object.fromEntries(Object.values(DISK_TITLES).map((title) => [capitalized(title), 'number' as const])),
   Free: 'number',
 } as const;
-/** The key tree has the same levels. */
-const DELIMITERS = ['/', ':'];
+/** The delimiters give the levels of the key tree. */
+const LISTING = { delimiters: ['/', ':'], limit: 50, largest: 10 };
 
 export function DisksCard(): JSX.Element {
   const { value, error, again } = usePolledCall(calls.getDiskUsage, EVERY_MS);
@@ -34,7 +33,7 @@ export function DisksCard(): JSX.Element {
           {value.items.map((disk) => (
             <tr key={disk.nodeId}>
               <td>{disk.nodeId}</td>
-              {PARTS.map((part) => (
+              {DISK_PARTS.map((part) => (
                 <td key={part} class="number">
                   {bytes(disk[part])}
                 </td>
@@ -53,7 +52,7 @@ export function DisksCard(): JSX.Element {
 export function PrefixSizesCard(): JSX.Element {
   const [draft, setDraft] = useState('');
   const [run, setRun] = useState<{ readonly prefix: string } | null>(null);
-  const read = run && ((signal: AbortSignal) => send(calls.getSizes(run.prefix, DELIMITERS, 50, 10), { signal }));
+  const read = run && ((signal: AbortSignal) => send(calls.getSizes(run.prefix, LISTING), { signal }));
   const { value, error } = useLoaded(read, [run]);
   const measure = (prefix: string): void => {
     setDraft(prefix);

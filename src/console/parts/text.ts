@@ -21,7 +21,7 @@ export function shortNumber(number: number): string {
   return SHORT.format(number);
 }
 
-export { sizeText as bytes } from '../../base/size-text.js';
+export { sizeText as bytes } from '../../client/management/size-text.js';
 
 export function duration(milliseconds: number): string {
   const seconds = Math.round(milliseconds / 1000);

@@ -52,7 +52,7 @@ test('the line of a range delete has its bounds, and says if it was a dry run', 
   const post = { method: 'POST', headers: { 'Content-Type': 'application/json' } };
   await api.fetch('/api/v1/kv/range/delete', { ...post, body: '{"prefix":"a","dryRun":true}' });
   await api.fetch('/api/v1/kv/range/delete', { ...post, body: '{"startKey":"c","endKey":""}' });
-  const call = { user: null, address: '127.0.0.1', what: 'POST /api/v1/kv/range/delete', status: 200 };
+  const call = { user: null, address: '127.0.0.1', what: 'POST /api/v1/kv/range/delete', changed: false, status: 200 };
   assert.deepEqual(audit.lines, [
     { ...call, startKey: 'a', endKey: 'b', dryRun: 'true' },
     { ...call, startKey: 'c' },
@@ -68,7 +68,7 @@ test('the line of a patch by a filter has its prefix, but neither the filter nor
     headers: { 'Content-Type': 'application/json' },
     body,
   });
-  const call = { user: null, address: '127.0.0.1', what: 'POST /api/v1/query/patch', status };
+  const call = { user: null, address: '127.0.0.1', what: 'POST /api/v1/query/patch', changed: false, status };
   assert.deepEqual(audit.lines, [{ ...call, prefix: 'a', dryRun: 'true' }]);
 });
 
@@ -90,10 +90,10 @@ test('each binary request is one line, also those that memory answers and those 
   const lines = audit.lines as { what: string }[];
   const line = (what: string): object | undefined => lines.find((each) => each.what === what);
   assert.deepEqual(line('hello'), { ...by, what: 'hello', code: 'ok' });
-  assert.deepEqual(line('put'), { ...by, what: 'put', key: 'a', code: 'ok' });
+  assert.deepEqual(line('put'), { ...by, what: 'put', key: 'a', changed: true, revisions: [4097], code: 'ok' });
   assert.deepEqual(line('get'), { ...by, what: 'get', key: 'a', code: 'ok' });
-  assert.deepEqual(line('delete'), { ...by, what: 'delete', key: 'a', code: 'ok' });
-  assert.deepEqual(line('batch'), { ...by, what: 'batch', code: 'ok' });
+  assert.deepEqual(line('delete'), { ...by, what: 'delete', key: 'a', changed: true, revisions: [4098], code: 'ok' });
+  assert.deepEqual(line('batch'), { ...by, what: 'batch', changed: false, code: 'ok' });
   assert.deepEqual(line('range'), { ...by, what: 'range', startKey: 'a', endKey: 'c', code: 'ok' });
   assert.deepEqual(lines.at(-1), { ...by, user: null, what: 'hello', code: 'unauthenticated' });
   assert.equal(lines.length, 7);

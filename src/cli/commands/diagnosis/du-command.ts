@@ -3,7 +3,6 @@ import { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import type { NodeAnswers } from '../../../base/cluster-json.js';
 import {
-  DISK_PARTS,
   MAX_LARGEST_VALUES,
   MAX_SIZE_GROUPS,
   type DiskUsageJson,
@@ -11,9 +10,9 @@ import {
   type SizesLine,
 } from '../../../base/diagnosis-json.js';
 import { errorMessage } from '../../../base/error-message.js';
-import { sizeText } from '../../../base/size-text.js';
+import { sizeText } from '../../../client/management/size-text.js';
 import { getDiskUsage, getSizes, type Call } from '../../../client/management/calls.js';
-import { nameText, sizeRows } from '../../../client/management/diagnosis-text.js';
+import { DISK_PARTS, DISK_TITLES, nameText, sizeRows } from '../../../client/management/diagnosis-text.js';
 import { callHttp, errorOf } from '../../connect/call-http.js';
 import {
   addManagementOptions,
@@ -39,7 +38,6 @@ type Disks = NodeAnswers<DiskUsageJson>;
 
 /** As long as a node lets the scan run. */
 const TIMEOUT_MS = 24 * 3_600_000;
-const DISK_PART_NAMES = Object.keys(DISK_PARTS) as (keyof typeof DISK_PARTS)[];
 
 export function defineDu(du: Command, terminal: Terminal): void {
   du.option('-d, --delimiter <text>', 'group keys up to this delimiter, as `cairn ls` does', '/')
@@ -69,7 +67,7 @@ async function runDu(terminal: Terminal, prefix: string | undefined, options: Op
   if (delimiters.includes('')) throw new UsageError('the delimiter must not be empty; pass a character such as /');
   const disks = prefix || output === 'raw' ? null : await fetchDisks(terminal, options);
   if (disks !== null && output === 'table') await write(terminal, `${disksTable(disks)}\n`);
-  const reading = readSizes(terminal, options, getSizes(prefix ?? '', delimiters, limit, largest));
+  const reading = readSizes(terminal, options, getSizes(prefix ?? '', { delimiters, limit, largest }));
   // The right `metrics` alone shows the disks.
   const sizes = await (disks === null
     ? reading
@@ -121,12 +119,12 @@ async function readSizes(terminal: Terminal, options: Options, call: Call<SizesJ
 }
 
 function disksTable({ items }: Disks): string {
-  const header = ['NODE', ...Object.values(DISK_PARTS).map((title) => title.toUpperCase()), 'FREE'];
+  const header = ['NODE', ...Object.values(DISK_TITLES).map((title) => title.toUpperCase()), 'FREE'];
   const rows = items
     .toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
     .map((disk) => [
       disk.nodeId,
-      ...DISK_PART_NAMES.map((part) => sizeText(disk[part])),
+      ...DISK_PARTS.map((part) => sizeText(disk[part])),
       disk.freeBytes === null ? '-' : sizeText(disk.freeBytes),
     ]);
   return table(header, rows);

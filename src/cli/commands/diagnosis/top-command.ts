@@ -6,18 +6,18 @@ import {
   type LoadCounts,
   type LoadJson,
 } from '../../../base/diagnosis-json.js';
-import { sizeText } from '../../../base/size-text.js';
+import { sizeText } from '../../../client/management/size-text.js';
 import { observeLoad } from '../../../client/management/calls.js';
 import { HIDDEN, HIDDEN_NOTE, LOAD_TITLES, loadName, rateText } from '../../../client/management/diagnosis-text.js';
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
-import { NotServingError } from '../../exit-code.js';
-import { LONGEST_TIMER_MS, wholeNumber } from '../../input/numbers.js';
+import { NotServingError, UsageError } from '../../exit-code.js';
+import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from '../../input/numbers.js';
 import { cell, printable, rawRows, say, table, write, type Terminal } from '../../terminal/output.js';
 import { ownSequence } from '../../terminal/terminal-guard.js';
 import { setTimeout as after } from 'node:timers/promises';
 import { requireRelease, unreachableLines, warnOfUnreachable } from './node-answers.js';
 
-type Options = ManagementOptions & { readonly seconds?: number; readonly limit?: number; readonly once?: true };
+type Options = ManagementOptions & { readonly duration?: number; readonly limit?: number; readonly once?: true };
 
 const REPORT = { seconds: 5, limit: 5 };
 const REFRESH_SECONDS = 2;
@@ -29,9 +29,9 @@ const MEASURES = ['REQUESTS/S', 'SHARE', 'BYTES/S', 'CONFLICTS/S'];
 export function defineTop(top: Command, terminal: Terminal): void {
   top
     .option(
-      '--seconds <count>',
-      `how long to observe (default: ${REPORT.seconds}, or ${REFRESH_SECONDS} between refreshes)`,
-      wholeNumber(1, MAX_LOAD_SECONDS),
+      '--duration <duration>',
+      `how long to observe, up to 1m (default: ${REPORT.seconds}s, or ${REFRESH_SECONDS}s between refreshes)`,
+      positiveSeconds,
     )
     .option(
       '--limit <count>',
@@ -51,7 +51,7 @@ Administrators see all keys and user names.
 
 Examples:
   cairn top
-  cairn top --once --seconds 10 --limit 20
+  cairn top --once --duration 10s --limit 20
   cairn top -o json                              one report, with sums instead of rates`,
     )
     .action(runTop.bind(null, terminal));
@@ -59,9 +59,12 @@ Examples:
 }
 
 async function runTop(terminal: Terminal, options: Options): Promise<void> {
+  const { duration = REPORT.seconds } = options;
+  if (!Number.isInteger(duration) || duration > MAX_LOAD_SECONDS)
+    throw new UsageError(`--duration: expected whole seconds from 1 to ${MAX_LOAD_SECONDS}, found ${duration}`);
   if (options.output === 'table' && terminal.stdout.isTTY === true && options.once !== true)
     return refresh(terminal, options);
-  const load = await observe(options, options.seconds ?? REPORT.seconds, options.limit ?? REPORT.limit);
+  const load = await observe(options, duration, options.limit ?? REPORT.limit);
   warnOfUnreachable(terminal, load);
   if (options.output === 'json') return write(terminal, `${JSON.stringify(load)}\n`);
   if (options.output === 'table') return write(terminal, reportOf(load));
@@ -77,7 +80,7 @@ async function runTop(terminal: Terminal, options: Options): Promise<void> {
 
 /** After the first report, an outage does not end the command: that is when an operator needs it. */
 async function refresh(terminal: Terminal, options: Options): Promise<never> {
-  const { seconds = REFRESH_SECONDS } = options;
+  const { duration: seconds = REFRESH_SECONDS } = options;
   const screen = terminal.stdout as { readonly rows?: number };
   say(terminal, `observing the cluster for ${seconds} s; Ctrl-C ends`);
   for (let isFirst = true; ; isFirst = false) {

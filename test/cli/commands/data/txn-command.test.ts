@@ -41,7 +41,7 @@ test('txn takes and prints the same JSON as the HTTP API, from a file or standar
   ];
   assert.equal(out, `{"succeeded":true,"revision":${revision},"results":[${results.join(',')}]}\n`);
   const again = await cairn(['txn', '-'], EACH_KIND);
-  assert.equal(again.out, `{"succeeded":false,"revision":${revision},"results":[]}\n`);
+  assert.equal(again.out, `{"succeeded":false,"revision":${revision},"results":[],"failedCompare":0}\n`);
 });
 
 test('when a comparison does not hold, txn prints what "failure" gave and ends with exit code 4', async (t) => {
@@ -50,8 +50,11 @@ test('when a comparison does not hold, txn prints what "failure" gave and ends w
   const compare = '[{"key":"a","target":"value","op":">=","value":30}]';
   const { code, out, err } = await cairn(['txn'], `{"compare":${compare},"failure":[{"op":"get","key":"a"}]}`);
   assert.equal(code, 4);
-  assert.match(out, /^\{"succeeded":false,"revision":\d+,"results":\[\{"value":5,"revision":\d+\}\]\}\n$/);
-  assert.equal(err, 'a comparison was false, so the "failure" operations were executed\n');
+  assert.match(
+    out,
+    /^\{"succeeded":false,"revision":\d+,"results":\[\{"value":5,"revision":\d+\}\],"failedCompare":0\}\n$/,
+  );
+  assert.equal(err, 'a comparison was false, so the "failure" operations were executed: compare[0], on the key a\n');
 });
 
 test('txn -o raw prints a line for each operation, -o table a row', async (t) => {

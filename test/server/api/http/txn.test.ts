@@ -111,8 +111,13 @@ test('when a comparison does not hold, "failure" is carried out and the status i
   ];
   const success = [{ op: 'put', key: 'a', value: 2 }];
   const answer = await txn(fixture, { compare, success, failure: [{ op: 'get', key: 'a' }] });
-  assert.deepEqual(answer, { succeeded: false, revision, results: [{ value: 1, revision }] });
-  assert.deepEqual(await txn(fixture, { compare, success }), { succeeded: false, revision, results: [] });
+  assert.deepEqual(answer, { succeeded: false, revision, results: [{ value: 1, revision }], failedCompare: 1 });
+  assert.deepEqual(await txn(fixture, { compare, success }), {
+    succeeded: false,
+    revision,
+    results: [],
+    failedCompare: 1,
+  });
   assert.match(await textOf(fixture, 'a'), /"value":1,/);
 });
 

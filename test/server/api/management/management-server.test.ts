@@ -273,7 +273,7 @@ test('openapi.json is 3.1, resolves its references and names every operation onc
   );
   assert.equal(new Set(operations).size, operations.length);
   const others =
-    /^\/(?:console|api\/v1\/(?:kv|query|aggregate|indexes|schemas|watch|auth|backup|feeds|settings|cluster\/|plugins\/|mirror\/|etcd\/|compact))/;
+    /^\/(?:console|api\/v1\/(?:kv|query|aggregate|sizes|indexes|schemas|watch|auth|backup|feeds|settings|cluster\/|plugins\/|mirror\/|etcd\/|compact))/;
   for (const path of Object.keys(document.paths).filter((name) => !others.test(name))) {
     assert.equal((await fetch(path)).status, 200, path);
   }

@@ -1,7 +1,6 @@
 // The routes of `cairn top` and `cairn slow`, and of the disks in `cairn du`.
 
 import {
-  DISK_PARTS,
   MAX_LOAD_ENTRIES,
   MAX_LOAD_SECONDS,
   type ClusterSlowRequests,
@@ -98,9 +97,13 @@ const nodeSlowRequests = object({
 
 const diskUsage = object({
   nodeId: string,
-  ...Object.fromEntries(
-    Object.entries(DISK_PARTS).map(([name, title]) => [name, { ...integer, description: `the bytes of ${title}` }]),
-  ),
+  liveBytes: { ...integer, description: 'the current values in the table files, as estimated from a sample' },
+  historyBytes: { ...integer, description: 'overwritten, deleted and expired values, as estimated from a sample' },
+  indexBytes: { ...integer, description: 'secondary indexes, and the index of expiry times' },
+  rememberedResponseBytes: { ...integer, description: 'the responses that are stored for retries' },
+  logBytes: { ...integer, description: 'the write-ahead log' },
+  ballastBytes: { ...integer, description: 'the space that the node keeps for a full disk' },
+  otherBytes: { ...integer, description: 'the rest of the table files' },
   freeBytes: {
     type: ['integer', 'null'],
     description: 'free bytes on the data disk; null if they could not be measured',
