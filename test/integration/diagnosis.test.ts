@@ -121,6 +121,11 @@ test('one node reports the load, the slow requests and the sizes of three', asyn
     await client.aggregate({ prefix: 'order:' });
     await cluster.stopNode('n3', 'SIGKILL');
     const { items, unreachable } = await report<ClusterSlowRequests>(management, ['slow']);
+    assert.deepEqual(
+      items.filter(({ kind, durationMs, prefix }) => kind === 'management' && (durationMs >= 2000 || prefix)),
+      [],
+      'the calls of top and du are not listed',
+    );
     const { nodeId, prefix, plan } = items.find(({ kind }) => kind === 'query')!;
     assert.deepEqual(
       [nodeId, prefix, plan, unreachable.map(({ id }) => id)],
@@ -213,6 +218,11 @@ test('the audit log and the metrics say what became of each request', async (t) 
     }
   });
 
+  await t.test('the line of an etcd lock has the key that the lock has written', async () => {
+    const { keys, revisions } = (await audited(() => etcd.call('Lock', { name: Buffer.from('own') }))).at(-1)!;
+    assert.deepEqual(revisions, [(await client.getRaw((keys as string[])[0]!))!.revision]);
+  });
+
   await t.test('a write that changes nothing says so, and a failed comparison is counted', async () => {
     const key = Buffer.from('absent');
     const compare = [{ key, target: 1, result: 1, createRevision: 5 }];
@@ -289,7 +299,7 @@ test('the audit log and the metrics say what became of each request', async (t) 
     await etcd.call('Lock', { name });
     await assert.rejects(etcd.call('Lock', { name }, { headers: { 'grpc-timeout': '200m' } }));
     await until('the lock is aborted', async () => (await metric('cairn_etcd_aborted_total')) === 1);
-    assert.equal(await metric('cairn_etcd_requests_total{kind="lock",code="ok"}'), 1);
+    assert.equal(await metric('cairn_etcd_requests_total{kind="lock",code="ok"}'), 2);
   });
 
   await t.test('explain warns of the values that an index cannot hold', async () => {

@@ -180,7 +180,7 @@ export class Admission {
     if (details.hasFailedComparison) series.failedComparisons++;
     if (request.isFromPlugin !== true) series.hasUserRequests = true;
     this.observe(request, outcome, durationMs);
-    if (durationMs < this.#slowRequests.thresholdMs) return;
+    if (durationMs < this.#slowRequests.thresholdMs || details.isLongByDesign) return;
     const { partition, requestId, user, address } = request;
     this.#slowRequests.report({
       protocol: series.protocol,

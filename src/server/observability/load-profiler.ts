@@ -2,8 +2,9 @@
 // memory for each key. So a node counts only while somebody looks, samples its requests, and keeps the heavy hitters.
 //
 // Each kind of request is sampled at its own rate, so that a few queries are not lost among many gets. A sampled request
-// has the *weight* of the requests that it stands for. Below about 1,000 requests a second, every request counts.
+// has the *weight* of the requests that it stands for. Below about 500 requests a second, every request counts.
 
+import { decodeText } from '../../base/decode-text.js';
 import { LOAD_LISTS, type LoadCounts, type LoadList } from '../../base/diagnosis-json.js';
 import { CairnError } from '../../base/errors.js';
 import { HeavyHitters, type HeavyHitter } from '../../base/heavy-hitters.js';
@@ -16,9 +17,9 @@ import type { RequestSeries } from './request-metrics.js';
 export const MAX_OBSERVATIONS = 8;
 /** With 16 sampled keys in each request, a key with 5 % of the requests still has more than 1 / 512 of all counts. */
 const KEPT_NAMES = 512;
-const SAMPLES_PER_SECOND = 1000;
+const SAMPLES_PER_SECOND = 500;
 /** The rate of a kind is adapted after this many samples. */
-const SAMPLES_PER_ROUND = 100;
+const SAMPLES_PER_ROUND = 25;
 /** A key counts toward its prefixes up to this many delimiters. */
 const PREFIX_LEVELS = 3;
 const DELIMITER = /[/:]/g;
@@ -37,6 +38,8 @@ export interface ProfiledRequest {
   readonly details: RequestDetails;
 }
 
+type Amounts = readonly [requests: number, bytes: number, conflicts: number];
+
 interface Sampler {
   /** The mean number of requests for each sample. */
   stride: number;
@@ -48,7 +51,7 @@ interface Sampler {
 interface Observation {
   readonly total: { requests: number; bytes: number; conflicts: number };
   readonly tables: Record<LoadList, HeavyHitters>;
-  readonly end: () => void;
+  readonly end: (error: CairnError | null) => void;
 }
 
 export class LoadProfiler {
@@ -72,15 +75,16 @@ export class LoadProfiler {
     }
     const tables = byList(() => new HeavyHitters(KEPT_NAMES));
     const total = { requests: 0, bytes: 0, conflicts: 0 };
-    await new Promise<void>((resolve) => {
-      const end = (): void => {
+    await new Promise<void>((resolve, reject) => {
+      const end = (error: CairnError | null): void => {
         timer.cancel();
         this.#observations.delete(observation);
         this.isActive = this.#observations.size > 0;
         if (!this.isActive) this.#samplers.clear();
-        resolve();
+        if (error === null) resolve();
+        else reject(error);
       };
-      const timer = this.#clock.setTimer(durationMs, end);
+      const timer = this.#clock.setTimer(durationMs, () => end(null));
       const observation = { total, tables, end };
       this.#observations.add(observation);
       this.isActive = true;
@@ -88,9 +92,9 @@ export class LoadProfiler {
     return { total, ...byList((list) => heaviest(tables[list].all, limit)) };
   }
 
-  /** Ends all observations early, so that they do not delay a shutdown. */
+  /** Fails all observations, so that they do not delay a shutdown. A part of their time would give rates that are too low. */
   close(): void {
-    for (const { end } of this.#observations) end();
+    for (const { end } of this.#observations) end(new CairnError('shutting_down', 'the node is shutting down'));
   }
 
   /** Returns the weight of a request that begins, or 0. Call it only while `isActive`. */
@@ -107,7 +111,7 @@ export class LoadProfiler {
   /** Counts a request that has ended. A request that began before anybody looked stands for itself. */
   add({ series, user, address, details }: ProfiledRequest): void {
     const weight = details.weight ?? 1;
-    const amounts = [weight, weight * details.bytes, details.hasFailedComparison ? weight : 0] as const;
+    const amounts: Amounts = [weight, weight * details.bytes, details.hasFailedComparison ? weight : 0];
     for (const { total } of this.#observations) {
       total.requests += amounts[0];
       total.bytes += amounts[1];
@@ -120,28 +124,33 @@ export class LoadProfiler {
   }
 
   /** A key or a prefix counts once for each request. The keys share the bytes, and one of them gets the conflict. */
-  #countKeys(details: RequestDetails, [weight, bytes, conflicts]: readonly [number, number, number]): void {
-    const { sampledKeys, key, prefix, conflictKey, keyCount } = details;
-    const named = sampledKeys ?? (key === null ? [] : [key]);
-    const keys = [...new Set((conflictKey === null ? named : [conflictKey, ...named]).map(latin1Of))];
-    const prefixes = new Map<string, number[]>();
-    const addPrefix = (name: string, conflictCount: number, share: number): void => {
-      const [, sum = 0, firstConflicts = conflictCount] = prefixes.get(name) ?? [];
-      prefixes.set(name, [weight, sum + share * bytes, firstConflicts]);
-    };
-    for (const [i, name] of keys.entries()) {
-      this.#count('keys', name, [
-        weight,
-        bytes / (keyCount > named.length ? keyCount : keys.length),
-        i === 0 ? conflicts : 0,
-      ]);
-      for (const each of prefixesOf(name)) addPrefix(each, i === 0 ? conflicts : 0, 1 / keys.length);
+  #countKeys({ sampledKeys, key, prefix, conflictKey, keyCount }: RequestDetails, amounts: Amounts): void {
+    const [weight, bytes, conflicts] = amounts;
+    if (sampledKeys === null) {
+      const name = key ?? prefix;
+      // Only a sampled request knows which of its keys has conflicted.
+      if (name !== null) this.#countName(latin1Of(name), key !== null, keyCount === 1 ? amounts : [weight, bytes, 0]);
+      return;
     }
-    if (prefix !== null) {
-      const name = latin1Of(prefix);
-      for (const each of new Set([...prefixesOf(name), name])) addPrefix(each, conflicts, 1);
+    const keys = new Set((conflictKey === null ? sampledKeys : [conflictKey, ...sampledKeys]).map(latin1Of));
+    const conflicting = conflictKey === null && keys.size > 1 ? undefined : [...keys][0];
+    const prefixes = new Map<string, Amounts>();
+    for (const name of keys) {
+      const ownConflicts = name === conflicting ? conflicts : 0;
+      this.#count('keys', name, [weight, bytes / (keyCount > sampledKeys.length ? keyCount : keys.size), ownConflicts]);
+      for (const each of prefixesOf(name)) {
+        const [, earlierBytes, earlierConflicts] = prefixes.get(each) ?? [0, 0, 0];
+        prefixes.set(each, [weight, earlierBytes + bytes / keys.size, earlierConflicts + ownConflicts]);
+      }
     }
-    for (const [name, amounts] of prefixes) this.#count('prefixes', name, amounts);
+    for (const [name, sums] of prefixes) this.#count('prefixes', name, sums);
+  }
+
+  #countName(name: string, isKey: boolean, amounts: Amounts): void {
+    const prefixes = prefixesOf(name);
+    if (isKey) this.#count('keys', name, amounts);
+    else if (prefixes.at(-1) !== name) prefixes.push(name);
+    for (const prefix of prefixes) this.#count('prefixes', prefix, amounts);
   }
 
   #count(list: LoadList, name: string, amounts: readonly number[]): void {
@@ -182,7 +191,7 @@ export function heaviest(entries: readonly HeavyHitter[], limit: number): HeavyH
 
 /** The copy also frees the head of an HTTP request, which a slice of the path would keep in memory. */
 function latin1Of(name: KeyName): string {
-  return bytesOfName(name).toString('latin1');
+  return decodeText(typeof name === 'string' ? bytesOfName(name) : name, 'latin1');
 }
 
 function prefixesOf(key: string): string[] {

@@ -38,6 +38,8 @@ export class RequestDetails {
   hasFailedComparison = false;
   /** The key of the failed comparison, if a sampled request has several keys. */
   conflictKey: KeyName | null = null;
+  /** True for the calls of `cairn top` and `cairn du`, which must not displace the slow requests that the operator seeks. */
+  isLongByDesign = false;
 
   constructor(weight: number | null, isAudited: boolean) {
     this.weight = weight;
@@ -56,10 +58,10 @@ export class RequestDetails {
   noteKeys<T>(items: readonly T[], keyOf: (item: T) => KeyName): void {
     if (items.length === 0) return;
     this.key = ownName(keyOf(items[0]!));
+    this.keyCount = items.length;
     if (items.length === 1 || !this.isSampled) return;
     const length = Math.min(items.length, MAX_SAMPLED_KEYS);
     const step = items.length / length;
-    this.keyCount = items.length;
     this.sampledKeys = Array.from({ length }, (_, i) => ownName(keyOf(items[Math.floor(i * step)]!)));
   }
 

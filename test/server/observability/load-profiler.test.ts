@@ -39,19 +39,19 @@ for (const keysPerRequest of [1, 16]) {
       clock.advance(100);
       const { total, keys, calls, prefixes } = await observed;
       assert.deepEqual([keys[0]!.name, prefixes[0]!.name], ['hot', 'k:']);
-      assert.ok(Math.abs(keys[0]!.counts[0]! - 50_000) < 15_000, String(keys[0]!.counts));
+      assert.ok(Math.abs(keys[0]!.counts[0]! - 50_000) < 20_000, String(keys[0]!.counts));
       assert.ok(Math.abs(total.requests - 1_000_000) < 50_000, String(total.requests));
       assert.deepEqual(calls[1]!.counts, [10, 1000, 0], 'a rare kind of request is counted exactly');
-      assert.ok(samples() < 7000, `${samples()} samples`);
+      assert.ok(samples() < 3500, `${samples()} samples`);
     }
   });
 }
 
-test('observations are limited, end early at a shutdown, and leave nothing active', async () => {
+test('observations are limited, fail at a shutdown, and leave nothing active', async () => {
   const { profiler } = start();
   const observed = Array.from({ length: MAX_OBSERVATIONS }, () => profiler.observe(60_000, 5));
   await assert.rejects(profiler.observe(1000, 5), { code: 'overloaded' });
   profiler.close();
-  await Promise.all(observed);
+  for (const each of observed) await assert.rejects(each, { code: 'shutting_down' });
   assert.equal(profiler.isActive, false);
 });

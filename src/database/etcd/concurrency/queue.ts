@@ -75,12 +75,17 @@ export async function acquire(request: CampaignRequest, waiter: Waiter, whenLost
 }
 
 /** A Put with an unknown outcome is not repeated, because the first attempt could still arrive after the release. */
-async function enqueue(request: CampaignRequest, { etcd, identity }: Waiter): Promise<Candidate> {
+async function enqueue(request: CampaignRequest, { etcd, identity, onEnqueue }: Waiter): Promise<Candidate> {
   const lease = await leaseOrDefault(request.lease, etcd.leases(identity));
   const queue = queueOf(request.name);
   const key = Buffer.concat([queue.key, Buffer.from(BigInt.asIntN(64, lease).toString(16))]);
   const put = { key, value: request.value, lease, prevKv: true, ignoreValue: false, ignoreLease: false };
-  const { header, prevKv } = await etcd.kv(identity).put(put);
+  const written = etcd.kv(identity).put(put);
+  onEnqueue?.(
+    key,
+    written.then(({ header }) => header.revision),
+  );
+  const { header, prevKv } = await written;
   return { queue, key, lease, createRevision: prevKv?.createRevision ?? header.revision, modRevision: header.revision };
 }
 

@@ -1,4 +1,5 @@
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
+import type { Revision } from '../../../base/times.js';
 import type { Event, WatchCreateRequest, WatchResponse } from '../../../encoding/codec/etcd-messages.js';
 import { withDefaults, type Fields } from '../../../encoding/codec/etcd-protocol.js';
 import { sleep } from '../../../ports/backoff.js';
@@ -19,6 +20,8 @@ type Client = Pick<ResponseStream<object>, 'isOpen' | 'whenWritable'>;
 export class Waiter {
   readonly etcd: Etcd;
   readonly identity: Identity | null;
+  /** Gets the write that puts the call's key into the queue, when that write begins. */
+  onEnqueue: ((key: Uint8Array, written: Promise<Revision>) => void) | null = null;
   readonly #clock: Clock;
   readonly #client: Client;
   #isCancelled = false;

@@ -405,7 +405,8 @@ export class ClientConnection implements Session {
     if (typeof outcome === 'object') {
       this.#heldGets.add(underWay.hold(outcome.group.partition), bytes, keyStart, keyLength, outcome);
     } else if (outcome !== 'blocked') {
-      underWay.memoryGet(outcome === 'found' ? service.found.length : 0);
+      if (underWay.isSampled && outcome === 'found') underWay.details.bytes += service.found.length;
+      underWay.memoryGet();
       this.#writeGet(id, outcome, options.consistency === 'stale' ? stalenessField(service.stalenessMs) : 0);
     } else this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
   }

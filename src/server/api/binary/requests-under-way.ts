@@ -164,13 +164,10 @@ export class RequestsUnderWay {
   }
 
   /** The request that began last is a Get that memory has answered. It is counted by `written`. */
-  memoryGet(valueBytes: number): void {
+  memoryGet(): void {
     this.#memoryGets++;
     const { admission, clock } = this.#observers;
-    if (admission.isAudited || this.isSampled) {
-      this.details.bytes += valueBytes;
-      admission.observe(this.#take(-1), OK, clock.monotonicMs() - this.readMs);
-    }
+    if (admission.isAudited || this.isSampled) admission.observe(this.#take(-1), OK, clock.monotonicMs() - this.readMs);
     this.#series = null;
   }
 

@@ -1,8 +1,9 @@
 // Tells `RequestDetails` what a call of the etcd port names, and what it has written.
 
 import { CairnError } from '../../../base/errors.js';
+import { userKeyOf } from '../../../database/commands/etcd/layout.js';
 import { hasEtcdChanges } from '../../../database/commands/etcd/response-changes.js';
-import type { TxnResponse } from '../../../encoding/codec/etcd-messages.js';
+import type { TxnRequest, TxnResponse } from '../../../encoding/codec/etcd-messages.js';
 import { clippedKey } from '../../observability/audited-writes.js';
 import type { RequestDetails } from '../../observability/request-details.js';
 import type { Method } from './method.js';
@@ -10,6 +11,9 @@ import type { Method } from './method.js';
 export function noteRequest(details: RequestDetails, method: Method, request: object): void {
   const { key, startKey, endKey } = method.audited?.(request) ?? {};
   const keys = method.keys?.(request) ?? [];
+  const { compare = [] } = request as Partial<TxnRequest>;
+  // The response of a Txn does not say which of several comparisons was false.
+  if (compare.length === 1) details.conflictKey = userKeyOf(compare[0]!.key);
   if (keys.length > 0) details.noteKeys(keys, (each) => each.key);
   else if (key !== undefined) details.key = key;
   else if (startKey !== undefined) {

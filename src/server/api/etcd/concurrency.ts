@@ -17,7 +17,7 @@ export const CONCURRENCY_METHODS: Readonly<Record<string, Method>> = {
     response: 'LockResponse',
     respondsOnce: true,
     audited: queueNames,
-    open: (stream, { waiting }, { identity }) => waiting.open(stream, identity, lock),
+    open: (stream, { waiting }, call) => waiting.open(stream, call, lock),
   }),
   '/v3lockpb.Lock/Unlock': method({
     label: 'unlock',
@@ -36,7 +36,7 @@ export const CONCURRENCY_METHODS: Readonly<Record<string, Method>> = {
     response: 'CampaignResponse',
     respondsOnce: true,
     audited: queueNames,
-    open: (stream, { waiting }, { identity }) => waiting.open(stream, identity, campaign),
+    open: (stream, { waiting }, call) => waiting.open(stream, call, campaign),
   }),
   '/v3electionpb.Election/Proclaim': method({
     label: 'election_proclaim',
@@ -63,7 +63,7 @@ export const CONCURRENCY_METHODS: Readonly<Record<string, Method>> = {
     request: 'LeaderRequest',
     response: 'LeaderResponse',
     audited: queueNames,
-    open: (stream, { waiting }, { identity }) => waiting.open(stream, identity, observe),
+    open: (stream, { waiting }, call) => waiting.open(stream, call, observe),
   }),
   '/v3electionpb.Election/Resign': method({
     label: 'election_resign',

@@ -9,6 +9,7 @@ import type { Caller } from '../../../database/reads/scan.js';
 import type { EtcdMessages } from '../../../encoding/codec/etcd-messages.js';
 import type { Fields, MessageName } from '../../../encoding/codec/etcd-protocol.js';
 import type { MemoryBudget } from '../../../ports/memory-budget.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import type { RequestKind } from '../../observability/request-metrics.js';
 import type { AuditedCall, Demand } from '../admission.js';
 import type { AccessCalls, ManagementCalls } from '../operations/management/calls.js';
@@ -33,6 +34,7 @@ export interface MethodCaller extends Caller {
   readonly authority: string;
   readonly address: string;
   readonly requestId: string;
+  readonly details: RequestDetails;
   /** Replaces the names in the call's line of the audit log. */
   audit(names: AuditedCall['names']): void;
 }

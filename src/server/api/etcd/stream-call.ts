@@ -19,7 +19,10 @@ export interface StreamHost extends CallHost {
 /** A request above the rate limit waits, because an error would end all watches or leases of its stream. */
 const RATE_LIMIT_PAUSE_MS = 100;
 
-/** A call with any number of messages. It is counted when it opens, so a long stream is not a slow request. Lock and Campaign are counted at their end, because only then is their outcome known. */
+/**
+ * A call with any number of messages. It is counted when it opens, so a long stream is not a slow request. Lock and
+ * Campaign are counted at their end, because only then is their outcome known.
+ */
 export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implements ResponseStream<object> {
   readonly isUnary = false;
   #handler: RequestHandler<object> | null = null;

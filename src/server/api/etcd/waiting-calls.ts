@@ -3,7 +3,8 @@
 // not use up the memory that Unlock needs.
 
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
-import type { Identity } from '../../../database/access/identity.js';
+import type { Revision } from '../../../base/times.js';
+import { userKeyOf } from '../../../database/commands/etcd/layout.js';
 import { Waiter } from '../../../database/etcd/concurrency/waiter.js';
 import type { Etcd } from '../../../database/etcd/etcd.js';
 import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
@@ -11,6 +12,9 @@ import type { Fields } from '../../../encoding/codec/etcd-protocol.js';
 import { succeedsWithin } from '../../../ports/backoff.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { QueuePool, QueueQuota } from '../../../ports/queue-pool.js';
+import { clippedKey, type AuditedWrites } from '../../observability/audited-writes.js';
+import { asCairnError } from '../problem.js';
+import type { MethodCaller } from './method.js';
 
 /** This is below the limit on a connection's calls, so that the owner's Unlock can always pass a proxy's waiters. */
 export const MAX_WAITING_CALLS = 8000;
@@ -38,10 +42,12 @@ export class WaitingCalls {
   /** Passes the first request to `run`, and ends the stream with the result. */
   open<Request extends WaitingRequest, Response>(
     stream: ResponseStream<Response>,
-    identity: Identity | null,
+    { identity, details }: Pick<MethodCaller, 'identity' | 'details'>,
     run: (request: Request, waiter: Waiter, stream: ResponseStream<Response>) => Promise<Fields<NoInfer<Response>>>,
   ): RequestHandler<Request> {
     const waiter = new Waiter(this.#etcd, identity, this.#clock, stream);
+    const { writes } = details;
+    if (writes !== null) waiter.onEnqueue = (key, written) => auditEnqueue(writes, key, written);
     let hasRequest = false;
     return {
       receive: (request) => {
@@ -85,6 +91,18 @@ export class WaitingCalls {
       this.#quota.remove(bytes);
     }
   }
+}
+
+function auditEnqueue(writes: AuditedWrites, etcdKey: Uint8Array, written: Promise<Revision>): void {
+  const key = clippedKey(userKeyOf(etcdKey));
+  const end = writes.begin([key]);
+  written.then(
+    (revision) => {
+      end(null);
+      writes.changed(revision, key);
+    },
+    (error: unknown) => end(asCairnError(error)),
+  );
 }
 
 /** A field is a view that keeps its whole message in memory. `StreamCall` has copied the message out of its chunk. */

@@ -69,7 +69,7 @@ export const LOGIN: HttpOperation = {
 
 function handleLogin(target: AnswerTarget, request: HttpRequest, _query: Query, { logins }: DataCalls): void {
   const scope = cookieScope(request, target.context.guard);
-  const network = networkOf(ipAddressText(target.response.getRemoteAddress()));
+  const network = networkOf(target.address || ipAddressText(target.response.getRemoteAddress()));
   const logIn = async (exchange: Exchange, members: JsonMembers): Promise<void> => {
     const [user, password] = [members.text('user'), members.text('password')];
     const wantsCookie = members.has('cookie') && members.flag('cookie');

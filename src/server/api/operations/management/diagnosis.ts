@@ -189,6 +189,7 @@ async function loadOfAll({ exchange, query }: JsonCall, calls: ManagementCalls):
   const request = { durationMs: 1000 * seconds, limit: limit + EXTRA_NAMES };
   // A split must not wait for the observation.
   exchange.stage = 'detached';
+  exchange.details.isLongByDesign = true;
   const answers = await askEach(calls, calls.diagnosis.load, request, request.durationMs + 2 * ANSWER_MS);
   return { seconds, ...clusterLoad(answers, limit, visibleNames(exchange)) };
 }

@@ -68,9 +68,12 @@ export const SIZES = managementOperation({
     const aggregate = aggregateOf(request, query);
     const isStream = !target.headOnly && acceptsNdjson(request.getHeader('accept'));
     target.details.prefix = aggregate.prefix;
+    target.details.isLongByDesign = true;
     answerLater(target, async (exchange) => {
       if (isStream) return streamSizes(exchange, aggregate, calls);
-      exchange.answer(200, 'application/json', await sizesOf(exchange, exchange, aggregate));
+      const caller = interruptibleCaller(exchange);
+      exchange.onAborted = () => caller.onAborted?.();
+      exchange.answer(200, 'application/json', await sizesOf(exchange, caller, aggregate));
     });
   },
 });
@@ -90,9 +93,27 @@ function aggregateOf(request: HttpRequest, query: Query): AggregateRequest {
   return { ...scan, timeoutMs: TIMEOUT_MS, sizes: { delimiters, limit, largest } };
 }
 
-function sizesOf(exchange: Exchange, caller: Caller, request: AggregateRequest): Promise<Uint8Array> {
+/** A split or a shutdown must not wait for a long scan. Both end the scan as they end a stream. */
+function interruptibleCaller(exchange: Exchange): Caller {
+  const caller: Caller = {
+    get isOpen() {
+      return exchange.isOpen && exchange.interruption === null;
+    },
+  };
+  exchange.stage = 'streaming';
+  exchange.onInterrupted = () => caller.onAborted?.();
+  return caller;
+}
+
+async function sizesOf(exchange: Exchange, caller: Caller, request: AggregateRequest): Promise<Uint8Array> {
   const { service, details: progress } = exchange;
-  return withQueryMemory(exchange, caller, request, (memory) => service.query(request, { caller, memory, progress }));
+  try {
+    return await withQueryMemory(exchange, caller, request, (memory) =>
+      service.query(request, { caller, memory, progress }),
+    );
+  } catch (error) {
+    throw exchange.interruption ?? error;
+  }
 }
 
 async function streamSizes(
@@ -101,12 +122,7 @@ async function streamSizes(
   { diagnosis }: ManagementCalls,
 ): Promise<void> {
   const { context, details } = exchange;
-  // The stream and the queue of queries each need an `onAborted` of their own.
-  const caller: Caller = {
-    get isOpen() {
-      return exchange.isOpen;
-    },
-  };
+  const caller = interruptibleCaller(exchange);
   const stream = new BodyStream(exchange, {
     begin: () => `application/x-ndjson${commonHeaders(exchange)}\r\nX-Content-Type-Options: nosniff`,
     onAborted: () => caller.onAborted?.(),
