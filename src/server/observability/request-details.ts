@@ -92,7 +92,7 @@ export class RequestDetails {
       return;
     }
     this.hasFailedComparison = (outcome.txn ?? outcome).succeeded === false;
-    this.conflictKey = compared[outcome.failedCompare ?? -1] ?? null;
+    if (outcome.failedCompare !== undefined) this.conflictKey = compared[outcome.failedCompare] ?? null;
   }
 }
 
