@@ -4,6 +4,7 @@ import type { Service } from '../src/database/service/service.js';
 import type { BatchOperation, Command, Outcome, Put, Retry } from '../src/database/commands/command.js';
 import type { Condition } from '../src/database/commands/condition.js';
 import { plainPut } from '../src/database/commands/put.js';
+import { rangeCompareOf } from '../src/database/commands/range-compare.js';
 import { hashKey, type Key } from '../src/database/commands/key.js';
 import { withRetry } from '../src/database/writes/idempotency/idempotency-keys.js';
 
@@ -60,7 +61,9 @@ export function placed(command: Command, partitionCount: number): Command {
       const { compares, success, failure } = command;
       return {
         ...command,
-        compares: compares.map(withKey),
+        compares: compares.map((each) =>
+          each.target === 'range' ? rangeCompareOf(each, each.since, partitionCount) : withKey(each),
+        ),
         success: success.map(withKey),
         failure: failure.map(withKey),
       };

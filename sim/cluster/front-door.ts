@@ -174,7 +174,9 @@ function needsOf(command: Command): readonly Need[] {
       return command.keys.map((key) => needOf('write', key));
     case 'txn':
       return [
-        ...command.compares.map(({ key }) => needOf('read', key)),
+        ...command.compares.map((each) =>
+          each.target === 'range' ? rangeNeed(each.startKey, each.endKey) : needOf('read', each.key),
+        ),
         ...[...command.success, ...command.failure].flatMap(needsOfOperation),
       ];
     default:

@@ -20,6 +20,7 @@ import { AttachedFeatures } from './features/attached-features.js';
 import { ClientOracle } from './features/client-oracle.js';
 import { chooses, diceOf, namesOf, NO_FEATURES, type Features } from './features/features.js';
 import { checkTxnQueuesIdle, HotKeys } from './hot-keys.js';
+import { RangeCommits } from './range-commits.js';
 import { KeyReuse } from './key-reuse.js';
 import { drawQuerySetup, QueryWorkload } from './queries/query-workload.js';
 import { Reached } from './reached.js';
@@ -104,6 +105,10 @@ const AUTH_AGE_POLL_MS = 1000;
 /** The seed offset for the client that uses its idempotency keys twice. */
 const KEY_REUSE_SEEDS = 2 ** 46;
 const HOT_KEY_SEEDS = 2 ** 47;
+/** The seed offset for transactions that depend on ranges, and the share of runs that have some. */
+const RANGE_SEEDS = 2 ** 32;
+const RANGE_SHARE = 0.6;
+const RANGE_PAUSE_MS = 250;
 const RESERVED_SEEKS_EVERY = 7;
 const LARGE_READ_SEEDS = 2 ** 37;
 const FILLED_DISK_SEEDS = 2 ** 33;
@@ -247,6 +252,11 @@ export async function runCluster({
       ? new KeyReuse({ cluster, scheduler, prng: new Prng(KEY_REUSE_SEEDS + seed), reached })
       : null;
   const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
+  const rangeDice = new Prng(RANGE_SEEDS + seed);
+  const rangeOptions = { prng: rangeDice, keys: workload.keys, longestPauseMs: RANGE_PAUSE_MS };
+  const ranges = rangeDice.chance(RANGE_SHARE)
+    ? new RangeCommits({ cluster, scheduler, reached, ...rangeOptions })
+    : null;
   const salvaging = new Salvaging({
     cluster,
     scheduler,
@@ -258,7 +268,7 @@ export async function runCluster({
   if (hasSlowReaders) scheduleLargeReads(cluster, scheduler, new Prng(LARGE_READ_SEEDS + seed), workload.keys, untilMs);
   let failure: Error | null = null;
   try {
-    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd, splitting };
+    const others = { watchings, schemas, access, attached, keyReuse, hotKeys, ranges, queries, etcd, splitting };
     await live(scheduler, cluster, workload, swarm, plan, untilMs, reached, history, others);
     await salvaging.check();
     if (fillsDisks && canFillDisks(seed, swarm, features)) {
@@ -378,6 +388,7 @@ interface Others {
   readonly attached: AttachedFeatures;
   readonly keyReuse: KeyReuse | null;
   readonly hotKeys: HotKeys | null;
+  readonly ranges: RangeCommits | null;
   readonly queries: QueryWorkload | null;
   readonly etcd: EtcdWorkload | null;
   readonly splitting: Splitting | null;
@@ -401,7 +412,7 @@ async function live(
   untilMs: number,
   reached: Reached,
   history: ClientHistory,
-  { watchings, schemas, access, attached, keyReuse, hotKeys, queries, etcd, splitting }: Others,
+  { watchings, schemas, access, attached, keyReuse, hotKeys, ranges, queries, etcd, splitting }: Others,
 ): Promise<void> {
   const probes: Promise<void>[] = [];
   cluster.probe = (node, withinMs = PROBE_WITHIN_MS) => {
@@ -435,6 +446,7 @@ async function live(
   attached.start();
   keyReuse?.start();
   hotKeys?.start();
+  ranges?.start();
   queries?.start();
   etcd?.start();
   if (schemas !== null) etcd?.addSchema();
@@ -490,6 +502,7 @@ async function live(
   const lastEtcdWrite = etcd === null ? 0 : await scheduler.run(etcd.finish(), STUCK_MS);
   await scheduler.run(running, STUCK_MS);
   if (hotKeys !== null) await scheduler.run(hotKeys.check(), STUCK_MS);
+  if (ranges !== null) await scheduler.run(ranges.stop(), STUCK_MS);
   if (keyReuse !== null) await scheduler.run(keyReuse.check(), STUCK_MS);
   // Nobody writes while all is read.
   await scheduler.run(Promise.all(probes), STUCK_MS);
@@ -534,6 +547,7 @@ async function live(
   const versionsMs = STUCK_MS + VERSIONS_MS_PER_OPERATION * history.operations.length;
   await scheduler.run(checkVersions(cluster, history.operations, reached), versionsMs);
   if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
+  ranges?.check();
   await checkLogsShrink(cluster, scheduler);
   await checkSharesReleased(cluster, scheduler);
   await checkTxnQueuesIdle(cluster, scheduler);

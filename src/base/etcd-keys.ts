@@ -2,7 +2,7 @@
 // partition, and one Raft group orders their changes.
 
 import { compareBytes, startsWith } from './bytes.js';
-import { prefixRange, type KeyRange } from './key-ranges.js';
+import { contains, prefixRange, type KeyRange } from './key-ranges.js';
 import { partitionOfRange } from './placement.js';
 
 /** The etcd key K is the user key `{etcd}K`. */
@@ -14,6 +14,13 @@ export const ETCD_STATE: Uint8Array = Buffer.from('state{etcd}');
 
 export function etcdPartition(partitionCount: number): number {
   return partitionOfRange(ETCD_KEYS.startKey, ETCD_KEYS.endKey, partitionCount);
+}
+
+/** Whether the range may have a key for which `etcdKindOf` is not null. */
+export function reachesEtcdKeys(range: KeyRange): boolean {
+  const overlaps = ({ startKey, endKey }: KeyRange): boolean =>
+    contains(range, startKey) || contains({ startKey, endKey }, range.startKey);
+  return overlaps(ETCD_KEYS) || overlaps(ETCD_LEASES) || contains(range, ETCD_STATE);
 }
 
 /**

@@ -41,6 +41,10 @@ export function without(range: KeyRange, others: readonly KeyRange[]): KeyRange[
   return isBeforeEnd(startKey) ? [...parts, { startKey, endKey: range.endKey }] : parts;
 }
 
+export function contains({ startKey, endKey }: KeyRange, key: Uint8Array): boolean {
+  return compareBytes(key, startKey) >= 0 && (endKey === null || compareBytes(key, endKey) < 0);
+}
+
 /** Whether one of the ranges has the key. They are in order and do not overlap. */
 export function covers(ranges: readonly KeyRange[], key: Uint8Array): boolean {
   let [low, high] = [0, ranges.length];

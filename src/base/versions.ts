@@ -212,6 +212,8 @@ const VERSIONS = {
     'first-write-rows',
     /** `sizes` in the aggregate of a query step. An earlier release would respond with groups. */
     'key-sizes',
+    /** The comparison of a range, and `ranges` in an intent. An earlier leader would let writes into a locked range. */
+    'range-compares',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

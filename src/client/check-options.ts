@@ -42,6 +42,7 @@ import type {
   TransactionIncrementOptions,
   TransactionPatchOptions,
   TransactionPutOptions,
+  TransactionPutRawOptions,
   TransactionRangeOptions,
 } from './transaction.js';
 
@@ -284,6 +285,7 @@ export const CALL_OPTIONS = {
     onWait: FUNCTION,
   } satisfies Rules<LockOptions>,
   transactionPut: EXPIRY satisfies Rules<TransactionPutOptions>,
+  transactionPutRaw: { ...EXPIRY, contentType: CONTENT_TYPE } satisfies Rules<TransactionPutRawOptions>,
   transactionPatch: { ttlSeconds: PATCH_TTL } satisfies Rules<TransactionPatchOptions>,
   transactionIncrement: INCREMENT,
   transactionRange: RANGE,
@@ -343,6 +345,14 @@ export const COMPARES = {
   revision: { key: GIVEN, revision: IF_REVISION, op: OPERATOR },
   exists: { key: GIVEN, exists: { ...FLAG, isRefusedUndefined: true } },
   value: { key: GIVEN, value: GIVEN, path: TEXT, op: OPERATOR },
+  range: {
+    ...KEYS,
+    unchangedSince: {
+      ...wholeNumber(1),
+      expected: 'the revision at which the range was read',
+      isRefusedUndefined: true,
+    },
+  },
 } as const;
 
 /**

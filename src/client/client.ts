@@ -14,7 +14,7 @@ import { CALL_OPTIONS, checkMembers, type RuleSet } from './check-options.js';
 import { readTimeOf } from './clock-steps.js';
 import { LINEARIZABLE_FIELDS, understoodBy, type ConsistencyFields } from './consistency.js';
 import { increment } from './counters.js';
-import { atCaller, withNameOf } from './errors.js';
+import { atCaller, HistoryGoneError, withNameOf } from './errors.js';
 import {
   BYTES_TYPE,
   binaryOf,
@@ -85,7 +85,7 @@ import { filterText } from './filter-text.js';
 import { queryPage, rangePage } from './pages.js';
 import { aggregateAnswer, countMatches, explanationOf, hintOfTimes, parsedMatch, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
-import { listEntries, pagesOf, rangeItems } from './range.js';
+import { boundsOf, listEntries, pagesOf, rangeItems } from './range.js';
 import type {
   BatchResult,
   Entry,
@@ -113,7 +113,13 @@ import type {
 import { readRights } from './rights.js';
 import { runTransaction } from './run-transaction.js';
 import { TOLERANCES } from './tolerated-options.js';
-import type { ReadEntries, TransactionCalls, Conflict, TransactionChanges } from './transaction-attempt.js';
+import {
+  conflictOf,
+  type ReadEntries,
+  type TransactionCalls,
+  type Conflict,
+  type TransactionChanges,
+} from './transaction-attempt.js';
 import { TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 import { parsedAnswer, sendTxn, txnRequestFields } from './txn.js';
@@ -330,7 +336,7 @@ export class BinaryClient {
 
   /**
    * Runs `work` as an optimistic transaction, and resolves with its result. All reads through `tx` show one snapshot.
-   * The writes commit together when `work` returns. If a key that `work` has read was changed meanwhile, `work` runs
+   * The writes commit together when `work` returns. If a key or a range that `work` has read was changed meanwhile, `work` runs
    * again, so it should have no side effects. If `work` throws, nothing is written.
    *
    * @throws ConflictError after `maxAttempts`, or if conflicts last until the deadline.
@@ -351,6 +357,7 @@ export class BinaryClient {
       read: (keys, read) => this.#readMany(keys, { ...read, consistency: 'linearizable' }),
       range: (range, onTimestamp) =>
         rangeItems(this.#calls, { ...range, consistency: 'linearizable' }, false, onTimestamp),
+      boundsOf: (range) => boundsOf(this.#calls, range),
       commit: this.#commit.bind(this),
     };
     return runTransaction(work, limits, calls, this.#transactionQueues, this.#calls.ports);
@@ -359,8 +366,10 @@ export class BinaryClient {
   async #commit({ reads, writes }: TransactionChanges, options: CallOptions): Promise<Conflict | null> {
     try {
       const { succeeded, failedCompare = -1 } = await this.txnRaw({ compare: reads, success: writes }, options);
-      return succeeded ? null : { key: (reads.length === 1 ? reads[0] : reads[failedCompare])?.key };
+      return succeeded ? null : conflictOf(reads.length === 1 ? reads[0] : reads[failedCompare]);
     } catch (error) {
+      // The ranges can no longer be compared, so the function must read them again.
+      if (error instanceof HistoryGoneError && error.outcome !== 'unknown') return conflictOf(undefined);
       throw withNameOf(error, (position) => {
         const write = writes[position]!;
         return `the key ${found(Buffer.from(writtenKey(write)).toString())}`;

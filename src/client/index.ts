@@ -121,6 +121,7 @@ export type {
   TransactionIncrementOptions,
   TransactionPatchOptions,
   TransactionPutOptions,
+  TransactionPutRawOptions,
   TransactionRangeOptions,
 } from './transaction.js';
 export type {
@@ -150,6 +151,7 @@ export type {
   TransactionOptions,
   TxnCompare,
   TxnOperation,
+  TxnRangeCompare,
   TxnRequest,
   VersionsOptions,
   WatchOptions,

@@ -263,7 +263,7 @@ export type BatchOperation =
 
 /** If all of `compare` hold, the operations in `success` are carried out, otherwise `failure`. */
 export interface TxnRequest {
-  readonly compare?: readonly TxnCompare[];
+  readonly compare?: readonly (TxnCompare | TxnRangeCompare)[];
   readonly success?: readonly TxnOperation[];
   readonly failure?: readonly TxnOperation[];
 }
@@ -279,6 +279,12 @@ export type TxnCompare =
    * which keeps every digit.
    */
   | { readonly key: Key; readonly value: unknown; readonly path?: string; readonly op?: CompareOperator };
+
+/** Holds if no key that `range` would select was added, changed or deleted, or has expired, after a revision. */
+export interface TxnRangeCompare extends Pick<RangeOptions, 'prefix' | 'startKey' | 'endKey'> {
+  /** The `revision` of the page that was read. A revision below the history throws a HistoryGoneError. */
+  readonly unchangedSince: number;
+}
 
 export type TxnOperation =
   | BatchOperation

@@ -1,8 +1,9 @@
 // A client must not hold locks on nodes while a program's function runs. So a transaction uses
 // optimistic concurrency control: it reads at one read timestamp, buffers its writes, and commits
-// them with a compare-and-swap on the revision of each key that it has read. After a conflict the
+// them with a compare-and-swap on each key and each range that it has read. After a conflict the
 // function runs again.
 
+import { keyText, rangeText } from '../base/key-text.js';
 import type { Timer } from '../ports/clock.js';
 import type { ClientPorts } from './client-ports.js';
 import { ConflictError, DeadlineError } from './errors.js';
@@ -103,8 +104,8 @@ export async function runTransaction<T>(
 class TransactionTime {
   /** Attempts that had to be given up. */
   #conflicts = 0;
-  /** The key of the last conflict that has named one. */
-  #conflictKey: string | undefined;
+  /** The last conflict that has named its key or its range. */
+  #named: Conflict = {};
   readonly #limits: TransactionLimits;
   readonly #ports: ClientPorts;
   readonly #dueMs: number;
@@ -147,7 +148,7 @@ class TransactionTime {
 
   /** Throws a ConflictError if no further attempt may follow the one that took `attemptMs`. */
   countConflict(attemptMs: number, conflict: Conflict | null): void {
-    if (conflict?.key !== undefined) this.#conflictKey = Buffer.from(conflict.key).toString();
+    if (conflict?.key ?? conflict?.range) this.#named = conflict;
     const wasLast = this.isLastAttempt;
     this.#conflicts++;
     if (wasLast || (this.#isLostToConflicts && this.#leftMs < LAST_ATTEMPT_MS + 2 * attemptMs)) throw this.#conflict();
@@ -190,13 +191,15 @@ class TransactionTime {
     const conflicts = this.#conflicts;
     const times = conflicts === 1 ? 'once' : `${conflicts} times`;
     const problem = `the transaction was tried ${times}, and each time something that it had read was changed by others`;
-    const extra = { attempts: conflicts, ...(this.#conflictKey !== undefined && { key: this.#conflictKey }) };
+    const { key } = this.#named;
+    const extra = { attempts: conflicts, ...(key && { key: Buffer.from(key).toString() }) };
     return new ConflictError('precondition_failed', problem + this.#lastConflict, 'refused', { extra });
   }
 
   get #lastConflict(): string {
-    const key = this.#conflictKey;
-    return key === undefined ? '' : `; the last conflict was on the key ${JSON.stringify(key)}`;
+    const { key, range } = this.#named;
+    if (range !== undefined) return `; the last conflict was in the range of ${rangeText(range)}`;
+    return key === undefined ? '' : `; the last conflict was on the key ${keyText(key)}`;
   }
 
   readonly #onAbort = (): void => this.#over.abort(this.#limits.signal!.reason);

@@ -1,21 +1,35 @@
 import { copyBytes } from '../base/bytes.js';
 import { nameKey } from '../base/chosen-names.js';
 import type { WantedKeys } from '../base/key-latches.js';
+import { contains, disjoint, type KeyRange } from '../base/key-ranges.js';
+import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../base/txn-lengths.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import { updatedEntry, type Update } from './buffered-updates.js';
 import { CALL_OPTIONS, checkMembers } from './check-options.js';
 import { counterPointer } from './counters.js';
-import { ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';
-import { BYTES_TYPE, JSON_TYPE, binaryOf, bytesOf, listOf, namedItem, parsed, patchFields } from './fields.js';
+import { clientError, ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';
+import {
+  BYTES_TYPE,
+  JSON_TYPE,
+  binaryOf,
+  bytesOf,
+  givenBytes,
+  listOf,
+  namedItem,
+  parsed,
+  patchFields,
+} from './fields.js';
 import { jsonBytes } from './json-value.js';
 import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
+import { TransactionRange, type OwnWrite } from './transaction-range.js';
 import type {
   Transaction,
   TransactionIncrementOptions,
   TransactionPatchOptions,
   TransactionPutOptions,
+  TransactionPutRawOptions,
   TransactionRangeOptions,
 } from './transaction.js';
 
@@ -25,18 +39,29 @@ export interface TransactionCalls {
   read(keys: readonly Uint8Array[], options: ReadOptions & { everywhere?: boolean }): Promise<ReadEntries>;
   /** `onTimestamp` gets the revision that the range shows, also when it is empty. */
   range(options: RangeOptions, onTimestamp: (revision: number) => void): AsyncGenerator<RawRangeItem, void, undefined>;
-  /** Resolves with a conflict, and writes nothing, if a key has changed since it was read. */
+  boundsOf(options: TransactionRangeOptions): KeyRange;
+  /** Resolves with a conflict, and writes nothing, if a key or a range has changed since it was read. */
   commit(changes: TransactionChanges, options: CallOptions): Promise<Conflict | null>;
 }
 
+/** The key or the range that has changed. A node before 0.8.0 does not say which. */
 export interface Conflict {
-  /** A key that has changed. A node before 0.8.0 does not say which. */
-  readonly key: Uint8Array | undefined;
+  readonly key?: Uint8Array | undefined;
+  readonly range?: KeyRange;
+}
+
+type ComparedRead =
+  /** The revision is 0 for an absent key. */
+  | { readonly key: Uint8Array; readonly revision: number }
+  | { readonly startKey: Uint8Array; readonly endKey?: Uint8Array; readonly unchangedSince: number };
+
+export function conflictOf(read: ComparedRead | undefined): Conflict {
+  if (read === undefined) return {};
+  return 'key' in read ? { key: read.key } : { range: { startKey: read.startKey, endKey: read.endKey ?? null } };
 }
 
 export interface TransactionChanges {
-  /** The revision of each key that was read, 0 for an absent one. */
-  readonly reads: readonly { readonly key: Uint8Array; readonly revision: number }[];
+  readonly reads: readonly ComparedRead[];
   readonly writes: readonly (BatchOperation | Update)[];
 }
 
@@ -59,6 +84,7 @@ interface Replacement {
 
 /** The writes to one key. */
 interface Write {
+  readonly key: Uint8Array;
   /** Null if the updates apply to the stored value. */
   readonly replacement: Replacement | null;
   /** The patches and increments after the replacement. */
@@ -83,8 +109,10 @@ export class TransactionAttempt implements Transaction {
   // By the bytes of the key, so that a key is the same as text and as bytes.
   readonly #reads = new Map<string, Read>();
   readonly #writes = new Map<string, Write>();
+  readonly #ranges: TransactionRange[] = [];
+  /** The parts of `#ranges` that were read, by their names. They are known when the attempt has ended. */
+  readonly #readParts = new Map<string, KeyRange>();
   #readsUnderWay = 0;
-  #hasScanned = false;
   /** The reads can't show one snapshot any more. */
   #mustRepeat = false;
   #hasEnded = false;
@@ -116,23 +144,36 @@ export class TransactionAttempt implements Transaction {
   /** From now on the function can't use the transaction any more. */
   end(): void {
     this.#hasEnded = true;
+    if (this.#ranges.length === 0 || this.#writes.size === 0) return;
+    for (const part of disjoint(this.#ranges.flatMap(({ readPart }) => readPart ?? [])))
+      this.#readParts.set(nameOfRange(part), part);
   }
 
-  /** Null when nothing was written. */
+  /** Null when nothing was written. Throws if the commit would have to check too many keys. */
   get changes(): TransactionChanges | null {
     if (this.#writes.size === 0) return null;
+    // Ranges may overlap, so only the nodes can tell whether they exceed the limit together.
+    if (this.#ranges.some(({ storedKeys }) => storedKeys > MAX_CHECKED_KEYS)) throw clientError(tooManyCheckedKeys());
+    const reads: ComparedRead[] = Array.from(this.#reads.values(), ({ key, entry }) => ({
+      key,
+      revision: revisionOf(entry),
+    }));
+    for (const { startKey, endKey } of this.#readParts.values()) {
+      reads.push({ startKey, unchangedSince: this.#timestamp.revision, ...(endKey && { endKey }) });
+    }
     return {
-      reads: Array.from(this.#reads.values(), ({ key, entry }) => ({ key, revision: revisionOf(entry) })),
+      reads,
       writes: [...this.#writes.values()].flatMap<BatchOperation | Update>(({ replacement, updates }) =>
         replacement === null ? updates : [replacement.operation, ...updates],
       ),
     };
   }
 
-  /** The keys on which the attempt can meet a conflict, and whether it writes them too. */
+  /** The names of the keys and ranges on which the attempt can meet a conflict, and whether it writes them too. */
   get readKeys(): WantedKeys {
     const keys = new Map<string, boolean>();
     for (const name of this.#reads.keys()) keys.set(name, this.#writes.has(name));
+    for (const [name, part] of this.#readParts) keys.set(name, this.#writesIn(part).length > 0);
     return keys;
   }
 
@@ -141,23 +182,28 @@ export class TransactionAttempt implements Transaction {
     return this.#readsUnderWay > 0;
   }
 
-  /** The revision that the attempt has read, 0 for an absent key. */
+  /** The revision that the attempt has read: 0 for an absent key, and the read timestamp for a range. */
   revisionOf(name: string): number {
-    return revisionOf(this.#reads.get(name)?.entry);
+    return this.#readParts.has(name) ? this.#timestamp.revision : revisionOf(this.#reads.get(name)?.entry);
   }
 
-  keyOf(name: string): Uint8Array | undefined {
-    return this.#reads.get(name)?.key;
+  conflictOn(name: string): Conflict {
+    const range = this.#readParts.get(name);
+    return range === undefined ? { key: this.#reads.get(name)?.key } : { range };
   }
 
   puts(name: string): boolean {
-    const write = this.#writes.get(name);
-    return write !== undefined && (write.updates.length > 0 || Boolean(write.replacement?.entry));
+    const range = this.#readParts.get(name);
+    return range === undefined ? leavesValue(this.#writes.get(name)) : this.#writesIn(range).some(leavesValue);
   }
 
   async get<T>(key: Key): Promise<Entry<T> | null> {
     const [raw] = await this.#find([bytesOf(key, 'key')]);
     return raw ? parsed<T>(raw) : null;
+  }
+
+  async getRaw(key: Key): Promise<RawEntry | null> {
+    return (await this.#find([bytesOf(key, 'key')]))[0] ?? null;
   }
 
   async getMany<T>(keys: readonly Key[]): Promise<(Entry<T> | null)[]> {
@@ -167,10 +213,32 @@ export class TransactionAttempt implements Transaction {
 
   range<T>(options: TransactionRangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
     this.#checkOpen();
+    if (Object(options)['filter'] !== undefined) throw noQueries('a filter');
     checkMembers(options, CALL_OPTIONS.transactionRange, 'options');
-    if (this.#writes.size > 0) throw scanAndWrite('tx.range after a write');
-    this.#hasScanned = true;
-    return this.#scan<T>(options);
+    const { startKey, endKey } = this.#calls.boundsOf(options);
+    const bounds = { startKey: copyBytes(startKey), endKey: endKey && copyBytes(endKey) };
+    const writes = this.#writesIn(bounds).map(asOfNow);
+    const range = new TransactionRange(bounds, writes, options.reverse === true, options.limit ?? Infinity);
+    this.#ranges.push(range);
+    return this.#scan<T>(range, options);
+  }
+
+  // The interface lacks these four methods. Without them, a program would be tempted to query beside its transaction.
+
+  query(): never {
+    throw noQueries('tx.query');
+  }
+
+  queryPage(): never {
+    throw noQueries('tx.queryPage');
+  }
+
+  count(): never {
+    throw noQueries('tx.count');
+  }
+
+  aggregate(): never {
+    throw noQueries('tx.aggregate');
   }
 
   put(key: Key, value: unknown, options: TransactionPutOptions = NO_OPTIONS): void {
@@ -178,7 +246,16 @@ export class TransactionAttempt implements Transaction {
     const binary = binaryOf(value);
     // Copied, as the caller may change its bytes before the transaction ends.
     const bytes = binary === null ? jsonBytes(value, 'value') : copyBytes(binary);
-    const content = { bytes, contentType: binary === null ? JSON_TYPE : BYTES_TYPE };
+    this.#put(key, { bytes, contentType: binary === null ? JSON_TYPE : BYTES_TYPE }, options);
+  }
+
+  putRaw(key: Key, bytes: Uint8Array, options: TransactionPutRawOptions = NO_OPTIONS): void {
+    checkMembers(options, CALL_OPTIONS.transactionPutRaw, 'options');
+    const { contentType = BYTES_TYPE, ...expiry } = options;
+    this.#put(key, { bytes: copyBytes(givenBytes(bytes, 'bytes')), contentType }, expiry);
+  }
+
+  #put(key: Key, content: Pick<RawEntry, 'bytes' | 'contentType'>, options: TransactionPutOptions): void {
     const { expiresAt } = options;
     const put = this.#writableKey(key);
     const entry = { ...content, revision: 0, ...(expiresAt === undefined ? {} : { expiresAt }) };
@@ -211,18 +288,20 @@ export class TransactionAttempt implements Transaction {
 
   #writableKey(key: Key): Uint8Array {
     this.#checkOpen();
-    const bytes = copyBytes(bytesOf(key, 'key'));
-    if (this.#hasScanned) throw scanAndWrite('a write after tx.range');
-    return bytes;
+    return copyBytes(bytesOf(key, 'key'));
+  }
+
+  #writesIn(range: KeyRange): Write[] {
+    return [...this.#writes.values()].filter(({ key }) => contains(range, key));
   }
 
   #replace(key: Uint8Array, replacement: Replacement): void {
-    this.#writes.set(nameOf(key), { replacement, updates: [] });
+    this.#writes.set(nameOf(key), { key, replacement, updates: [] });
   }
 
   #update(key: Uint8Array, update: Update): void {
     const write = this.#writes.get(nameOf(key));
-    if (write === undefined) this.#writes.set(nameOf(key), { replacement: null, updates: [update] });
+    if (write === undefined) this.#writes.set(nameOf(key), { key, replacement: null, updates: [update] });
     else write.updates.push(update);
   }
 
@@ -246,11 +325,9 @@ export class TransactionAttempt implements Transaction {
       if (!replacement && !this.#reads.has(name)) unread.set(name, copyBytes(key));
     }
     if (unread.size > 0) await this.#read([...unread.values()]);
-    return wanted.map(({ name, replacement, updates }) => {
-      const entry = updates.reduce<RawEntry | null>(updatedEntry, (replacement ?? this.#reads.get(name)!).entry);
-      // A copy, as the caller may change the bytes that it gets.
-      return entry === null ? null : { ...entry, bytes: copyBytes(entry.bytes) };
-    });
+    return wanted.map(({ name, replacement, updates }) =>
+      entryAfter((replacement ?? this.#reads.get(name)!).entry, updates),
+    );
   }
 
   /** Fills in `#reads` for these keys. */
@@ -312,16 +389,23 @@ export class TransactionAttempt implements Transaction {
     }
   }
 
-  async *#scan<T>(options: TransactionRangeOptions): AsyncGenerator<RangeItem<T>, void, undefined> {
+  async *#scan<T>(
+    range: TransactionRange,
+    options: TransactionRangeOptions,
+  ): AsyncGenerator<RangeItem<T>, void, undefined> {
+    if (range.isAtLimit) return;
     // Reads the keys again that were read before, for a read timestamp of all partitions.
     if (this.#reads.size > 0) await this.#read([]);
     const at = await this.#timestamp.take();
     try {
-      const range = { ...options, ...this.#options, at };
-      for await (const item of this.#calls.range(range, (revision) => this.#timestamp.fix(revision))) {
+      const limit = options.limit !== undefined && { limit: range.maxStoredKeys };
+      const request = { ...options, ...this.#options, ...limit, at };
+      for await (const stored of this.#calls.range(request, (revision) => this.#timestamp.fix(revision))) {
         this.#checkOpen();
-        yield namedItem<T>(item);
+        for (const item of range.upTo(stored)) yield namedItem<T>(item);
+        if (range.isAtLimit) return;
       }
+      for (const item of range.upTo(null)) yield namedItem<T>(item);
     } catch (error) {
       throw this.#noted(error);
     } finally {
@@ -339,9 +423,32 @@ function revisionOf(entry: RawEntry | null | undefined): number {
   return entry?.revision ?? 0;
 }
 
-function scanAndWrite(found: string): TypeError {
-  const instead = 'Get the keys that it depends on with tx.getMany, or read the range in a transaction of its own';
-  return new TypeError(`a transaction cannot both read ranges and write, but this one has ${found}. ${instead}`);
+/** Returns a copy, as the caller may change the bytes that it gets. */
+function entryAfter(before: RawEntry | null, updates: readonly Update[]): RawEntry | null {
+  const entry = updates.reduce<RawEntry | null>(updatedEntry, before);
+  return entry === null ? null : { ...entry, bytes: copyBytes(entry.bytes) };
+}
+
+/** Leaves out the updates that the function makes later. */
+function asOfNow({ key, replacement, updates }: Write): OwnWrite {
+  const earlier = updates.slice();
+  return { key, apply: (stored) => entryAfter(replacement === null ? stored : replacement.entry, earlier) };
+}
+
+function leavesValue(write: Write | undefined): boolean {
+  return write !== undefined && (write.updates.length > 0 || Boolean(write.replacement?.entry));
+}
+
+function noQueries(what: string): TypeError {
+  return new TypeError(
+    `a transaction cannot use ${what}. Read the keys with tx.range, and filter or count them in the function. ` +
+      'The commit does not check the result of a query that runs outside of the transaction',
+  );
+}
+
+/** No key has such a name. */
+function nameOfRange({ startKey, endKey }: KeyRange): string {
+  return JSON.stringify([nameOf(startKey), endKey && nameOf(endKey)]);
 }
 
 function nameOf(key: Uint8Array): string {
@@ -355,7 +462,7 @@ function nameOf(key: Uint8Array): string {
  */
 class SharedReadTimestamp {
   /** 0 until a read timestamp of all partitions is chosen. */
-  #revision = 0;
+  revision = 0;
   #choosing: Promise<void> | null = null;
   #chosen: () => void = () => undefined;
 
@@ -365,14 +472,14 @@ class SharedReadTimestamp {
    */
   async take(): Promise<number> {
     while (this.#choosing !== null) await this.#choosing;
-    if (this.#revision === 0) this.#choosing = new Promise((resolve) => (this.#chosen = resolve));
-    return this.#revision;
+    if (this.revision === 0) this.#choosing = new Promise((resolve) => (this.#chosen = resolve));
+    return this.revision;
   }
 
   /** `revision` is 0 if the read has failed, or if its read timestamp is not valid for all partitions. */
   fix(revision: number): void {
     if (this.#choosing === null) return;
-    this.#revision = revision;
+    this.revision = revision;
     this.#choosing = null;
     this.#chosen();
   }

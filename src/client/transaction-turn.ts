@@ -82,7 +82,7 @@ export class TransactionTurn {
     const { overwritten } = this.#queues;
     if (overwritten.size === 0) return null;
     for (const name of attempt.readKeys.keys()) {
-      if (attempt.revisionOf(name) <= (overwritten.get(name) ?? -1)) return { key: attempt.keyOf(name) };
+      if (attempt.revisionOf(name) <= (overwritten.get(name) ?? -1)) return attempt.conflictOn(name);
     }
     return null;
   }

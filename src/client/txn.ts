@@ -1,10 +1,12 @@
 import {
   encodeRequestFrame,
   MINOR_WITH_EXPIRING_INCREMENTS,
+  MINOR_WITH_RANGE_COMPARES,
   wire,
   type RequestFields,
   type ResponseFields,
 } from '../encoding/codec/client-protocol.js';
+import { withinPrefix, type KeyRange } from '../base/key-ranges.js';
 import { longListProblem } from '../base/txn-lengths.js';
 import { mergePatchHint } from '../encoding/json/update-syntax.js';
 import type { Calls } from './calls.js';
@@ -18,6 +20,7 @@ import {
   type CompareOperator,
   type TxnCompare,
   type TxnOperation,
+  type TxnRangeCompare,
   type TxnRequest,
 } from './options.js';
 import { requireProtocol } from './require-protocol.js';
@@ -55,6 +58,9 @@ export function sendTxn(
       if (operations.some(({ expiringIncrement }) => expiringIncrement)) {
         requireProtocol(channel, MINOR_WITH_EXPIRING_INCREMENTS, 'an increment with a ttl in a transaction');
       }
+      if (txn.compare?.some(({ unchanged }) => unchanged)) {
+        requireProtocol(channel, MINOR_WITH_RANGE_COMPARES, 'a transaction that depends on a range');
+      }
       const problem = longListProblem([txn.compare, txn.success, txn.failure].map((list) => list?.length ?? 0));
       if (problem !== null) throw clientError(problem);
     },
@@ -74,11 +80,16 @@ export function txnRequestFields(request: TxnRequest): TxnFields {
   };
 }
 
-function compareFields(compare: TxnCompare, where: string): CompareFields {
+function compareFields(compare: TxnCompare | TxnRangeCompare, where: string): CompareFields {
   if (typeof compare !== 'object' || compare === null) {
     throw new TypeError(
-      `${where}: expected { key, revision }, { key, exists } or { key, value }, found ${found(compare)}`,
+      `${where}: expected { key, revision }, { key, exists }, { key, value } or { prefix, unchangedSince }, found ${found(compare)}`,
     );
+  }
+  if ('unchangedSince' in compare) {
+    checkMembers(compare, COMPARES.range, where);
+    const { startKey, endKey } = selectedRange(compare, where);
+    return { key: startKey, unchanged: { endKey, since: compare.unchangedSince } };
   }
   const kind = 'revision' in compare ? 'revision' : 'exists' in compare ? 'exists' : 'value';
   checkMembers(compare, COMPARES[kind], where);
@@ -88,6 +99,14 @@ function compareFields(compare: TxnCompare, where: string): CompareFields {
   if ('revision' in compare) return { key, operator, revision: compare.revision };
   const value = binaryOf(compare.value) ?? jsonBytes(compare.value, `${where}.value`);
   return { key, operator, value, path: compare.path ?? '' };
+}
+
+/** Swapped bounds stay swapped, so that the node rejects them. */
+function selectedRange({ prefix, startKey, endKey }: TxnRangeCompare, where: string): KeyRange {
+  const start = startKey === undefined ? NO_BYTES : bytesOf(startKey, `${where}.startKey`);
+  const end = endKey === undefined ? null : bytesOf(endKey, `${where}.endKey`);
+  const bounds = withinPrefix(prefix === undefined ? NO_BYTES : bytesOf(prefix, `${where}.prefix`), start, end);
+  return { startKey: bounds[0], endKey: bounds[1] };
 }
 
 function operationFields(operation: TxnOperation, where: string): OperationFields {
@@ -139,7 +158,7 @@ function firstKeyOf({ compare, success, failure }: TxnFields): Uint8Array {
     operation.patch ??
     operation.increment ??
     operation.expiringIncrement;
-  return compare?.[0]?.key ?? body?.key ?? NO_BYTES;
+  return compare?.find(({ unchanged }) => !unchanged)?.key ?? body?.key ?? compare?.[0]?.key ?? NO_BYTES;
 }
 
 /** Decodes the response to `request`. Throws a ClientError if the number of results does not match the request. */

@@ -351,20 +351,6 @@ test('when the first read fails, the next one chooses the instant', async (t) =>
   assert.equal(found?.value, 1);
 });
 
-test('a transaction that writes can not scan', async (t) => {
-  const { client } = await clientOf(t);
-  const scans: ((tx: Transaction) => unknown)[] = [
-    (tx) => [tx.put('a', 1), tx.range()],
-    (tx) => [tx.range(), tx.put('a', 1)],
-    (tx) => [tx.range(), tx.delete('a')],
-  ];
-  for (const scan of scans) {
-    const message = /^a transaction cannot both read ranges and write, .*tx\.range.*\. Get the keys .* tx\.getMany/;
-    await assert.rejects(client.transaction(scan), { name: 'TypeError', message });
-  }
-  assert.equal(await client.get('a'), null);
-});
-
 test('a read that is not awaited is an error, and nothing is written', async (t) => {
   const { client } = await clientOf(t);
   const forgetful = (tx: Transaction): void => {

@@ -1,6 +1,7 @@
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { compareBytes } from '../../base/bytes.js';
 import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
+import { keyText, rangeText } from '../../base/key-text.js';
 import { principalOf, type Principal } from '../../base/principal.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command } from '../commands/command.js';
@@ -139,7 +140,7 @@ export class Identity {
     const refusal = this.refusal();
     if (refusal !== null || this.#grants!.allowsKey(right, bytes, start, length)) return refusal;
     return this.#forbidden(
-      `is not allowed to ${right} the key ${textOf(bytes.subarray(start, start + length))}${NO_ROLE}`,
+      `is not allowed to ${right} the key ${keyText(bytes.subarray(start, start + length))}${NO_ROLE}`,
       right,
     );
   }
@@ -191,15 +192,4 @@ export class Identity {
   #forbidden(reason: string, right: string): CairnError {
     return new CairnError('forbidden', `user "${this.user}" ${reason}`, { extra: { user: this.user, right } });
   }
-}
-
-function rangeText({ startKey: start, endKey: end }: KeyRange): string {
-  if (end === null) return start.length === 0 ? 'all keys' : `all keys from ${textOf(start)} on`;
-  const prefixEnd = successorOfPrefix(start);
-  if (prefixEnd !== null && compareBytes(prefixEnd, end) === 0) return `all keys with the prefix ${textOf(start)}`;
-  return `all keys from ${textOf(start)} to ${textOf(end)}`;
-}
-
-function textOf(key: Uint8Array): string {
-  return JSON.stringify(Buffer.from(key.buffer, key.byteOffset, key.length).toString('utf8').slice(0, 200));
 }

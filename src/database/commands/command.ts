@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { EtcdResult, EtcdWrite } from '../../encoding/codec/etcd-messages.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
@@ -126,7 +127,17 @@ export const OPERATORS = ['=', '!=', '<', '<=', '>', '>='] as const;
 
 export type CompareOperator = (typeof OPERATORS)[number];
 
-export type Compare =
+export type Compare = KeyCompare | RangeCompare;
+
+/** Holds if no key in the range was added, changed or deleted, or has expired, after the revision `since`. */
+export interface RangeCompare extends KeyRange {
+  readonly target: 'range';
+  readonly since: Revision;
+  /** The partition that has all keys of the range, or -1 if any partition may have some. */
+  readonly partition: number;
+}
+
+export type KeyCompare =
   /** The revision of an absent key is 0. */
   | { readonly target: 'revision'; readonly key: Key; readonly operator: CompareOperator; readonly revision: Revision }
   | { readonly target: 'exists'; readonly key: Key; readonly exists: boolean }

@@ -7,14 +7,19 @@ import { JsonText } from '../../encoding/json/json-text.js';
 import { parsePointer } from '../../encoding/json/pointer.js';
 import type { RequestFields } from '../../encoding/codec/client-protocol.js';
 import { needsRead, type OperationSpec } from './command-spec.js';
-import { OPERATORS, type CompareOperator, type Compare } from './command.js';
+import { OPERATORS, type CompareOperator, type Compare, type KeyCompare } from './command.js';
 import { copyValue, type FoundContent } from './content.js';
 import { copyKey } from './key.js';
+import { RANGE_COMPARE } from './range-compare.js';
 import { keyProblem, pathProblem } from './write-limits.js';
 
 export type CompareFields = NonNullable<NonNullable<RequestFields['txn']>['compare']>[number];
 
-export const COMPARE: OperationSpec<Compare, CompareFields> = {
+export function compareSpecOf({ target }: Compare): OperationSpec<Compare, CompareFields> {
+  return target === 'range' ? RANGE_COMPARE : KEY_COMPARE;
+}
+
+const KEY_COMPARE: OperationSpec<KeyCompare, CompareFields> = {
   rights: needsRead,
   bytes: (compare) => compare.key.bytes.length + (compare.target === 'value' ? compare.value.length : 0),
   validate: (compare) => keyProblem(compare.key) ?? (compare.target === 'value' ? pathProblem(compare.path) : null),
@@ -33,7 +38,7 @@ export const COMPARE: OperationSpec<Compare, CompareFields> = {
 };
 
 /** Whether a comparison holds for what was found under its key; null for an absent key. */
-export function holds(compare: Compare, found: FoundContent | null): boolean {
+export function holds(compare: KeyCompare, found: FoundContent | null): boolean {
   switch (compare.target) {
     case 'exists':
       return (found !== null) === compare.exists;

@@ -4,6 +4,7 @@ import type { Revision } from '../../base/times.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import type { Outcome, Txn } from './command.js';
 import type { WriteLimits } from './write-limits.js';
+import { rangesOf } from './range-compare.js';
 import { NOT_HERE, type NeedsFetch, type State } from './state.js';
 import { answerOf, txnAnswer, TxnView, writeChanges } from './txn-view.js';
 import type { OperationResult } from './content.js';
@@ -32,12 +33,14 @@ export function evaluateTxn(
 }
 
 /**
- * Looks at all keys, so that the caller reads all missing ones from disk at once. A put needs
+ * Looks at all keys and ranges, so that the caller reads all missing ones from disk at once. A put needs
  * nothing of its key.
  */
-export function isInMemory({ compares, success, failure }: Txn, state: State): boolean {
-  let isWhole = true;
-  for (const { key } of compares) if (state.read(key) === NOT_HERE) isWhole = false;
+export function isInMemory(txn: Txn, state: State): boolean {
+  const { compares, success, failure } = txn;
+  const ranges = rangesOf(txn);
+  let isWhole = ranges.length === 0 || state.checkRanges(ranges);
+  for (const each of compares) if (each.target !== 'range' && state.read(each.key) === NOT_HERE) isWhole = false;
   for (const { kind, key } of success) if (kind !== 'put' && state.read(key) === NOT_HERE) isWhole = false;
   for (const { kind, key } of failure) if (kind !== 'put' && state.read(key) === NOT_HERE) isWhole = false;
   return isWhole;

@@ -1,9 +1,10 @@
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
 import { OPERATORS, type Answer, type Compare, type Increment, type Txn, type TxnOperation } from './command.js';
-import { COMPARE, type CompareFields } from './compare.js';
+import { compareSpecOf, type CompareFields } from './compare.js';
 import { patchOf } from './patch.js';
 import { putOf } from './put.js';
+import { rangeCompareOf } from './range-compare.js';
 import { operationSpecOf } from './txn-operation.js';
 import { txnAnswer } from './txn-view.js';
 import type { OperationFields } from './command-spec.js';
@@ -21,7 +22,7 @@ const NO_BYTES = new Uint8Array(0);
 export function txnFields({ compares, success, failure }: Txn): TxnFields {
   const encode = (each: TxnOperation): OperationFields => operationSpecOf(each).encode(each);
   return {
-    compare: compares.map((each) => COMPARE.encode(each)),
+    compare: compares.map((each) => compareSpecOf(each).encode(each)),
     success: success.map(encode),
     failure: failure.map(encode),
   };
@@ -31,7 +32,7 @@ export function txnFields({ compares, success, failure }: Txn): TxnFields {
 export function txnOf({ compare, success, failure }: TxnFields, partitionCount: number): Txn {
   return {
     kind: 'txn',
-    compares: (compare ?? []).map((fields, i) => compareOf(keyOf(fields.key, partitionCount), fields, i)),
+    compares: (compare ?? []).map((fields, i) => compareOf(fields, partitionCount, i)),
     success: (success ?? []).map((fields, i) => operationOf(fields, partitionCount, 'success', i)),
     failure: (failure ?? []).map((fields, i) => operationOf(fields, partitionCount, 'failure', i)),
   };
@@ -41,14 +42,20 @@ function keyOf(bytes: Uint8Array | null | undefined, partitionCount: number): Ke
   return hashKey(bytes ?? NO_BYTES, partitionCount);
 }
 
-function compareOf(key: Key, { operator: number, revision, exists, value, path }: CompareFields, i: number): Compare {
+function compareOf(fields: CompareFields, partitionCount: number, i: number): Compare {
+  const { operator: number, revision, exists, value, path, unchanged } = fields;
   const operator = OPERATORS[number ?? 0];
   if (operator === undefined) throw invalidRequest(`compare[${i}]: expected an operator from 0 to 5, found ${number}`);
+  if (unchanged && operator === '=') {
+    const range = { startKey: fields.key ?? NO_BYTES, endKey: unchanged.endKey ?? null };
+    return rangeCompareOf(range, unchanged.since ?? 0, partitionCount);
+  }
+  const key = keyOf(fields.key, partitionCount);
   if (typeof revision === 'number') return { target: 'revision', key, operator, revision };
   if (value) return { target: 'value', key, operator, value, path: path ?? '' };
   if (typeof exists === 'boolean' && operator === '=') return { target: 'exists', key, exists };
   throw invalidRequest(
-    `compare[${i}]: expected a revision, a value, or exists with the operator EQUAL; found none of them`,
+    `compare[${i}]: expected a revision, a value, or exists or unchanged with the operator EQUAL; found none of them`,
   );
 }
 

@@ -17,17 +17,25 @@ interface GrowingPart extends TxnPart {
 type List = 'success' | 'failure';
 
 /** Splits a transaction by partition. The first part is that of the primary partition. */
-export function txnPartsOf(whole: Txn, primary: number): readonly TxnPart[] {
+export function txnPartsOf(whole: Txn, primary: number, partitionCount: number): readonly TxnPart[] {
   const parts = [emptyPart(primary)];
   for (let i = 0; i < whole.compares.length; i++) {
     const compare = whole.compares[i]!;
-    const { txn, positions } = partIn(parts, compare.key.partition);
-    txn.compares.push(compare);
-    positions.compares.push(i);
+    const { partition } = compare.target === 'range' ? compare : compare.key;
+    if (partition !== -1) addCompare(partIn(parts, partition), compare, i);
+    else {
+      for (let each = 0; parts.length < partitionCount; each++) partIn(parts, each);
+      for (const part of parts) addCompare(part, compare, i);
+    }
   }
   addOperations(parts, 'success', whole.success);
   addOperations(parts, 'failure', whole.failure);
   return parts;
+}
+
+function addCompare({ txn, positions }: GrowingPart, compare: Compare, position: number): void {
+  txn.compares.push(compare);
+  positions.compares.push(position);
 }
 
 function addOperations(parts: GrowingPart[], list: List, operations: readonly TxnOperation[]): void {

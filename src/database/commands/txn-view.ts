@@ -41,6 +41,8 @@ export interface Stored {
   /** The value is valid until the next call. */
   find(key: Key): FoundContent | null;
   readonly violation: State['violation'];
+  /** A snapshot read compares no ranges. */
+  readonly unchangedUntil?: State['unchangedUntil'];
 }
 
 function foundIn(state: State, key: Key): FoundContent | null {
@@ -82,6 +84,7 @@ export class TxnView {
     const stored: Stored = {
       find: (key) => foundIn(state, key),
       violation: (key, value) => state.violation(key, value),
+      unchangedUntil: (range) => state.unchangedUntil(range),
     };
     return new TxnView(stored, maxValueBytes, effort);
   }
@@ -112,12 +115,16 @@ export class TxnView {
 
   /** The position of the first comparison that is false, or -1. */
   firstFailed(compares: readonly Compare[]): number {
-    for (let i = 0; i < compares.length; i++) {
-      const compare = compares[i]!;
-      if (!holds(compare, compare.target === 'value' ? this.#find(compare.key, 'compare') : this.peek(compare.key)))
-        return i;
-    }
+    for (let i = 0; i < compares.length; i++) if (!this.#holds(compares[i]!)) return i;
     return -1;
+  }
+
+  #holds(compare: Compare): boolean {
+    if (compare.target !== 'range')
+      return holds(compare, compare.target === 'value' ? this.#find(compare.key, 'compare') : this.peek(compare.key));
+    const ends = this.#stored.unchangedUntil!(compare);
+    if (ends !== null && ends < this.ends) this.ends = ends;
+    return ends !== null;
   }
 
   /** Throws the error for which the whole transaction must be refused. */

@@ -3,12 +3,13 @@
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import { longListProblem } from '../../base/txn-lengths.js';
 import type { CommandSpec } from './command-spec.js';
-import type { Command, Compare, Txn, TxnOperation } from './command.js';
-import { COMPARE } from './compare.js';
+import type { Command, KeyCompare, Txn, TxnOperation } from './command.js';
+import { compareSpecOf } from './compare.js';
 import { evaluateTxn, inList } from './evaluate-txn.js';
 import { BY_KEY_BYTES, type Key } from './key.js';
 import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
 import { withSender } from './parts.js';
+import { boundsProblem, rangesOf } from './range-compare.js';
 import { operationSpecOf } from './txn-operation.js';
 import { firstProblem } from './write-limits.js';
 
@@ -16,8 +17,12 @@ import { firstProblem } from './write-limits.js';
 const MAX_TXN_BYTES = 4 << 20;
 
 export const TXN_SPEC: CommandSpec<Txn> = {
-  feature: ({ success, failure }) =>
-    success.some(isExpiringIncrement) || failure.some(isExpiringIncrement) ? 'expiring-increments' : undefined,
+  feature(txn) {
+    if (rangesOf(txn).length > 0) return 'range-compares';
+    return txn.success.some(isExpiringIncrement) || txn.failure.some(isExpiringIncrement)
+      ? 'expiring-increments'
+      : undefined;
+  },
   isLong: true,
   addsData: ({ success, failure }) => [...success, ...failure].some(({ kind }) => kind !== 'delete' && kind !== 'get'),
   keys: keysOf,
@@ -25,9 +30,11 @@ export const TXN_SPEC: CommandSpec<Txn> = {
 
   /** The leader of this partition coordinates the transaction, or hands it over to the leader of a hot key. */
   partition(txn) {
+    const first = txn.compares.find((each) => each.target !== 'range') ?? txn.success[0] ?? txn.failure[0];
+    if (first === undefined) return Math.max(0, rangesOf(txn)[0]!.partition);
     // A retry must reach the partition that has its idempotency record, even if it lists its keys in another order.
     if (txn.retry?.by === 'key') return Math.min(...keysOf(txn).map(({ partition }) => partition));
-    return (txn.compares[0] ?? txn.success[0] ?? txn.failure[0])!.key.partition;
+    return first.key.partition;
   },
 
   submit(txn, route, done) {
@@ -38,13 +45,13 @@ export const TXN_SPEC: CommandSpec<Txn> = {
 
   rights({ compares, success, failure }, user) {
     const refusal = (each: TxnOperation): CairnError | null => operationSpecOf(each).rights(each, user);
-    const compared = firstProblem(compares, (each) => COMPARE.rights(each, user));
+    const compared = firstProblem(compares, (each) => compareSpecOf(each).rights(each, user));
     return compared ?? firstProblem(success, refusal) ?? firstProblem(failure, refusal);
   },
 
   bytes({ compares, success, failure }) {
     let sum = 0;
-    for (const each of compares) sum += COMPARE.bytes(each);
+    for (const each of compares) sum += compareSpecOf(each).bytes(each);
     for (const each of success) sum += operationSpecOf(each).bytes(each);
     for (const each of failure) sum += operationSpecOf(each).bytes(each);
     return sum;
@@ -53,7 +60,7 @@ export const TXN_SPEC: CommandSpec<Txn> = {
   own(txn) {
     if (txn.isOwn === true) return txn;
     const own = (each: TxnOperation): TxnOperation => operationSpecOf(each).own(each);
-    const compares = txn.compares.map((each) => COMPARE.own(each));
+    const compares = txn.compares.map((each) => compareSpecOf(each).own(each));
     const [success, failure] = [txn.success.map(own), txn.failure.map(own)];
     return withSender<Txn>({ kind: 'txn', compares, success, failure, isOwn: true }, txn.retry, txn);
   },
@@ -67,14 +74,16 @@ export const TXN_SPEC: CommandSpec<Txn> = {
       return new CairnError('too_large', `expected a transaction of at most ${MAX_TXN_BYTES} bytes, found ${bytes}`);
     }
     const validate = (each: TxnOperation): CairnError | null => operationSpecOf(each).validate(each, limits);
-    const compared = listProblem('compare', compares, (each) => COMPARE.validate(each, limits));
+    const compared =
+      listProblem('compare', compares, (each) => compareSpecOf(each).validate(each, limits)) ??
+      boundsProblem(rangesOf(txn));
     return compared ?? listProblem('success', success, validate) ?? listProblem('failure', failure, validate);
   },
 
   readsValue({ compares, success, failure }, key) {
-    const isKey = (each: Compare | TxnOperation): boolean => BY_KEY_BYTES.isSame(each.key.bytes, key.bytes);
+    const isKey = (each: KeyCompare | TxnOperation): boolean => BY_KEY_BYTES.isSame(each.key.bytes, key.bytes);
     const reads = (each: TxnOperation): boolean => operationSpecOf(each).readsValue(each, key) && isKey(each);
-    const isCompared = compares.some((each) => COMPARE.readsValue(each, key) && isKey(each));
+    const isCompared = compares.some((each) => each.target === 'value' && isKey(each));
     return isCompared || success.some(reads) || failure.some(reads);
   },
 
@@ -87,15 +96,15 @@ export const TXN_SPEC: CommandSpec<Txn> = {
 
 export function keysOf({ compares, success, failure }: Txn): Key[] {
   const keys: Key[] = [];
-  for (const { key } of compares) keys.push(key);
+  for (const each of compares) if (each.target !== 'range') keys.push(each.key);
   for (const { key } of success) keys.push(key);
   for (const { key } of failure) keys.push(key);
   return keys;
 }
 
-/** Whether all keys of a transaction are in this partition. */
+/** Whether all keys and ranges of a transaction are in this partition. */
 export function isWithin({ compares, success, failure }: Txn, partition: number): boolean {
-  for (const { key } of compares) if (key.partition !== partition) return false;
+  for (const each of compares) if ((each.target === 'range' ? each : each.key).partition !== partition) return false;
   for (const { key } of success) if (key.partition !== partition) return false;
   for (const { key } of failure) if (key.partition !== partition) return false;
   return true;
@@ -134,7 +143,10 @@ function listProblem<T>(
   return null;
 }
 
-/** A request that may be retried is never read-only, because its response is stored as a row. */
-export function isReadOnly({ retry, success, failure }: Txn): boolean {
-  return retry === undefined && success.every(isGet) && failure.every(isGet);
+/**
+ * Whether a snapshot read can answer the transaction. A request that may be retried is never read-only, because its
+ * response is stored as a row. Only a leader can compare a range.
+ */
+export function isReadOnly(txn: Txn): boolean {
+  return txn.retry === undefined && txn.success.every(isGet) && txn.failure.every(isGet) && rangesOf(txn).length === 0;
 }

@@ -59,22 +59,32 @@ export class HistoryBegin {
    * begin, or with `unavailable` if this node can't tell.
    */
   async check(revision: Revision): Promise<void> {
-    const { map, identity, engine } = this.#options;
-    if (revision === EMPTY_STORE && engine.history.floor <= EMPTY_STORE) return;
+    const { map, identity } = this.#options;
+    if (this.#isEmptyStore(revision)) return;
     // Partitions start serving shortly before the map exists, just when the clients of a lost store reconnect.
     const isUnknown = map() === null && identity.members.length !== 1;
     if (isUnknown && revision < (identity.createdAt ?? 0) && !bugPlanted('history-begin-not-awaited'))
       await this.#awaitMap();
+    const problem = this.problem(revision);
+    if (problem !== null) throw problem;
+  }
+
+  /** Like `check`, but does not wait for the cluster map. */
+  problem(revision: Revision): CairnError | null {
     const begin = this.revision;
-    if (revision >= begin || bugPlanted('history-begin-ignored')) return;
-    throw new CairnError(
+    if (revision >= begin || this.#isEmptyStore(revision) || bugPlanted('history-begin-ignored')) return null;
+    return new CairnError(
       'history_gone',
       `revision ${revision} is from before this store began, at revision ${begin}, ` +
         "so it does not belong to this cluster's history; read the current data again",
       {
-        extra: { minRevision: Math.max(begin, engine.history.floor), storeBegin: begin },
+        extra: { minRevision: Math.max(begin, this.#options.engine.history.floor), storeBegin: begin },
       },
     );
+  }
+
+  #isEmptyStore(revision: Revision): boolean {
+    return revision === EMPTY_STORE && this.#options.engine.history.floor <= EMPTY_STORE;
   }
 
   /** The revision after which a watch with this `since` begins; 0 stays 0. Rejects as `check`. */

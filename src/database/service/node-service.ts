@@ -26,7 +26,8 @@ import type {
   VersionsOptions,
   VersionsPage,
 } from '../reads/scan.js';
-import type { Command, Done } from '../commands/command.js';
+import type { Command, Done, Txn } from '../commands/command.js';
+import { rangesOf } from '../commands/range-compare.js';
 import { isReadOnly, isWithin, TXN_SPEC } from '../commands/txn.js';
 import { hashKey, type Key } from '../commands/key.js';
 import type { Transactions } from '../transactions/transactions.js';
@@ -137,7 +138,10 @@ export class NodeService implements LocalService {
   }
 
   write(partition: number, command: Command, done: Done): CairnError | null {
-    if (command.kind !== 'txn' || isWithin(command, partition)) return this.#writer.write(partition, command, done);
+    if (command.kind !== 'txn') return this.#writer.write(partition, command, done);
+    const foreign = this.#foreignRevision(command);
+    if (foreign !== null || isWithin(command, partition))
+      return foreign ?? this.#writer.write(partition, command, done);
     const group = this.#groups[partition]!;
     const refusal = this.#host.refusalFor(group) ?? TXN_SPEC.validate(command, this.#writer.limits);
     return refusal ?? this.#transactions.coordinator.begin(group, TXN_SPEC.own(command), done);
@@ -145,7 +149,17 @@ export class NodeService implements LocalService {
 
   writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
     if (command.kind === 'txn' && (isReadOnly(command) || !isWithin(command, partition))) return 'later';
-    return this.#writer.writeNow(partition, command, done);
+    const foreign = command.kind === 'txn' ? this.#foreignRevision(command) : null;
+    return foreign ?? this.#writer.writeNow(partition, command, done);
+  }
+
+  /** A range that a lost cluster has shown would seem unchanged if it is empty in this cluster. */
+  #foreignRevision(txn: Txn): CairnError | null {
+    for (const { since } of rangesOf(txn)) {
+      const problem = since > 0 ? this.#options.historyBegin.problem(since) : null;
+      if (problem !== null) return problem;
+    }
+    return null;
   }
 
   multiGet(keys: readonly Uint8Array[], options: ReadOptions): Promise<MultiGetResult> {

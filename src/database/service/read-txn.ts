@@ -1,5 +1,5 @@
 import { errorOrThrow } from '../../base/errors.js';
-import type { Answer, Txn } from '../commands/command.js';
+import type { Answer, KeyCompare, Txn } from '../commands/command.js';
 import { TXN_SPEC } from '../commands/txn.js';
 import { keyName, type Key } from '../commands/key.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
@@ -41,11 +41,13 @@ export async function readTxn(
     result.versions.forEach((version, i) => found.set(keys[i]![0], version === null ? null : contentOf(version)));
   }
 
-  await load([...txn.compares, ...txn.success, ...txn.failure]);
+  // A transaction with a range does not count as read-only.
+  const compares = txn.compares as readonly KeyCompare[];
+  await load([...compares, ...txn.success, ...txn.failure]);
   const view = new TxnView({ find: ({ bytes }) => found.get(keyName(bytes)) ?? null, violation: () => null }, 0);
   let failedCompare = -1;
-  for (const [i, compare] of txn.compares.entries()) {
-    if (!found.has(keyName(compare.key.bytes))) await load(txn.compares.slice(i));
+  for (const [i, compare] of compares.entries()) {
+    if (!found.has(keyName(compare.key.bytes))) await load(compares.slice(i));
     if (view.firstFailed([compare]) === -1) continue;
     failedCompare = i;
     break;

@@ -15,7 +15,7 @@
 
 import { assert } from '../../base/assert.js';
 import { invalidRequest, CairnError, errorOrThrow, isVerdict } from '../../base/errors.js';
-import { etcdKindOf } from '../../base/etcd-keys.js';
+import { etcdKindOf, etcdPartition, reachesEtcdKeys } from '../../base/etcd-keys.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
@@ -29,8 +29,8 @@ import type { QueuePool, QueueQuota } from '../../ports/queue-pool.js';
 import { MAX_READ_BYTES } from '../commands/effort.js';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
-import type { Key } from '../commands/key.js';
 import { senderRefusal } from '../commands/parts.js';
+import { rangesOf } from '../commands/range-compare.js';
 import { keysOf, TXN_SPEC } from '../commands/txn.js';
 import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
 import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
@@ -141,7 +141,7 @@ export class Coordinator {
     const { partition, retry } = request;
     const decoded = txnOf(request.txn, host.groups.length);
     const txn = retry === undefined ? decoded : { retry, ...decoded };
-    const partitions = new Set(keysOf(txn).map((key) => key.partition));
+    const partitions = partitionsOf(txn, host.groups.length);
     if (!partitions.has(partition) || partitions.size === 1) {
       const problem =
         'another node forwarded an invalid transaction: ' +
@@ -214,11 +214,20 @@ export class Coordinator {
   }
 
   /**
-   * The partition of the transaction's etcd keys, or null. Only that partition's leader knows whether the keyspace is
+   * The partition of the transaction's etcd keys, or null. A range may have such keys, and etcd's writes would not wait
+   * for its lock. Only that partition's leader knows whether the keyspace is
    * enabled, and whether an earlier request has committed, so it also checks the feature `etcd-two-phase`.
    */
   #requiredPrimary(txn: Txn): number | null {
-    if (!this.#options.features.has('etcd')) return null;
+    const { features, host } = this.#options;
+    if (!features.has('etcd')) return null;
+    const keyspace = (): number => etcdPartition(host.groups.length);
+    if (
+      rangesOf(txn).some(
+        (range) => (range.partition === -1 || range.partition === keyspace()) && reachesEtcdKeys(range),
+      )
+    )
+      return keyspace();
     return keysOf(txn).find(({ bytes }) => etcdKindOf(bytes) !== null)?.partition ?? null;
   }
 
@@ -253,14 +262,14 @@ export class Coordinator {
       if (before !== NOT_ANSWERED) return before;
     }
     const keys = keysOf(txn).filter(({ partition }) => partition !== group.partition);
-    assert(keys.length > 0, 'a coordinated transaction has keys outside of its primary partition');
+    const [primary, ...others] = txnPartsOf(txn, group.partition, host.groups.length);
+    assert(others.length > 0, 'a coordinated transaction has a part outside of its primary partition');
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
-    const early = this.#leaderlessKey(keys) && (await this.#awaitLeaders(group, txn, keys, deadlineMs));
+    const early = this.#leaderlessPart(others) && (await this.#awaitLeaders(group, txn, others, deadlineMs));
     if (early) return early;
     const isPipelined = txn.retry?.by === 'session';
     const release = await this.queue.enter({ keys, timeoutMs: deadlineMs - clock.monotonicMs(), isPipelined });
     if (release instanceof CairnError) return (await this.#earlierAnswer(group, txn)) ?? release;
-    const [primary, ...others] = txnPartsOf(txn, group.partition);
     const memory = new ResponseMemory(this.#options.memory.share('response'));
     const run: CoordinatedTxn = {
       group,
@@ -280,22 +289,22 @@ export class Coordinator {
     }
   }
 
-  #leaderlessKey(keys: readonly Key[]): Key | undefined {
-    return keys.find(({ partition }) => !this.#options.calls.knowsLeaderOf(partition));
+  #leaderlessPart(parts: readonly TxnPart[]): TxnPart | undefined {
+    return parts.find(({ partition }) => !this.#options.calls.knowsLeaderOf(partition));
   }
 
   /**
    * Resolves with null when all participants have a leader. Until then the transaction takes no place in the queue and
    * locks no key, or one unavailable partition would stall the hot keys of all others.
    */
-  async #awaitLeaders(group: Group, txn: Txn, keys: readonly Key[], deadlineMs: number): Promise<Outcome | null> {
+  async #awaitLeaders(group: Group, txn: Txn, parts: readonly TxnPart[], deadlineMs: number): Promise<Outcome | null> {
     const { clock, host } = this.#options;
     const before = await this.#earlierAnswer(group, txn);
     if (before !== null) return before;
     const backoff = new Backoff(clock, deadlineMs - clock.monotonicMs(), ...LEADER_PAUSES_MS);
-    for (let key = this.#leaderlessKey(keys); key !== undefined; key = this.#leaderlessKey(keys)) {
+    for (let part = this.#leaderlessPart(parts); part !== undefined; part = this.#leaderlessPart(parts)) {
       if (!group.isServing) return host.notServing(group);
-      if (backoff.areOver) return notAnswered(`partition ${key.partition} has no leader`);
+      if (backoff.areOver) return notAnswered(`partition ${part.partition} has no leader`);
       await backoff.pause();
     }
     return null;
@@ -432,6 +441,11 @@ export class Coordinator {
     const options = { txn, live, primary, others, maxWaitMs, host, features, cleanupQueue, idempotency };
     return writer.execute(group.partition, new CommitStep(options));
   }
+}
+
+function partitionsOf(txn: Txn, partitionCount: number): ReadonlySet<number> {
+  const named = new Set([...keysOf(txn), ...rangesOf(txn)].map(({ partition }) => partition));
+  return named.has(-1) ? new Set(Array(partitionCount).keys()) : named;
 }
 
 function heldBytes(txn: Txn): number {

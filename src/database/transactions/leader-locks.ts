@@ -9,6 +9,7 @@
 // one is resolved, the waiting writes are judged again in the order of arrival, new intents last.
 
 import type { CairnError } from '../../base/errors.js';
+import { keyText } from '../../base/key-text.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { SmallMap } from '../../base/small-map.js';
 import type { Revision } from '../../base/times.js';
@@ -17,13 +18,15 @@ import type { Group } from '../../replication/groups/group.js';
 import type { Timer } from '../../ports/clock.js';
 import type { QueueQuota } from '../../ports/queue-pool.js';
 import type { Done } from '../commands/command.js';
-import { BY_KEY_BYTES, type Key } from '../commands/key.js';
+import { BY_KEY_BYTES } from '../commands/key.js';
 import { keyLocked, type LockTable, type Verdict } from '../writes/lock-table.js';
 import { workSpecOf, type Work, type Age } from '../writes/step.js';
 import { ATTEMPTS, isYounger, type Attempt } from './attempt.js';
 import type { OpenIntent } from './open-record.js';
 import type { OpenRecords } from './open-records.js';
 import { PendingResolves } from './pending-resolves.js';
+import { footprintOf, hasRanges, keyInRange } from './range-locks.js';
+import type { IntentHeader } from './records.js';
 
 /** A write that waits for locked keys. */
 interface Waiting {
@@ -42,8 +45,7 @@ export interface LeaderLocksOptions extends Pick<ClusterContext, 'clock' | 'requ
 }
 
 /** An intent whose entry is in this leader's log and not applied. */
-interface AppendedIntent extends Pick<OpenIntent, 'attempt' | 'age' | 'revision' | 'resolvingTerm'> {
-  readonly keys: readonly Key[];
+interface AppendedIntent extends IntentHeader, Pick<OpenIntent, 'attempt' | 'revision' | 'resolvingTerm'> {
   /** The term in which the entry was appended. */
   readonly term: number;
 }
@@ -52,15 +54,20 @@ interface AppendedIntent extends Pick<OpenIntent, 'attempt' | 'age' | 'revision'
 class PartitionLocks {
   readonly appended = new SmallMap<Attempt, AppendedIntent>(ATTEMPTS);
   readonly byKey = new SmallMap<Uint8Array, AppendedIntent>(BY_KEY_BYTES);
+  /** The appended intents that lock ranges. */
+  readonly withRanges = new Set<AppendedIntent>();
   /** The writes that wait, in the order of arrival. */
   waiting: Waiting[] = [];
+  /** Those of them that compare ranges. */
+  readonly waitingWithRanges = new Set<Waiting>();
   isResuming = false;
   /** There are appended intents, or writes that wait. */
   isUsed = false;
 
   forget(intent: AppendedIntent): void {
     this.appended.delete(intent.attempt);
-    for (const { bytes } of intent.keys) if (this.byKey.get(bytes) === intent) this.byKey.delete(bytes);
+    if (intent.ranges.length > 0) this.withRanges.delete(intent);
+    for (const key of intent.keys) if (this.byKey.get(key) === intent) this.byKey.delete(key);
   }
 }
 
@@ -112,7 +119,7 @@ export class LeaderLocks implements LockTable {
   lockedKeys(group: Group): Uint8Array[] {
     const applied = [...this.#options.records.of(group.partition).intents.values].flatMap(({ keys }) => keys);
     const appended = this.#partitions[group.partition]?.appended.values.flatMap(({ keys }) => keys) ?? [];
-    return [...applied, ...appended.map(({ bytes }) => bytes)].filter((key) => this.isKeyLocked(group, key));
+    return [...applied, ...appended].filter((key) => this.isKeyLocked(group, key));
   }
 
   /** Since when writes wait in the partition; Infinity if none does. */
@@ -126,18 +133,62 @@ export class LeaderLocks implements LockTable {
     for (const { bytes } of workSpecOf(work).keys(work)) {
       const holder = this.#holderOf(group, bytes);
       if (holder === null) continue;
-      // Wait-die: a transaction waits only for younger ones, so there is no deadlock.
-      const mayWait = age === null || isYounger(holder, age) || bugPlanted('txn-waits-in-a-circle');
-      if (!mayWait) return 'refuse';
+      if (!mayWait(age, holder)) return 'refuse';
       verdict = 'wait';
     }
-    return verdict;
+    if (!this.#involvesRanges(group, work)) return verdict;
+    for (const { holder } of this.#rangeConflicts(group, work)) {
+      if (!mayWait(age, holder)) return 'refuse';
+      verdict = 'wait';
+    }
+    if (!this.#overtakes(group, work)) return verdict;
+    // The write that waits may wait for any transaction, so only an attempt without other intents may wait behind it.
+    return age === null ? 'wait' : 'refuse';
   }
 
   lockedKeyText(group: Group, work: Work): string {
     const keys = workSpecOf(work).keys(work);
-    const key = keys.find(({ bytes }) => this.#holderOf(group, bytes) !== null);
-    return key === undefined ? 'a key' : `the key ${JSON.stringify(Buffer.from(key.bytes).toString().slice(0, 200))}`;
+    const key =
+      keys.find(({ bytes }) => this.#holderOf(group, bytes) !== null)?.bytes ??
+      this.#rangeConflicts(group, work)[0]?.key;
+    return key === undefined ? 'a key' : `the key ${keyText(key)}`;
+  }
+
+  #involvesRanges({ partition }: Group, work: Work): boolean {
+    const own = this.#partitions[partition];
+    if (own !== undefined && own.withRanges.size + own.waitingWithRanges.size > 0) return true;
+    return this.#options.records.withRanges(partition).size > 0 || hasRanges(work);
+  }
+
+  /** The intents whose ranges have a key of the work, or that have locked a key in a range of the work. */
+  #rangeConflicts({ partition, raft }: Group, work: Work): { readonly holder: Age; readonly key: Uint8Array }[] {
+    const { records } = this.#options;
+    const own = this.#partitions[partition];
+    const footprint = footprintOf(work);
+    const needsAll = footprint.ranges.length > 0 && !bugPlanted('txn-range-ignores-intents');
+    const applied = needsAll ? records.of(partition).intents.values : records.withRanges(partition);
+    const appended = [...((needsAll ? own?.appended.values : own?.withRanges) ?? [])];
+    return [...applied, ...appended.filter(({ term }) => term === raft.term)].flatMap((intent) => {
+      const key = isResolving(intent, raft.term) ? undefined : keyInRange(footprint, intent);
+      return key === undefined ? [] : { holder: intent.age, key };
+    });
+  }
+
+  /**
+   * Range locks are shared, and a range has many keys. So new intents could keep a waiting write from ever finding all
+   * its locks free. They therefore give way to the writes that wait, and to older transactions.
+   */
+  #overtakes({ partition }: Group, work: Work): boolean {
+    const own = this.#partitions[partition];
+    const age = lockingAgeOf(work);
+    if (age === null || own === undefined || own.waiting.length === 0) return false;
+    const footprint = footprintOf(work);
+    for (const { work: other, isOver } of footprint.ranges.length > 0 ? own.waiting : own.waitingWithRanges) {
+      const otherAge = lockingAgeOf(other);
+      const hasPriority = !isOver && (otherAge === null || isYounger(age, otherAge));
+      if (hasPriority && keyInRange(footprint, footprintOf(other)) !== undefined) return true;
+    }
+    return false;
   }
 
   /** The age of the transaction that has the key, or null. */
@@ -154,11 +205,17 @@ export class LeaderLocks implements LockTable {
    * The entry of an intent is in the log. Its keys are locked from now on, even if its writer is
    * told that the outcome is unknown: the entry may still commit.
    */
-  appended({ partition, raft }: Group, attempt: Attempt, age: Age, keys: readonly Key[], revision: Revision): void {
-    const intent = { attempt, age, keys, revision, term: raft.term, resolvingTerm: 0 };
+  appended(
+    { partition, raft }: Group,
+    attempt: Attempt,
+    { age, keys, ranges }: IntentHeader,
+    revision: Revision,
+  ): void {
+    const intent = { attempt, age, keys, ranges, revision, term: raft.term, resolvingTerm: 0 };
     const own = this.#use(partition);
     own.appended.set(attempt, intent);
-    for (const { bytes } of keys) own.byKey.set(bytes, intent);
+    if (ranges.length > 0) own.withRanges.add(intent);
+    for (const key of keys) own.byKey.set(key, intent);
   }
 
   /**
@@ -208,7 +265,8 @@ export class LeaderLocks implements LockTable {
       done(keyLocked(`other transactions have kept ${this.lockedKeyText(group, work)} locked for ${waitedMs} ms`));
     });
     const waiting: Waiting = { group, work, done, sinceMs: beganMs, bytes, timer, isOver: false };
-    const { waiting: all } = this.#use(group.partition);
+    const { waiting: all, waitingWithRanges } = this.#use(group.partition);
+    if (hasRanges(work)) waitingWithRanges.add(waiting);
     let position = all.length;
     while (position > 0 && all[position - 1]!.sinceMs > beganMs) position--;
     all.splice(position, 0, waiting);
@@ -219,6 +277,7 @@ export class LeaderLocks implements LockTable {
 
   #leave(waiting: Waiting): void {
     waiting.isOver = true;
+    this.#partitions[waiting.group.partition]!.waitingWithRanges.delete(waiting);
     waiting.timer.cancel();
     this.quota.remove(waiting.bytes);
     this.onWaited(this.#options.clock.monotonicMs() - waiting.sinceMs);
@@ -264,6 +323,15 @@ export class LeaderLocks implements LockTable {
     own.isUsed = true;
     return own;
   }
+}
+
+/** Wait-die: a transaction waits only for younger ones, so there is no deadlock. Work without an age always waits. */
+function mayWait(age: Age | null, holder: Age): boolean {
+  return age === null || isYounger(holder, age) || bugPlanted('txn-waits-in-a-circle');
+}
+
+function lockingAgeOf(work: Work): Age | null {
+  return work.kind === 'step' ? work.lockingAge : null;
 }
 
 function locksKeys({ work }: Waiting): boolean {

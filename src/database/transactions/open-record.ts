@@ -40,6 +40,10 @@ export class OpenIntent {
     return this.#read().keys;
   }
 
+  get ranges(): IntentHeader['ranges'] {
+    return this.#read().ranges;
+  }
+
   #read(): IntentHeader {
     return (this.#header ??= decodeIntentHeader(this.#row));
   }

@@ -20,6 +20,8 @@ import { attemptOfRecord, kindOfRecord, type RecordKind } from './records.js';
 interface Records {
   readonly intents: SmallMap<Attempt, OpenIntent>;
   readonly byKey: SmallMap<Uint8Array, OpenIntent>;
+  /** The intents in `byKey` that also lock ranges. */
+  readonly withRanges: Set<OpenIntent>;
   /** No intent has a higher revision. */
   newestIntent: Revision;
   /** How many intents are not in `byKey` yet. On followers nearly all are resolved unread. */
@@ -62,6 +64,7 @@ export class OpenRecords {
     this.#records = options.groups.map(() => ({
       intents: new SmallMap<Attempt, OpenIntent>(ATTEMPTS),
       byKey: new SmallMap<Uint8Array, OpenIntent>(BY_KEY_BYTES),
+      withRanges: new Set<OpenIntent>(),
       newestIntent: 0,
       unindexedCount: 0,
       commitRecords: new SmallMap<Attempt, OpenCommitRecord>(ATTEMPTS),
@@ -120,6 +123,12 @@ export class OpenRecords {
     return this.#byKey(partition).get(key) ?? null;
   }
 
+  /** The intents that lock ranges. */
+  withRanges(partition: number): ReadonlySet<OpenIntent> {
+    this.#byKey(partition);
+    return this.#records[partition]!.withRanges;
+  }
+
   lockedKeyCount(partition: number): number {
     return this.#byKey(partition).size;
   }
@@ -133,6 +142,7 @@ export class OpenRecords {
       const intent = intents[i]!;
       if (intent.isIndexed) continue;
       for (const key of intent.keys) byKey.set(key, intent);
+      if (intent.ranges.length > 0) records.withRanges.add(intent);
       intent.isIndexed = true;
       records.unindexedCount--;
     }
@@ -181,6 +191,7 @@ export class OpenRecords {
     this.commitRecordCount -= records.commitRecords.size;
     records.intents.clear();
     records.byKey.clear();
+    records.withRanges.clear();
     records.unindexedCount = 0;
     records.commitRecords.clear();
     if (!bugPlanted('txn-lock-after-snapshot-lost')) await this.#read(group);
@@ -260,7 +271,8 @@ export class OpenRecords {
     const intent = records.intents.delete(attempt);
     if (intent === undefined) return;
     this.intentCount--;
-    const { byKey } = records;
+    const { byKey, withRanges } = records;
+    if (withRanges.size > 0) withRanges.delete(intent);
     if (!intent.isIndexed) records.unindexedCount--;
     else for (const key of intent.keys) if (byKey.get(key) === intent) byKey.delete(key);
   }

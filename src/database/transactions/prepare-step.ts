@@ -1,5 +1,6 @@
 import { offsetMsAt } from '../../base/clock-steps.js';
 import { CairnError, errorOrThrow } from '../../base/errors.js';
+import { disjoint, type KeyRange } from '../../base/key-ranges.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import { partitionLimitFactor } from '../../base/placement.js';
@@ -10,6 +11,7 @@ import type { Group } from '../../replication/groups/group.js';
 import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
 import { LATEST, TRANSACTIONS } from '../../storage/lsm/row-key.js';
 import { isNever, type Outcome, type Retry, type Txn } from '../commands/command.js';
+import { NO_RANGES, rangesOf } from '../commands/range-compare.js';
 import { keysOf } from '../commands/txn.js';
 import { expiryOf, type Content, type OperationResult } from '../commands/content.js';
 import { entryProblem, type WriteLimits } from '../commands/write-limits.js';
@@ -96,18 +98,21 @@ export class PrepareStep extends Step {
   override readonly txn: Txn;
   override readonly age: Age | null;
   override readonly locksKeys = true;
+  override readonly lockingAge: Age;
   override readonly maxWaitMs: number;
   /** `evaluate` sets this. */
   vote: Vote | null = null;
   /** Called when the entry is in the log. */
   onAppended: (() => void) | null = null;
   readonly #options: PrepareStepOptions;
+  #lockedRanges: readonly KeyRange[] = NO_RANGES;
 
   constructor(options: PrepareStepOptions) {
     super();
     this.#options = options;
     this.txn = options.txn;
     this.age = options.mayQueue ? null : options.age;
+    this.lockingAge = options.age;
     this.maxWaitMs = options.maxWaitMs;
     const keys = new SmallMap<Uint8Array, Key>(BY_KEY_BYTES);
     for (const key of keysOf(options.txn)) keys.set(key.bytes, key);
@@ -166,7 +171,12 @@ export class PrepareStep extends Step {
     const readBytes = readBytesOf(txn.success, success.results) + readBytesOf(txn.failure, failure.results);
     if (readBytes > MAX_READ_BYTES) throw EXCEEDS_ALLOWANCE;
     const sizes = [success, failure].map(({ changes }) => resolvedSize(changes, state, revision));
+    // The failure branch does not depend on the ranges.
+    const ranges = rangesOf(txn);
+    this.#lockedRanges =
+      isHolding && ranges.length > 0 && !bugPlanted('txn-range-not-locked') ? disjoint(ranges) : NO_RANGES;
     const record = encodeIntent({
+      ranges: bugPlanted('txn-range-lock-not-stored') ? NO_RANGES : this.#lockedRanges,
       indexEpoch: sizes.some(({ isIndexed }) => isIndexed) ? state.schemaEpoch : 0,
       age,
       keys: this.#lockedKeys(success, failure).map(({ bytes }) => bytes),
@@ -190,11 +200,14 @@ export class PrepareStep extends Step {
 
   /**
    * A refusal becomes the recorded answer, so no other attempt of the request may commit here
-   * meanwhile (rule decided-once). One locked key ensures that, and always fits an entry.
+   * meanwhile (rule decided-once). One locked key ensures that, and always fits an entry. A part
+   * without keys needs no lock, because its partition is the primary one either for every attempt or for none.
    */
   #prepareRefusal(problem: CairnError, { state, revision, rows }: Evaluation): PreparedPart {
     const { group, attempt, age } = this.#options;
-    const record = encodeIntent({ age, keys: [this.keys[0]!.bytes], success: [], failure: [], indexEpoch: 0 });
+    const keys = this.keys.slice(0, 1).map(({ bytes }) => bytes);
+    const record = encodeIntent({ age, keys, ranges: NO_RANGES, success: [], failure: [], indexEpoch: 0 });
+    this.#lockedRanges = NO_RANGES;
     rows.put(TRANSACTIONS, recordKey('intent', group.partition, attempt), record, 0, '');
     const refused = { problem, results: [] };
     return {
@@ -211,7 +224,12 @@ export class PrepareStep extends Step {
   override appended(revision: Revision): void {
     failpoint('txn-lock-appended');
     const { locks, group, attempt, age } = this.#options;
-    locks.appended(group, attempt, age, this.keys, revision);
+    locks.appended(
+      group,
+      attempt,
+      { age, keys: this.keys.map(({ bytes }) => bytes), ranges: this.#lockedRanges },
+      revision,
+    );
     this.onAppended?.();
   }
 

@@ -1,3 +1,4 @@
+import type { KeyRange } from '../../base/key-ranges.js';
 import { revisionAtMs, type Revision } from '../../base/times.js';
 import {
   decodePeerMessage,
@@ -24,10 +25,12 @@ import type { Change } from '../commands/txn-view.js';
  */
 export type RecordKind = 'intent' | 'commit-record';
 
-/** The keys that an intent locks, and the age of its transaction. */
+/** The keys and ranges that an intent locks, and the age of its transaction. */
 export interface IntentHeader {
   readonly age: Age;
   readonly keys: readonly Uint8Array[];
+  /** In order, and without overlaps. */
+  readonly ranges: readonly KeyRange[];
 }
 
 export interface Intent extends IntentHeader {
@@ -94,10 +97,11 @@ export function attemptOfRecord(bytes: Uint8Array, start: number, length: number
   return { primary, term, number };
 }
 
-export function encodeIntent({ age, keys, success, failure, indexEpoch }: Intent): Uint8Array {
+export function encodeIntent({ age, keys, ranges, success, failure, indexEpoch }: Intent): Uint8Array {
   return peerWire.LockRecord.encode({
     age: ageFields(age),
     keys: [...keys],
+    ranges: ranges.length === 0 ? null : [...ranges],
     success: success.map(changeFields),
     failure: failure.map(changeFields),
     indexEpoch: indexEpoch === 0 ? null : indexEpoch,
@@ -106,18 +110,29 @@ export function encodeIntent({ age, keys, success, failure, indexEpoch }: Intent
 
 /** Byte fields are views of `bytes`. */
 export function decodeIntent(bytes: Uint8Array, partitionCount: number): Intent {
-  const { age, keys, success, failure, indexEpoch } = decodePeerMessage(peerWire.LockRecord, bytes);
+  const { age, keys, ranges, success, failure, indexEpoch } = decodePeerMessage(peerWire.LockRecord, bytes);
   const changeOf = ({ key, content }: LockedChangeFields): Change => ({
     key: hashKey(key!, partitionCount),
     content: content ? contentOfFields(content) : null,
   });
-  return { age: ageOf(age), keys, success: success.map(changeOf), failure: failure.map(changeOf), indexEpoch };
+  return {
+    age: ageOf(age),
+    keys,
+    ranges: ranges.map(rangeOf),
+    success: success.map(changeOf),
+    failure: failure.map(changeOf),
+    indexEpoch,
+  };
 }
 
 /** Decodes an intent without the values that it will store. */
 export function decodeIntentHeader(bytes: Uint8Array): IntentHeader {
-  const { age, keys } = decodePeerMessage(peerWire.LockRecord, bytes);
-  return { age: ageOf(age), keys };
+  const { age, keys, ranges } = decodePeerMessage(peerWire.LockRecord, bytes);
+  return { age: ageOf(age), keys, ranges: ranges.map(rangeOf) };
+}
+
+function rangeOf({ startKey, endKey }: { startKey?: Uint8Array | null; endKey?: Uint8Array | null }): KeyRange {
+  return { startKey: startKey ?? new Uint8Array(0), endKey: endKey ?? null };
 }
 
 function changeFields({ key, content }: Change): LockedChangeFields {

@@ -1,5 +1,5 @@
 import { MIN_STEP_MS, type ClockSteps } from '../../base/clock-steps.js';
-import type { CairnError } from '../../base/errors.js';
+import { CairnError, invalidRequest } from '../../base/errors.js';
 import { etcdPartition } from '../../base/etcd-keys.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
@@ -8,6 +8,7 @@ import { isAbsentAt, isTombstone } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
+import type { RangeCompare } from '../commands/command.js';
 import { NativeWrites } from '../commands/etcd/native-writes.js';
 import type { NeedsFetch, Queue, RangeRows, ValueToStore, WantedRange } from '../commands/state.js';
 import { NOT_HERE, type State, type Version } from '../commands/state.js';
@@ -15,6 +16,7 @@ import type { Key } from '../commands/key.js';
 import type { Fetched } from './fetched.js';
 import { IndexChanges } from './index-changes.js';
 import { QueueIndexes } from './queue-indexes.js';
+import { RangeCheck } from './range-check.js';
 import type { ValueValidator } from './value-validator.js';
 
 interface MissingKey {
@@ -24,6 +26,8 @@ interface MissingKey {
 
 /** If only two clocks are known, the later clock may be the wrong clock. It must not keep records for years. */
 const MAX_RETENTION_DELAY = 30 * 86_400_000 * REVISIONS_PER_MS;
+/** A revision of another partition may be ahead of this leader's clock by so much. */
+const MAX_CLOCK_SKEW = 60_000 * REVISIONS_PER_MS;
 
 /**
  * The state of a group that this node leads: what is applied, and the leader's own unapplied writes
@@ -49,6 +53,9 @@ export class EvaluationState implements State {
   /** Keys that must be read from disk first. */
   #missing: MissingKey[] = [];
   #missingRanges: WantedRange[] = [];
+  #comparedRanges: readonly RangeCompare[] = [];
+  /** The result for `#comparedRanges`, or null if they must be scanned first. */
+  #rangeEnds: readonly Revision[] | CairnError | null = [];
 
   constructor(
     engine: Engine,
@@ -74,6 +81,7 @@ export class EvaluationState implements State {
     this.#hasExpired = false;
     if (this.#missing.length > 0) this.#missing = [];
     if (this.#missingRanges.length > 0) this.#missingRanges = [];
+    this.#rangeEnds ??= [];
     this.etcd = group.partition === this.#etcdPartition ? this.#nativeWrites.open() : null;
     this.#validator.begin(maxCheckSteps, fetched?.checked ?? null);
     this.indexes.open(group, this.#validator.indexes, fetched?.indexRows ?? null);
@@ -95,6 +103,11 @@ export class EvaluationState implements State {
 
   takeMissingRanges(): readonly WantedRange[] {
     return this.#missingRanges.splice(0);
+  }
+
+  /** The compared ranges that the last evaluation could not check at once, or null. */
+  get uncheckedRanges(): readonly RangeCompare[] | null {
+    return this.#rangeEnds === null ? this.#comparedRanges : null;
   }
 
   get term(): number {
@@ -148,6 +161,27 @@ export class EvaluationState implements State {
     if (found === null) this.#missingRanges.push(range);
     else if (range.isQueue === true && found.isWhole) this.#queues.add(this.#group!, range, found.rows);
     return found ?? 'needs-fetch';
+  }
+
+  checkRanges(ranges: readonly RangeCompare[]): boolean {
+    this.isUnapplied = true;
+    const scanned = this.#fetched?.rangeCheck;
+    const check = scanned?.isCurrent === true ? scanned : new RangeCheck(this.#group!, this.#engine, ranges);
+    this.#comparedRanges = ranges;
+    this.#rangeEnds = check === scanned || check.tryScan() ? check.result() : null;
+    return this.#rangeEnds !== null;
+  }
+
+  unchangedUntil(range: RangeCompare): Revision | null {
+    if (this.#rangeEnds instanceof CairnError) throw this.#rangeEnds;
+    // Nothing could have changed since such a revision, so the comparison would protect nothing.
+    if (range.since > this.#timestamp + MAX_CLOCK_SKEW) {
+      throw invalidRequest(`a range is compared with revision ${range.since}, which is in the future`);
+    }
+    const ends = this.#rangeEnds![this.#comparedRanges.indexOf(range)]!;
+    if (ends > this.#timestamp) return ends;
+    if (ends > 0) this.#hasExpired = true;
+    return null;
   }
 
   readQueue(range: KeyRange): Queue | null {

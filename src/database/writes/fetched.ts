@@ -9,6 +9,7 @@ import type { FetchedRanges } from './fetched-ranges.js';
 import type { FetchedRows } from './fetched-rows.js';
 import type { MemoryWait } from '../../ports/memory-budget.js';
 import { ResponseMemory } from '../../ports/response-memory.js';
+import type { RangeCheck } from './range-check.js';
 import { workSpecOf, type Work } from './step.js';
 
 /** What a write has waited for between its evaluations. Must be closed. */
@@ -18,6 +19,7 @@ export class Fetched {
   /** The index rows of the values that the write replaces. */
   indexRows: FetchedRows | null = null;
   ranges: FetchedRanges | null = null;
+  rangeCheck: RangeCheck | null = null;
   /** Counts the values that a writing transaction has read. */
   memory: ResponseMemory | null = null;
   /** The results of reads from disk. Null means that the row is absent. */
@@ -62,6 +64,7 @@ export class Fetched {
   close(): void {
     for (const read of this.#reads.values()) this.#ofGroup.end(read);
     this.ranges?.close();
+    this.rangeCheck?.close();
     if (this.memory === null) return;
     this.memory.isRefused = true;
     this.memory.share.release();

@@ -52,6 +52,8 @@ export abstract class Step {
   readonly changesUserKeys: boolean = false;
   /** Its entry locks its keys. */
   readonly locksKeys: boolean = false;
+  /** If it locks keys: the age of its transaction, even if the step waits regardless of age. */
+  readonly lockingAge: Age | null = null;
   /** How long it may wait for locked keys. */
   readonly maxWaitMs: number = 0;
   /** Its entry adopts the newest schemas, even if it changes nothing else. */

@@ -16,7 +16,7 @@ import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import type { Features } from '../../base/versions.js';
 import { specOf } from '../commands/command-table.js';
-import type { Command, Done, Outcome } from '../commands/command.js';
+import type { Command, Done, Outcome, RangeCompare } from '../commands/command.js';
 import { senderRefusal } from '../commands/parts.js';
 import { MAX_READ_BYTES, readsTooMuch } from '../commands/effort.js';
 import type { NeedsFetch, State } from '../commands/state.js';
@@ -45,6 +45,7 @@ import { Fetched, neededRecord } from './fetched.js';
 import { Idempotency } from './idempotency/idempotency.js';
 import { keyLocked, type JoinedResolves, type LockTable } from './lock-table.js';
 import { PatchAdmission } from './patch-admission.js';
+import { RangeCheck } from './range-check.js';
 import { addsData, changesUserKeysAnew, workSpecOf, type Work } from './step.js';
 import type { ValueValidator } from './value-validator.js';
 
@@ -55,6 +56,8 @@ import type { ValueValidator } from './value-validator.js';
 const MAX_REPEATS = 16;
 /** This many writes may hold the rows of their ranges at the same time. */
 export const MAX_RANGE_WRITES = 4;
+/** This many transactions may scan their compared ranges at the same time. Each scan holds blocks of the cache. */
+const MAX_RANGE_CHECKS = 32;
 /**
  * A transaction fetches the values of both branches before their size is checked, and may name gigabytes. The fetch ends
  * at this multiple of the memory budget, or of the limit of one branch.
@@ -93,6 +96,7 @@ export class Writer {
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #rangePermits = new Semaphore(MAX_RANGE_WRITES);
+  readonly #checkPermits = new Semaphore(MAX_RANGE_CHECKS);
   readonly #rangeSlice: SliceScheduler;
   readonly #state: EvaluationState;
   readonly #patches: PatchAdmission;
@@ -365,6 +369,7 @@ export class Writer {
   async #fetch(group: Group, work: Work, fetched: Fetched): Promise<void> {
     const missing = this.#state.takeMissing();
     const ranges = this.#state.takeMissingRanges();
+    const { uncheckedRanges } = this.#state;
     const replaced = this.#state.indexes.takeMissing();
     if (this.#validator.uncheckedKeys.length > 0)
       fetched.checked = await this.#validator.checkInWorker(fetched.checked);
@@ -393,6 +398,7 @@ export class Writer {
       const wait = { bytes: workSpecOf(work).bytes(work), maxWaitMs: this.#locks.maxWaitMs };
       await fetched.waitForMemory(this.#maxFetchedBytes - roomBytes, wait);
     }
+    if (uncheckedRanges !== null) await this.#scanComparedRanges(group, work, uncheckedRanges, fetched);
     if (ranges.length > 0 && fetched.ranges === null) {
       fetched.ranges = await FetchedRanges.open(group, this.#rangePermits);
       // Short scans never yield, and a permit passes to the next write within the same loop turn.
@@ -402,6 +408,27 @@ export class Writer {
     }
     for (const range of ranges) await fetched.ranges!.fetch(range, this.#engine, this.#clock);
     failpoint('store-condition-read');
+  }
+
+  async #scanComparedRanges(
+    group: Group,
+    work: Work,
+    ranges: readonly RangeCompare[],
+    fetched: Fetched,
+  ): Promise<void> {
+    const maxMs = Math.round(work.kind === 'step' ? work.maxWaitMs : this.#locks.maxWaitMs);
+    const deadlineMs = this.#clock.monotonicMs() + maxMs;
+    const pause = (): Promise<void> | null => {
+      if (this.#clock.monotonicMs() <= deadlineMs) return this.#rangeSlice.isOver ? this.#rangeSlice.wait() : null;
+      const problem = `the ranges of the transaction could not be checked within ${maxMs} ms, and nothing was written`;
+      throw new CairnError('overloaded', `${problem}; retry, or read fewer keys`);
+    };
+    fetched.rangeCheck?.close();
+    const check = (fetched.rangeCheck = new RangeCheck(group, this.#engine, ranges));
+    await this.#checkPermits.run(async () => {
+      await pause();
+      await check.scan(pause);
+    });
   }
 
   /**

@@ -23,6 +23,8 @@ export const MINOR_WITH_EXPIRING_INCREMENTS = 12;
 export const MINOR_WITH_CATALOG = 12;
 /** The first minor version in which changes by a filter and changes of the catalog are safe to repeat. */
 export const MINOR_WITH_FENCED_CHANGES = 14;
+/** An earlier node would reject the comparison of a range as malformed. */
+export const MINOR_WITH_RANGE_COMPARES = 15;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
 /** A batch of 10,000 puts has up to 80,000 fields. */

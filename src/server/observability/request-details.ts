@@ -9,7 +9,7 @@ import { CairnError } from '../../base/errors.js';
 import { enclosingPrefix, type KeyRange } from '../../base/key-ranges.js';
 import type { PlanJson } from '../../base/query-json.js';
 import { specOf } from '../../database/commands/command-table.js';
-import { hasOneKey, type Command, type Done, type Outcome } from '../../database/commands/command.js';
+import { hasOneKey, type Command, type Compare, type Done, type Outcome } from '../../database/commands/command.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
 import { AuditedWrites } from './audited-writes.js';
 
@@ -76,8 +76,7 @@ export class RequestDetails {
       if (this.key === null) this.noteKey(command.key.bytes);
       if (command.condition === null) return audited;
     } else this.noteKeys(specOf(command).keys(command), ({ bytes }) => bytes);
-    const compared =
-      command.kind === 'txn' && this.isSampled ? command.compares.map(({ key }) => ownName(key.bytes)) : [];
+    const compared = command.kind === 'txn' && this.isSampled ? command.compares.map(comparedName) : [];
     return (outcome) => {
       this.#noteOutcome(outcome, compared);
       audited(outcome);
@@ -94,6 +93,10 @@ export class RequestDetails {
     this.hasFailedComparison = (outcome.txn ?? outcome).succeeded === false;
     if (outcome.failedCompare !== undefined) this.conflictKey = compared[outcome.failedCompare] ?? null;
   }
+}
+
+function comparedName(compare: Compare): KeyName {
+  return ownName(compare.target === 'range' ? enclosingPrefix(compare) : compare.key.bytes);
 }
 
 function ownName(name: KeyName): KeyName {

@@ -93,10 +93,10 @@ export class ScanCursor extends VisibleCursor {
   readonly #pinned: PinnedSources;
 
   constructor({ memtables, versions, orders }: ScanSources, range: ScanRange, absentRows: AbsentRows | null) {
-    const { at, expiryAt = at } = range;
+    const { at, expiryAt = at, showsAbsent = false } = range;
     const pinned = new PinnedSources(memtables, versions);
     const merge = pinned.openRange(range, orders);
-    super(merge, { atRevision: at, expiryAt, stepsPerTurn: SCAN_STEPS_PER_TURN, absentRows });
+    super(merge, { atRevision: at, expiryAt, stepsPerTurn: SCAN_STEPS_PER_TURN, absentRows, showsAbsent });
     this.#pinned = pinned;
   }
 

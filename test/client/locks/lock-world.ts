@@ -88,7 +88,7 @@ export class LockWorld {
   txn({ compare = [], success = [], failure = [] }: TxnRequest): TxnAnswer<TxnResult> {
     this.requests++;
     this.#expire();
-    const succeeded = compare.every((each) => this.#holds(each));
+    const succeeded = compare.every((each) => this.#holds(each as TxnCompare));
     const revision = this.#next();
     const results = (succeeded ? success : failure).map((operation) => this.#apply(operation, revision));
     return { succeeded, revision, results };

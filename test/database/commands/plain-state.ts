@@ -26,5 +26,7 @@ export const PLAIN_STATE: Omit<State, 'revision' | 'read'> = {
   term: 1,
   readQueue: () => null,
   readRange: () => 'needs-fetch',
+  checkRanges: () => false,
+  unchangedUntil: () => null,
   logRevision: () => 1,
 };

@@ -21,7 +21,7 @@ const farKey = (world: KvWorld): string => world.keysOf(OTHER_PARTITION, 1)[0]!;
 function prepareEtcdKey(world: KvWorld) {
   const attempt = { primary: OTHER_PARTITION, term: 1, number: 1000 };
   const live = new LiveAttempt(attempt, { ...attempt, timestamp: 1 });
-  const [, part] = txnPartsOf(txnOf(set(farKey(world)), set('{etcd}a')), OTHER_PARTITION);
+  const [, part] = txnPartsOf(txnOf(set(farKey(world)), set('{etcd}a')), OTHER_PARTITION, 64);
   return world.node.transactions.participants.prepare(live, part!, undefined, true, Infinity);
 }
 

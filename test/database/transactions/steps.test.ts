@@ -68,7 +68,7 @@ function at(revision: number, state: State, rows: RowWriter, limits = LIMITS): E
 }
 
 function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; readonly step: CommitStep } {
-  const [primary, other] = txnPartsOf(TXN, TXN.success[0]!.key.partition);
+  const [primary, other] = txnPartsOf(TXN, TXN.success[0]!.key.partition, 64);
   const live = new LiveAttempt(ATTEMPT, AGE);
   const branch = { problem: null, results: other!.txn.success.map(() => ({ kind: 'written' }) as const) };
   const found = {

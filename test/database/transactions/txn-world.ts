@@ -4,7 +4,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import type { Compare, Outcome, Txn, TxnOperation } from '../../../src/database/commands/command.js';
 import { hashKey, type Key } from '../../../src/database/commands/key.js';
 import type { Service } from '../../../src/database/service/service.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import { plainPut } from '../../../src/database/commands/put.js';
 import { write } from '../../../sim/writing.js';
 
@@ -22,8 +22,8 @@ export interface Wish {
 
 /** Three nodes with several partitions, in which only the test causes faults. */
 export class TxnWorld extends StagedCluster {
-  constructor(seed: number, nodes: 1 | 3 | 5 = 3) {
-    super(seed, { nodes, groups: PARTITIONS });
+  constructor(seed: number, nodes: 1 | 3 | 5 = 3, limits = ROOMY) {
+    super(seed, { nodes, groups: PARTITIONS, limits });
   }
 
   get nodes(): readonly Host[] {

@@ -1,5 +1,14 @@
 import type { Command } from 'commander';
-import type { RawEntry, RawTxnResult, TxnAnswer, TxnCompare, TxnOperation, TxnRequest } from '../../../client/index.js';
+import { rangeText } from '../../../base/key-text.js';
+import type {
+  RawEntry,
+  RawTxnResult,
+  TxnAnswer,
+  TxnCompare,
+  TxnOperation,
+  TxnRangeCompare,
+  TxnRequest,
+} from '../../../client/index.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { parseTxn } from '../../../server/api/http/request/txn-json.js';
 import type { Compare, Txn, TxnOperation as Operation } from '../../../database/commands/command.js';
@@ -42,6 +51,7 @@ changes take effect together. Exit code 4 when a comparison does not hold.
 Operations: put, delete, get, patch, increment, touch.
 Comparisons: {"key","revision":7}, {"key","exists":false}, and
 {"key","target":"value","op":">=","value":30}; also with the target revision, exists or path.
+For a range: {"prefix","unchangedSince":7}, or with "startKey" and "endKey" instead of "prefix".
 
 Examples:
   cairn txn move.json
@@ -73,9 +83,13 @@ async function runTxn(terminal: Terminal, file: string, options: Options): Promi
   else await write(terminal, Buffer.concat(answer.results.flatMap((result) => [rawLine(terminal, result), LINE_FEED])));
   if (answer.succeeded) return;
   const failed = txn.compares[answer.failedCompare ?? -1];
-  const which = failed ? `: compare[${answer.failedCompare}], on the key ${printable(keyCell(failed.key.bytes))}` : '';
+  const which = failed ? `: compare[${answer.failedCompare}], on ${printable(subjectOf(failed))}` : '';
   say(terminal, `a comparison was false, so the "failure" operations were executed${which}`);
   throw new ReportedError(EXIT_CODES.conflict);
+}
+
+function subjectOf(compare: Compare): string {
+  return compare.target === 'range' ? rangeText(compare) : `the key ${keyCell(compare.key.bytes)}`;
 }
 
 function requestOf({ compares, success, failure }: Txn): TxnRequest {
@@ -86,7 +100,11 @@ function requestOf({ compares, success, failure }: Txn): TxnRequest {
   };
 }
 
-function compareOf(compare: Compare): TxnCompare {
+function compareOf(compare: Compare): TxnCompare | TxnRangeCompare {
+  if (compare.target === 'range') {
+    const { startKey, endKey, since: unchangedSince } = compare;
+    return { startKey, ...(endKey && { endKey }), unchangedSince };
+  }
   const key = compare.key.bytes;
   if (compare.target === 'exists') return { key, exists: compare.exists };
   const { operator: op } = compare;

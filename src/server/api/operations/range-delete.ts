@@ -1,6 +1,4 @@
-import { invalidRequest } from '../../../base/errors.js';
-import { compareBytes } from '../../../base/bytes.js';
-import { ALL_KEYS, immediateSuccessor, successorOfPrefix } from '../../../base/key-ranges.js';
+import { ALL_KEYS, immediateSuccessor } from '../../../base/key-ranges.js';
 import { decodeCursor, encodeCursor } from '../../../encoding/codec/range-cursor.js';
 import { pageProblem } from '../../../database/commands/delete-unchanged.js';
 import type { DeleteUnchanged } from '../../../database/commands/command.js';
@@ -10,7 +8,7 @@ import { deleteStep, type RangeDeletion } from '../../../database/service/range-
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
 import { readMembers, type JsonMembers } from '../http/request/json-members.js';
-import { boundaryBytes } from '../http/request/range-query.js';
+import { RANGE_MEMBERS, rangeOf } from '../http/request/range-members.js';
 import { throwIf } from '../problem.js';
 import { observedCalls } from '../observed-calls.js';
 import { commandRequest, rangeNames } from './binary-request.js';
@@ -27,8 +25,6 @@ import {
   type ObjectSchema,
 } from './openapi-parts.js';
 import type { HttpOperation, Operation } from './operation.js';
-
-const RANGE_MEMBERS = ['prefix', 'startKey', 'endKey'];
 
 const rangeDeletion: ObjectSchema = {
   ...object(
@@ -145,7 +141,7 @@ async function run(exchange: Exchange, { deletion, parameters }: DeletionRequest
 }
 
 function parseDeletion(members: JsonMembers): DeletionRequest {
-  const [startKey, endKey] = boundsOf(members);
+  const { startKey, endKey } = rangeOf(members);
   const revision = members.has('revision') ? members.wholeNumber('revision', 1) : 0;
   const isDry = members.has('dryRun') && members.flag('dryRun');
   const given = RANGE_MEMBERS.map((name) => (members.has(name) ? members.source(name) : null));
@@ -156,31 +152,4 @@ function parseDeletion(members: JsonMembers): DeletionRequest {
     deletion: { startKey: keyAfter(position.lastKey), endKey, upTo: position.revision, isDry },
     parameters,
   };
-}
-
-/** Both bounds are required, even if empty, so that a forgotten member can't delete more keys. */
-function boundsOf(members: JsonMembers): [Uint8Array, Uint8Array | null] {
-  const [hasPrefix, hasStart, hasEnd] = RANGE_MEMBERS.map((name) => members.has(name));
-  if (hasPrefix ? hasStart || hasEnd : !hasStart || !hasEnd) {
-    const found = RANGE_MEMBERS.filter((name) => members.has(name));
-    throw invalidRequest(
-      'expected "prefix" ("" for all keys), or "startKey" and "endKey" ("" for the end); ' +
-        `found ${found.length === 0 ? 'none of them' : found.join(' and ')}`,
-    );
-  }
-  if (hasPrefix) {
-    const prefix = boundOf(members, 'prefix');
-    return [prefix, successorOfPrefix(prefix)];
-  }
-  const [startKey, endKey] = [boundOf(members, 'startKey'), boundOf(members, 'endKey')];
-  if (endKey.length === 0) return [startKey, null];
-  if (compareBytes(startKey, endKey) > 0) throw members.wrong('endKey', 'a key after "startKey"');
-  return [startKey, endKey];
-}
-
-function boundOf(members: JsonMembers, name: string): Uint8Array {
-  const text = members.text(name);
-  // UTF-8 would replace a lone surrogate by U+FFFD, and the range would then match other keys.
-  if (!text.isWellFormed()) throw members.wrong(name, 'Unicode text');
-  return boundaryBytes(text, name);
 }

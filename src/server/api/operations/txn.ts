@@ -6,7 +6,7 @@ import { mergePatchHint } from '../../../encoding/json/update-syntax.js';
 import type { Answer, Outcome, Txn } from '../../../database/commands/command.js';
 import { inList } from '../../../database/commands/evaluate-txn.js';
 import { txnOf } from '../../../database/commands/txn-codec.js';
-import { isGet, isReadOnly, keysOf, lengthProblem } from '../../../database/commands/txn.js';
+import { isGet, isReadOnly, isWithin, lengthProblem, TXN_SPEC } from '../../../database/commands/txn.js';
 import type { CheckedCommand, CommandChecks, FieldsOf } from '../binary/requests.js';
 import type { Exchange } from '../http/exchange.js';
 import { receiveJson } from '../http/request/body.js';
@@ -73,6 +73,10 @@ const txnOperations: Schema = {
     ],
   },
 };
+const unchangedSince: Schema = {
+  ...integer,
+  description: 'holds if no key in the range was added, changed or deleted, or has expired, after this revision',
+};
 const txnCompares: Schema = {
   type: 'array',
   maxItems: 1000,
@@ -83,6 +87,12 @@ const txnCompares: Schema = {
         revision: { ...integer, description: 'the expected revision, or 0 if the key must not exist' },
       }),
       object({ key: string, exists: boolean }),
+      object({ prefix: string, unchangedSince }),
+      object({
+        startKey: string,
+        endKey: { ...string, description: 'excluded; "" for no upper bound' },
+        unchangedSince,
+      }),
       object(
         {
           key: string,
@@ -148,11 +158,12 @@ export const TXN: Operation<'txn'> = {
           'key_not_found: the transaction applies a JSON patch or a "touch" (a change of expiry) to a ' +
             'key that does not exist',
         ),
+        410: problem('history_gone: `unchangedSince` is older than the history; read the range again'),
         422: problem(
           'patch_failed: a patch cannot be applied at `path`, or a value to increment is not an integer; ' +
             `schema_violation: a value does not fit its schema; ${REUSED}`,
         ),
-        501: problem('not_implemented: the cluster version is too low for an increment with a `ttl`'),
+        501: problem('not_implemented: the cluster version is too low for a range, or for an increment with a `ttl`'),
         ...WRITE_PROBLEMS,
       },
       handle: (target) =>
@@ -162,7 +173,7 @@ export const TXN: Operation<'txn'> = {
           const { scanner, partitionCount } = exchange.context;
           const txn = parseTxn(scanner, body, partitionCount);
           exchange.partition = onlyPartitionOf(txn);
-          exchange.allowance?.charge(keysOf(txn).length);
+          exchange.allowance?.charge(txn.compares.length + txn.success.length + txn.failure.length);
           const hint = hintOf(txn);
           const send = (outcome: Outcome): void => answer(exchange, outcome, hint);
           if (exchange.idempotencyKey !== '' || !isReadOnly(txn)) exchange.write(txn, send);
@@ -194,8 +205,8 @@ function earlyRefusal({ context, idempotencyKey, identity, allowance }: Exchange
 
 /** The partition that has all keys, or -1. */
 function onlyPartitionOf(txn: Txn): number {
-  const [first = -1, ...others] = new Set(keysOf(txn).map(({ partition }) => partition));
-  return others.length === 0 ? first : -1;
+  const partition = TXN_SPEC.partition(txn);
+  return isWithin(txn, partition) ? partition : -1;
 }
 
 function hintOf({ success, failure }: Txn): string | null {

@@ -1,4 +1,5 @@
 import { invalidRequest, CairnError, errorOrThrow } from '../../../../base/errors.js';
+import type { Revision } from '../../../../base/times.js';
 import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import {
   NEVER,
@@ -10,10 +11,12 @@ import {
 } from '../../../../database/commands/command.js';
 import { inList } from '../../../../database/commands/evaluate-txn.js';
 import { hashKey, type Key } from '../../../../database/commands/key.js';
+import { rangeCompareOf } from '../../../../database/commands/range-compare.js';
 import { lengthProblem } from '../../../../database/commands/txn.js';
 import { prefixed, throwIf } from '../../problem.js';
 import { JsonMembers, quoted } from './json-members.js';
 import { checkedKeyLength, keyBytes } from './key.js';
+import { RANGE_MEMBERS, rangeOf } from './range-members.js';
 import { parseTtl, secondsOfJson } from './ttl.js';
 
 const EXPECTED = 'expected {"compare": [...], "success": [...], "failure": [...]}';
@@ -111,6 +114,10 @@ function eachElement(scanner: JsonScanner, name: string, read: () => void): void
 }
 
 function compareOf(members: Members): Compare {
+  if (members.has('unchangedSince') || RANGE_MEMBERS.some((name) => members.has(name))) {
+    members.check('a compare of a range', ['unchangedSince'], RANGE_MEMBERS);
+    return members.range(members.wholeNumber('unchangedSince', 1));
+  }
   if (members.has('revision')) {
     members.check('a compare', ['key', 'revision']);
     return { target: 'revision', key: members.key(), operator: '=', revision: members.revision('revision') };
@@ -187,7 +194,9 @@ function expiryOf(ttlSeconds: number): Expiry {
 
 /** All names that some entry has. */
 const NAMES: ReadonlySet<string> = new Set(
-  'key target path op value revision exists ttl patch by createParents'.split(' '),
+  'key target path op value revision exists ttl patch by createParents prefix startKey endKey unchangedSince'.split(
+    ' ',
+  ),
 );
 
 /** The members of one entry. */
@@ -197,6 +206,10 @@ class Members extends JsonMembers {
   constructor(partitionCount: number) {
     super();
     this.#partitionCount = partitionCount;
+  }
+
+  range(since: Revision): Compare {
+    return rangeCompareOf(rangeOf(this), since, this.#partitionCount);
   }
 
   key(): Key {

@@ -1,0 +1,41 @@
+import { InvariantViolation } from './invariant-violation.js';
+import type { Row } from './queries/written-entries.js';
+
+/** The response to a transaction that has compared one range. Keys are bytes as latin1. */
+export interface ComparedRange {
+  readonly startKey: string;
+  readonly endKey: string | null;
+  readonly since: number;
+  /** The revision of the response. */
+  readonly revision: number;
+  readonly succeeded: boolean;
+}
+
+/**
+ * Checks rule compared-ranges-stay against the users' rows in all committed entries. A comparison must hold exactly if
+ * nothing has changed in its range between the read and the commit.
+ */
+export function checkPhantoms(answers: readonly ComparedRange[], rows: readonly Row[]): void {
+  const ordered = rows.toSorted((a, b) => a.revision - b.revision);
+  for (const answer of answers) {
+    const change = firstChange(answer, ordered);
+    if (answer.succeeded === (change === null)) continue;
+    const range = JSON.stringify([answer.startKey, answer.endKey]);
+    const found = change === null ? 'has changed, but nothing has happened there' : `is unchanged, but ${change}`;
+    throw new InvariantViolation(
+      'compared-ranges-stay',
+      `a transaction at ${answer.revision} has found that the range ${range}, since ${answer.since}, ${found}`,
+    );
+  }
+}
+
+function firstChange({ startKey, endKey, since, revision }: ComparedRange, ordered: readonly Row[]): string | null {
+  const seen = new Map<string, Row>();
+  for (const row of ordered) {
+    if (row.key < startKey || (endKey !== null && row.key >= endKey)) continue;
+    if (row.revision <= since) seen.set(row.key, row);
+    else if (row.revision <= revision) return `${JSON.stringify(row.key)} was written at ${row.revision}`;
+  }
+  const expired = [...seen.values()].find(({ expiresAt }) => expiresAt > since && expiresAt <= revision);
+  return expired === undefined ? null : `${JSON.stringify(expired.key)} has expired at ${expired.expiresAt}`;
+}

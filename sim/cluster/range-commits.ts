@@ -1,0 +1,125 @@
+import { CairnError } from '../../src/base/errors.js';
+import { ETCD_KEYS } from '../../src/base/etcd-keys.js';
+import { immediateSuccessor, prefixRange, type KeyRange } from '../../src/base/key-ranges.js';
+import type { Txn } from '../../src/database/commands/command.js';
+import { rangeCompareOf } from '../../src/database/commands/range-compare.js';
+import { isWithin, TXN_SPEC } from '../../src/database/commands/txn.js';
+import { META_GROUP } from '../../src/replication/groups/group-ids.js';
+import { USER_DATA } from '../../src/storage/lsm/row-key.js';
+import { WrittenEntries } from '../checkers/queries/written-entries.js';
+import { checkPhantoms, type ComparedRange } from '../checkers/phantoms.js';
+import type { Scheduler } from '../ports/scheduler.js';
+import type { Prng } from '../prng.js';
+import { deletionOf, write } from '../writing.js';
+import { OperatorCalls } from './operator-calls.js';
+import type { Reached } from './reached.js';
+import type { SimCluster } from './sim-cluster.js';
+
+const TIMEOUT_MS = 1_000;
+const CLIENTS = 2;
+
+export interface RangeCommitsOptions {
+  readonly cluster: SimCluster;
+  readonly scheduler: Scheduler;
+  readonly prng: Prng;
+  readonly reached: Reached;
+  /** The keys that other clients write. */
+  readonly keys: readonly string[];
+  readonly longestPauseMs: number;
+}
+
+/**
+ * Clients that read a range of the other clients' keys, and then commit a transaction that depends on the range. The
+ * transactions delete absent keys, so that other checkers need not know them. Create it before the cluster starts.
+ */
+export class RangeCommits {
+  readonly #options: RangeCommitsOptions;
+  readonly #calls: OperatorCalls;
+  readonly #entries: WrittenEntries;
+  readonly #applied = new Map<number, { readonly index: number; readonly term: number }>();
+  readonly #answers: ComparedRange[] = [];
+  #isStopped = false;
+  #running: Promise<unknown> = Promise.resolve();
+
+  constructor(options: RangeCommitsOptions) {
+    const { cluster } = options;
+    this.#options = options;
+    this.#calls = new OperatorCalls({ ...options, timeoutMs: TIMEOUT_MS });
+    this.#entries = new WrittenEntries(cluster.lineage);
+    cluster.watchEntries((group, entry, previousTerm) => {
+      if (group !== META_GROUP) this.#entries.add(group, entry, previousTerm);
+    });
+    cluster.watchApplied((group, index, term) => {
+      if (group !== META_GROUP && index > (this.#applied.get(group)?.index ?? 0))
+        this.#applied.set(group, { index, term });
+    });
+  }
+
+  start(): void {
+    this.#running = Promise.all(Array.from({ length: CLIENTS }, () => this.#run()));
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+  }
+
+  /** Call it when all intents are resolved. */
+  check(): void {
+    const entries = [...this.#applied].flatMap(([group, { index, term }]) => this.#entries.ownUpTo(group, index, term));
+    checkPhantoms(
+      this.#answers,
+      entries.flatMap(({ rows }) => rows.filter(({ namespace }) => namespace === USER_DATA)),
+    );
+  }
+
+  async #run(): Promise<void> {
+    const { scheduler, prng, longestPauseMs } = this.#options;
+    while (!this.#isStopped) {
+      await scheduler.sleep(prng.unit() * longestPauseMs);
+      const range = this.#anyRange();
+      const since = await this.#calls.ask(async ({ service }) => {
+        const scan = await service.openScan({ ...range, at: 0, reverse: false, keysOnly: true });
+        scan.close();
+        return scan.revision;
+      });
+      // Only a function that takes some time lets keys expire.
+      if (prng.chance(0.3)) await scheduler.sleep(prng.unit() * longestPauseMs);
+      if (since !== null) await this.#commit(range, since);
+    }
+  }
+
+  async #commit(range: KeyRange, since: number): Promise<void> {
+    const { prng, reached } = this.#options;
+    const inside = Buffer.concat([range.startKey, Buffer.from('\x01absent')]);
+    const keys = prng.pick([[], [inside], [inside], [`absent:${since % 7}`], [inside, `absent:${since % 7}`]]);
+    let layout = '';
+    const answer = await this.#calls.ask(({ service }) => {
+      const { partitionCount } = service;
+      const success = keys.map((key) => deletionOf(partitionCount, key));
+      const txn: Txn = { kind: 'txn', compares: [rangeCompareOf(range, since, partitionCount)], success, failure: [] };
+      layout = isWithin(txn, TXN_SPEC.partition(txn)) ? 'one partition' : 'several partitions';
+      return write(service, txn);
+    });
+    if (answer === null || answer instanceof CairnError) return;
+    const { revision, succeeded = false } = answer;
+    reached.count(`ranges in ${layout} found ${succeeded ? 'unchanged' : 'changed'}`);
+    const [startKey, endKey] = [latin1Of(range.startKey), range.endKey && latin1Of(range.endKey)];
+    this.#answers.push({ startKey, endKey, since, revision, succeeded });
+  }
+
+  /** Narrow ranges are more often unchanged, and only a comparison that holds can hide a phantom. */
+  #anyRange(): KeyRange {
+    const { prng, keys } = this.#options;
+    const key = prng.pick([...keys]);
+    const [a, b] = [Buffer.from(key), Buffer.from(prng.pick([...keys]))].sort(Buffer.compare);
+    const oneKey = { startKey: Buffer.from(key), endKey: immediateSuccessor(Buffer.from(key)) };
+    const folder = prefixRange(key.slice(0, key.lastIndexOf(':') + 1) || key);
+    const wide = prng.pick([ETCD_KEYS, { startKey: a!, endKey: null }]);
+    return prng.pick([oneKey, oneKey, prefixRange(key), folder, { startKey: a!, endKey: b! }, wide]);
+  }
+}
+
+function latin1Of(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('latin1');
+}

@@ -1,0 +1,15 @@
+// How errors name keys and ranges.
+
+import { compareBytes } from './bytes.js';
+import { successorOfPrefix, type KeyRange } from './key-ranges.js';
+
+export function rangeText({ startKey: start, endKey: end }: KeyRange): string {
+  if (end === null) return start.length === 0 ? 'all keys' : `all keys from ${keyText(start)} on`;
+  const prefixEnd = successorOfPrefix(start);
+  if (prefixEnd !== null && compareBytes(prefixEnd, end) === 0) return `all keys with the prefix ${keyText(start)}`;
+  return `all keys from ${keyText(start)} to ${keyText(end)}`;
+}
+
+export function keyText(key: Uint8Array): string {
+  return JSON.stringify(Buffer.from(key.buffer, key.byteOffset, key.length).toString('utf8').slice(0, 200));
+}

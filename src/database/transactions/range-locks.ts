@@ -1,0 +1,33 @@
+// An intent also locks the ranges that its transaction compares, so that no write lands in them between the check and
+// the commit (rule compared-ranges-stay). Such a *range lock* is shared: it conflicts with the keys in the range, but not
+// with other ranges.
+
+import { covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
+import { NO_RANGES, rangesOf } from '../commands/range-compare.js';
+import { workSpecOf, type Work } from '../writes/step.js';
+
+/** The keys and the ranges that work needs, or that an intent has locked. */
+export interface Footprint {
+  readonly keys: readonly Uint8Array[];
+  /** In order, and without overlaps. */
+  readonly ranges: readonly KeyRange[];
+}
+
+export function hasRanges(work: Work): boolean {
+  return rangesOfWork(work).length > 0;
+}
+
+export function footprintOf(work: Work): Footprint {
+  const keys = workSpecOf(work).keys(work);
+  return { keys: keys.map(({ bytes }) => bytes), ranges: disjoint(rangesOfWork(work)) };
+}
+
+/** Returns a key of one footprint that lies in a range of the other footprint. */
+export function keyInRange(a: Footprint, b: Footprint): Uint8Array | undefined {
+  return a.keys.find((key) => covers(b.ranges, key)) ?? b.keys.find((key) => covers(a.ranges, key));
+}
+
+function rangesOfWork(work: Work): readonly KeyRange[] {
+  const txn = work.kind === 'step' ? work.txn : work;
+  return txn?.kind === 'txn' ? rangesOf(txn) : NO_RANGES;
+}

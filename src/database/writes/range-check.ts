@@ -1,0 +1,167 @@
+// A transaction may depend on ranges being unchanged since it has read them (rule compared-ranges-stay). The leader
+// looks at the newest version of each key in these ranges, tombstones included, and keeps only one number for each range.
+//
+// A short scan runs within the evaluation. A longer scan, or a scan that needs the disk, runs in time slices while other
+// writes go on. The check then also looks at the rows that are applied meanwhile, so no range is scanned twice.
+
+import { CairnError } from '../../base/errors.js';
+import { contains, covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
+import { bugPlanted } from '../../base/mutations.js';
+import type { Revision } from '../../base/times.js';
+import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../../base/txn-lengths.js';
+import type { Group } from '../../replication/groups/group.js';
+import { RowReader } from '../../replication/groups/rows.js';
+import type { TrackedRange } from '../../replication/groups/tracked-reads.js';
+import { isCorruption } from '../../storage/engine/damage/read-errors.js';
+import type { Engine } from '../../storage/engine/engine.js';
+import type { Cursor } from '../../storage/lsm/cursor.js';
+import { isAbsentAt, recordExpiresAt } from '../../storage/lsm/record.js';
+import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
+import type { RangeCompare } from '../commands/command.js';
+import { historyGone } from '../reads/history-gone.js';
+
+/** So many rows take about 0.1 ms. */
+const STEPS_AT_ONCE = 256;
+/** A seek costs as much as this many rows. */
+const STEPS_OF_SEEK = 16;
+const CHANGED: Revision = 0;
+const reader = new RowReader();
+
+export class RangeCheck implements TrackedRange {
+  isCurrent = true;
+  readonly #group: Group;
+  readonly #engine: Pick<Engine, 'scan' | 'history'>;
+  readonly #ranges: readonly RangeCompare[];
+  /** For each range: `CHANGED`, or the earliest expiry of its keys, or `LATEST`. */
+  readonly #ends: Revision[];
+  #union: readonly KeyRange[] | null = null;
+  #problem: CairnError | null = null;
+  #keyCount = 0;
+  /** The position of the range that is being scanned. */
+  #position = 0;
+  #cursor: Cursor | null = null;
+  #hasSought = false;
+
+  constructor(group: Group, engine: Pick<Engine, 'scan' | 'history'>, ranges: readonly RangeCompare[]) {
+    this.#group = group;
+    this.#engine = engine;
+    this.#ranges = ranges;
+    this.#ends = ranges.map(() => LATEST);
+  }
+
+  /** Scans without waiting. Returns false if that takes too long or needs the disk. */
+  tryScan(): boolean {
+    try {
+      return this.#advance() === 'done';
+    } catch (error) {
+      // `scan` meets the damage again, and its caller reports that.
+      if (isCorruption(error)) return false;
+      throw error;
+    } finally {
+      this.#closeCursor();
+    }
+  }
+
+  /** Scans all ranges, and follows the group's rows until `close`. `pause` may yield, or throw to end the scan. */
+  async scan(pause: () => Promise<void> | null): Promise<void> {
+    this.#group.trackedReads.ranges.add(this);
+    try {
+      for (let next = this.#advance(); next !== 'done' && this.isCurrent; next = this.#advance()) {
+        if (next === 'load') await this.#cursor!.load();
+        await pause();
+      }
+    } finally {
+      this.#closeCursor();
+    }
+  }
+
+  close(): void {
+    this.#group.trackedReads.ranges.delete(this);
+  }
+
+  rowApplied(row: RowReader): void {
+    if (!bugPlanted('txn-range-misses-applied')) this.#noteRow(row, this.#ends);
+  }
+
+  /**
+   * For each range, the first revision at which it differs from what the transaction has read, or 0 if it differs
+   * already. Call it in the same synchronous step as the append.
+   */
+  result(): readonly Revision[] | CairnError {
+    if (this.#problem !== null) return this.#problem;
+    // An unapplied entry can still be lost, so its rows count only for this evaluation.
+    const ends = [...this.#ends];
+    const group = this.#group;
+    for (let i = 0; i < group.pendingCount && !bugPlanted('txn-range-misses-unapplied'); i++) {
+      const { data, revision } = group.pendingAt(i).entry;
+      for (reader.open(data, 0, data.length, revision); reader.next();) this.#noteRow(reader, ends);
+    }
+    return ends;
+  }
+
+  /** The comparisons fail at the first range that has changed, so the ranges after that range need no scan. */
+  #advance(): 'done' | 'load' | 'pause' {
+    for (let steps = 0; steps < STEPS_AT_ONCE; steps++) {
+      const range = this.#ranges[this.#position];
+      if (range === undefined || this.#problem !== null || this.#ends[this.#position] === CHANGED) return 'done';
+      if (this.#cursor === null) {
+        this.#openCursor(range);
+        steps += STEPS_OF_SEEK;
+        continue;
+      }
+      const cursor = this.#cursor;
+      if (!(this.#hasSought ? cursor.next() : cursor.seekToFirst())) return 'load';
+      this.#hasSought = true;
+      if (cursor.valid) this.#noteScanned(range, cursor);
+      else {
+        this.#closeCursor();
+        this.#position++;
+      }
+    }
+    return 'pause';
+  }
+
+  /** Compactions drop only the tombstones and expired versions below the history floor, and a cursor pins its tables. */
+  #openCursor({ startKey, endKey, since }: RangeCompare): void {
+    const { floor } = this.#engine.history;
+    if (since < floor) {
+      this.#problem = historyGone(since, floor);
+      return;
+    }
+    const spaces = [spaceOf(this.#group.replicaId, USER_DATA)];
+    const showsAbsent = !bugPlanted('txn-range-misses-deletes');
+    this.#cursor = this.#engine.scan({ spaces, startKey, endKey, at: LATEST, expiryAt: since, showsAbsent });
+    this.#hasSought = false;
+  }
+
+  #closeCursor(): void {
+    this.#cursor?.close();
+    this.#cursor = null;
+  }
+
+  /** Deleted keys do not count toward the limit, because a program cannot see how many there are. */
+  #noteScanned({ since }: RangeCompare, { revision, value, valueStart }: Cursor): void {
+    const position = this.#position;
+    this.#ends[position] = Math.min(this.#ends[position]!, endOf(since, revision, value, valueStart));
+    if (revision > since || isAbsentAt(value, valueStart, since)) return;
+    if (++this.#keyCount > MAX_CHECKED_KEYS) this.#problem = tooManyCheckedKeys();
+  }
+
+  #noteRow({ namespace, bytes, keyStart, recordStart, revision }: RowReader, ends: Revision[]): void {
+    if (namespace !== USER_DATA) return;
+    const key = bytes.subarray(keyStart, recordStart);
+    const ranges = this.#ranges;
+    if (ranges.length > 1 && !covers((this.#union ??= disjoint(ranges)), key)) return;
+    for (let i = 0; i < ranges.length; i++) {
+      if (contains(ranges[i]!, key))
+        ends[i] = Math.min(ends[i]!, endOf(ranges[i]!.since, revision, bytes, recordStart));
+    }
+  }
+}
+
+/** Until when a version shows the same as a read at `since` has shown. */
+function endOf(since: Revision, revision: Revision, record: Uint8Array, start: number): Revision {
+  if (revision > since) return CHANGED;
+  const expiresAt = recordExpiresAt(record, start);
+  return expiresAt > since && !bugPlanted('txn-range-ignores-expiry') ? expiresAt : LATEST;
+}
