@@ -8,8 +8,10 @@ import { WatchedNode } from '../server/node/watched-node.js';
 import { read } from './pages.js';
 
 const node = await WatchedNode.shared();
+await node.split(16);
 const guarded = await GuardedNode.guard(node);
-const PREFIXES = ['product:', 'session:', 'calls:', 'email:', 'user:', 'player:', 'event:', 'job:'];
+const PREFIXES =
+  'product: session: calls: email: user: booking: list: file: player: bands: event: order: outbox: job:'.split(' ');
 const token = await guarded.addUser('app', {
   allow: PREFIXES.map((prefix) => ({ prefix, rights: ['read', 'write'] })),
 });
@@ -24,6 +26,18 @@ interface Recipes {
   userOf(id: string): Promise<unknown>;
   isAllowed(user: string): Promise<boolean>;
   register(id: string, email: string): Promise<boolean>;
+  changeAddress(id: string, email: string | null): Promise<boolean>;
+  saveNote(id: string, name: string, text: string): Promise<{ succeeded: boolean }>;
+  deleteUser(id: string): Promise<void>;
+  book(show: string, user: string, seats: number): Promise<boolean>;
+  append(key: string, item: unknown): Promise<unknown>;
+  addToSet(key: string, member: string): Promise<unknown>;
+  removeFromSet(key: string, member: string): Promise<unknown>;
+  rename(from: string, to: string): Promise<boolean>;
+  addBandedPoints(name: string, by: number): Promise<void>;
+  bandedRankOf(score: number): Promise<number>;
+  placeOrder(id: string, order: object): Promise<unknown>;
+  relay(send: (key: string, message: unknown) => Promise<void>): Promise<boolean>;
   addPoints(name: string, by: number): Promise<number>;
   topTen(): Promise<Page<RangeItem<unknown>>>;
   rankOf(score: number): Promise<number>;
@@ -93,6 +107,112 @@ test('only one of several users gets an e-mail address', async (t) => {
   const { cairn, recipes } = await start(t);
   const results = await Promise.all(['Ann', 'ann', 'ANN'].map((id) => recipes.register(id, `${id}@example.com`)));
   assert.deepEqual([results.filter(Boolean).length, (await cairn.count({ prefix: 'user:' })).count], [1, 1]);
+});
+
+/** Programs with clients of their own, which do not take turns. Each call goes to the next program. */
+async function programs(t: TestContext, source = CODE): Promise<{ cairn: CairnClient; any: () => Recipes }> {
+  const all = await Promise.all(upTo(4).map(() => start(t, source)));
+  let calls = 0;
+  return { cairn: all[0]!.cairn, any: () => all[calls++ % all.length]!.recipes };
+}
+
+async function entriesOf(cairn: CairnClient, prefix: string): Promise<Record<string, unknown>> {
+  const { items } = await cairn.rangePage({ prefix, limit: 1000 });
+  return Object.fromEntries(items.map(({ key, value }) => [key, value]));
+}
+
+test('each address has one owner while users register, change and release addresses', async (t) => {
+  const { cairn, any } = await programs(t);
+  const registered = await Promise.all(upTo(12).map((i) => any().register(`u${i % 6}`, `u${i}@example.com`)));
+  assert.equal(registered.filter(Boolean).length, 6);
+  await cairn.patch('user:u0', { plan: 'paid' });
+  await Promise.all(
+    upTo(36).map((i) => any().changeAddress(`u${i % 6}`, i % 5 === 0 ? null : `U${i % 4}@example.com`)),
+  );
+  const users = Object.entries(await entriesOf(cairn, 'user:u')) as [string, { email?: string; plan?: string }][];
+  const reserved = users.flatMap(([key, { email }]) => (email ? [[`email:${email.toLowerCase()}`, key.slice(5)]] : []));
+  assert.deepEqual(Object.entries(await entriesOf(cairn, 'email:u')), reserved.sort());
+  assert.deepEqual([users[0]![1].plan, await any().changeAddress('nobody', 'x@example.com')], ['paid', false]);
+});
+
+test('a deleted user leaves no key, although notes are saved meanwhile', async (t) => {
+  const { cairn, any } = await programs(t);
+  await Promise.all([any().register('gone', 'gone@example.com'), any().register('gone2', 'gone2@example.com')]);
+  await cairn.batch(upTo(2000).map((i) => ({ put: `user:gone:old:${i}`, value: i })));
+  const saving = upTo(3).map(async (writer) => {
+    for (let i = 0; i < 20; i++) await any().saveNote('gone', `${writer}-${i}`, 'text');
+  });
+  await Promise.all([any().deleteUser('gone'), any().deleteUser('gone'), ...saving]);
+  assert.equal((await any().saveNote('gone', 'late', 'text')).succeeded, false);
+  const left = [await entriesOf(cairn, 'user:gone'), await entriesOf(cairn, 'email:gone')].flatMap(Object.keys);
+  assert.deepEqual(left, ['user:gone2', 'email:gone2@example.com']);
+});
+
+for (const [layout, source] of [
+  ['with', CODE],
+  ['without', CODE.replace('{${show}}', '${show}')],
+] as const) {
+  test(`5 of 20 concurrent bookings get the 5 seats, ${layout} a hash tag`, async (t) => {
+    const { cairn, any } = await programs(t, source);
+    const booked = await Promise.all(upTo(20).map((i) => any().book(layout, `user${i}`, 5)));
+    const prefix = layout === 'with' ? 'booking:{with}:' : 'booking:without:';
+    assert.deepEqual([booked.filter(Boolean).length, (await cairn.count({ prefix })).count], [5, 5]);
+    assert.equal(await any().book(layout, `user${booked.indexOf(true)}`, 5), true);
+  });
+}
+
+test('concurrent additions to a list and to a set lose nothing', async (t) => {
+  const { cairn, any } = await programs(t);
+  await Promise.all(upTo(40).flatMap((i) => [any().append('list:a', i), any().addToSet('list:set', `m${i % 10}`)]));
+  await Promise.all(upTo(8).map((i) => any().removeFromSet('list:set', `m${i}`)));
+  const list = (await cairn.get<number[]>('list:a'))!.value.sort((a, b) => a - b);
+  assert.deepEqual([list, (await cairn.get('list:set'))!.value], [upTo(40), { m8: true, m9: true }]);
+});
+
+test('one of several renames wins, and keeps the text, the content type and the expiry', async (t) => {
+  const { cairn, any } = await programs(t);
+  const json = { contentType: 'application/json', ttlSeconds: 600 };
+  for (const [name, text, options] of [
+    ['a', '{ "n": 12345678901234567890.10 }', json],
+    ['b', '<p>', { contentType: 'text/html' }],
+  ] as const) {
+    await cairn.putRaw(`file:${name}`, Buffer.from(text), options);
+    const before = (await cairn.getRaw(`file:${name}`))!;
+    const renamed = await Promise.all(upTo(6).map((i) => any().rename(`file:${name}`, `file:${name}${i}`)));
+    const after = (await cairn.getRaw(`file:${name}${renamed.indexOf(true)}`))!;
+    assert.deepEqual({ ...after, revision: 0 }, { ...before, revision: 0 });
+    assert.equal((await cairn.count({ prefix: `file:${name}` })).count, 1);
+  }
+});
+
+test('the outbox sends each order, also after the sender has failed', async (t) => {
+  const { any } = await programs(t);
+  const sent = new Set<unknown>();
+  let [isPlacing, attempts] = [true, 0];
+  const send = async (_: string, message: unknown): Promise<void> => {
+    if (attempts++ % 7 === 0) throw new Error('the receiver is down');
+    sent.add((message as { placed: string }).placed);
+  };
+  const relays = upTo(2).map(async () => {
+    for (let wasPlacing = true, hasSent = true; wasPlacing || hasSent;) {
+      wasPlacing = isPlacing;
+      hasSent = await any()
+        .relay(send)
+        .catch(() => true);
+    }
+  });
+  await Promise.all(upTo(50).map((i) => any().placeOrder(`o${i}`, { i })));
+  isPlacing = false;
+  await Promise.all(relays);
+  assert.equal(sent.size, 50);
+});
+
+test('the rank by bands equals the counted rank', async (t) => {
+  const { cairn, any } = await programs(t);
+  await Promise.all(upTo(60).map((i) => any().addBandedPoints(`p${i % 20}`, ((i * 67) % 190) - 40)));
+  for (const score of [-200, -1, 0, 99, 100, 150, 200, 1000])
+    assert.equal(await any().bandedRankOf(score), await any().rankOf(score), String(score));
+  await cairn.deleteRange({ prefix: 'player:' });
 });
 
 test('the leaderboard has the ten highest scores, and the rank of a score', async (t) => {

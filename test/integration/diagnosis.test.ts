@@ -30,7 +30,12 @@ async function during<T>(observing: Promise<T>, ...works: (() => Promise<unknown
   const loops = works.map(async (work) => {
     while (!isOver) await work();
   });
-  return observing.finally(() => ((isOver = true), Promise.all(loops)));
+  try {
+    return await observing;
+  } finally {
+    isOver = true;
+    await Promise.all(loops);
+  }
 }
 
 function clientOf(t: TestContext, endpoint: string, token?: string): CairnClient {

@@ -12,7 +12,7 @@ export class WatchedNode {
   readonly running: RunningNode;
   readonly directory: string;
 
-  private constructor(running: RunningNode, directory: string) {
+  constructor(running: RunningNode, directory: string) {
     this.directory = directory;
     this.running = running;
   }
@@ -42,6 +42,16 @@ export class WatchedNode {
     const client = new CairnClient({ endpoints, backoffMs: 1, maxBackoffMs: 20, ...options });
     afterwards(t, () => client.close());
     return client;
+  }
+
+  async split(partitions: number): Promise<void> {
+    const url = `http://127.0.0.1:${this.running.managementPort}/api/v1/cluster/split`;
+    const headers = { 'Content-Type': 'application/json' };
+    const { status } = await fetch(url, { method: 'POST', headers, body: JSON.stringify({ partitions }) });
+    if (status >= 300) throw new Error(`split: ${status}`);
+    const count = async (): Promise<unknown> =>
+      ((await (await fetch(url)).json()) as { partitions: number }).partitions;
+    await until('the split', async () => (await count()) === partitions);
   }
 
   /** Merges all tables, which drops the history that is older than the window. */

@@ -5,6 +5,7 @@
 import { CairnError, errorOrThrow } from '../../../base/errors.js';
 import type { Revision } from '../../../base/times.js';
 import { userKeyOf } from '../../../database/commands/etcd/layout.js';
+import type { Identity } from '../../../database/access/identity.js';
 import { Waiter } from '../../../database/etcd/concurrency/waiter.js';
 import type { Etcd } from '../../../database/etcd/etcd.js';
 import type { RequestHandler, ResponseStream } from '../../../database/etcd/streams.js';
@@ -13,8 +14,8 @@ import { succeedsWithin } from '../../../ports/backoff.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { QueuePool, QueueQuota } from '../../../ports/queue-pool.js';
 import { clippedKey, type AuditedWrites } from '../../observability/audited-writes.js';
+import type { RequestDetails } from '../../observability/request-details.js';
 import { asCairnError } from '../problem.js';
-import type { MethodCaller } from './method.js';
 
 /** This is below the limit on a connection's calls, so that the owner's Unlock can always pass a proxy's waiters. */
 export const MAX_WAITING_CALLS = 8000;
@@ -42,7 +43,7 @@ export class WaitingCalls {
   /** Passes the first request to `run`, and ends the stream with the result. */
   open<Request extends WaitingRequest, Response>(
     stream: ResponseStream<Response>,
-    { identity, details }: Pick<MethodCaller, 'identity' | 'details'>,
+    { identity, details }: { readonly identity: Identity | null; readonly details: RequestDetails },
     run: (request: Request, waiter: Waiter, stream: ResponseStream<Response>) => Promise<Fields<NoInfer<Response>>>,
   ): RequestHandler<Request> {
     const waiter = new Waiter(this.#etcd, identity, this.#clock, stream);
