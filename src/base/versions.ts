@@ -214,6 +214,11 @@ const VERSIONS = {
     'key-sizes',
     /** The comparison of a range, and `ranges` in an intent. An earlier leader would let writes into a locked range. */
     'range-compares',
+    /**
+     * `schemaVersion` in the request `set` of the RPC SCHEMAS. An earlier leader would ignore it, and replace a newer
+     * schema. A mirror copies the member at every cluster version, because earlier releases store it too.
+     */
+    'schema-versions',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

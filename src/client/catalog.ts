@@ -5,6 +5,7 @@ import {
   encodeRequestFrame,
   MINOR_WITH_CATALOG,
   MINOR_WITH_FENCED_CHANGES,
+  MINOR_WITH_SCHEMA_VERSIONS,
   wire,
   type RequestFields,
 } from '../encoding/codec/client-protocol.js';
@@ -78,10 +79,10 @@ export function setSchema(
   options: SchemaOptions,
 ): Promise<SchemaChange> {
   checkMembers(options, CALL_OPTIONS.schema, 'options');
-  const { mode = 'enforce', ...call } = options;
+  const { mode = 'enforce', schemaVersion = null, ...call } = options;
   calls.hint('CAIRN_NOT_JSON_SCHEMA', () => validatorHint(prefix, schema));
   const json = binaryOf(schema) ?? jsonBytes(schema, 'schema');
-  return set(calls, 'schemas', { prefix: checkedText(prefix, 'prefix'), json, mode }, call);
+  return set(calls, 'schemas', { prefix: checkedText(prefix, 'prefix'), json, mode, schemaVersion }, call);
 }
 
 /** The JSON of a validator is often a valid JSON Schema, but its rules are under keywords that nodes do not know. */
@@ -157,7 +158,10 @@ function send<T>(calls: Calls, request: CatalogRequest, options: CallOptions, ru
   const unary: UnaryRequest<T> = {
     isRead: action !== CATALOG_SET && action !== CATALOG_DELETE,
     isUnrepeatable: !isFenced,
-    check: (channel) => requireProtocol(channel, minor, 'indexes and schemas in the client'),
+    check(channel) {
+      requireProtocol(channel, minor, 'indexes and schemas in the client');
+      if (request.schemas?.schemaVersion) requireProtocol(channel, MINOR_WITH_SCHEMA_VERSIONS, 'a schema version');
+    },
     encode: (id, session) => encodeRequestFrame({ id, session, ...request }),
     decode: (response) => parseJson(wanted(response.query, response).json ?? NO_BYTES) as T,
   };

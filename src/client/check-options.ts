@@ -258,6 +258,7 @@ export const CALL_OPTIONS = {
       isType: isText,
       isUsable: (value: string) => value === 'enforce' || value === 'warn',
     },
+    schemaVersion: wholeNumber(1),
   } satisfies Rules<SchemaOptions>,
   versions: { ...CALL, limit: wholeNumber(1) } satisfies Rules<VersionsOptions>,
   watch: {

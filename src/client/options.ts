@@ -214,6 +214,11 @@ export interface DeleteRangeOptions extends CallOptions {
 export interface SchemaOptions extends CallOptions {
   /** With `warn`, nodes store values that violate the schema, and count them in a metric. Default: `enforce`. */
   readonly mode?: 'enforce' | 'warn';
+  /**
+   * Your number for this schema, from 1. Unless it is higher than the stored number, the call changes neither the schema
+   * nor its mode. So an old release of your application cannot put its schema back.
+   */
+  readonly schemaVersion?: number;
 }
 
 export interface VersionsOptions extends CallOptions {

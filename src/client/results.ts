@@ -173,12 +173,16 @@ export interface SchemaEntry {
   readonly prefix: string;
   readonly version: number;
   readonly mode: 'enforce' | 'warn';
+  /** Absent if the schema was set without a `schemaVersion`. */
+  readonly schemaVersion?: number;
   readonly schema: unknown;
 }
 
 /** The result of setting or deleting a schema. It has either `revision` or `pending`. */
 export interface SchemaChange {
   readonly version: number;
+  /** The schema version in effect. It is higher than the requested number if a newer schema was kept. */
+  readonly schemaVersion?: number;
   /** The change applies to every write with a higher revision. */
   readonly revision?: number;
   /** The partitions that have not confirmed the change yet. They adopt it when they accept writes again. */

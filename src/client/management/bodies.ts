@@ -104,6 +104,7 @@ export interface SchemaEntry {
   readonly prefix: string;
   readonly version: number;
   readonly mode: SchemaMode;
+  readonly schemaVersion?: number | undefined;
   readonly schema: unknown;
 }
 
@@ -114,7 +115,7 @@ export interface SchemaChange {
   readonly pending?: readonly number[];
 }
 
-export type StoredSchema = SchemaChange & Pick<SchemaEntry, 'version' | 'mode'>;
+export type StoredSchema = SchemaChange & Pick<SchemaEntry, 'version' | 'mode' | 'schemaVersion'>;
 
 /** A stored value that violates a schema. */
 export interface InvalidValue {

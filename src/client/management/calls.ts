@@ -172,8 +172,13 @@ export function getSchema(prefix: string): Call<json.SchemaEntry> {
   return call('GET', schemaRoute(prefix));
 }
 
-export function setSchema(prefix: string, schema: string, mode: string): Call<json.StoredSchema> {
-  return { ...call('PUT', schemaRoute(prefix) + query({ mode })), body: schema };
+export function setSchema(
+  prefix: string,
+  schema: string,
+  mode: string,
+  schemaVersion?: number,
+): Call<json.StoredSchema> {
+  return { ...call('PUT', schemaRoute(prefix) + query({ mode, schemaVersion })), body: schema };
 }
 
 /** Checks the stored values against a schema, and changes nothing. */

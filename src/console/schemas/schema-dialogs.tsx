@@ -50,6 +50,12 @@ export function SetSchemaDialog(props: SetSchemaDialogProps): JSX.Element {
       }}
     >
       {blocked !== null && <p class="warning">{blocked}.</p>}
+      {replaced?.schemaVersion !== undefined && text !== replaced.text && (
+        <p class="warning">
+          A different schema loses the schema version {replaced.schemaVersion}, so an application may replace it at its
+          next start.
+        </p>
+      )}
       <Select label="Mode" value={mode} options={MODES} onChange={setMode} />
       <p>
         Values that are already stored stay as they are, even if they do not fit the schema. Only later writes are
@@ -68,11 +74,11 @@ interface DeleteSchemaDialogProps {
 
 export function DeleteSchemaDialog({ schema, blocked, onDeleted, onClose }: DeleteSchemaDialogProps): JSX.Element {
   const [shown] = useState(schema);
-  const { prefix, text, mode } = shown;
+  const { prefix, text, mode, schemaVersion } = shown;
   const above = currentSchemas.value?.findLast((each) => each.prefix !== prefix && prefix.startsWith(each.prefix));
   const undo = async (): Promise<void> => {
     await mustBeUnchanged(prefix, undefined);
-    await send(calls.setSchema(prefix, text, mode));
+    await send(calls.setSchema(prefix, text, mode, schemaVersion));
     await readSchemasAgain();
   };
   return (

@@ -27,7 +27,7 @@ import { useBlocked } from '../state/session.js';
 import { currentSchemas, schemasError } from './current-schemas.js';
 import { SchemaCheck } from './schema-check.js';
 import { DeleteSchemaDialog, SetSchemaDialog } from './schema-dialogs.js';
-import { ModeLabel } from './schema-mark.js';
+import { SchemaLabels } from './schema-mark.js';
 
 export const FIRST_TEXT = '{\n  "type": "object",\n  "required": [],\n  "properties": {}\n}';
 
@@ -93,7 +93,7 @@ export function SchemaEditor({ prefix }: { readonly prefix: string }): JSX.Eleme
           <h1>
             Schema of <span class="mono">{visible(prefix)}</span>
           </h1>
-          {stored === undefined ? <span class="label">not set</span> : <ModeLabel mode={stored.mode} />}
+          {stored === undefined ? <span class="label">not set</span> : <SchemaLabels {...stored} />}
         </div>
         <div class="actions">
           {draft !== undefined && <Button onClick={discard}>Discard</Button>}

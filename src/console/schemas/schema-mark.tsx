@@ -1,5 +1,4 @@
 import type { JSX } from 'preact';
-import type { SchemaMode } from '../../client/management/bodies.js';
 import type { PrefixSchema } from '../api/schemas.js';
 import { visible } from '../parts/text.js';
 import { addressOf } from '../state/address.js';
@@ -31,8 +30,13 @@ export function SchemaLink({ name }: { readonly name: string }): JSX.Element | n
   );
 }
 
-export function ModeLabel({ mode }: { readonly mode: SchemaMode }): JSX.Element {
-  return <span class={`label ${mode === 'warn' ? 'warning' : 'good'}`}>{mode}</span>;
+export function SchemaLabels({ mode, schemaVersion }: Pick<PrefixSchema, 'mode' | 'schemaVersion'>): JSX.Element {
+  return (
+    <>
+      <span class={`label ${mode === 'warn' ? 'warning' : 'good'}`}>{mode}</span>
+      {schemaVersion !== undefined && <span class="label">schema version {schemaVersion}</span>}
+    </>
+  );
 }
 
 function sentenceOf({ prefix, mode }: PrefixSchema): string {

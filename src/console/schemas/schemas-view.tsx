@@ -12,7 +12,7 @@ import { addressOf, go, route } from '../state/address.js';
 import { useBlocked } from '../state/session.js';
 import { currentSchemas, readSchemasAgain, schemasError } from './current-schemas.js';
 import { FIRST_TEXT, SchemaEditor } from './schema-editor.js';
-import { ModeLabel } from './schema-mark.js';
+import { SchemaLabels } from './schema-mark.js';
 
 const MAX_PREFIX_BYTES = 1_024;
 const PREVIEW_CHARACTERS = 240;
@@ -58,11 +58,11 @@ function SchemaList(): JSX.Element {
           ['List the schemas', listSchemasSnippets()],
           ['Set one', setSchemaSnippets('PREFIX', FIRST_TEXT, 'enforce')],
         ]}
-        render={({ prefix, mode, text }) => (
+        render={({ prefix, mode, schemaVersion, text }) => (
           <Entry
             name={visible(prefix)}
             address={addressOf({ view: 'schemas', name: prefix })}
-            label={<ModeLabel mode={mode} />}
+            label={<SchemaLabels mode={mode} schemaVersion={schemaVersion} />}
             detail={compact(text).slice(0, PREVIEW_CHARACTERS)}
           >
             <a

@@ -1,4 +1,7 @@
 import { CairnError } from '../../base/errors.js';
+import { TextValue } from '../../encoding/json/draft.js';
+import { equalValues } from '../../encoding/json/equal.js';
+import { JsonText } from '../../encoding/json/json-text.js';
 import type { IndexDefinition } from '../commands/index-rows.js';
 import { defineSetting, type SettingDefinition } from '../../replication/cluster/settings.js';
 import { isIndexDefinition, withDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
@@ -15,6 +18,8 @@ export interface PrefixSchema {
   readonly mode: SchemaMode;
   /** JSON text. */
   readonly schema: string;
+  /** The number that the application has given to this schema. It does not depend on the mode. */
+  readonly schemaVersion?: number | undefined;
 }
 
 /** All schemas and indexes of the cluster, a cluster setting. */
@@ -37,14 +42,27 @@ export function schemaOf(set: SchemaSet | null, prefix: string): PrefixSchema | 
   return set?.schemas.find((each) => each.prefix === prefix);
 }
 
-/** Returns null if nothing changes. Throws `too_large`. */
+/** Compares two JSON texts. Spacing and member order may differ. */
+export function isSameSchema(a: string, b: string): boolean {
+  const valueOf = (json: string): TextValue => new TextValue(new JsonText(Buffer.from(json)), 0);
+  return equalValues(valueOf(a), valueOf(b));
+}
+
+/** Whether both have a schema version, and that of `wanted` is lower. */
+export function isOutdated({ schemaVersion }: Pick<PrefixSchema, 'schemaVersion'>, stored: PrefixSchema): boolean {
+  return schemaVersion !== undefined && schemaVersion < (stored.schemaVersion ?? 0);
+}
+
+/** Returns null if nothing changes. Throws `too_large`, and `invalid_schema` if a schema version is reused. */
 export function withSchema(set: SchemaSet | null, wanted: Omit<PrefixSchema, 'version'>): SchemaSet | null {
   const { epoch, schemas } = set ?? NO_SCHEMAS;
   const known = schemaOf(set, wanted.prefix);
-  if (known?.mode === wanted.mode && known.schema === wanted.schema) return null;
+  if (known !== undefined && isKept(known, wanted)) return null;
   const { prefix, mode, schema } = wanted;
+  const keepsVersion = known?.schemaVersion !== undefined && isSameSchema(known.schema, schema);
+  const schemaVersion = wanted.schemaVersion ?? (keepsVersion ? known.schemaVersion : undefined);
   const others = schemas.filter((each) => each !== known);
-  const next = [...others, { prefix, version: epoch + 1, mode, schema }];
+  const next = [...others, { prefix, version: epoch + 1, mode, schema, ...(schemaVersion && { schemaVersion }) }];
   const bytes = next.reduce((sum, each) => sum + Buffer.byteLength(each.schema), 0);
   if (next.length > MAX_SCHEMAS || bytes > MAX_SET_BYTES) {
     const problem = `a cluster can have at most ${MAX_SCHEMAS} schemas with ${MAX_SET_BYTES} bytes in total`;
@@ -54,6 +72,16 @@ export function withSchema(set: SchemaSet | null, wanted: Omit<PrefixSchema, 've
     );
   }
   return { ...set, epoch: epoch + 1, schemas: next.sort((a, b) => (a.prefix < b.prefix ? -1 : 1)) };
+}
+
+/** An equal schema version does not even change the mode, so that a restart cannot undo an operator's choice. */
+function isKept(stored: PrefixSchema, wanted: Omit<PrefixSchema, 'version'>): boolean {
+  const { prefix, mode, schema, schemaVersion } = wanted;
+  if (schemaVersion === undefined) return stored.mode === mode && stored.schema === schema;
+  if (schemaVersion !== stored.schemaVersion) return isOutdated(wanted, stored);
+  if (isSameSchema(stored.schema, schema)) return true;
+  const problem = `${JSON.stringify(prefix)} already has a different schema with the schema version ${schemaVersion}`;
+  throw new CairnError('invalid_schema', `${problem}; use a higher schema version`);
 }
 
 /** Returns null if there is no schema for the prefix. */
@@ -93,11 +121,19 @@ export const SCHEMA_SET: SettingDefinition<SchemaSet> = defineSetting({
 });
 
 function backupMembers({ schemas, indexes = [] }: SchemaSet): object {
-  const members = { schemas: schemas.map(({ prefix, mode, schema }) => ({ prefix, mode, schema })) };
+  const members = {
+    schemas: schemas.map(({ prefix, mode, schema, schemaVersion }) => ({
+      prefix,
+      mode,
+      schema,
+      ...(schemaVersion && { schemaVersion }),
+    })),
+  };
   if (indexes.length === 0) return members;
   return { ...members, indexes: indexes.map(({ name, prefix, fields }) => ({ name, prefix, fields })) };
 }
 
-export function isPrefixSchema({ prefix, mode, schema }: Omit<PrefixSchema, 'version'>): boolean {
-  return typeof prefix === 'string' && typeof schema === 'string' && SCHEMA_MODES.includes(mode);
+export function isPrefixSchema({ prefix, mode, schema, schemaVersion = 1 }: Omit<PrefixSchema, 'version'>): boolean {
+  const isVersion = Number.isSafeInteger(schemaVersion) && schemaVersion > 0;
+  return typeof prefix === 'string' && typeof schema === 'string' && SCHEMA_MODES.includes(mode) && isVersion;
 }

@@ -5,9 +5,7 @@
 // schemas-never-go-back).
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
-import { TextValue } from '../../encoding/json/draft.js';
-import { equalValues } from '../../encoding/json/equal.js';
-import { JsonText } from '../../encoding/json/json-text.js';
+import { requireFeature } from '../../base/versions.js';
 import { barrier } from '../../replication/cluster/barrier.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import { RpcEndpoint, type LeaderCalls } from '../../replication/cluster/leader-rpc.js';
@@ -21,7 +19,16 @@ import { LongChecks } from './long-checks.js';
 import { SchemaCache } from './schema-cache.js';
 import { prefixRulesOf } from './prefix-rule.js';
 import { SCHEMAS_RPC, type SchemaResponse, type SchemaRequest } from './requests.js';
-import { SCHEMA_SET, withoutSchema, withSchema, schemaOf, type PrefixSchema, type SchemaSet } from './schema-set.js';
+import {
+  isOutdated,
+  isSameSchema,
+  SCHEMA_SET,
+  withoutSchema,
+  withSchema,
+  schemaOf,
+  type PrefixSchema,
+  type SchemaSet,
+} from './schema-set.js';
 import { Trial } from './trial.js';
 
 export interface SchemasOptions extends ClusterContext {
@@ -43,6 +50,11 @@ export interface SchemaChange {
    * partitions.
    */
   readonly pending: readonly number[];
+}
+
+/** The outcome of `set`. It describes the schema in effect, which may have a higher schema version than the request. */
+export interface SchemaInEffect extends SchemaChange, Pick<PrefixSchema, 'mode' | 'schemaVersion'> {
+  readonly unchecked: readonly string[];
 }
 
 /** How long one partition may take to answer, before it is asked again. */
@@ -87,33 +99,47 @@ export class Schemas {
    * Sets the schema of a prefix. `schema` is JSON text. Resolves when all partitions enforce it, or
    * some can't be reached. Rejects with `invalid_schema`.
    */
-  async set(
-    wanted: Omit<PrefixSchema, 'version'>,
-    fence: CatalogFence | null = null,
-  ): Promise<SchemaChange & { readonly unchecked: readonly string[] }> {
-    this.#options.setting.refuseOnMirror();
+  async set(wanted: Omit<PrefixSchema, 'version'>, fence: CatalogFence | null = null): Promise<SchemaInEffect> {
+    const { setting, features } = this.#options;
+    setting.refuseOnMirror();
+    if (wanted.schemaVersion !== undefined) {
+      // A node may hear of the cluster version later than the node that has raised it.
+      if (!features.has('schema-versions')) await setting.read();
+      requireFeature(features, 'schema-versions', 'a schema version');
+    }
     const { schema, unchecked } = await this.#compile(wanted.schema);
     const stored = { ...wanted, schema };
-    const { epoch = 0, version = 0 } = await withCatalogFence(fence, wanted.prefix, (check) =>
-      this.#options.setting.submit(this.#endpoint, (expected, current, lostEpoch): SchemaRequest => {
-        if (withSchema(current, stored) !== null) check(current, lostEpoch);
+    let inEffect!: PrefixSchema;
+    const { epoch = 0 } = await withCatalogFence(fence, wanted.prefix, (check) =>
+      setting.submit(this.#endpoint, (expected, current, lostEpoch): SchemaRequest => {
+        // The leader computes the same result, or rejects the request because the epoch has changed.
+        const next = withSchema(current, stored);
+        if (next !== null) check(current, lostEpoch);
+        inEffect = schemaOf(next ?? current, wanted.prefix)!;
         return { kind: 'set', ...stored, epoch: expected };
       }),
     );
-    return { ...(await this.#adoptAll(epoch)), version, unchecked };
+    const { version, mode, schemaVersion } = inEffect;
+    const found = { version, mode, schemaVersion, unchecked: isOutdated(wanted, inEffect) ? [] : unchecked };
+    return { ...found, ...(await this.#adoptAll(epoch)) };
   }
 
-  /** Resolves as `set` does if this schema is set, and otherwise with null. Spacing and member order may differ. */
-  async findIdentical(wanted: Omit<PrefixSchema, 'version'>): Promise<Awaited<ReturnType<Schemas['set']>> | null> {
+  /** Resolves as `set` does if this schema or a higher schema version is set, and otherwise with null. */
+  async findIdentical(wanted: Omit<PrefixSchema, 'version'>): Promise<SchemaInEffect | null> {
     const set = await this.latest();
     const stored = schemaOf(set, wanted.prefix);
-    if (set === null || stored?.mode !== wanted.mode) return null;
-    const converted = await this.#options.executor.run('convertSchema', { schema: wanted.schema }, 'background');
-    const valueOf = (json: string): TextValue => new TextValue(new JsonText(Buffer.from(json)), 0);
-    if (!equalValues(valueOf(stored.schema), valueOf(converted))) return null;
-    // Only an administrator may make the workers compile a new schema.
-    const { unchecked } = await this.#compile(stored.schema);
-    const found = { version: stored.version, unchecked, pending: [] };
+    if (set === null || stored === undefined) return null;
+    const { version, mode, schemaVersion } = stored;
+    let unchecked: readonly string[] = [];
+    if (!isOutdated(wanted, stored)) {
+      if (wanted.schemaVersion === undefined ? wanted.mode !== mode : wanted.schemaVersion !== schemaVersion)
+        return null;
+      const converted = await this.#options.executor.run('convertSchema', { schema: wanted.schema }, 'background');
+      if (!isSameSchema(stored.schema, converted)) return null;
+      // Only an administrator may make the workers compile a new schema.
+      ({ unchecked } = await this.#compile(stored.schema));
+    }
+    const found = { version, mode, schemaVersion, unchecked, pending: [] };
     if (this.#options.setting.isReadOnly) return { ...found, revision: 0 };
     if (this.#adopted.epoch === set.epoch) return { ...found, revision: this.#adopted.revision };
     return { ...found, ...(await this.#adoptAll(set.epoch)) };

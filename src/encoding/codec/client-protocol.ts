@@ -25,6 +25,8 @@ export const MINOR_WITH_CATALOG = 12;
 export const MINOR_WITH_FENCED_CHANGES = 14;
 /** An earlier node would reject the comparison of a range as malformed. */
 export const MINOR_WITH_RANGE_COMPARES = 15;
+/** An earlier node would ignore `schema_version`, and replace a newer schema. */
+export const MINOR_WITH_SCHEMA_VERSIONS = 15;
 export const DEFAULT_MAX_FRAME_BYTES = 17 << 20;
 const WATCH_PART_BYTES = 4 << 20;
 /** A batch of 10,000 puts has up to 80,000 fields. */

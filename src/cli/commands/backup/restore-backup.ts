@@ -148,13 +148,13 @@ async function executeRestore(restore: Restore): Promise<void> {
     // Today's schemas may refuse values of the past, after other keys were deleted.
     beforeKeys: () => (setsSchemas && !isNew ? relaxOtherSchemas(settings, options, tell) : null),
     async afterKeys() {
-      if (setsSchemas) await setSchemas(settings, options);
+      if (setsSchemas) await setSchemas(settings, options, tell);
       if (setsSchemas && !isNew) await removeLaterSchemas(settings, options, tell);
       await createIndexes(indexes, options);
       if (others.length > 0) await setOtherSettings(settings, options);
       if (options.withUsers) await setUsers(settings, options);
     },
-    afterFailure: () => (setsSchemas ? setSchemas(settings, options).catch(() => undefined) : null),
+    afterFailure: () => (setsSchemas ? setSchemas(settings, options, tell).catch(() => undefined) : null),
   });
   const cairn = commandName(terminal.environment);
   if (options.withUsers && !(await isAuthenticationOn(options))) {

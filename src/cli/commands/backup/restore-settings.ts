@@ -19,7 +19,7 @@ import {
   type ManagementPort,
 } from '../../connect/call-management.js';
 import type { ConnectionOptions } from '../../connect/connection-options.js';
-import { NotFoundError, UsageError } from '../../exit-code.js';
+import { messageOf, NotFoundError, UsageError } from '../../exit-code.js';
 import { membersOf } from '../transfer/import/json-members.js';
 
 export interface SettingsOptions extends ConnectionOptions {
@@ -79,8 +79,22 @@ export async function relaxOtherSchemas(
   }
 }
 
-export async function setSchemas({ schemas }: PastSettings, options: SettingsOptions): Promise<void> {
-  for (const schema of schemas) await setSchema(schema, options);
+/** Each schema is first set without its schema version, because that call also replaces a higher version. */
+export async function setSchemas(
+  { schemas }: PastSettings,
+  options: SettingsOptions,
+  say: (text: string) => void,
+): Promise<void> {
+  for (const { prefix, mode, schema, schemaVersion } of schemas) {
+    await setSchema({ prefix, mode, schema }, options);
+    if (schemaVersion === undefined) continue;
+    // A cluster that is too old for schema versions still gets the rest of the backup.
+    await callHttpPort(options, calls.setSchema(prefix, schema, mode, schemaVersion)).catch((error: unknown) =>
+      say(
+        `the schema of ${JSON.stringify(prefix)} is restored without its schema version ${schemaVersion}: ${messageOf(error)}`,
+      ),
+    );
+  }
 }
 
 /** Removes the schemas that the backup does not have, and reports each removal. */

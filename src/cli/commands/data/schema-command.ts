@@ -6,10 +6,12 @@ import { addHttpOptions, callHttpPort, fetchAnswer, httpPort, type HttpPort } fr
 import type { OutputOptions } from '../../connect/connection-options.js';
 import { EXIT_CODES, ReportedError, UsageError } from '../../exit-code.js';
 import { readJson } from '../../input/input.js';
+import { wholeNumber } from '../../input/numbers.js';
 import { cell, say, write, writeRows, type Terminal } from '../../terminal/output.js';
 import { schemaTypes, typeName, type Json } from './schema-types.js';
 
 type Options = OutputOptions & HttpPort;
+type SetOptions = Options & { readonly warn?: true; readonly schemaVersion?: number };
 
 /** The last line of a check. */
 interface Summary extends Partial<SchemaReport> {
@@ -40,7 +42,8 @@ Examples:
     addHttpOptions(schema.command(name).description(description));
   add('set <prefix> [file]', 'set the schema of a prefix; - or no file is standard input')
     .option('--warn', 'accept writes that violate the schema, and only log and count them')
-    .action((prefix: string, file: string | undefined, options: Options & { readonly warn?: true }) =>
+    .option('--schema-version <n>', 'change nothing unless this number is higher than the stored one', wholeNumber(1))
+    .action((prefix: string, file: string | undefined, options: SetOptions) =>
       set(terminal, prefix, file ?? '-', options),
     );
   add('get [prefix]', 'print the schema of a prefix, or list all').action(
@@ -61,19 +64,24 @@ function checkedPrefix(prefix: string): string {
   return prefix;
 }
 
-async function set(
-  terminal: Terminal,
-  prefix: string,
-  file: string,
-  options: Options & { readonly warn?: true },
-): Promise<void> {
+async function set(terminal: Terminal, prefix: string, file: string, options: SetOptions): Promise<void> {
   const wantedMode = options.warn === true ? 'warn' : 'enforce';
-  const call = calls.setSchema(checkedPrefix(prefix), (await readJson(file, terminal)).toString(), wantedMode);
+  const call = calls.setSchema(
+    checkedPrefix(prefix),
+    (await readJson(file, terminal)).toString(),
+    wantedMode,
+    options.schemaVersion,
+  );
   const result = await callHttpPort(options, call);
-  const { version, mode, unchecked, pending } = result;
+  const { version, mode, schemaVersion = 0, unchecked, pending } = result;
+  if (schemaVersion > (options.schemaVersion ?? Infinity))
+    say(terminal, `nothing changed: the stored schema has the higher schema version ${schemaVersion}`);
+  else if (mode !== wantedMode) say(terminal, `the mode stays ${mode}; to change it, omit --schema-version`);
   sayUnchecked(terminal, unchecked);
   sayPending(terminal, pending);
-  await writeRows(terminal, options.output, result, ['PREFIX', 'VERSION', 'MODE'], [[prefix, String(version), mode]]);
+  const header = ['PREFIX', 'VERSION', 'MODE', ...(schemaVersion > 0 ? ['SCHEMA-VERSION'] : [])];
+  const row = [prefix, String(version), mode, String(schemaVersion)].slice(0, header.length);
+  await writeRows(terminal, options.output, result, header, [row]);
 }
 
 function sayUnchecked(terminal: Terminal, pointers: readonly string[] = []): void {
@@ -101,7 +109,14 @@ async function list(terminal: Terminal, options: Options): Promise<void> {
     mode,
     JSON.stringify(schema),
   ]);
-  await writeRows(terminal, options.output, items, ['PREFIX', 'VERSION', 'MODE', 'SCHEMA'], rows);
+  const header = ['PREFIX', 'VERSION', 'MODE', 'SCHEMA'];
+  if (items.some(({ schemaVersion }) => schemaVersion !== undefined)) {
+    // Scripts rely on the positions of raw columns. In a table, a long schema would push a later column out of sight.
+    const column = options.output === 'table' ? 3 : 4;
+    header.splice(column, 0, 'SCHEMA-VERSION');
+    for (const [i, row] of rows.entries()) row.splice(column, 0, String(items[i]!.schemaVersion ?? '-'));
+  }
+  await writeRows(terminal, options.output, items, header, rows);
 }
 
 /** Prints the schema alone, so that the output can be edited and set again. */

@@ -45,13 +45,18 @@ const MAX_BODY_BYTES = 1 << 20;
 /** An answer that is no stream names only the first keys. */
 const MAX_LISTED = 100;
 
+const versionNumber = { type: 'integer', minimum: 1 };
 const violation = object({ path: string, message: string });
-const prefixSchema = object({ prefix: string, version: revision, mode: string, schema: {} });
+const prefixSchema = object(
+  { prefix: string, version: revision, mode: string, schemaVersion: versionNumber, schema: {} },
+  ['prefix', 'version', 'mode', 'schema'],
+);
 const schemaChange = object(
   {
     prefix: string,
     version: revision,
     mode: string,
+    schemaVersion: versionNumber,
     deleted: { type: 'boolean' },
     revision,
     unchecked: array(string),
@@ -110,7 +115,8 @@ export const SCHEMAS: Operation<'schemas'> = {
       description:
         'Sets the JSON Schema that values under the prefix must fit. ' +
         'The call waits until all partitions have begun to validate writes against it. ' +
-        'It needs the right admin, unless the user can see an identical schema. A dry run always needs that right.',
+        'It needs the right admin, unless the user can see an identical schema or a higher schema version. ' +
+        'A dry run always needs that right.',
       parameters: [
         parameter(
           'mode',
@@ -120,6 +126,12 @@ export const SCHEMAS: Operation<'schemas'> = {
             enum: ['enforce', 'warn'],
             default: 'enforce',
           },
+        ),
+        parameter(
+          'schemaVersion',
+          "the application's number for this schema; unless it is higher than the stored number, the call changes " +
+            'nothing, and the response describes the stored schema',
+          versionNumber,
         ),
         parameter('dryRun', 'only test the schema: list the stored values that do not fit it, and change nothing', {
           type: 'boolean',
@@ -146,6 +158,7 @@ export const SCHEMAS: Operation<'schemas'> = {
         400: problem('invalid_schema, with violations; invalid_request, invalid_json'),
         409: problem('read_only: this cluster is a mirror; send the request to its source cluster'),
         413: problem('too_large'),
+        501: problem('not_implemented: the cluster version is too low for schemaVersion; run `cairn cluster upgrade`'),
         503: problem('unavailable, overloaded; see Retry-After'),
       },
       handle: handlePut,
@@ -178,7 +191,8 @@ export const SCHEMAS: Operation<'schemas'> = {
       if (action === 'get') return getText(schemas, identity, prefix);
       if (action === 'delete') return JSON.stringify(await remove(schemas, prefix));
       const wanted = { prefix, mode: modeOf(fields.mode || undefined), schema: schemaOf(fields.json ?? NO_BYTES) };
-      return JSON.stringify(await set(schemas, identity, wanted, fence));
+      const schemaVersion = schemaVersionOf(fields.schemaVersion?.toString());
+      return JSON.stringify(await set(schemas, identity, { ...wanted, schemaVersion }, fence));
     },
   }),
 };
@@ -208,6 +222,7 @@ function maySee(identity: Identity | null, prefix: string): boolean {
 function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, calls: DataCalls): void {
   const prefix = prefixOf(request);
   const mode = modeOf(query.get('mode'));
+  const schemaVersion = schemaVersionOf(query.get('schemaVersion'));
   const isDry = booleanParameter(query, 'dryRun');
   const isStream = acceptsNdjson(request.getHeader('accept'));
   const { headers } = target.context;
@@ -215,7 +230,7 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, cal
   const exchange = new Exchange(target);
   readBody(exchange, MAX_BODY_BYTES, (body) => {
     if (isDry) throwIf(exchange.context.admission.refusal(exchange.identity, { right: 'admin' }));
-    const wanted = { prefix, mode, schema: schemaOf(body) };
+    const wanted = { prefix, mode, schemaVersion, schema: schemaOf(body) };
     const { schemas } = calls;
     if (isDry) exchange.failOn(tryOut(exchange, schemas, wanted, isStream));
     else exchange.failOn(set(schemas, exchange.identity, wanted).then((change) => answerChange(exchange, change)));
@@ -246,9 +261,16 @@ async function set(
     () => schemas.set(wanted, fence),
     async () => (maySee(identity, wanted.prefix) ? schemas.findIdentical(wanted) : null),
   );
-  const { prefix, mode } = wanted;
-  const { version, unchecked } = change;
-  return { prefix, version, mode, ...(unchecked.length === 0 ? {} : { unchecked }), ...progressOf(change) };
+  const { prefix } = wanted;
+  const { version, mode, schemaVersion, unchecked } = change;
+  return {
+    prefix,
+    version,
+    mode,
+    schemaVersion,
+    ...(unchecked.length === 0 ? {} : { unchecked }),
+    ...progressOf(change),
+  };
 }
 
 async function remove(schemas: SchemaCalls, prefix: string): Promise<object> {
@@ -327,8 +349,8 @@ function noSchema(prefix: string, above: PrefixSchema | undefined): CairnError {
   return new CairnError('key_not_found', `there is no schema for ${JSON.stringify(prefix)}${hint}`);
 }
 
-function schemaText({ prefix, version, mode, schema }: PrefixSchema): string {
-  return `{"prefix":${JSON.stringify(prefix)},"version":${version},"mode":"${mode}","schema":${schema}}`;
+function schemaText({ prefix, version, mode, schemaVersion, schema }: PrefixSchema): string {
+  return `${JSON.stringify({ prefix, version, mode, schemaVersion }).slice(0, -1)},"schema":${schema}}`;
 }
 
 function answerJson(exchange: Exchange, status: number, body: string): void {
@@ -343,6 +365,12 @@ function checkedPrefix(prefix: string): string {
   const length = prefix === '' ? 0 : checkedKeyLength(prefix, 'the prefix');
   if (length > 0 && length <= MAX_SCHEMA_PREFIX_BYTES) return prefix;
   throw new CairnError('invalid_key', `the prefix: expected 1 to ${MAX_SCHEMA_PREFIX_BYTES} bytes, found ${length}`);
+}
+
+function schemaVersionOf(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  if (/^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+  throw invalidRequest(`schemaVersion: expected a whole number from 1, found "${text.slice(0, 40)}"`);
 }
 
 function modeOf(text = 'enforce'): SchemaMode {

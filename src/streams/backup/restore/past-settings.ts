@@ -13,7 +13,12 @@ export interface PastIndex extends IndexDefinitionJson {
 export interface PastSettings {
   /** False if the backup has lost its settings files. The other members are then empty. */
   readonly isKnown: boolean;
-  readonly schemas: readonly { readonly prefix: string; readonly mode: string; readonly schema: string }[];
+  readonly schemas: readonly {
+    readonly prefix: string;
+    readonly mode: string;
+    readonly schema: string;
+    readonly schemaVersion?: number;
+  }[];
   readonly indexes: readonly PastIndex[];
   readonly users: readonly { readonly name: string; readonly password: string; readonly roles: readonly string[] }[];
   readonly roles: readonly { readonly name: string; readonly allow: readonly unknown[] }[];

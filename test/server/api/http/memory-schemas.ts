@@ -16,7 +16,7 @@ export function memorySchemas(): SchemaCalls {
     async set(wanted) {
       const { unchecked } = schemaJobs.compileSchema(wanted);
       set = withSchema(set, wanted) ?? set;
-      return { ...done, version: set.epoch, unchecked };
+      return { ...done, version: set.epoch, mode: wanted.mode, unchecked };
     },
     async remove(prefix) {
       const next = withoutSchema(set, prefix);
