@@ -1,4 +1,5 @@
 import { errorOrThrow } from '../../base/errors.js';
+import type { LogFields } from '../../base/logger.js';
 import type { IndexJson } from '../../base/query-json.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
@@ -10,6 +11,7 @@ import { unlessDamaged } from '../../replication/groups/damage-refusal.js';
 import type { Group } from '../../replication/groups/group.js';
 import { indexNotFound, meaningOf, parseIndexDefinition, type NewIndex } from '../index-catalog/index-definitions.js';
 import { withCatalogFence, type CatalogFence } from '../schemas/catalog-fence.js';
+import { ChangeLog } from '../schemas/change-log.js';
 import { indexNamed, withIndex, withoutIndex, type SchemaSet } from '../schemas/schema-set.js';
 import type { Writer } from '../writes/writer.js';
 import { IndexBuilder, type BuilderStats, type IndexBuilderOptions } from './index-builder.js';
@@ -88,8 +90,13 @@ export class Indexes {
    * Stores a definition, and leaves the build to the background. `definition` is what the user has
    * sent. Rejects with `invalid_query`, `index_refused` and `too_large`.
    */
-  async create(name: string, definition: unknown, fence: CatalogFence | null = null): Promise<IndexJson> {
-    const { features, setting } = this.#options;
+  async create(
+    name: string,
+    definition: unknown,
+    fence: CatalogFence | null = null,
+    caller: LogFields = {},
+  ): Promise<IndexJson> {
+    const { features, setting, logger } = this.#options;
     setting.refuseOnMirror();
     const wanted = parseIndexDefinition(name, definition);
     const hasPositions = wanted.fields.some(isJsonPath);
@@ -97,15 +104,18 @@ export class Indexes {
     // A node may hear of the cluster version later than the one that has raised it.
     if (!features.has(feature)) await setting.read();
     requireFeature(features, feature, hasPositions ? 'an index of array positions' : 'an index');
+    const log = new ChangeLog(logger, caller);
     let stored: IndexDefinition | undefined;
     await withCatalogFence(fence, null, (check) =>
       setting.update((current, lostEpoch) => {
         const next = withIndex(current, wanted);
         if (next !== null) check(current, lostEpoch);
+        log.attempt(next !== null, lostEpoch);
         stored = indexNamed(next ?? current, name);
         return next;
       }),
     );
+    log.write({ index: name, change: 'created', prefix: wanted.prefix, fields: wanted.fields }, 'an index was changed');
     const [index] = await this.#withProgress([stored!]);
     return index!;
   }
@@ -132,13 +142,20 @@ export class Indexes {
   }
 
   /** Deletes a definition, and leaves its rows to the background. */
-  async remove(name: string): Promise<{ readonly name: string; readonly deleted: boolean }> {
-    const { setting } = this.#options;
+  async remove(name: string, caller: LogFields = {}): Promise<{ readonly name: string; readonly deleted: boolean }> {
+    const { setting, logger } = this.#options;
     setting.refuseOnMirror();
     const id = indexNamed(await setting.read(), name)?.id;
-    // A retry matches by id, so it does not delete a newer index with the same name.
-    if (id !== undefined) await setting.update((current) => withoutIndex(current, id));
-    return { name, deleted: id !== undefined };
+    if (id === undefined) return { name, deleted: false };
+    const log = new ChangeLog(logger, caller);
+    await setting.update((current, lostEpoch) => {
+      // A retry matches by id, so it does not delete a newer index with the same name.
+      const next = withoutIndex(current, id);
+      log.attempt(next !== null, lostEpoch);
+      return next;
+    });
+    log.write({ index: name, change: 'deleted' }, 'an index was changed');
+    return { name, deleted: true };
   }
 
   /**

@@ -4,6 +4,7 @@
 // Later leaders read that row, and take no writes until they know the epoch (rule
 // schemas-never-go-back).
 import { CairnError } from '../../base/errors.js';
+import type { LogFields } from '../../base/logger.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature } from '../../base/versions.js';
 import { barrier } from '../../replication/cluster/barrier.js';
@@ -14,6 +15,7 @@ import type { Executor } from '../../ports/executor.js';
 import type { Writer } from '../writes/writer.js';
 import { AdoptStep } from './adopt-step.js';
 import { withCatalogFence, type CatalogFence } from './catalog-fence.js';
+import { ChangeLog } from './change-log.js';
 import type { SchemaJobs } from '../../encoding/json/schema/jobs.js';
 import { LongChecks } from './long-checks.js';
 import { SchemaCache } from './schema-cache.js';
@@ -99,8 +101,12 @@ export class Schemas {
    * Sets the schema of a prefix. `schema` is JSON text. Resolves when all partitions enforce it, or
    * some can't be reached. Rejects with `invalid_schema`.
    */
-  async set(wanted: Omit<PrefixSchema, 'version'>, fence: CatalogFence | null = null): Promise<SchemaInEffect> {
-    const { setting, features } = this.#options;
+  async set(
+    wanted: Omit<PrefixSchema, 'version'>,
+    fence: CatalogFence | null = null,
+    caller: LogFields = {},
+  ): Promise<SchemaInEffect> {
+    const { setting, features, logger } = this.#options;
     setting.refuseOnMirror();
     if (wanted.schemaVersion !== undefined) {
       // A node may hear of the cluster version later than the node that has raised it.
@@ -109,17 +115,20 @@ export class Schemas {
     }
     const { schema, unchecked } = await this.#compile(wanted.schema);
     const stored = { ...wanted, schema };
+    const log = new ChangeLog(logger, caller);
     let inEffect!: PrefixSchema;
     const { epoch = 0 } = await withCatalogFence(fence, wanted.prefix, (check) =>
       setting.submit(this.#endpoint, (expected, current, lostEpoch): SchemaRequest => {
         // The leader computes the same result, or rejects the request because the epoch has changed.
         const next = withSchema(current, stored);
         if (next !== null) check(current, lostEpoch);
+        log.attempt(next !== null, lostEpoch);
         inEffect = schemaOf(next ?? current, wanted.prefix)!;
         return { kind: 'set', ...stored, epoch: expected };
       }),
     );
-    const { version, mode, schemaVersion } = inEffect;
+    const { prefix, version, mode, schemaVersion } = inEffect;
+    log.write({ prefix, change: 'set', version, mode, schemaVersion }, 'a schema was changed');
     const found = { version, mode, schemaVersion, unchecked: isOutdated(wanted, inEffect) ? [] : unchecked };
     return { ...found, ...(await this.#adoptAll(epoch)) };
   }
@@ -146,14 +155,18 @@ export class Schemas {
   }
 
   /** Resolves as `set` does. `removed`: there was a schema. */
-  async remove(prefix: string): Promise<SchemaChange & { readonly removed: boolean }> {
+  async remove(prefix: string, caller: LogFields = {}): Promise<SchemaChange & { readonly removed: boolean }> {
     this.#options.setting.refuseOnMirror();
+    const log = new ChangeLog(this.#options.logger, caller);
     const { epoch = 0, removed = false } = await withCatalogFence(null, prefix, (check) =>
       this.#options.setting.submit(this.#endpoint, (expected, current, lostEpoch): SchemaRequest => {
-        if (schemaOf(current, prefix) !== undefined) check(current, lostEpoch);
+        const exists = schemaOf(current, prefix) !== undefined;
+        if (exists) check(current, lostEpoch);
+        log.attempt(exists, lostEpoch);
         return { kind: 'remove', prefix, epoch: expected };
       }),
     );
+    log.write({ prefix, change: 'deleted', version: epoch }, 'a schema was changed');
     // This also waits if there was no schema: a request whose response was lost may have removed
     // it.
     return { ...(await this.#adoptAll(epoch)), version: epoch, removed };

@@ -16,7 +16,7 @@ import type { Identity } from '../../../database/access/identity.js';
 import type { Allowance } from '../../../database/access/rate-limits.js';
 import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError, errorOrThrow, SlowClientError } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
+import type { LogFields, Logger } from '../../../base/logger.js';
 import { PLUGIN_CLIENT_NAME } from '../../../base/plugin-messages.js';
 import {
   maxGetAnswerFrameBytes,
@@ -545,6 +545,10 @@ export class ClientConnection implements Session {
     if (error !== null) this.answerError(id, error);
     else this.#underWay.answered(id, OK);
     this.#wake();
+  }
+
+  callerOf(id: number): LogFields {
+    return { user: this.identity?.user ?? null, address: this.#underWay.address, requestId: this.#underWay.nameOf(id) };
   }
 
   unexpected(error: unknown, id: number): CairnError {

@@ -3,6 +3,7 @@
 import type { Identity } from '../../../database/access/identity.js';
 import type { Allowance } from '../../../database/access/rate-limits.js';
 import { CairnError } from '../../../base/errors.js';
+import type { LogFields } from '../../../base/logger.js';
 import type { Request } from '../../../encoding/codec/client-protocol.js';
 import type { Command } from '../../../database/commands/command.js';
 import { clippedKey } from '../../observability/audited-writes.js';
@@ -72,6 +73,8 @@ export interface Session extends AnswerSink, RangeOwner, WatchOwner {
   continueStream(id: number, credits: number): void;
   /** `isLate`: the client's deadline has passed. */
   endStream(id: number, isLate: boolean): void;
+  /** The fields that identify the caller in a log line about a change. */
+  callerOf(id: number): LogFields;
   detailsOf(id: number): RequestDetails | undefined;
   /** This request, which waits for its answer, is neither counted, timed nor audited. */
   leaveUnrecorded(id: number): void;

@@ -1,6 +1,7 @@
 // The binary half of the operations on indexes and schemas. Their responses carry the JSON of the HTTP API.
 
 import { CairnError, invalidRequest } from '../../../base/errors.js';
+import type { LogFields } from '../../../base/logger.js';
 import type { CatalogFence } from '../../../database/schemas/catalog-fence.js';
 import { wire } from '../../../encoding/codec/client-protocol.js';
 import type { FieldsOf } from '../binary/requests.js';
@@ -30,6 +31,7 @@ interface CatalogSpec<B extends 'indexes' | 'schemas'> {
     calls: CatalogCalls,
     identity: Session['identity'],
     fence: CatalogFence | null,
+    caller: LogFields,
   ): Promise<string>;
 }
 
@@ -56,7 +58,11 @@ export function catalogRequest<B extends 'indexes' | 'schemas'>(spec: CatalogSpe
       const { epoch } = fields;
       const fence = typeof epoch === 'number' ? { epoch, isRepeated: slot?.repeated === true } : null;
       const { catalog } = host;
-      void (action === 'epoch' ? epochText(catalog) : spec.run(action, fields, catalog, identity, fence))
+      void (
+        action === 'epoch'
+          ? epochText(catalog)
+          : spec.run(action, fields, catalog, identity, fence, session.callerOf(id))
+      )
         .then(
           (json) => session.answer({ id, query: { json: Buffer.from(json) } }),
           (error: unknown) => answerFailure(session, id, error),

@@ -1,4 +1,5 @@
 import type { Identity } from '../../../database/access/identity.js';
+import type { LogFields } from '../../../base/logger.js';
 import type { IndexJson } from '../../../base/query-json.js';
 import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
 import { readRequest } from '../../../encoding/json/query/request-object.js';
@@ -12,6 +13,7 @@ import { decodePercent } from '../http/request/key.js';
 import { changeOrConfirm } from './catalog-change.js';
 import { catalogRequest } from './catalog-request.js';
 import type { IndexCalls } from './data-calls.js';
+import { callerOf } from './management/json-route.js';
 import { array, boolean, inPath, jsonBody, LIST_HEADERS, object, ok, problem, string } from './openapi-parts.js';
 import type { Operation } from './operation.js';
 import { INDEX, INDEX_DEFINITION } from './query-schemas.js';
@@ -82,7 +84,10 @@ export const INDEXES_OPERATION: Operation<'indexes'> = {
       handle(target, request, _query, calls) {
         const name = nameOf(request);
         const create = async (exchange: Exchange, definition: unknown): Promise<void> =>
-          answerJson(exchange, await createIndex(calls.indexes, exchange.identity, name, definition));
+          answerJson(
+            exchange,
+            await createIndex(calls.indexes, exchange.identity, name, definition, null, callerOf(exchange)),
+          );
         receiveJson(target, (exchange, body) => exchange.failOn(create(exchange, definitionOf(body))), MAX_QUERY_BYTES);
       },
     },
@@ -99,12 +104,14 @@ export const INDEXES_OPERATION: Operation<'indexes'> = {
         503: UNAVAILABLE,
       },
       handle: (target, request, _query, { indexes }) =>
-        answerLater(target, async (exchange) => answerJson(exchange, await indexes.remove(nameOf(request)))),
+        answerLater(target, async (exchange) =>
+          answerJson(exchange, await indexes.remove(nameOf(request), callerOf(exchange))),
+        ),
     },
   ],
   request: catalogRequest({
     nameOf: ({ name }) => name ?? '',
-    async run(action, fields, { indexes }, identity, fence) {
+    async run(action, fields, { indexes }, identity, fence, caller) {
       const name = fields.name ?? '';
       switch (action) {
         case 'list':
@@ -113,10 +120,10 @@ export const INDEXES_OPERATION: Operation<'indexes'> = {
           return JSON.stringify(await getIndex(indexes, identity, name));
         case 'set':
           return JSON.stringify(
-            await createIndex(indexes, identity, name, definitionOf(fields.json ?? NO_BYTES), fence),
+            await createIndex(indexes, identity, name, definitionOf(fields.json ?? NO_BYTES), fence, caller),
           );
         case 'delete':
-          return JSON.stringify(await indexes.remove(name));
+          return JSON.stringify(await indexes.remove(name, caller));
       }
     },
   }),
@@ -138,13 +145,14 @@ function createIndex(
   identity: Identity | null,
   name: string,
   body: unknown,
-  fence: CatalogFence | null = null,
+  fence: CatalogFence | null,
+  caller: LogFields,
 ): Promise<IndexJson> {
   const findIdentical = async (): Promise<IndexJson | null> => {
     const wanted = parseIndexDefinition(name, body);
     return maySee(identity, wanted) ? indexes.findIdentical(wanted) : null;
   };
-  return changeOrConfirm(identity, () => indexes.create(name, body, fence), findIdentical);
+  return changeOrConfirm(identity, () => indexes.create(name, body, fence, caller), findIdentical);
 }
 
 /** A definition reveals a prefix and the members of its values, so only users with a right there may see it. */

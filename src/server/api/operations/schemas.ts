@@ -1,5 +1,6 @@
 import { invalidRequest, CairnError } from '../../../base/errors.js';
 import { successorOfPrefix } from '../../../base/key-ranges.js';
+import type { LogFields } from '../../../base/logger.js';
 import type { Identity } from '../../../database/access/identity.js';
 import { validateJson } from '../../../encoding/codec/json-scan.js';
 import { JsonText } from '../../../encoding/json/json-text.js';
@@ -25,6 +26,7 @@ import { throwIf } from '../problem.js';
 import { changeOrConfirm } from './catalog-change.js';
 import { catalogRequest } from './catalog-request.js';
 import type { SchemaCalls, DataCalls } from './data-calls.js';
+import { callerOf } from './management/json-route.js';
 import {
   array,
   inPath,
@@ -180,19 +182,21 @@ export const SCHEMAS: Operation<'schemas'> = {
         503: problem('unavailable, overloaded; see Retry-After'),
       },
       handle: (target, request, _query, { schemas }) =>
-        answerLater(target, async (exchange) => answerChange(exchange, await remove(schemas, prefixOf(request)))),
+        answerLater(target, async (exchange) =>
+          answerChange(exchange, await remove(schemas, prefixOf(request), callerOf(exchange))),
+        ),
     },
   ],
   request: catalogRequest({
     nameOf: ({ prefix }) => prefix ?? '',
-    async run(action, fields, { schemas }, identity, fence) {
+    async run(action, fields, { schemas }, identity, fence, caller) {
       if (action === 'list') return listText(schemas, identity);
       const prefix = checkedPrefix(fields.prefix ?? '');
       if (action === 'get') return getText(schemas, identity, prefix);
-      if (action === 'delete') return JSON.stringify(await remove(schemas, prefix));
+      if (action === 'delete') return JSON.stringify(await remove(schemas, prefix, caller));
       const wanted = { prefix, mode: modeOf(fields.mode || undefined), schema: schemaOf(fields.json ?? NO_BYTES) };
       const schemaVersion = schemaVersionOf(fields.schemaVersion?.toString());
-      return JSON.stringify(await set(schemas, identity, { ...wanted, schemaVersion }, fence));
+      return JSON.stringify(await set(schemas, identity, { ...wanted, schemaVersion }, fence, caller));
     },
   }),
 };
@@ -233,7 +237,12 @@ function handlePut(target: AnswerTarget, request: HttpRequest, query: Query, cal
     const wanted = { prefix, mode, schemaVersion, schema: schemaOf(body) };
     const { schemas } = calls;
     if (isDry) exchange.failOn(tryOut(exchange, schemas, wanted, isStream));
-    else exchange.failOn(set(schemas, exchange.identity, wanted).then((change) => answerChange(exchange, change)));
+    else
+      exchange.failOn(
+        set(schemas, exchange.identity, wanted, null, callerOf(exchange)).then((change) =>
+          answerChange(exchange, change),
+        ),
+      );
   });
 }
 
@@ -254,11 +263,12 @@ async function set(
   schemas: SchemaCalls,
   identity: Identity | null,
   wanted: Omit<PrefixSchema, 'version'>,
-  fence: CatalogFence | null = null,
+  fence: CatalogFence | null,
+  caller: LogFields,
 ): Promise<object> {
   const change = await changeOrConfirm(
     identity,
-    () => schemas.set(wanted, fence),
+    () => schemas.set(wanted, fence, caller),
     async () => (maySee(identity, wanted.prefix) ? schemas.findIdentical(wanted) : null),
   );
   const { prefix } = wanted;
@@ -273,8 +283,8 @@ async function set(
   };
 }
 
-async function remove(schemas: SchemaCalls, prefix: string): Promise<object> {
-  const change = await schemas.remove(prefix);
+async function remove(schemas: SchemaCalls, prefix: string, caller: LogFields): Promise<object> {
+  const change = await schemas.remove(prefix, caller);
   return { prefix, deleted: change.removed, version: change.version, ...progressOf(change) };
 }
 

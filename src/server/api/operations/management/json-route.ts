@@ -83,6 +83,9 @@ export function decodedName(request: HttpRequest): string {
 }
 
 /** The fields that identify the caller in a log line about a change. */
-export function callerOf({ identity, address, requestId }: AnswerTarget): CallerFields {
+export function callerOf(exchange: Exchange): CallerFields {
+  // The data routes read the address only on demand.
+  exchange.readAddress();
+  const { identity, address, requestId } = exchange;
   return { user: identity?.user ?? null, address, requestId };
 }
