@@ -38,6 +38,7 @@ import { sharedIndex } from './queries/shared-index.js';
 import { indexedPut } from './queries/indexed-put.js';
 import { queryMemory } from './queries/query-memory.js';
 import { busyTransactions } from './busy-transactions.js';
+import { rangeTransactions } from './range-transactions.js';
 import { range } from './range.js';
 import { retries } from './retries.js';
 import { leanGenerator } from './targets/lean-generator.js';
@@ -76,6 +77,7 @@ export const rows: readonly Row[] = [
   clientBalance,
   ...transactions,
   busyTransactions,
+  rangeTransactions,
   ...etcdCalls,
   ...kubernetes,
   etcdGrowth,

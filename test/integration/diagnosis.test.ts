@@ -98,6 +98,14 @@ test('one node reports the load, the slow requests and the sizes of three', asyn
     assert.match(out, /^48\.8 KiB {2}photos\/·\[2J·$/m);
   });
 
+  await t.test('top shows a reader that has stopped in the middle of a range', async () => {
+    const range = client.range({ prefix: 'order:', pageItems: 1 });
+    await range.next();
+    const { prefixes, calls } = await report<LoadJson>(management, ['top', '--duration', '1']);
+    await range.return();
+    assert.deepEqual([prefixes[0]?.name, calls[0]?.name], ['order:', 'tcp range']);
+  });
+
   await t.test('du names the history and the remembered responses', async () => {
     const get = JSON.stringify({
       success: [

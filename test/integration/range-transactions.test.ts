@@ -218,7 +218,10 @@ test('a commit checks 100,000 keys, and rejects more', async (t) => {
   const client = node.client(t, { deadlineMs: 120_000 });
   const prefix = '{large}';
   for (let first = 0; first < 100_000; first += 5000) {
-    await client.batch(Array.from({ length: 5000 }, (_, i) => ({ put: `${prefix}${first + i}`, value: 0 })));
+    const puts = Array.from({ length: 5000 }, (_, i) => ({ put: `${prefix}${first + i}`, value: 0 }));
+    await until('the small memtable takes the batch', async () =>
+      (await client.batch(puts)).every(({ error }) => !error),
+    );
   }
   assert.equal((await client.count({ prefix })).count, 100_000);
   const compare = async () => {

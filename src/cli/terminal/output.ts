@@ -91,9 +91,9 @@ export function entryLine(key: Uint8Array, entry: RawEntry): string {
 
 const LONGEST_CELL = 80;
 
-/** Text for one line or cell: a dot stands for each control character or line separator. */
+/** Text for one line or cell: a dot stands for each control character, line separator or change of direction. */
 export function printable(text: string): string {
-  return text.replaceAll(/[\p{Cc}\u2028\u2029]/gu, '\u00b7');
+  return text.replaceAll(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu, '\u00b7');
 }
 
 /** A cell of `-o raw`. Text that would end the cell or the row is written as a JSON string. */

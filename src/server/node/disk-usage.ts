@@ -57,7 +57,7 @@ export async function diskUsageOf(node: StoredNode, clock: Clock): Promise<DiskU
     historyBytes,
     indexBytes: tables.indexes,
     rememberedResponseBytes: tables.remembered_responses,
-    logBytes: log.sizeBytes,
+    logBytes: log.usage.heldBytes,
     ballastBytes: engine.space.ballastBytes,
     otherBytes: tables.other,
     freeBytes: Number.isFinite(freeBytes) ? freeBytes : null,

@@ -81,7 +81,7 @@ async function runTop(terminal: Terminal, options: Options): Promise<void> {
 /** After the first report, an outage does not end the command: that is when an operator needs it. */
 async function refresh(terminal: Terminal, options: Options): Promise<never> {
   const { duration: seconds = REFRESH_SECONDS } = options;
-  const screen = terminal.stdout as { readonly rows?: number };
+  const screen = terminal.stdout as { readonly rows?: number; readonly columns?: number };
   say(terminal, `observing the cluster for ${seconds} s; Ctrl-C ends`);
   for (let isFirst = true; ; isFirst = false) {
     const fitting = Math.floor(((screen.rows || Infinity) - FIXED_LINES) / LOAD_LISTS.length);
@@ -98,8 +98,15 @@ async function refresh(terminal: Terminal, options: Options): Promise<never> {
       text = `${printable(error.message)}; trying again\n`;
       await after(1000 * seconds);
     }
-    await write(terminal, ownSequence(terminal.stdout, CLEAR_SCREEN) + text);
+    await write(terminal, ownSequence(terminal.stdout, CLEAR_SCREEN) + clipped(text, screen));
   }
+}
+
+/** Lines that wrap or scroll would push the summary off the screen. The cursor needs the last row. */
+function clipped(text: string, { rows, columns }: { readonly rows?: number; readonly columns?: number }): string {
+  const lines = text.trimEnd().split('\n');
+  const shown = lines.slice(0, Math.max(1, (rows || Infinity) - 1));
+  return shown.map((line) => `${[...line].slice(0, columns || Infinity).join('')}\n`).join('');
 }
 
 function observe(options: Options, seconds: number, limit: number): Promise<LoadJson> {

@@ -485,6 +485,10 @@ export class ClientConnection implements Session {
     this.#streams.remove(id);
   }
 
+  get runningCalls(): RequestsUnderWay['running'] {
+    return this.#underWay.running;
+  }
+
   detailsOf(id: number): RequestDetails | undefined {
     return this.#underWay.detailsOf(id);
   }

@@ -127,6 +127,10 @@ export class RequestsUnderWay {
     if (details !== undefined) details.bytes += bytes;
   }
 
+  get running(): readonly BinaryCall[] {
+    return this.#waiting.values();
+  }
+
   /** Whether the request that began last waits for its answer. */
   get waits(): boolean {
     return this.#series !== null;

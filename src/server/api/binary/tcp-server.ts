@@ -88,6 +88,7 @@ export class TcpServer implements ConnectionHost, GatedPort {
 
   private constructor(options: TcpServerOptions) {
     this.admission = new Admission(options);
+    options.profiler?.addPort(() => [...this.#connections].flatMap(({ runningCalls }) => runningCalls));
     this.limits = { ...DEFAULT_TCP_LIMITS, ...options.limits };
     this.memory = options.memory ?? new MemoryBudget(DEFAULT_MEMORY_BUDGET_BYTES, options.clock);
     this.logger = options.logger ?? SILENT_LOGGER;

@@ -4,6 +4,7 @@ import type { CairnError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { ByteWriter } from '../../../encoding/codec/items/byte-writer.js';
 import { JsonScanner } from '../../../encoding/codec/json-scan.js';
+import type { RunningRequest } from '../../observability/load-profiler.js';
 import type { Metrics } from '../../observability/metrics.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Http } from '../../../ports/http.js';
@@ -41,7 +42,8 @@ export interface HttpLimits {
 export type RequestStage = 'waiting' | 'executing' | 'streaming' | 'detached';
 
 /** An `Exchange`, as its context sees it. */
-interface OpenExchange extends ListedRequest {
+interface OpenExchange extends ListedRequest, RunningRequest {
+  readonly isCounted: boolean;
   readonly stage: RequestStage;
   readAddress(): void;
   useCurrentNode(): void;
@@ -129,6 +131,7 @@ export class HttpContext implements GatedPort {
   constructor(options: HttpContextOptions) {
     this.nodeId = options.service.nodeId;
     this.admission = new Admission(options);
+    options.profiler?.addPort(() => this.exchanges.all.filter(({ isCounted }) => !isCounted));
     this.metrics = options.metrics;
     this.clock = options.clock;
     this.random = options.random;

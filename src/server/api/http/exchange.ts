@@ -65,7 +65,7 @@ export class Exchange implements AnswerTarget {
   onInterrupted: (() => void) | null = null;
   #isOpen = true;
   /** The request was counted when its answer began. */
-  #isCounted = false;
+  isCounted = false;
   /** Called when the client goes away before the answer is complete. */
   onAborted: (() => void) | null = null;
   /** Called when the exchange ends in any way. */
@@ -189,7 +189,7 @@ export class Exchange implements AnswerTarget {
 
   /** Records the request in metrics and logs now, because its streamed response may last for days. */
   streamBegins(status: number): void {
-    this.#isCounted = true;
+    this.isCounted = true;
     this.#readAddressIfSlow();
     requestEnded(this, status);
     // Such a stream has no end that a half-closed client could wait for.
@@ -201,7 +201,7 @@ export class Exchange implements AnswerTarget {
     if (!this.#isOpen) return;
     this.#readAddressIfSlow();
     this.#finish();
-    if (!this.#isCounted) requestEnded(this, status);
+    if (!this.isCounted) requestEnded(this, status);
   }
 
   useCurrentNode(): void {
@@ -254,7 +254,7 @@ export class Exchange implements AnswerTarget {
     this.context.pipelining.aborted(this);
     const callback = this.onAborted;
     this.#finish();
-    if (!this.#isCounted) requestEnded(this, 'aborted');
+    if (!this.isCounted) requestEnded(this, 'aborted');
     callback?.();
   }
 }

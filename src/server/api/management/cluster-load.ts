@@ -2,7 +2,8 @@ import type { NodeAnswers } from '../../../base/cluster-json.js';
 import type { LoadCounts, LoadEntry, LoadJson, LoadList } from '../../../base/diagnosis-json.js';
 import { HeavyHitters, type HeavyHitter } from '../../../base/heavy-hitters.js';
 import { namedBytes } from '../../../encoding/codec/items/named-bytes.js';
-import { byList, heaviest, type NodeLoad } from '../../observability/load-profiler.js';
+import type { NodeLoad } from '../../observability/load-profiler.js';
+import { byList, heaviest } from '../../observability/load-tables.js';
 import type { VisibleNames } from './visible-names.js';
 
 /** Adds up the loads of the nodes. Each list has the first `limit` names by each measure. */

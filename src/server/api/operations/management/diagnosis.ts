@@ -6,7 +6,7 @@ import {
   type ClusterSlowRequests,
   type LoadJson,
 } from '../../../../base/diagnosis-json.js';
-import { byList } from '../../../observability/load-profiler.js';
+import { byList } from '../../../observability/load-tables.js';
 import type { Exchange } from '../../http/exchange.js';
 import { integerParameter } from '../../http/request/query.js';
 import { writeJson } from '../../http/response/answer.js';
@@ -171,7 +171,10 @@ export const DIAGNOSIS = managementOperation(
     responses: {
       200: described('the bytes on each disk', object({ items: array(diskUsage), unreachable: unreachableSchema })),
     },
-    answer: (_, calls) => askEach(calls, calls.diagnosis.diskUsage, null, DISK_USAGE_MS),
+    answer({ exchange }, calls) {
+      exchange.details.isLongByDesign = true;
+      return askEach(calls, calls.diagnosis.diskUsage, null, DISK_USAGE_MS);
+    },
   }),
 );
 
