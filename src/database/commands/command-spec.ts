@@ -30,6 +30,8 @@ export interface OperationSpec<T, Fields> {
 /** The fields of one operation of a transaction in proto/client.proto. */
 export type OperationFields = NonNullable<NonNullable<RequestFields['txn']>['success']>[number];
 
+export type CompareFields = NonNullable<NonNullable<RequestFields['txn']>['compare']>[number];
+
 /** What each kind of command defines. `Fields` are those of a Request. */
 export interface CommandSpec<C extends Command, Fields = RequestFields> extends OperationSpec<C, Fields> {
   /** What the cluster version must allow, if earlier releases do not know the command. */

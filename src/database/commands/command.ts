@@ -1,10 +1,10 @@
 import { CairnError } from '../../base/errors.js';
-import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { EtcdResult, EtcdWrite } from '../../encoding/codec/etcd-messages.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import type { Condition } from './condition.js';
 import type { Key } from './key.js';
+import type { ReadRange } from './state.js';
 import type { ResponseMemory } from '../../ports/response-memory.js';
 
 /**
@@ -130,9 +130,8 @@ export type CompareOperator = (typeof OPERATORS)[number];
 export type Compare = KeyCompare | RangeCompare;
 
 /** Holds if no key in the range was added, changed or deleted, or has expired, after the revision `since`. */
-export interface RangeCompare extends KeyRange {
+export interface RangeCompare extends ReadRange {
   readonly target: 'range';
-  readonly since: Revision;
   /** The partition that has all keys of the range, or -1 if any partition may have some. */
   readonly partition: number;
 }

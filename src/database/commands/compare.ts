@@ -5,15 +5,12 @@ import { equalValues } from '../../encoding/json/equal.js';
 import { findValue } from '../../encoding/json/find.js';
 import { JsonText } from '../../encoding/json/json-text.js';
 import { parsePointer } from '../../encoding/json/pointer.js';
-import type { RequestFields } from '../../encoding/codec/client-protocol.js';
-import { needsRead, type OperationSpec } from './command-spec.js';
+import { needsRead, type CompareFields, type OperationSpec } from './command-spec.js';
 import { OPERATORS, type CompareOperator, type Compare, type KeyCompare } from './command.js';
 import { copyValue, type FoundContent } from './content.js';
 import { copyKey } from './key.js';
 import { RANGE_COMPARE } from './range-compare.js';
 import { keyProblem, pathProblem } from './write-limits.js';
-
-export type CompareFields = NonNullable<NonNullable<RequestFields['txn']>['compare']>[number];
 
 export function compareSpecOf({ target }: Compare): OperationSpec<Compare, CompareFields> {
   return target === 'range' ? RANGE_COMPARE : KEY_COMPARE;

@@ -4,7 +4,7 @@ import type { Revision } from '../../base/times.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import type { Outcome, Txn } from './command.js';
 import type { WriteLimits } from './write-limits.js';
-import { rangesOf } from './range-compare.js';
+import { comparedRanges } from './range-compare.js';
 import { NOT_HERE, type NeedsFetch, type State } from './state.js';
 import { answerOf, txnAnswer, TxnView, writeChanges } from './txn-view.js';
 import type { OperationResult } from './content.js';
@@ -38,7 +38,7 @@ export function evaluateTxn(
  */
 export function isInMemory(txn: Txn, state: State): boolean {
   const { compares, success, failure } = txn;
-  const ranges = rangesOf(txn);
+  const ranges = comparedRanges(txn);
   let isWhole = ranges.length === 0 || state.checkRanges(ranges);
   for (const each of compares) if (each.target !== 'range' && state.read(each.key) === NOT_HERE) isWhole = false;
   for (const { kind, key } of success) if (kind !== 'put' && state.read(key) === NOT_HERE) isWhole = false;

@@ -6,9 +6,8 @@ import { CairnError, invalidRequest } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import { partitionOfRange } from '../../base/placement.js';
 import type { Revision } from '../../base/times.js';
-import type { OperationSpec } from './command-spec.js';
+import type { CompareFields, OperationSpec } from './command-spec.js';
 import type { RangeCompare, Txn } from './command.js';
-import type { CompareFields } from './compare.js';
 
 /** Every partition may get all the bounds of a transaction, so they have a limit of their own. */
 const MAX_BOUNDS_BYTES = 256 << 10;
@@ -36,7 +35,7 @@ export function rangeCompareOf({ startKey, endKey }: KeyRange, since: Revision, 
 }
 
 /** Allocates nothing for a transaction without a range. */
-export function rangesOf({ compares }: Txn): readonly RangeCompare[] {
+export function comparedRanges({ compares }: Txn): readonly RangeCompare[] {
   for (const { target } of compares) if (target === 'range') return compares.filter((each) => each.target === 'range');
   return NO_RANGES;
 }

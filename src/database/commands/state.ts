@@ -4,7 +4,6 @@ import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { RowWriter } from '../../replication/groups/rows.js';
 import { recordPayloadStart } from '../../storage/lsm/record.js';
-import type { RangeCompare } from './command.js';
 import type { Index } from './index-rows.js';
 import type { Key } from './key.js';
 
@@ -25,12 +24,12 @@ export interface State {
   /** Returns all rows of a range. The rows are valid for the whole evaluation. */
   readRange(range: WantedRange): RangeRows | NeedsFetch;
   /** Prepares `unchangedUntil` for the ranges of a transaction. Returns false if they must be scanned first. */
-  checkRanges(ranges: readonly RangeCompare[]): boolean;
+  checkRanges(ranges: readonly ReadRange[]): boolean;
   /**
    * Returns null if the range has changed. Otherwise returns when its first key expires, or LATEST. Throws if the range
    * cannot be checked. After a range that has changed, the result of later ranges is undefined.
    */
-  unchangedUntil(range: RangeCompare): Revision | null;
+  unchangedUntil(range: ReadRange): Revision | null;
   /** The index of a range of etcd keys, or null until `readRange` has read the range with `isQueue`. */
   readQueue(range: KeyRange): Queue | null;
   /** The revision of the partition's last entry. After this call, an answer waits until that entry is applied. */
@@ -52,6 +51,11 @@ export interface State {
   readonly indexes: IndexUpkeep;
   /** Null except in the partition of the etcd keyspace. */
   readonly etcd: EtcdUpkeep | null;
+}
+
+/** A range that a transaction has read at the revision `since`. */
+export interface ReadRange extends KeyRange {
+  readonly since: Revision;
 }
 
 export interface WantedRange extends KeyRange {

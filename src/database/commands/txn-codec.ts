@@ -1,13 +1,13 @@
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
 import { OPERATORS, type Answer, type Compare, type Increment, type Txn, type TxnOperation } from './command.js';
-import { compareSpecOf, type CompareFields } from './compare.js';
+import { compareSpecOf } from './compare.js';
 import { patchOf } from './patch.js';
 import { putOf } from './put.js';
 import { rangeCompareOf } from './range-compare.js';
 import { operationSpecOf } from './txn-operation.js';
 import { txnAnswer } from './txn-view.js';
-import type { OperationFields } from './command-spec.js';
+import type { CompareFields, OperationFields } from './command-spec.js';
 import { hashKey, type Key } from './key.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 

@@ -9,7 +9,7 @@ import { evaluateTxn, inList } from './evaluate-txn.js';
 import { BY_KEY_BYTES, type Key } from './key.js';
 import { txnAnswerFields, txnAnswerOf, txnFields } from './txn-codec.js';
 import { withSender } from './parts.js';
-import { boundsProblem, rangesOf } from './range-compare.js';
+import { boundsProblem, comparedRanges } from './range-compare.js';
 import { operationSpecOf } from './txn-operation.js';
 import { firstProblem } from './write-limits.js';
 
@@ -18,7 +18,7 @@ const MAX_TXN_BYTES = 4 << 20;
 
 export const TXN_SPEC: CommandSpec<Txn> = {
   feature(txn) {
-    if (rangesOf(txn).length > 0) return 'range-compares';
+    if (comparedRanges(txn).length > 0) return 'range-compares';
     return txn.success.some(isExpiringIncrement) || txn.failure.some(isExpiringIncrement)
       ? 'expiring-increments'
       : undefined;
@@ -31,7 +31,7 @@ export const TXN_SPEC: CommandSpec<Txn> = {
   /** The leader of this partition coordinates the transaction, or hands it over to the leader of a hot key. */
   partition(txn) {
     const first = txn.compares.find((each) => each.target !== 'range') ?? txn.success[0] ?? txn.failure[0];
-    if (first === undefined) return Math.max(0, rangesOf(txn)[0]!.partition);
+    if (first === undefined) return Math.max(0, comparedRanges(txn)[0]!.partition);
     // A retry must reach the partition that has its idempotency record, even if it lists its keys in another order.
     if (txn.retry?.by === 'key') return Math.min(...keysOf(txn).map(({ partition }) => partition));
     return first.key.partition;
@@ -76,7 +76,7 @@ export const TXN_SPEC: CommandSpec<Txn> = {
     const validate = (each: TxnOperation): CairnError | null => operationSpecOf(each).validate(each, limits);
     const compared =
       listProblem('compare', compares, (each) => compareSpecOf(each).validate(each, limits)) ??
-      boundsProblem(rangesOf(txn));
+      boundsProblem(comparedRanges(txn));
     return compared ?? listProblem('success', success, validate) ?? listProblem('failure', failure, validate);
   },
 
@@ -148,5 +148,7 @@ function listProblem<T>(
  * response is stored as a row. Only a leader can compare a range.
  */
 export function isReadOnly(txn: Txn): boolean {
-  return txn.retry === undefined && txn.success.every(isGet) && txn.failure.every(isGet) && rangesOf(txn).length === 0;
+  return (
+    txn.retry === undefined && txn.success.every(isGet) && txn.failure.every(isGet) && comparedRanges(txn).length === 0
+  );
 }

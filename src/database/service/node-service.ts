@@ -27,7 +27,7 @@ import type {
   VersionsPage,
 } from '../reads/scan.js';
 import type { Command, Done, Txn } from '../commands/command.js';
-import { rangesOf } from '../commands/range-compare.js';
+import { comparedRanges } from '../commands/range-compare.js';
 import { isReadOnly, isWithin, TXN_SPEC } from '../commands/txn.js';
 import { hashKey, type Key } from '../commands/key.js';
 import type { Transactions } from '../transactions/transactions.js';
@@ -155,7 +155,7 @@ export class NodeService implements LocalService {
 
   /** A range that a lost cluster has shown would seem unchanged if it is empty in this cluster. */
   #foreignRevision(txn: Txn): CairnError | null {
-    for (const { since } of rangesOf(txn)) {
+    for (const { since } of comparedRanges(txn)) {
       const problem = since > 0 ? this.#options.historyBegin.problem(since) : null;
       if (problem !== null) return problem;
     }

@@ -30,7 +30,7 @@ import { MAX_READ_BYTES } from '../commands/effort.js';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
 import { senderRefusal } from '../commands/parts.js';
-import { rangesOf } from '../commands/range-compare.js';
+import { comparedRanges } from '../commands/range-compare.js';
 import { keysOf, TXN_SPEC } from '../commands/txn.js';
 import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
 import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
@@ -223,7 +223,7 @@ export class Coordinator {
     if (!features.has('etcd')) return null;
     const keyspace = (): number => etcdPartition(host.groups.length);
     if (
-      rangesOf(txn).some(
+      comparedRanges(txn).some(
         (range) => (range.partition === -1 || range.partition === keyspace()) && reachesEtcdKeys(range),
       )
     )
@@ -444,7 +444,7 @@ export class Coordinator {
 }
 
 function partitionsOf(txn: Txn, partitionCount: number): ReadonlySet<number> {
-  const named = new Set([...keysOf(txn), ...rangesOf(txn)].map(({ partition }) => partition));
+  const named = new Set([...keysOf(txn), ...comparedRanges(txn)].map(({ partition }) => partition));
   return named.has(-1) ? new Set(Array(partitionCount).keys()) : named;
 }
 

@@ -11,7 +11,7 @@ import type { Group } from '../../replication/groups/group.js';
 import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
 import { LATEST, TRANSACTIONS } from '../../storage/lsm/row-key.js';
 import { isNever, type Outcome, type Retry, type Txn } from '../commands/command.js';
-import { NO_RANGES, rangesOf } from '../commands/range-compare.js';
+import { NO_RANGES, comparedRanges } from '../commands/range-compare.js';
 import { keysOf } from '../commands/txn.js';
 import { expiryOf, type Content, type OperationResult } from '../commands/content.js';
 import { entryProblem, type WriteLimits } from '../commands/write-limits.js';
@@ -172,7 +172,7 @@ export class PrepareStep extends Step {
     if (readBytes > MAX_READ_BYTES) throw EXCEEDS_ALLOWANCE;
     const sizes = [success, failure].map(({ changes }) => resolvedSize(changes, state, revision));
     // The failure branch does not depend on the ranges.
-    const ranges = rangesOf(txn);
+    const ranges = comparedRanges(txn);
     this.#lockedRanges =
       isHolding && ranges.length > 0 && !bugPlanted('txn-range-not-locked') ? disjoint(ranges) : NO_RANGES;
     const record = encodeIntent({

@@ -3,7 +3,7 @@
 // with other ranges.
 
 import { covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
-import { NO_RANGES, rangesOf } from '../commands/range-compare.js';
+import { NO_RANGES, comparedRanges } from '../commands/range-compare.js';
 import { workSpecOf, type Work } from '../writes/step.js';
 
 /** The keys and the ranges that work needs, or that an intent has locked. */
@@ -29,5 +29,5 @@ export function keyInRange(a: Footprint, b: Footprint): Uint8Array | undefined {
 
 function rangesOfWork(work: Work): readonly KeyRange[] {
   const txn = work.kind === 'step' ? work.txn : work;
-  return txn?.kind === 'txn' ? rangesOf(txn) : NO_RANGES;
+  return txn?.kind === 'txn' ? comparedRanges(txn) : NO_RANGES;
 }

@@ -8,9 +8,8 @@ import { isAbsentAt, isTombstone } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { GroupHost } from '../../replication/groups/group-host.js';
-import type { RangeCompare } from '../commands/command.js';
 import { NativeWrites } from '../commands/etcd/native-writes.js';
-import type { NeedsFetch, Queue, RangeRows, ValueToStore, WantedRange } from '../commands/state.js';
+import type { NeedsFetch, Queue, RangeRows, ReadRange, ValueToStore, WantedRange } from '../commands/state.js';
 import { NOT_HERE, type State, type Version } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
 import type { Fetched } from './fetched.js';
@@ -53,7 +52,7 @@ export class EvaluationState implements State {
   /** Keys that must be read from disk first. */
   #missing: MissingKey[] = [];
   #missingRanges: WantedRange[] = [];
-  #comparedRanges: readonly RangeCompare[] = [];
+  #comparedRanges: readonly ReadRange[] = [];
   /** The result for `#comparedRanges`, or null if they must be scanned first. */
   #rangeEnds: readonly Revision[] | CairnError | null = [];
 
@@ -106,7 +105,7 @@ export class EvaluationState implements State {
   }
 
   /** The compared ranges that the last evaluation could not check at once, or null. */
-  get uncheckedRanges(): readonly RangeCompare[] | null {
+  get uncheckedRanges(): readonly ReadRange[] | null {
     return this.#rangeEnds === null ? this.#comparedRanges : null;
   }
 
@@ -163,7 +162,7 @@ export class EvaluationState implements State {
     return found ?? 'needs-fetch';
   }
 
-  checkRanges(ranges: readonly RangeCompare[]): boolean {
+  checkRanges(ranges: readonly ReadRange[]): boolean {
     this.isUnapplied = true;
     const scanned = this.#fetched?.rangeCheck;
     const check = scanned?.isCurrent === true ? scanned : new RangeCheck(this.#group!, this.#engine, ranges);
@@ -172,7 +171,7 @@ export class EvaluationState implements State {
     return this.#rangeEnds !== null;
   }
 
-  unchangedUntil(range: RangeCompare): Revision | null {
+  unchangedUntil(range: ReadRange): Revision | null {
     if (this.#rangeEnds instanceof CairnError) throw this.#rangeEnds;
     // Nothing could have changed since such a revision, so the comparison would protect nothing.
     if (range.since > this.#timestamp + MAX_CLOCK_SKEW) {

@@ -17,7 +17,7 @@ import type { Engine } from '../../storage/engine/engine.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
 import { isAbsentAt, recordExpiresAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { RangeCompare } from '../commands/command.js';
+import type { ReadRange } from '../commands/state.js';
 import { historyGone } from '../reads/history-gone.js';
 
 /** So many rows take about 0.1 ms. */
@@ -31,7 +31,7 @@ export class RangeCheck implements TrackedRange {
   isCurrent = true;
   readonly #group: Group;
   readonly #engine: Pick<Engine, 'scan' | 'history'>;
-  readonly #ranges: readonly RangeCompare[];
+  readonly #ranges: readonly ReadRange[];
   /** For each range: `CHANGED`, or the earliest expiry of its keys, or `LATEST`. */
   readonly #ends: Revision[];
   #union: readonly KeyRange[] | null = null;
@@ -42,7 +42,7 @@ export class RangeCheck implements TrackedRange {
   #cursor: Cursor | null = null;
   #hasSought = false;
 
-  constructor(group: Group, engine: Pick<Engine, 'scan' | 'history'>, ranges: readonly RangeCompare[]) {
+  constructor(group: Group, engine: Pick<Engine, 'scan' | 'history'>, ranges: readonly ReadRange[]) {
     this.#group = group;
     this.#engine = engine;
     this.#ranges = ranges;
@@ -122,7 +122,7 @@ export class RangeCheck implements TrackedRange {
   }
 
   /** Compactions drop only the tombstones and expired versions below the history floor, and a cursor pins its tables. */
-  #openCursor({ startKey, endKey, since }: RangeCompare): void {
+  #openCursor({ startKey, endKey, since }: ReadRange): void {
     const { floor } = this.#engine.history;
     if (since < floor) {
       this.#problem = historyGone(since, floor);
@@ -140,7 +140,7 @@ export class RangeCheck implements TrackedRange {
   }
 
   /** Deleted keys do not count toward the limit, because a program cannot see how many there are. */
-  #noteScanned({ since }: RangeCompare, { revision, value, valueStart }: Cursor): void {
+  #noteScanned({ since }: ReadRange, { revision, value, valueStart }: Cursor): void {
     const position = this.#position;
     this.#ends[position] = Math.min(this.#ends[position]!, endOf(since, revision, value, valueStart));
     if (revision > since || isAbsentAt(value, valueStart, since)) return;

@@ -16,10 +16,10 @@ import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import type { Features } from '../../base/versions.js';
 import { specOf } from '../commands/command-table.js';
-import type { Command, Done, Outcome, RangeCompare } from '../commands/command.js';
+import type { Command, Done, Outcome } from '../commands/command.js';
 import { senderRefusal } from '../commands/parts.js';
 import { MAX_READ_BYTES, readsTooMuch } from '../commands/effort.js';
-import type { NeedsFetch, State } from '../commands/state.js';
+import type { NeedsFetch, ReadRange, State } from '../commands/state.js';
 import { exceedsEntry, MAX_INDEX_ROWS, tooLarge, type WriteLimits } from '../commands/write-limits.js';
 import { isCorruption } from '../../storage/engine/damage/read-errors.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -410,12 +410,7 @@ export class Writer {
     failpoint('store-condition-read');
   }
 
-  async #scanComparedRanges(
-    group: Group,
-    work: Work,
-    ranges: readonly RangeCompare[],
-    fetched: Fetched,
-  ): Promise<void> {
+  async #scanComparedRanges(group: Group, work: Work, ranges: readonly ReadRange[], fetched: Fetched): Promise<void> {
     const maxMs = Math.round(work.kind === 'step' ? work.maxWaitMs : this.#locks.maxWaitMs);
     const deadlineMs = this.#clock.monotonicMs() + maxMs;
     const pause = (): Promise<void> | null => {

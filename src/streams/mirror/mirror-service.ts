@@ -13,7 +13,7 @@ import { ownCommand, specOf } from '../../database/commands/command-table.js';
 import type { Command, Done } from '../../database/commands/command.js';
 import type { Key } from '../../database/commands/key.js';
 import { senderRefusal } from '../../database/commands/parts.js';
-import { rangesOf } from '../../database/commands/range-compare.js';
+import { comparedRanges } from '../../database/commands/range-compare.js';
 import { ABSENT, BLOCKED } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { AnyRequest } from '../../encoding/json/query/request.js';
@@ -254,7 +254,7 @@ export class MirrorService implements Service {
       );
     }
     const keys = specOf(command).keys(command);
-    const ranges = command.kind === 'txn' ? rangesOf(command) : [];
+    const ranges = command.kind === 'txn' ? comparedRanges(command) : [];
     const refusal =
       this.#keyRefusal(keys.map(({ bytes }) => bytes)) ?? this.#rangeRefusal(ranges) ?? this.#noWatermarkRefusal();
     if (refusal === null) this.forwarding.write(command, done);
