@@ -1,4 +1,6 @@
 import { bugPlanted } from '../../base/mutations.js';
+import { Semaphore } from '../../base/semaphore.js';
+import { sleep } from '../../ports/backoff.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Log } from '../../storage/log/log.js';
 import type { ReplicaRange } from '../../storage/log/segment.js';
@@ -14,6 +16,9 @@ export const FEW_SEGMENTS = 3;
 const MIN_KEPT_BYTES = 2 * 2 ** 30;
 /** A transfer takes longer the more data there is, so a larger log is retained up to this multiple of the tables. */
 const KEPT_LOG_TO_TABLES = 2;
+/** An erasure gives up after this time. A snapshot for a lagging member, for example, may need the log for hours. */
+const ERASURE_TIMEOUT_MS = 10_000;
+const ERASURE_PAUSE_MS = 50;
 
 /**
  * Releases log segments once all their entries are flushed or copied to the end of the log. This limits the log to four
@@ -27,6 +32,7 @@ export class LogRelease {
   readonly #groups: readonly Group[];
   readonly #forget: (group: Group) => Promise<void>;
   readonly #minKeptBytes: number;
+  readonly #erasures = new Semaphore(1);
   #isBusy = false;
   #keepsForOthers = true;
   #isFlushing = false;
@@ -83,7 +89,26 @@ export class LogRelease {
 
   /** Call this periodically until no segment uses an old key, because an idle node would never flush by itself. */
   async retireOldKeys(): Promise<void> {
-    if (!this.#log.keepsOldKeys || bugPlanted('log-old-keys-stay')) return;
+    if (this.#log.keepsOldKeys && !bugPlanted('log-old-keys-stay')) await this.#flushAndRelease();
+  }
+
+  /**
+   * Removes all present files of the log, and with them the deleted values in their entries. Resolves to false if an
+   * entry is still needed or the disk has no space for a new segment (rule compaction-erases-the-log).
+   */
+  erase(onFatal: (error: Error) => void): Promise<boolean> {
+    return this.#erasures.run(() => {
+      const deadlineMs = this.#clock.monotonicMs() + ERASURE_TIMEOUT_MS;
+      return this.#log.erase(async () => {
+        // On a full disk a flush or a release can wait indefinitely, so the erasure does not await them.
+        if (!this.#isClosed) this.#flushAndRelease().catch(onFatal);
+        await sleep(this.#clock, ERASURE_PAUSE_MS);
+        return !this.#isClosed && this.#clock.monotonicMs() < deadlineMs;
+      });
+    });
+  }
+
+  async #flushAndRelease(): Promise<void> {
     const indexes = this.#engine.replicas.flushedIndexes();
     const flushedIndexOf: FlushedIndexOf = (_group, replicaId) => indexes.get(replicaId) ?? Infinity;
     const gainsByFlush = ({ group: groupId, replicaId }: ReplicaRange): boolean => {
@@ -99,7 +124,7 @@ export class LogRelease {
     else await this.run();
   }
 
-  /** Call it before the engine closes. A call of `retireOldKeys` that is under way begins no flush then. */
+  /** Call it before the engine closes. A call of `retireOldKeys` or `erase` that is under way begins no flush then. */
   close(): void {
     this.#isClosed = true;
   }

@@ -160,6 +160,8 @@ export interface LocalNode {
   readonly maxEntryBytes: number;
   /** A write to the log has not returned for too long. */
   readonly isDiskHanging: boolean;
+  /** Merges all tables, and replaces the manifest and the log. Resolves to false if an old file of those two remains. */
+  compact(): Promise<boolean>;
   /** Finishes what was accepted, then closes all files. */
   close(): Promise<void>;
 }
@@ -238,6 +240,19 @@ export async function openLocalNode(options: LocalNodeOptions): Promise<LocalNod
       maxEntryBytes: options.maxEntryBytes ?? MAX_ENTRY_BYTES,
       get isDiskHanging() {
         return logWatch.isHanging;
+      },
+      async compact() {
+        // The history floor cannot pass the clock's durable bound, which stands still on an idle node.
+        await host.raiseClockDurably(host.now())?.catch(() => undefined);
+        await engine.compact();
+        // Old edits contain the first and last keys of removed tables. The engine reports its failures itself.
+        const isRewritten = await engine
+          .rewriteManifest(async () => {})
+          .then(
+            () => true,
+            () => false,
+          );
+        return (await parts.logRelease!.erase(options.onFatal)) && isRewritten;
       },
       async close() {
         garbage.cancel();

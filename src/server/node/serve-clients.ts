@@ -334,7 +334,7 @@ function managementOptions(
     upgrade: () => node.upgrade.run(),
     splits: node.splits,
     integrity: node.integrity,
-    compact: () => node.engine.compact(),
+    compact: () => node.compact(),
     history,
     recentSlowRequests: shared.slowRequests,
     consoleFiles: options.consoleFiles,

@@ -429,6 +429,22 @@ export class Log {
     this.seal();
   }
 
+  /**
+   * Replaces all present files of the log (FORMAT.md, "Erasure"), and resolves to whether they are gone. Each call of
+   * `release` starts to release old segments and pauses. It resolves to false to give up. Erasures must not overlap.
+   */
+  async erase(release: () => Promise<boolean>): Promise<boolean> {
+    const segments = this.#segments;
+    segments.spares.beginErasure(segments.current.number);
+    while (!segments.isErased && (await release())) {
+      if (segments.isStaleEndDue) this.endSegment();
+      if (!segments.isErased) segments.spares.run();
+    }
+    const { isErased } = segments;
+    segments.spares.endErasure();
+    return isErased;
+  }
+
   /** Unpins the replica's entries before this segment. Call it once copies of those entries are durable. */
   forgetBefore(segmentNumber: number, replicaId: number): void {
     this.#segments.forgetBefore(segmentNumber, replicaId);

@@ -138,6 +138,7 @@ export class Segments {
     const { number, keyId } = this.current;
     this.current = new Segment(number + 1, keyId, spare.sizeBytes, FIRST_RECORD_OFFSET);
     this.#all.push(this.current);
+    if (this.spares.isStale(spare)) this.spares.lastStaleSegment = this.current.number;
     this.spares.run();
     const { sizeBytes } = this;
     const { sizeBoundBytes } = this.#sizes;
@@ -153,7 +154,7 @@ export class Segments {
    */
   get #isSpareDue(): boolean {
     const isReleasedSoon = this.#all.at(-2)?.fileBytes === this.#sizes.segmentBytes;
-    return this.#isWellUsed || this.#lacksSpare || !isReleasedSoon;
+    return this.#isWellUsed || this.#lacksSpare || !isReleasedSoon || this.#isStale(this.current);
   }
 
   get #isSpareLate(): boolean {
@@ -203,6 +204,20 @@ export class Segments {
   /** Like `pinning`, for all segments before the current one. A replica may be there several times. */
   pinningAny(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
     return this.kept.slice(0, -1).flatMap((segment) => pinning(segment, flushedIndexOf));
+  }
+
+  /** Whether an erasure can end the current segment: no spare would carry old records into the next segment. */
+  get isStaleEndDue(): boolean {
+    return this.#isStale(this.current) && !this.spares.hasStale;
+  }
+
+  /** Whether the removal of all stale files is durable. */
+  get isErased(): boolean {
+    return !this.#isStale(this.#all[0]!) && !this.spares.hasStale && !this.spares.isWorking;
+  }
+
+  #isStale({ number }: Segment): boolean {
+    return number <= this.spares.lastStaleSegment;
   }
 
   #released(segment: Segment): void {

@@ -53,6 +53,10 @@ export interface SparesOptions extends SegmentSizing {
 export class Spares {
   /** The segment size that a rejected record needs, or 0. */
   neededBytes = 0;
+  /** During an erasure, segments up to this number are *stale*: they are removed instead of recycled. Otherwise 0. */
+  lastStaleSegment = 0;
+  /** Spares below this number are stale too, because they may contain the records of a released segment. */
+  #firstFreshSpare = 0;
   readonly #options: SparesOptions;
   /** The largest spare comes first. */
   readonly #ready: Spare[];
@@ -93,6 +97,24 @@ export class Spares {
   /** True while a spare could not be made for lack of space. */
   get isDiskFull(): boolean {
     return this.#diskFull;
+  }
+
+  get hasStale(): boolean {
+    return this.#ready.some((spare) => this.isStale(spare));
+  }
+
+  isStale({ number }: Spare): boolean {
+    return number < this.#firstFreshSpare;
+  }
+
+  /** Makes all present files stale. A stale spare is removed only when its replacement is ready, so no write waits. */
+  beginErasure(currentSegment: number): void {
+    this.lastStaleSegment = currentSegment;
+    this.#firstFreshSpare = this.#nextNumber;
+  }
+
+  endErasure(): void {
+    this.lastStaleSegment = this.#firstFreshSpare = 0;
   }
 
   /** Takes one of the ready spares; null when there is none. */
@@ -145,9 +167,9 @@ export class Spares {
     this.run();
   }
 
-  /** The number of full-size spares. */
+  /** The number of full-size spares that are not stale. */
   get #wholeCount(): number {
-    return this.#ready.filter(({ sizeBytes }) => sizeBytes === this.#options.segmentBytes).length;
+    return this.#ready.filter((spare) => spare.sizeBytes === this.#options.segmentBytes && !this.isStale(spare)).length;
   }
 
   async #work(): Promise<void> {
@@ -275,7 +297,8 @@ export class Spares {
     const path = segmentPath(directory, segment.number);
     const isWanted = this.#wholeCount < maxSpareCount && !space.isNeeded && this.#affordableBytes === segmentBytes;
     const hasSameKey = segment.keyId === keyId || bugPlanted('log-old-segment-recycled');
-    const isRecycled = isWanted && hasSameKey && segment.fileBytes === segmentBytes;
+    const isStale = segment.number <= this.lastStaleSegment;
+    const isRecycled = isWanted && hasSameKey && !isStale && segment.fileBytes === segmentBytes;
     const number = this.#nextNumber++;
     // `discard` may erase the file, which must not have a segment's name then.
     const newPath = (isRecycled ? sparePath : unfinishedPath)(directory, number);

@@ -100,7 +100,7 @@ export async function startApi(
       lead: () => change('lead'),
       acceptCopies: () => change('copies'),
     },
-    compact: () => change('compact'),
+    compact: () => change('compact').then(() => true),
     settings: { restore: () => change('setting') },
   });
   // The management port also has the calls for data.

@@ -65,6 +65,7 @@ async function startFixture(t: TestContext): Promise<Fixture> {
     async compact() {
       compact.calls++;
       if (compact.error !== null) throw compact.error;
+      return false;
     },
   });
   return {
@@ -248,7 +249,8 @@ test('compact answers when the compaction is done, or with its problem', async (
   const { fetch, compact } = await startFixture(t);
   const response = await fetch('/api/v1/compact', { method: 'POST' });
   assert.equal(response.status, 200);
-  assert.equal(((await response.json()) as { compacted: boolean }).compacted, true);
+  const { compacted, logErased } = (await response.json()) as Record<string, unknown>;
+  assert.deepEqual({ compacted, logErased }, { compacted: true, logErased: false });
   assert.equal(compact.calls, 1);
   compact.error = new CairnError('disk_full', 'no space for a compaction');
   assert.equal((await fetch('/api/v1/compact', { method: 'POST' })).status, 507);

@@ -44,8 +44,8 @@ export interface ManagementCalls extends DataCalls {
   /** Raises the cluster version as far as all nodes can run it, and resolves with that version. */
   readonly upgrade: () => Promise<number>;
   readonly splits: Pick<Splits, 'status' | 'hasFixedCount' | 'space' | 'request'>;
-  /** Merges all tables; resolves when that is done. */
-  readonly compact: () => Promise<unknown>;
+  /** Merges all tables and erases the write-ahead log. Resolves to whether the erasure succeeded. */
+  readonly compact: () => Promise<boolean>;
   readonly integrity: { ofNode(nodeId: string, request: { readonly start: boolean }): Promise<IntegrityJson> };
   readonly history: Pick<MetricsHistory, 'samples'>;
   readonly recentSlowRequests: Pick<RecentSlowRequests, 'items' | 'thresholdMs'>;

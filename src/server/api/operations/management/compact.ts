@@ -2,7 +2,7 @@ import { reportUnexpected } from '../../http/response/answer.js';
 import { described, object, problem } from '../openapi-parts.js';
 import { IDEMPOTENT, jsonRoute, managementOperation } from './json-route.js';
 
-/** Merges all tables of this node, and answers when that is done. */
+/** Merges all tables of this node, erases its write-ahead log, and answers when that is done. */
 export const COMPACT = managementOperation(
   jsonRoute({
     ...IDEMPOTENT,
@@ -13,19 +13,19 @@ export const COMPACT = managementOperation(
     responses: {
       200: described(
         'the compaction has finished',
-        object({ compacted: { const: true }, durationMs: { type: 'integer' } }),
+        object({ compacted: { const: true }, logErased: { type: 'boolean' }, durationMs: { type: 'integer' } }),
       ),
       507: problem('disk_full: not enough space to rewrite all tables'),
     },
     async answer({ exchange }, { compact }) {
       const { clock } = exchange.context;
       const startedMs = clock.monotonicMs();
-      await compact().catch((error: unknown) => {
+      const logErased = await compact().catch((error: unknown) => {
         // The compaction goes on when the client leaves, and its failure must not go unnoticed.
         if (!exchange.isOpen) reportUnexpected(exchange, error);
         throw error;
       });
-      return { compacted: true, durationMs: Math.round(clock.monotonicMs() - startedMs) };
+      return { compacted: true, logErased, durationMs: Math.round(clock.monotonicMs() - startedMs) };
     },
   }),
 );
