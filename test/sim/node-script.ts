@@ -195,7 +195,7 @@ class NodeWorld {
         return prng.chance(0.5) ? this.#rememberScan() : this.#repeatScans();
       case 6: {
         const upkeep = prng.below(8);
-        if (upkeep === 0) return this.#node.engine.compact();
+        if (upkeep === 0) return void (await this.#node.compact());
         if (upkeep < 3) return this.#node.engine.flush();
         this.#machine.clock.jumpWall(prng.between(-500, 500));
         return;

@@ -166,7 +166,8 @@ export class Infliction {
     const away = async (): Promise<void> => {
       await scheduler.sleep(Math.min(swarm.limits.historyWindowMs, 3000) + 1500);
       // The compaction may fail on a full or damaged disk.
-      await Promise.race([source.compact().catch(() => undefined), scheduler.sleep(COMPACTION_MS)]);
+      const compactions = Promise.all(source.nodes.map((node) => node.compact()));
+      await Promise.race([compactions.catch(() => undefined), scheduler.sleep(COMPACTION_MS)]);
       // A node has recent changes in memory too.
       await this.#crash(source, source.cluster.hosts, () => scheduler.sleep(0));
     };
