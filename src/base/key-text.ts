@@ -4,12 +4,12 @@ import { compareBytes } from './bytes.js';
 import { successorOfPrefix, type KeyRange } from './key-ranges.js';
 
 export function rangeText({ startKey: start, endKey: end }: KeyRange): string {
-  if (end === null) return start.length === 0 ? 'all keys' : `all keys from ${quotedKey(start)} on`;
+  if (end === null) return start.length === 0 ? 'all keys' : `all keys from ${keyInQuotes(start)} on`;
   const prefixEnd = successorOfPrefix(start);
-  if (prefixEnd !== null && compareBytes(prefixEnd, end) === 0) return `all keys with the prefix ${quotedKey(start)}`;
-  return `all keys from ${quotedKey(start)} to ${quotedKey(end)}`;
+  if (prefixEnd !== null && compareBytes(prefixEnd, end) === 0) return `all keys with the prefix ${keyInQuotes(start)}`;
+  return `all keys from ${keyInQuotes(start)} to ${keyInQuotes(end)}`;
 }
 
-export function quotedKey(key: Uint8Array): string {
+export function keyInQuotes(key: Uint8Array): string {
   return JSON.stringify(Buffer.from(key.buffer, key.byteOffset, key.length).toString('utf8').slice(0, 200));
 }

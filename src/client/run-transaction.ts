@@ -3,7 +3,7 @@
 // them with a compare-and-swap on each key and each range that it has read. After a conflict the
 // function runs again.
 
-import { quotedKey, rangeText } from '../base/key-text.js';
+import { keyInQuotes, rangeText } from '../base/key-text.js';
 import type { Timer } from '../ports/clock.js';
 import type { ClientPorts } from './client-ports.js';
 import { ConflictError, DeadlineError } from './errors.js';
@@ -199,7 +199,7 @@ class TransactionTime {
   get #lastConflict(): string {
     const { key, range } = this.#named;
     if (range !== undefined) return `; the last conflict was in the range of ${rangeText(range)}`;
-    return key === undefined ? '' : `; the last conflict was on the key ${quotedKey(key)}`;
+    return key === undefined ? '' : `; the last conflict was on the key ${keyInQuotes(key)}`;
   }
 
   readonly #onAbort = (): void => this.#over.abort(this.#limits.signal!.reason);

@@ -1,7 +1,7 @@
 import { CairnError, errorOrThrow } from '../../base/errors.js';
 import { compareBytes } from '../../base/bytes.js';
 import { successorOfPrefix, type KeyRange } from '../../base/key-ranges.js';
-import { quotedKey, rangeText } from '../../base/key-text.js';
+import { keyInQuotes, rangeText } from '../../base/key-text.js';
 import { principalOf, type Principal } from '../../base/principal.js';
 import { specOf } from '../commands/command-table.js';
 import type { Command } from '../commands/command.js';
@@ -140,7 +140,7 @@ export class Identity {
     const refusal = this.refusal();
     if (refusal !== null || this.#grants!.allowsKey(right, bytes, start, length)) return refusal;
     return this.#forbidden(
-      `is not allowed to ${right} the key ${quotedKey(bytes.subarray(start, start + length))}${NO_ROLE}`,
+      `is not allowed to ${right} the key ${keyInQuotes(bytes.subarray(start, start + length))}${NO_ROLE}`,
       right,
     );
   }

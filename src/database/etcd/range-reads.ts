@@ -27,7 +27,7 @@ import {
 import { keyValueBytes, passesFilters } from '../commands/etcd/selection.js';
 import { systemKey } from '../commands/key.js';
 import type { Version } from '../commands/state.js';
-import { historyGone, mustBeKept, pinHistory } from '../reads/history-gone.js';
+import { historyGone, mustBeKept, pinHistory } from '../../storage/engine/history-gone.js';
 import type { ReplicaReads } from '../reads/replica-reads/replica-reads.js';
 import { ReplicaSource } from '../reads/replica-reads/replica-source.js';
 import { scanReplicas } from '../reads/pool/pooled-scan.js';

@@ -6,7 +6,7 @@ import type { FoundRecord } from '../../storage/engine/point-read.js';
 import { isAbsentAt } from '../../storage/lsm/record.js';
 import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Group } from '../../replication/groups/group.js';
-import { mustBeKept } from './history-gone.js';
+import { mustBeKept } from '../../storage/engine/history-gone.js';
 import type { StoredVersion } from '../../encoding/codec/versions.js';
 import { storedVersion } from './record-view.js';
 

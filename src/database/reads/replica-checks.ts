@@ -8,7 +8,7 @@ import type { Engine } from '../../storage/engine/engine.js';
 import type { Group } from '../../replication/groups/group.js';
 import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Gate } from '../transactions/intent-gate.js';
-import { mustBeKept } from './history-gone.js';
+import { mustBeKept } from '../../storage/engine/history-gone.js';
 
 export interface ReadReplicas {
   readonly engine: Pick<Engine, 'history'>;

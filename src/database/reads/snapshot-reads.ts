@@ -22,7 +22,7 @@ import { readAt, type TimestampPins } from './timestamp-pins.js';
 import type { ReplicaReads, WantedKey } from './replica-reads/replica-reads.js';
 import { ReplicaScan } from './replica-reads/replica-scan.js';
 import { ReplicaSource } from './replica-reads/replica-source.js';
-import { mustBeKept } from './history-gone.js';
+import { mustBeKept } from '../../storage/engine/history-gone.js';
 import { RecordView, VersionCopies } from './record-view.js';
 import { readVersion } from './read-version.js';
 import { TableReads, type TableReadsOptions } from './table-reads.js';

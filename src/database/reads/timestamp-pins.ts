@@ -8,7 +8,7 @@ import type { CompleteIndexes, ReadTimestamps, PinnedTimestamp } from './timesta
 import type { Engine } from '../../storage/engine/engine.js';
 import { sleep } from '../../ports/backoff.js';
 import type { HistoryBegin } from './history-begin.js';
-import { pinHistory } from './history-gone.js';
+import { pinHistory } from '../../storage/engine/history-gone.js';
 import type { MirrorView } from './mirror-view.js';
 
 export interface TimestampPinsOptions {

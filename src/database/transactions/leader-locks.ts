@@ -9,7 +9,7 @@
 // one is resolved, the waiting writes are judged again in the order of arrival, new intents last.
 
 import type { CairnError } from '../../base/errors.js';
-import { quotedKey } from '../../base/key-text.js';
+import { keyInQuotes } from '../../base/key-text.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { SmallMap } from '../../base/small-map.js';
 import type { Revision } from '../../base/times.js';
@@ -151,7 +151,7 @@ export class LeaderLocks implements LockTable {
     const key =
       keys.find(({ bytes }) => this.#holderOf(group, bytes) !== null)?.bytes ??
       this.#rangeConflicts(group, work)[0]?.key;
-    return key === undefined ? 'a key' : `the key ${quotedKey(key)}`;
+    return key === undefined ? 'a key' : `the key ${keyInQuotes(key)}`;
   }
 
   #involvesRanges({ partition }: Group, work: Work): boolean {

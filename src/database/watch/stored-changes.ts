@@ -27,7 +27,7 @@ import { isAbsentAt, recordPayloadStart } from '../../storage/lsm/record.js';
 import { EXPIRIES, LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Clock } from '../../ports/clock.js';
 import { firstExpiryKey, readExpiryKey } from '../commands/expiry-rows.js';
-import { historyGone } from '../reads/history-gone.js';
+import { historyGone } from '../../storage/engine/history-gone.js';
 import { storedVersion } from '../reads/record-view.js';
 import { keyAfter } from '../reads/user-keys.js';
 import { Slice } from '../../ports/slice.js';

@@ -17,7 +17,7 @@ import { sleep } from '../../ports/backoff.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pins.js';
 import { hashKey } from '../commands/key.js';
-import { historyGone } from '../reads/history-gone.js';
+import { historyGone } from '../../storage/engine/history-gone.js';
 import { keyAfter } from '../reads/user-keys.js';
 import type { ReplicaReads } from '../reads/replica-reads/replica-reads.js';
 import type { Scan, ScanOptions } from '../reads/scan.js';

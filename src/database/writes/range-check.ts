@@ -18,7 +18,7 @@ import type { Cursor } from '../../storage/lsm/cursor.js';
 import { isAbsentAt, recordExpiresAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { ReadRange } from '../commands/state.js';
-import { historyGone } from '../reads/history-gone.js';
+import { historyGone } from '../../storage/engine/history-gone.js';
 
 /** So many rows take about 0.1 ms. */
 const STEPS_AT_ONCE = 256;

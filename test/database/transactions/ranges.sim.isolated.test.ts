@@ -159,7 +159,10 @@ test('a put waits for the lock of a range, and a put beside the range does not w
     const work = { kind: 'delete', key: hashKey(Buffer.from(key), PARTITIONS), condition: null } as const;
     return leader.running!.node.transactions.locks.judge(world.group(leader, 5), work) === 'free';
   };
-  at('txn-locked', () => void (puts = Promise.all([put(service, inside!, '1'), isFree('l') && !isFree(inside!)])));
+  at(
+    'txn-locked',
+    () => void (puts = Promise.all([put(service, inside!, '1'), Promise.resolve(isFree('l') && !isFree(inside!))])),
+  );
   const txn = ifUnchanged('k', await now(world, host), { put: { [world.keysOf(0, 1)[0]!]: 1 } });
   const { succeeded, revision } = answered(await world.run(write(service, txn)));
   const [written, isOnlyRangeLocked] = await world.run(puts!);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Prng } from '../../../sim/prng.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 import { ALL_KEYS } from '../../../src/base/key-ranges.js';
-import { historyGone } from '../../../src/database/reads/history-gone.js';
+import { historyGone } from '../../../src/storage/engine/history-gone.js';
 import { SimNode } from '../../server/node/sim-node.js';
 
 const MIB = 1 << 20;

@@ -106,7 +106,14 @@ async function refresh(terminal: Terminal, options: Options): Promise<never> {
 function clipped(text: string, { rows, columns }: { readonly rows?: number; readonly columns?: number }): string {
   const lines = text.trimEnd().split('\n');
   const shown = lines.slice(0, Math.max(1, (rows || Infinity) - 1));
-  return shown.map((line) => `${[...line].slice(0, columns || Infinity).join('')}\n`).join('');
+  return shown
+    .map(
+      (line) =>
+        `${Array.from(line)
+          .slice(0, columns || Infinity)
+          .join('')}\n`,
+    )
+    .join('');
 }
 
 function observe(options: Options, seconds: number, limit: number): Promise<LoadJson> {

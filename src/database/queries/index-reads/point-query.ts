@@ -16,7 +16,7 @@ import { BLOCKED, FOUND, type Engine } from '../../../storage/engine/engine.js';
 import { isAbsentAt } from '../../../storage/lsm/record.js';
 import { INDEXES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import type { Indexes } from '../../indexes/indexes.js';
-import { mustBeKept } from '../../reads/history-gone.js';
+import { mustBeKept } from '../../../storage/engine/history-gone.js';
 import type { ReplicaTimestamp } from '../../reads/replica-reads/replica-reads.js';
 import { CursorItem } from '../../reads/record-view.js';
 import type { IntentGate } from '../../transactions/intent-gate.js';

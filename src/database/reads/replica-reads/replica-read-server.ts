@@ -17,7 +17,7 @@ import {
 } from '../../../encoding/codec/part-protocol.js';
 import type { StoredItem } from '../../../encoding/codec/versions.js';
 import type { Group } from '../../../replication/groups/group.js';
-import { pinHistory } from '../history-gone.js';
+import { pinHistory } from '../../../storage/engine/history-gone.js';
 import { scanReplicas } from '../pool/pooled-scan.js';
 import type { ScanPool } from '../pool/scan-pool.js';
 import { readVersion } from '../read-version.js';

@@ -18,7 +18,7 @@ import { peerWire } from '../../../encoding/codec/peer-protocol.js';
 import { isAbsentAt, TOMBSTONE_RECORD } from '../../../storage/lsm/record.js';
 import { LATEST, makeRowKey, SPACE_BYTES, spaceOf, USER_DATA } from '../../../storage/lsm/row-key.js';
 import { Slice } from '../../../ports/slice.js';
-import { historyGone, mustBeKept } from '../../../database/reads/history-gone.js';
+import { historyGone, mustBeKept } from '../../../storage/engine/history-gone.js';
 import type { Applied } from '../partitions.js';
 import { NO_ROWS, RowList } from '../row-list.js';
 import type { MirrorContext } from '../context.js';

@@ -1,7 +1,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
-import type { Engine } from '../../storage/engine/engine.js';
-import type { RevisionPin } from '../../storage/engine/tree/history.js';
+import type { Engine } from './engine.js';
+import type { RevisionPin } from './tree/history.js';
 
 export function historyGone(revision: Revision, floor: Revision): CairnError {
   return new CairnError(
