@@ -7,6 +7,7 @@ import { isWithin, TXN_SPEC } from '../../src/database/commands/txn.js';
 import { META_GROUP } from '../../src/replication/groups/group-ids.js';
 import { USER_DATA } from '../../src/storage/lsm/row-key.js';
 import { WrittenEntries } from '../checkers/queries/written-entries.js';
+import { InvariantViolation } from '../checkers/invariant-violation.js';
 import { checkPhantoms, type ComparedRange } from '../checkers/phantoms.js';
 import type { Scheduler } from '../ports/scheduler.js';
 import type { Prng } from '../prng.js';
@@ -101,6 +102,8 @@ export class RangeCommits {
       layout = isWithin(txn, TXN_SPEC.partition(txn)) ? 'one partition' : 'several partitions';
       return write(service, txn);
     });
+    if (answer instanceof CairnError && answer.message.includes('in the future'))
+      throw new InvariantViolation('compared-ranges-stay', `a leader's clock is below a read: ${answer.message}`);
     if (answer === null || answer instanceof CairnError) return;
     const { revision, succeeded = false } = answer;
     reached.count(`ranges in ${layout} found ${succeeded ? 'unchanged' : 'changed'}`);

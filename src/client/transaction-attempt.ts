@@ -394,9 +394,13 @@ export class TransactionAttempt implements Transaction {
     options: TransactionRangeOptions,
   ): AsyncGenerator<RangeItem<T>, void, undefined> {
     if (range.isAtLimit) return;
-    // Reads the keys again that were read before, for a read timestamp of all partitions.
-    if (this.#reads.size > 0) await this.#read([]);
-    const at = await this.#timestamp.take();
+    let at = await this.#timestamp.take();
+    // Keys that were read before, also while this call has waited, must be read again at a timestamp of all partitions.
+    while (at === 0 && this.#reads.size > 0) {
+      this.#timestamp.fix(0);
+      await this.#read([]);
+      at = await this.#timestamp.take();
+    }
     try {
       const limit = options.limit !== undefined && { limit: range.maxStoredKeys };
       const request = { ...options, ...this.#options, ...limit, at };

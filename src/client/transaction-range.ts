@@ -37,7 +37,7 @@ export class TransactionRange {
 
   /** The number of stored keys that certainly reaches the limit, because each write may delete a key. */
   get maxStoredKeys(): number {
-    return this.#itemsLeft + this.#writes.length;
+    return Math.min(this.#itemsLeft + this.#writes.length, Number.MAX_SAFE_INTEGER);
   }
 
   /** Null until the function has seen an item, or the end of the range. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../sim/prng.js';
+import { REVISIONS_PER_MS } from '../../src/base/times.js';
 import { ConflictError, CairnClient, type Transaction, type TransactionRangeOptions } from '../../src/client/index.js';
 import { runCli } from '../cli/run-cli.js';
 import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
@@ -60,7 +61,7 @@ test('a range shows the earlier writes of its transaction, in both directions an
         ])();
         const [reverse, limit, startKey] = [
           prng.chance(0.5),
-          prng.pick([0, 1, 2, 3, 100]),
+          prng.pick([0, 1, 2, 3, Number.MAX_SAFE_INTEGER]),
           prng.pick(keys.slice(0, 3)),
         ];
         const all = [...model].filter(([each]) => each >= startKey).sort();
@@ -112,6 +113,25 @@ for (const prefix of ['part:', 'part:{tag}:']) {
   });
 }
 
+test('a get and a range that begin together show one snapshot', async (t) => {
+  const [reader, writer] = [node.client(t), node.client(t)];
+  let isOver = false;
+  await writer.put('both:n', 0);
+  const writing = (async () => {
+    while (!isOver) await writer.increment('both:n');
+  })();
+  const read = (tx: Transaction) => Promise.all([tx.get('both:n'), entriesOf(tx, { prefix: 'both:' })]);
+  try {
+    for (let i = 0; i < 200; i++) {
+      const [entry, items] = await reader.transaction(read);
+      assert.deepEqual(items, [['both:n', entry!.value]]);
+    }
+  } finally {
+    isOver = true;
+    await writing;
+  }
+});
+
 test('a conflict names its range, and a query gets advice that is safe', async (t) => {
   const client = node.client(t);
   const work = async (tx: Transaction): Promise<void> => {
@@ -152,6 +172,7 @@ test('HTTP and the command compare a range, and reject what would protect nothin
     [{ prefix: 'a', key: 'a' }, /found "key"/],
     [{ prefix: 'a', unchangedSince: 0 }, /from 1/],
     [{ prefix: 'a', unchangedSince: 2 * revision }, /in the future/],
+    [{ prefix: 'a', unchangedSince: revision + 50_000 * REVISIONS_PER_MS }, /in the future/],
     [{ prefix: 'a', unchangedSince: 7 }, /before this store began/],
   ] as const) {
     assert.match(String((await only(range))['detail']), detail);

@@ -27,7 +27,7 @@ export interface State {
   checkRanges(ranges: readonly ReadRange[]): boolean;
   /**
    * Returns null if the range has changed. Otherwise returns when its first key expires, or LATEST. Throws if the range
-   * cannot be checked. After a range that has changed, the result of later ranges is undefined.
+   * cannot be checked. If one range has changed, the other ranges may seem unchanged.
    */
   unchangedUntil(range: ReadRange): Revision | null;
   /** The index of a range of etcd keys, or null until `readRange` has read the range with `isQueue`. */

@@ -141,7 +141,7 @@ export class LeaderLocks implements LockTable {
       if (!mayWait(age, holder)) return 'refuse';
       verdict = 'wait';
     }
-    if (!this.#overtakes(group, work)) return verdict;
+    if ((verdict === 'wait' && age === null) || !this.#overtakes(group, work)) return verdict;
     // The write that waits may wait for any transaction, so only an attempt without other intents may wait behind it.
     return age === null ? 'wait' : 'refuse';
   }

@@ -17,9 +17,17 @@ export function hasRanges(work: Work): boolean {
   return rangesOfWork(work).length > 0;
 }
 
+/** Work that waits is judged again whenever an intent of its partition is resolved. */
+const footprints = new WeakMap<Work, Footprint>();
+
 export function footprintOf(work: Work): Footprint {
-  const keys = workSpecOf(work).keys(work);
-  return { keys: keys.map(({ bytes }) => bytes), ranges: disjoint(rangesOfWork(work)) };
+  let footprint = footprints.get(work);
+  if (footprint === undefined) {
+    const keys = workSpecOf(work).keys(work);
+    footprint = { keys: keys.map(({ bytes }) => bytes), ranges: disjoint(rangesOfWork(work)) };
+    footprints.set(work, footprint);
+  }
+  return footprint;
 }
 
 /** Returns a key of one footprint that lies in a range of the other footprint. */

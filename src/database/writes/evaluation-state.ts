@@ -1,5 +1,5 @@
 import { MIN_STEP_MS, type ClockSteps } from '../../base/clock-steps.js';
-import { CairnError, invalidRequest } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { etcdPartition } from '../../base/etcd-keys.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import { REVISIONS_PER_MS, type Revision } from '../../base/times.js';
@@ -25,7 +25,7 @@ interface MissingKey {
 
 /** If only two clocks are known, the later clock may be the wrong clock. It must not keep records for years. */
 const MAX_RETENTION_DELAY = 30 * 86_400_000 * REVISIONS_PER_MS;
-/** A revision of another partition may be ahead of this leader's clock by so much. */
+/** The revision of a write in another partition may be ahead of this leader's clock by so much. */
 const MAX_CLOCK_SKEW = 60_000 * REVISIONS_PER_MS;
 
 /**
@@ -173,9 +173,13 @@ export class EvaluationState implements State {
 
   unchangedUntil(range: ReadRange): Revision | null {
     if (this.#rangeEnds instanceof CairnError) throw this.#rangeEnds;
-    // Nothing could have changed since such a revision, so the comparison would protect nothing.
-    if (range.since > this.#timestamp + MAX_CLOCK_SKEW) {
-      throw invalidRequest(`a range is compared with revision ${range.since}, which is in the future`);
+    // A read of the range has raised this clock. Nothing could have changed since a later revision.
+    if (range.since > this.#timestamp) {
+      const code = range.since > this.#timestamp + MAX_CLOCK_SKEW ? 'invalid_request' : 'unavailable';
+      throw new CairnError(
+        code,
+        `a range is compared with revision ${range.since}, which is in the future; pass the revision of its read`,
+      );
     }
     const ends = this.#rangeEnds![this.#comparedRanges.indexOf(range)]!;
     if (ends > this.#timestamp) return ends;

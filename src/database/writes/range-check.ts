@@ -4,6 +4,7 @@
 // A short scan runs within the evaluation. A longer scan, or a scan that needs the disk, runs in time slices while other
 // writes go on. The check then also looks at the rows that are applied meanwhile, so no range is scanned twice.
 
+import { compareRanges } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { contains, covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import { bugPlanted } from '../../base/mutations.js';
@@ -36,6 +37,7 @@ export class RangeCheck implements TrackedRange {
   readonly #ends: Revision[];
   #union: readonly KeyRange[] | null = null;
   #problem: CairnError | null = null;
+  #hasChanged = false;
   #keyCount = 0;
   /** The position of the range that is being scanned. */
   #position = 0;
@@ -76,34 +78,34 @@ export class RangeCheck implements TrackedRange {
   }
 
   close(): void {
+    this.isCurrent = false;
     this.#group.trackedReads.ranges.delete(this);
   }
 
   rowApplied(row: RowReader): void {
-    if (!bugPlanted('txn-range-misses-applied')) this.#noteRow(row, this.#ends);
+    if (!this.#hasChanged && !bugPlanted('txn-range-misses-applied')) this.#hasChanged = this.#noteRow(row, this.#ends);
   }
 
   /**
    * For each range, the first revision at which it differs from what the transaction has read, or 0 if it differs
-   * already. Call it in the same synchronous step as the append.
+   * already. One such range decides the transaction, so the check then ignores the other ranges. Call it in the same synchronous step as the append.
    */
   result(): readonly Revision[] | CairnError {
     if (this.#problem !== null) return this.#problem;
     // An unapplied entry can still be lost, so its rows count only for this evaluation.
     const ends = [...this.#ends];
     const group = this.#group;
-    for (let i = 0; i < group.pendingCount && !bugPlanted('txn-range-misses-unapplied'); i++) {
+    for (let i = 0; i < group.pendingCount && !this.#hasChanged && !bugPlanted('txn-range-misses-unapplied'); i++) {
       const { data, revision } = group.pendingAt(i).entry;
-      for (reader.open(data, 0, data.length, revision); reader.next();) this.#noteRow(reader, ends);
+      for (reader.open(data, 0, data.length, revision); reader.next();) if (this.#noteRow(reader, ends)) return ends;
     }
     return ends;
   }
 
-  /** The comparisons fail at the first range that has changed, so the ranges after that range need no scan. */
   #advance(): 'done' | 'load' | 'pause' {
     for (let steps = 0; steps < STEPS_AT_ONCE; steps++) {
       const range = this.#ranges[this.#position];
-      if (range === undefined || this.#problem !== null || this.#ends[this.#position] === CHANGED) return 'done';
+      if (range === undefined || this.#problem !== null || this.#hasChanged) return 'done';
       if (this.#cursor === null) {
         this.#openCursor(range);
         steps += STEPS_OF_SEEK;
@@ -143,20 +145,31 @@ export class RangeCheck implements TrackedRange {
   #noteScanned({ since }: ReadRange, { revision, value, valueStart }: Cursor): void {
     const position = this.#position;
     this.#ends[position] = Math.min(this.#ends[position]!, endOf(since, revision, value, valueStart));
-    if (revision > since || isAbsentAt(value, valueStart, since)) return;
-    if (++this.#keyCount > MAX_CHECKED_KEYS) this.#problem = tooManyCheckedKeys();
+    if (revision > since) this.#hasChanged = true;
+    else if (!isAbsentAt(value, valueStart, since) && ++this.#keyCount > MAX_CHECKED_KEYS)
+      this.#problem = tooManyCheckedKeys();
   }
 
-  #noteRow({ namespace, bytes, keyStart, recordStart, revision }: RowReader, ends: Revision[]): void {
-    if (namespace !== USER_DATA) return;
-    const key = bytes.subarray(keyStart, recordStart);
+  /** Returns true if the row changes a range. */
+  #noteRow(row: RowReader, ends: Revision[]): boolean {
     const ranges = this.#ranges;
-    if (ranges.length > 1 && !covers((this.#union ??= disjoint(ranges)), key)) return;
+    if (row.namespace !== USER_DATA || (ranges.length === 1 && isOutside(row, ranges[0]!))) return false;
+    const { bytes, keyStart, recordStart, revision } = row;
+    const key = bytes.subarray(keyStart, recordStart);
+    if (ranges.length > 1 && !covers((this.#union ??= disjoint(ranges)), key)) return false;
     for (let i = 0; i < ranges.length; i++) {
-      if (contains(ranges[i]!, key))
-        ends[i] = Math.min(ends[i]!, endOf(ranges[i]!.since, revision, bytes, recordStart));
+      if (!contains(ranges[i]!, key)) continue;
+      ends[i] = Math.min(ends[i]!, endOf(ranges[i]!.since, revision, bytes, recordStart));
+      if (ends[i] === CHANGED) return true;
     }
+    return false;
   }
+}
+
+/** Each commit passes all unapplied rows of a busy partition, so this needs no view of the key. */
+function isOutside({ bytes, keyStart, keyLength }: RowReader, { startKey, endKey }: KeyRange): boolean {
+  if (compareRanges(bytes, keyStart, keyLength, startKey, 0, startKey.length) < 0) return true;
+  return endKey !== null && compareRanges(bytes, keyStart, keyLength, endKey, 0, endKey.length) >= 0;
 }
 
 /** Until when a version shows the same as a read at `since` has shown. */

@@ -97,6 +97,8 @@ export class Writer {
   readonly #clock: Clock;
   readonly #rangePermits = new Semaphore(MAX_RANGE_WRITES);
   readonly #checkPermits = new Semaphore(MAX_RANGE_CHECKS);
+  /** Work keeps its finished scan while it waits for a lock, or it could meet another lock after each new scan. */
+  readonly #keptChecks = new WeakMap<Work, RangeCheck>();
   readonly #rangeSlice: SliceScheduler;
   readonly #state: EvaluationState;
   readonly #patches: PatchAdmission;
@@ -314,6 +316,7 @@ export class Writer {
   ): Promise<void> {
     const spec = workSpecOf(work);
     const fetched = new Fetched(group.trackedReads);
+    if (waitedSinceMs !== undefined) fetched.rangeCheck = this.#keptChecks.get(work) ?? null;
     let latches: WriteLatches | null = null;
     try {
       for (let fetches = 0, repeats = 0; repeats <= MAX_REPEATS; fetches++) {
@@ -346,7 +349,7 @@ export class Writer {
           fetched.memory = null;
           return;
         }
-        const failure = refusal === 'locked' ? this.#locks.wait(group, work, done, waitedSinceMs) : refusal;
+        const failure = refusal === 'locked' ? this.#waitForLocks(group, work, fetched, done, waitedSinceMs) : refusal;
         if (failure !== 'needs-fetch') {
           if (failure !== null) done(failure);
           return;
@@ -363,6 +366,20 @@ export class Writer {
       fetched.close();
       this.#checkLatches.release(latches);
     }
+  }
+
+  #waitForLocks(group: Group, work: Work, fetched: Fetched, done: Done, sinceMs?: number): CairnError | null {
+    const check = fetched.rangeCheck;
+    if (check === null) return this.#locks.wait(group, work, done, sinceMs);
+    const closeAndAnswer: Done = (outcome) => {
+      check.close();
+      done(outcome);
+    };
+    const refusal = this.#locks.wait(group, work, closeAndAnswer, sinceMs);
+    if (refusal !== null) return refusal;
+    this.#keptChecks.set(work, check);
+    fetched.rangeCheck = null;
+    return null;
   }
 
   /** Reads the keys that the last evaluation missed, and has a worker check the values that it left unchecked. */

@@ -79,7 +79,7 @@ export async function relaxOtherSchemas(
   }
 }
 
-/** Each schema is first set without its schema version, because that call also replaces a higher version. */
+/** Each schema is first set without its schema version, because that call also replaces another schema of a higher version. */
 export async function setSchemas(
   { schemas }: PastSettings,
   options: SettingsOptions,
