@@ -18,6 +18,7 @@ export function etcdPartition(partitionCount: number): number {
 
 /** Whether the range may have a key for which `etcdKindOf` is not null. */
 export function reachesEtcdKeys(range: KeyRange): boolean {
+  if (range.endKey !== null && compareBytes(range.startKey, range.endKey) >= 0) return false;
   const overlaps = ({ startKey, endKey }: KeyRange): boolean =>
     contains(range, startKey) || contains({ startKey, endKey }, range.startKey);
   return overlaps(ETCD_KEYS) || overlaps(ETCD_LEASES) || contains(range, ETCD_STATE);

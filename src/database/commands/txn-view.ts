@@ -42,7 +42,7 @@ export interface Stored {
   find(key: Key): FoundContent | null;
   readonly violation: State['violation'];
   /** A snapshot read compares no ranges. */
-  readonly unchangedUntil?: State['unchangedUntil'];
+  readonly ranges?: Pick<State, 'unchangedUntil'>;
 }
 
 function foundIn(state: State, key: Key): FoundContent | null {
@@ -84,7 +84,7 @@ export class TxnView {
     const stored: Stored = {
       find: (key) => foundIn(state, key),
       violation: (key, value) => state.violation(key, value),
-      unchangedUntil: (range) => state.unchangedUntil(range),
+      ranges: state,
     };
     return new TxnView(stored, maxValueBytes, effort);
   }
@@ -122,7 +122,7 @@ export class TxnView {
   #holds(compare: Compare): boolean {
     if (compare.target !== 'range')
       return holds(compare, compare.target === 'value' ? this.#find(compare.key, 'compare') : this.peek(compare.key));
-    const ends = this.#stored.unchangedUntil!(compare);
+    const ends = this.#stored.ranges!.unchangedUntil(compare);
     if (ends !== null && ends < this.ends) this.ends = ends;
     return ends !== null;
   }

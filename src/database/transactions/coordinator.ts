@@ -221,13 +221,7 @@ export class Coordinator {
   #requiredPrimary(txn: Txn): number | null {
     const { features, host } = this.#options;
     if (!features.has('etcd')) return null;
-    const keyspace = (): number => etcdPartition(host.groups.length);
-    if (
-      comparedRanges(txn).some(
-        (range) => (range.partition === -1 || range.partition === keyspace()) && reachesEtcdKeys(range),
-      )
-    )
-      return keyspace();
+    if (comparedRanges(txn).some(reachesEtcdKeys)) return etcdPartition(host.groups.length);
     return keysOf(txn).find(({ bytes }) => etcdKindOf(bytes) !== null)?.partition ?? null;
   }
 

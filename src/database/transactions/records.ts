@@ -10,6 +10,7 @@ import {
 import { MAX_REVISION } from '../../replication/groups/revision-clock.js';
 import type { Content, FoundContent } from '../commands/content.js';
 import { hashKey, systemKey, type Key } from '../commands/key.js';
+import { NO_RANGES } from '../commands/range-compare.js';
 import type { Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import type { Change } from '../commands/txn-view.js';
@@ -128,7 +129,7 @@ export function decodeIntent(bytes: Uint8Array, partitionCount: number): Intent 
 /** Decodes an intent without the values that it will store. */
 export function decodeIntentHeader(bytes: Uint8Array): IntentHeader {
   const { age, keys, ranges } = decodePeerMessage(peerWire.LockRecord, bytes);
-  return { age: ageOf(age), keys, ranges: ranges.map(rangeOf) };
+  return { age: ageOf(age), keys, ranges: ranges.length === 0 ? NO_RANGES : ranges.map(rangeOf) };
 }
 
 function rangeOf({ startKey, endKey }: { startKey?: Uint8Array | null; endKey?: Uint8Array | null }): KeyRange {

@@ -7,6 +7,7 @@
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { enclosingPrefix, type KeyRange } from '../../base/key-ranges.js';
+import { PayloadSlabs } from '../../base/payload-slabs.js';
 import type { PlanJson } from '../../base/query-json.js';
 import { specOf } from '../../database/commands/command-table.js';
 import { hasOneKey, type Command, type Compare, type Done, type Outcome } from '../../database/commands/command.js';
@@ -18,14 +19,18 @@ export type KeyName = string | Uint8Array;
 
 /** A sampled request with more keys notes this many, evenly spaced. */
 const MAX_SAMPLED_KEYS = 16;
+const keySlabs = new PayloadSlabs(8 << 10);
+const NO_NAMES: readonly KeyName[] = [];
 
 export class RequestDetails {
   /** For how many requests this request stands in `cairn top`. Null if nobody was looking when it began. */
   readonly weight: number | null;
   /** Null without an audit log. */
   readonly writes: AuditedWrites | null;
-  /** The key, or the first of several keys. */
-  key: KeyName | null = null;
+  /** With `#keyStart` from 0, this is a slab, and the key is a part of it. */
+  #key: KeyName | null = null;
+  #keyStart = -1;
+  #keyLength = 0;
   /** Only for a sampled request with several keys. */
   sampledKeys: KeyName[] | null = null;
   keyCount = 1;
@@ -50,14 +55,30 @@ export class RequestDetails {
     return this.weight !== null && this.weight > 0;
   }
 
-  /** Copies the bytes. */
+  /** The key, or the first of several keys. The setter makes no copy. */
+  get key(): KeyName | null {
+    return this.#keyStart < 0 ? this.#key : copyBytes(this.#key as Uint8Array, this.#keyStart, this.#keyLength);
+  }
+
+  set key(key: KeyName) {
+    this.#key = key;
+    this.#keyStart = -1;
+  }
+
+  /** Copies the bytes into a slab, because an array for each key would cost a twentieth of a put. */
   noteKey(bytes: Uint8Array, start = 0, length = bytes.length): void {
-    this.key = copyBytes(bytes, start, Math.min(length, MAX_USER_KEY_BYTES));
+    const keptLength = (this.#keyLength = Math.min(length, MAX_USER_KEY_BYTES));
+    const at = (this.#keyStart = keySlabs.reserve(keptLength));
+    const slab = (this.#key = keySlabs.bytes);
+    for (let i = 0; i < keptLength; i++) slab[at + i] = bytes[start + i]!;
+    keySlabs.take(keptLength);
   }
 
   noteKeys<T>(items: readonly T[], keyOf: (item: T) => KeyName): void {
     if (items.length === 0) return;
-    this.key = ownName(keyOf(items[0]!));
+    const first = keyOf(items[0]!);
+    if (typeof first === 'string') this.key = first;
+    else this.noteKey(first);
     this.keyCount = items.length;
     if (items.length === 1 || !this.isSampled) return;
     const length = Math.min(items.length, MAX_SAMPLED_KEYS);
@@ -73,10 +94,10 @@ export class RequestDetails {
   observe(command: Command, done: Done): Done {
     const audited = this.writes?.observe(command, done) ?? done;
     if (hasOneKey(command)) {
-      if (this.key === null) this.noteKey(command.key.bytes);
+      if (this.#key === null) this.noteKey(command.key.bytes);
       if (command.condition === null) return audited;
     } else this.noteKeys(specOf(command).keys(command), ({ bytes }) => bytes);
-    const compared = command.kind === 'txn' && this.isSampled ? command.compares.map(comparedName) : [];
+    const compared = command.kind === 'txn' && this.isSampled ? command.compares.map(comparedName) : NO_NAMES;
     return (outcome) => {
       this.#noteOutcome(outcome, compared);
       audited(outcome);
