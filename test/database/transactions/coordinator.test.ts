@@ -10,7 +10,7 @@ import { PrepareStep, type PrepareStepOptions } from '../../../src/database/tran
 import { MemoryBudget } from '../../../src/ports/memory-budget.js';
 import { QueuePool } from '../../../src/ports/queue-pool.js';
 import { ManualClock } from '../../server/api/binary/harness.js';
-import { txnOf } from './txn-world.js';
+import { PARTITIONS, txnOf } from './txn-world.js';
 
 const GROUP = { partition: 0, raft: { term: 1 } } as unknown as Group;
 
@@ -27,7 +27,7 @@ function coordinator(
   requestTimeoutMs = 1000,
 ): Coordinator {
   return new Coordinator({
-    host: { refusalFor: () => null, now: () => 1 },
+    host: { refusalFor: () => null, now: () => 1, groups: { length: PARTITIONS } },
     calls: { knowsLeaderOf: () => true },
     records: { refusal: () => null },
     participants: { prepare, resolveAll: () => undefined },

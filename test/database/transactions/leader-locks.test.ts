@@ -27,6 +27,7 @@ function lockedWorld(): {
     intentCount: 1,
     unreadCount: 0,
     of: () => ({ intents: byKey }),
+    withRanges: () => new Set(),
     holderOf: (_: number, bytes: Uint8Array) => byKey.get(keyName(bytes)) ?? null,
   };
   const locks = new LeaderLocks({
