@@ -52,6 +52,7 @@ Operations: put, delete, get, patch, increment, touch.
 Comparisons: {"key","revision":7}, {"key","exists":false}, and
 {"key","target":"value","op":">=","value":30}; also with the target revision, exists or path.
 For a range: {"prefix","unchangedSince":7}, or with "startKey" and "endKey" instead of "prefix".
+\`cairn count PREFIX -o json\` prints the revision at which it has read the range.
 
 Examples:
   cairn txn move.json
