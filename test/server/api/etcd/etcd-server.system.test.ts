@@ -149,7 +149,7 @@ test('the etcd port of a node', async (t) => {
 
   await t.test('has recorded keys in the audit log, but no values', () => {
     const lines = readFileSync(auditFile, 'utf8');
-    assert.match(lines, /"what":"etcd put","key":"\{etcd\}\/a","code":"ok"/);
+    assert.match(lines, /"what":"etcd put","key":"\{etcd\}\/a","changed":true,"revisions":\[\d+\],"code":"ok"/);
     assert.match(lines, /"what":"etcd txn","key":"\{etcd\}\/a","writes":"1"/);
     assert.doesNotMatch(lines, /secret/);
   });
