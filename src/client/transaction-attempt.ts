@@ -213,7 +213,7 @@ export class TransactionAttempt implements Transaction {
 
   range<T>(options: TransactionRangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
     this.#checkOpen();
-    if (Object(options)['filter'] !== undefined) throw noQueries('a filter');
+    if (Object.hasOwn(options ?? {}, 'filter')) throw noQueries('a filter');
     checkMembers(options, CALL_OPTIONS.transactionRange, 'options');
     const { startKey, endKey } = this.#calls.boundsOf(options);
     const bounds = { startKey: copyBytes(startKey), endKey: endKey && copyBytes(endKey) };

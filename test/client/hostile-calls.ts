@@ -269,6 +269,11 @@ async function main(port: string): Promise<void> {
     each('tx.put', 'value', notEncodable, (value) => within((tx) => tx.put('a', value)));
     const putOptions = { ...NO_EXPIRIES, 'a condition': { ifRevision: 1 }, 'unknown member': { tll: 5 } };
     each<object>('tx.put', 'options', putOptions, (options) => within((tx) => tx.put('a', 1, options)));
+    each<string>('tx.getRaw', 'key', NO_KEYS, (key) => within((tx) => tx.getRaw(key)));
+    each<Uint8Array>('tx.putRaw', 'bytes', OF_NO_TYPE, (bytes) => within((tx) => tx.putRaw('a', bytes)));
+    each<object>('tx.putRaw', 'options', putOptions, (options) =>
+      within((tx) => tx.putRaw('a', Buffer.from('1'), options)),
+    );
     each<object>('tx.range', 'options', { ...OF_NO_TYPE, 'a revision': { at: 1 } }, (options) =>
       within((tx) => next(tx.range(options))),
     );

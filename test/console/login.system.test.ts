@@ -70,7 +70,7 @@ test('a user logs in, sees what the roles allow, and logs out', { skip: NO_BROWS
   await send(token, 'PUT', '/api/v1/auth/roles/clerk', { allow: [{ cluster: ['metrics'] }] });
   await page.goto(origin);
   await page.waitForURL(`${origin}/#/cluster`);
-  assert.deepEqual(await tabs.allTextContents(), ['Cluster', 'Access']);
+  assert.deepEqual(await tabs.allTextContents(), ['Cluster', 'Diagnosis', 'Access']);
   await page.getByRole('button', { name: 'Log out' }).click();
   await user.waitFor();
   await page.reload();

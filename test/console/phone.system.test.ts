@@ -15,6 +15,7 @@ const PAGES = {
   [`query?prefix=${LONG}/`]: 'Oslo',
   indexes: LONG,
   cluster: 'n1',
+  diagnosis: 'n1',
   schemas: LONG,
   [`schemas?name=${LONG}/`]: 'object',
   access: 'admin',

@@ -21,14 +21,16 @@ test('calls that wait on the etcd port', async (t) => {
   const grant = async () => (await client.call('LeaseGrant', { TTL: 3600 })).ID;
   await client.call('Lock', { name, lease: await grant() });
 
-  await t.test('are counted before they wait, so they are never slow requests', async () => {
+  await t.test('are counted at their end, and their wait does not make them slow requests', async () => {
     const call = client.stream('Lock');
     call.send({ name, lease: await grant() });
     await untilKeys(2);
-    const metrics = await (await fetch(`${management}/metrics`)).text();
-    assert.match(metrics, /cairn_etcd_requests_total\{kind="lock",code="ok"\} 2\n/);
     call.close();
     await untilKeys(1);
+    const metrics = await (await fetch(`${management}/metrics`)).text();
+    assert.match(metrics, /^cairn_etcd_requests_total\{kind="lock",code="ok"\} 1$/m);
+    assert.match(metrics, /^cairn_etcd_aborted_total 1$/m);
+    assert.doesNotMatch(await (await fetch(`${management}/api/v1/slow-requests`)).text(), /"lock"/);
   });
 
   await t.test('count only their message, and not the chunk in which the message has arrived', async () => {
