@@ -152,6 +152,6 @@ test('the JSON gateway of a node', async (t) => {
   await t.test('has recorded its calls in the audit log', () => {
     const lines = readFileSync(auditFile, 'utf8');
     assert.match(lines, /"what":"etcd put","key":"\{etcd\}\/a","changed":true,"revisions":\[\d+\],"code":"ok"/);
-    assert.match(lines, /"what":"etcd put","code":"origin_not_allowed"/);
+    assert.match(lines, /"what":"etcd put","changed":false,"code":"origin_not_allowed"/);
   });
 });
