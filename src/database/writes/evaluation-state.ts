@@ -167,7 +167,7 @@ export class EvaluationState implements State {
     const scanned = this.#fetched?.rangeCheck;
     const check = scanned?.isCurrent === true ? scanned : new RangeCheck(this.#group!, this.#engine, ranges);
     this.#comparedRanges = ranges;
-    this.#rangeEnds = check === scanned || check.tryScan() ? check.result() : null;
+    this.#rangeEnds = check === scanned || check.tryScan() ? check.result(this.#timestamp) : null;
     return this.#rangeEnds !== null;
   }
 

@@ -19,6 +19,7 @@ import type { Cursor } from '../../storage/lsm/cursor.js';
 import { isAbsentAt, recordExpiresAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { ReadRange } from '../commands/state.js';
+import { keyLocked } from './lock-table.js';
 import { historyGone } from '../../storage/engine/history-gone.js';
 
 /** So many rows take about 0.1 ms. */
@@ -38,6 +39,8 @@ export class RangeCheck implements TrackedRange {
   #union: readonly KeyRange[] | null = null;
   #problem: CairnError | null = null;
   #hasChanged = false;
+  /** A resolve has stored a version from before the read. The expiry of the version that it replaces must not count. */
+  #hasLateRow = false;
   #keyCount = 0;
   /** The position of the range that is being scanned. */
   #position = 0;
@@ -90,7 +93,7 @@ export class RangeCheck implements TrackedRange {
    * For each range, the first revision at which it differs from what the transaction has read, or 0 if it differs
    * already. One such range decides the transaction, so the check then ignores the other ranges. Call it in the same synchronous step as the append.
    */
-  result(): readonly Revision[] | CairnError {
+  result(timestamp: Revision): readonly Revision[] | CairnError {
     if (this.#problem !== null) return this.#problem;
     // An unapplied entry can still be lost, so its rows count only for this evaluation.
     const ends = [...this.#ends];
@@ -99,7 +102,8 @@ export class RangeCheck implements TrackedRange {
       const { data, revision } = group.pendingAt(i).entry;
       for (reader.open(data, 0, data.length, revision); reader.next();) if (this.#noteRow(reader, ends)) return ends;
     }
-    return ends;
+    const isInDoubt = this.#hasLateRow && !this.#hasChanged && ends.some((end) => end <= timestamp);
+    return isInDoubt ? keyLocked('an earlier transaction was still storing a key of the range') : ends;
   }
 
   #advance(): 'done' | 'load' | 'pause' {
@@ -161,6 +165,7 @@ export class RangeCheck implements TrackedRange {
       if (!contains(ranges[i]!, key)) continue;
       ends[i] = Math.min(ends[i]!, endOf(ranges[i]!.since, revision, bytes, recordStart));
       if (ends[i] === CHANGED) return true;
+      this.#hasLateRow = true;
     }
     return false;
   }

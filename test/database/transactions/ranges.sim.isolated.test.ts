@@ -143,10 +143,25 @@ test('Rule compared-ranges-stay: a scan that pauses sees a write behind its posi
     const check = checkOf();
     let putting: Promise<Written> | null = null;
     await world.run(check.scan(async () => void (await (putting ??= put(service, '{t}:0:0', '2')))));
-    const result = check.result();
+    const result = check.result(range.since);
     world.cluster.stopAll();
     assert.deepEqual(result, [0]);
   }));
+
+test('the expiry of a version that a transaction has replaced before the read is no change', async () => {
+  const world = await started(8, 1);
+  const host = world.nodes[0]!;
+  const [own, renewed] = world.keysApart(2) as [string, string];
+  await world.run(world.put(host, renewed, 'old', 0.05));
+  // The comparison itself then causes the resolve, whose entry is not applied yet.
+  host.running!.node.transactions.locks.resolves.isDue = () => false;
+  const { revision } = answered(await world.run(world.txn(host, { put: { [own]: 1, [renewed]: 'new' } })));
+  await world.scheduler.runFor(50);
+  assert.equal(host.running!.node.transactions.records.intentCount, 1);
+  const txn = ifUnchanged(renewed, revision, { put: { [own]: 2 } });
+  assert.equal(answered(await world.run(write(world.serviceOf(host), txn))).succeeded, true);
+  world.cluster.stopAll();
+});
 
 test('a put waits for the lock of a range, and a put beside the range does not wait', async () => {
   const world = await started(4);
