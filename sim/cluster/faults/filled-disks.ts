@@ -3,10 +3,12 @@
 
 import assert from 'node:assert/strict';
 import { hashKey } from '../../../src/database/commands/key.js';
+import { MAX_PAGE_PAUSE_MS } from '../../../src/database/reads/replica-reads/pin-cache.js';
 import type { Service } from '../../../src/database/service/service.js';
 import { deleteStep } from '../../../src/database/service/range-deletion.js';
 import { ALL_KEYS } from '../../../src/base/key-ranges.js';
 import { CairnError, errorOrThrow } from '../../../src/base/errors.js';
+import { REVISIONS_PER_MS } from '../../../src/base/times.js';
 import type { Scheduler } from '../../ports/scheduler.js';
 import type { SimDisk } from '../../ports/sim-disk.js';
 import type { Prng } from '../../prng.js';
@@ -76,6 +78,7 @@ export class FilledDisks {
 
   /** Removes three keys in four, and checks that writes resume and that the other keys are intact. */
   async checkEmptying(): Promise<void> {
+    await this.#awaitAbandonedReads();
     await this.#remove();
     await this.#succeeds('a put', RESUME_MS, () => this.#put('filled:new:0'));
     for (let i = 1; i < this.#doomed.length / 4; i++) {
@@ -86,6 +89,17 @@ export class FilledDisks {
       const found = await service.get(hashKey(Buffer.from(key), service.partitionCount), { at: 0 });
       assert.equal(found === null ? undefined : Buffer.from(found.value).toString(), this.#kept.get(key), key);
     }
+  }
+
+  /**
+   * A range that another node has abandoned between two pages holds the history for a minute. The default history
+   * window is longer than that, but the window of a simulated node is not.
+   */
+  async #awaitAbandonedReads(): Promise<void> {
+    const untilMs = this.#scheduler.nowMs + MAX_PAGE_PAUSE_MS;
+    const isHeld = ({ running }: Host): boolean =>
+      running !== null && running.node.host.now() - running.node.engine.history.attainable > FULL_MS * REVISIONS_PER_MS;
+    while (this.#cluster.hosts.some(isHeld) && this.#scheduler.nowMs < untilMs) await this.#scheduler.sleep(PAUSE_MS);
   }
 
   async #remove(): Promise<void> {

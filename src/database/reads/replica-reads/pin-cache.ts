@@ -4,7 +4,7 @@ import type { RevisionPin } from '../../../storage/engine/tree/history.js';
 import type { Clock } from '../../../ports/clock.js';
 
 /** A reader that asks for its next page later than this is too slow, or gone. */
-const KEEP_MS = 60_000;
+export const MAX_PAGE_PAUSE_MS = 60_000;
 const CHECK_MS = 50;
 
 interface CachedPin {
@@ -29,7 +29,7 @@ export class PinCache {
 
   /** The caller has pinned `revision`. */
   keep(revision: Revision): void {
-    const untilMs = this.#clock.monotonicMs() + KEEP_MS;
+    const untilMs = this.#clock.monotonicMs() + MAX_PAGE_PAUSE_MS;
     const cached = this.#pins.get(revision);
     if (cached !== undefined) cached.untilMs = untilMs;
     else if (revision >= this.#engine.history.floor) {
