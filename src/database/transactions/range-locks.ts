@@ -4,7 +4,7 @@
 
 import { covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import { NO_RANGES, comparedRanges } from '../commands/range-compare.js';
-import { workSpecOf, type Work } from '../writes/step.js';
+import { changesUserKeysAnew, workSpecOf, type Work } from '../writes/step.js';
 
 /** The keys and the ranges that work needs, or that an intent has locked. */
 export interface Footprint {
@@ -23,7 +23,8 @@ const footprints = new WeakMap<Work, Footprint>();
 export function footprintOf(work: Work): Footprint {
   let footprint = footprints.get(work);
   if (footprint === undefined) {
-    const keys = workSpecOf(work).keys(work);
+    // The step of an index build changes none of its keys, so the step does not conflict with a range lock.
+    const keys = changesUserKeysAnew(work) ? workSpecOf(work).keys(work) : [];
     footprint = { keys: keys.map(({ bytes }) => bytes), ranges: disjoint(rangesOfWork(work)) };
     footprints.set(work, footprint);
   }

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
+import { prefixRange } from '../../../src/base/key-ranges.js';
 import type { Txn } from '../../../src/database/commands/command.js';
+import { rangeCompareOf } from '../../../src/database/commands/range-compare.js';
 import { BuildStep } from '../../../src/database/indexes/index-steps.js';
 import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
 import { putOf, write, type PutOptions } from '../../../sim/writing.js';
@@ -125,6 +127,24 @@ test('a transaction is refused if the index rows of its resolve would not fit th
   assert.equal(outcome instanceof CairnError && outcome.code, 'too_large');
   await world.settle();
   await world.check();
+  world.cluster.stopAll();
+});
+
+test('a build does not wait for a range lock', async () => {
+  const world = await IndexWorld.started(13);
+  await world.fill(5);
+  const build = hold(BuildStep);
+  const since = await world.written(putOf(PARTITIONS, 'other', '1'));
+  await world.create('n', 'n');
+  const compares = [rangeCompareOf(prefixRange('k'), since, PARTITIONS)];
+  const { resolve } = await committed(world, { ...locking(world, [], { n: 9 }), compares });
+  build();
+  await world.scheduler.runFor(500);
+  const readyBefore = await world.readyCount('n');
+  resolve();
+  await world.settle();
+  await world.check();
+  assert.equal(readyBefore, PARTITIONS);
   world.cluster.stopAll();
 });
 
