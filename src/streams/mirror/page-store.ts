@@ -25,6 +25,8 @@ export interface PageStoreOptions extends MirrorContext {
   /** Changes members of the state. It rejects once the session is over. */
   readonly change: (next: (state: MirrorState) => Partial<MirrorState>) => Promise<void>;
   readonly open: (follow: NonNullable<MirrorFields['follow']>) => PageQueue;
+  /** Exchanges a heartbeat, and stores the timeline token that the source gives or withholds. */
+  readonly heartbeat: () => Promise<void>;
   /** Ends the session. */
   readonly fail: (error: CairnError) => void;
   readonly onFollowing: () => void;
@@ -106,8 +108,11 @@ export class PageStore {
             'because the edge must first receive a newer revision from its source; it retries automatically',
         );
       }
-      if (role.state.copy!.revision === 0)
+      if (role.state.copy!.revision === 0) {
+        // With a token from before this copy, a restart of a source whose disk is full would look like a rewind.
+        if (mark !== null) await this.#options.heartbeat();
         await change((state) => ({ copy: { ...state.copy!, revision, currentAtMs } }));
+      }
       const lists = pages.map(({ rows }) => rows);
       const endKey = kind === 'copy-end' ? null : (keyAfterLast(pages) ?? from);
       if (copy!.isComparing) await partitions.replace(generation(), lists, { startKey: from, endKey }, revision);

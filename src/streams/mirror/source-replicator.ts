@@ -144,6 +144,7 @@ class Session {
         generation: () => this.#generation,
         change: this.#change,
         open: this.#open,
+        heartbeat: async () => this.#applyHeartbeat(await this.#heartbeat(false, true)),
         fail: (error: CairnError) => this.end(error),
         onFollowing,
       };

@@ -144,6 +144,16 @@ export class Source {
     return { pulse: { ...pulse, timeline: timelines.token, timelineEnd } };
   }
 
+  /**
+   * A mirror that connects without a token may have made its copy after the last write of this source. While the
+   * source cannot write, that mirror still must not get the token. See `PageSource.withheldTimeline`.
+   */
+  timelineWithheldFrom(firstBeat: Heartbeat): string | null {
+    const { timelines, host } = this.#context;
+    const canWrite = timelines.isStored && !host.proposing.isDiskFull;
+    return canWrite || firstBeat.timeline ? null : timelines.token;
+  }
+
   /** The watermark of a standby is not trusted while the standby may have changes that this source has lost. */
   async #answerHeartbeat(caller: MirrorCaller, beat: Heartbeat, isWatermarkTrusted: boolean): Promise<MirrorAnswer> {
     const { clock, host, copied, standbys } = this.#context;

@@ -16,6 +16,8 @@ import type { Operation } from './operation.js';
 
 /** The stream of each connection, so that a heartbeat can ask it for progress. */
 const streams = new WeakMap<Session, MirrorStream>();
+/** The timeline token that the mirror on each connection must not get, as of its first heartbeat. */
+const withheldTimelines = new WeakMap<Session, string | null>();
 /** The allowance of each connection outside the rate limits. Only a user with the right `standby` is served as one. */
 const exemptions = { edge: new WeakMap<Session, Allowance>(), standby: new WeakMap<Session, Allowance>() };
 /** A mirror sends one heartbeat a second. A standby sends 20 a second while it is being promoted. */
@@ -120,7 +122,9 @@ async function answerOf(
     if (answer.pulse!.settings) source.admit(session.identity, fields);
     const pages = streams.get(session)?.pages;
     pages?.hurry(answer.pulse!.instant!);
-    if (pages?.withheldTimeline === answer.pulse!.timeline) answer.pulse!.timeline = '';
+    if (!withheldTimelines.has(session)) withheldTimelines.set(session, source.timelineWithheldFrom(fields.beat));
+    const withheld = pages?.withheldTimeline ?? withheldTimelines.get(session);
+    if (withheld === answer.pulse!.timeline) answer.pulse!.timeline = '';
     if (fields.beat.withSettings === true) answer.pulse!.nodes = session.host.clusterMap().nodes ?? [];
     return answer;
   }

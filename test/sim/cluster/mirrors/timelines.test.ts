@@ -153,6 +153,26 @@ test('an edge copies a source that has no room for its timeline, and goes on aft
     { startsMirror: false },
   ));
 
+test('an edge that has copied a full source goes on after its own restart and a restart of the source', (t) =>
+  staged(
+    {},
+    async (world) => {
+      await world.put('a/0', 1);
+      t.mock.method(Timelines.prototype, 'renew', () => Promise.reject(new CairnError('disk_full', 'no room')));
+      await world.restart(world.a);
+      await world.pass(1000);
+      await world.startMirror();
+      for (const site of [world.b, world.a]) {
+        await world.catchUp();
+        await world.pass(3000);
+        await world.restart(site);
+      }
+      await world.pass(5000);
+      assert.equal(world.b.hasDiverged, false);
+    },
+    { startsMirror: false },
+  ));
+
 test('a mirror follows a source that starts on a full disk, and still notices an older copy', (t) =>
   staged({}, async (world) => {
     const putBack = await copySource(world, 'stopped');
