@@ -144,9 +144,12 @@ test('a replica serves serializable reads and watches only once it has applied t
   await changeLeases(world);
   await world.promote();
   await world.until('the lagging node knows its role', () => mirror.role.isSource);
-  await assert.rejects(world.run(keyspace.position(true)), { code: 'unavailable' });
+  // The read gets the leader's position, which this replica has yet to reach.
+  const { index } = await world.run(keyspace.position(true));
+  assert.ok(index > keyspace.group.appliedIndex);
   await assert.rejects(world.run(keyspace.requirePromotedReplica()), { code: 'unavailable' });
   dropsMessages.mock.restore();
+  await world.until('the replica has caught up', () => keyspace.group.appliedIndex >= index);
   await world.run(keyspace.requirePromotedReplica());
   const { revision } = await world.run(keyspace.position());
   t.mock.method(keyspace.group.raft, 'step', () => {});
