@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { Agent } from 'node:http';
 import { connect, createServer, type AddressInfo } from 'node:net';
@@ -6,6 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { HIGHEST_VERSION } from '../../src/base/versions.js';
 import { crc32c } from '../../src/encoding/codec/crc32c.js';
+import { RECORDS_START } from '../../src/storage/engine/manifest/format.js';
 import { afterwards, inParallel, listing, put, SMALL, temporaryDirectory, until, valueOf } from './data-directory.js';
 import { call, keepAliveAgent, member } from './http-call.js';
 import { refusal, startInProcess } from './node-in-process.js';
@@ -15,11 +17,17 @@ const WRITERS = 16;
 /** The first so many of the refused flags are refused without an existing directory, too. */
 const FLAGS_OF_NEW_DIRECTORIES = 4;
 
-/** Every file below the directory with the checksum of its content. */
+/**
+ * Every file below the directory with the hash of its content. A CRC would miss a change to a part that ends with its own
+ * CRC. Opening a manifest writes a commit slot again, so only its edits count.
+ */
 function contents(directory: string): string[] {
   return Object.keys(listing(directory))
     .filter((name) => statSync(join(directory, name)).isFile())
-    .map((name) => `${name} ${crc32c(readFileSync(join(directory, name))).toString(16)}`);
+    .map((name) => {
+      const bytes = readFileSync(join(directory, name)).subarray(name.startsWith('MANIFEST') ? RECORDS_START : 0);
+      return `${name} ${createHash('sha256').update(bytes).digest('hex')}`;
+    });
 }
 
 function assertRefused(failed: FailedStart, what: RegExp, name: string): void {
