@@ -9,8 +9,8 @@ import { lacksPublicData, PUBLIC_DATA } from './public-data.js';
 // here.
 
 export const LACKS_PATCH_CASES = lacksPublicData('json-patch-tests');
-/** .ci/conformance cannot download these cases, so the reason avoids the words that fail a run of the workflow. */
-export const LACKS_MERGE_CASES = lacksPublicData('json-merge-patch') && 'the optional examples of RFC 7396 are absent';
+/** .ci/conformance does not download these cases, so scripts/test-missing.mjs allows their tests to be skipped. */
+export const LACKS_MERGE_CASES = lacksPublicData('json-merge-patch');
 
 export interface PatchCase {
   readonly name: string;
