@@ -119,7 +119,7 @@ test('one node reports the load, the slow requests and the sizes of three', asyn
       const headers = { ...JSON_TYPE, 'Idempotency-Key': randomUUID() };
       assert.ok((await fetch(`${url}/kv/txn`, { method: 'POST', headers, body: get })).ok);
     }
-    await fetch(`${url}/compact`, { method: 'POST' });
+    await fetch(`${url}/compact`, { method: 'POST', headers: { 'X-Request-Id': 'compact' } });
     const { disks } = await report<{ disks: { items: DiskUsageJson[] } }>(management, ['du']);
     const { historyBytes, rememberedResponseBytes, liveBytes, logBytes } = disks.items[0]!;
     for (const bytes of [historyBytes, rememberedResponseBytes])
@@ -134,8 +134,10 @@ test('one node reports the load, the slow requests and the sizes of three', asyn
     await client.aggregate({ prefix: 'order:' });
     await cluster.stopNode('n3', 'SIGKILL');
     const { items, unreachable } = await report<ClusterSlowRequests>(management, ['slow']);
+    // On a busy machine, the compaction takes as long as `top`.
+    const managing = items.filter(({ kind, requestId }) => kind === 'management' && requestId !== 'compact');
     assert.deepEqual(
-      items.filter(({ kind, durationMs, prefix }) => kind === 'management' && (durationMs >= 2000 || prefix)),
+      managing.filter(({ durationMs, prefix }) => durationMs >= 2000 || prefix),
       [],
       'the calls of top and du are not listed',
     );
