@@ -66,14 +66,19 @@ const schemaChange = object(
   },
   ['prefix'],
 );
-const dryRun = object({
-  items: array(
-    object({ key: string, keyBase64: string, revision, violations: array(violation) }, ['revision', 'violations']),
-  ),
-  checked: { type: 'integer' },
-  count: { type: 'integer' },
-  revision,
-});
+const invalidValues = array(
+  object({ key: string, keyBase64: string, revision, violations: array(violation) }, ['revision', 'violations']),
+);
+const dryRun = object(
+  {
+    items: invalidValues,
+    checked: { type: 'integer' },
+    count: { type: 'integer' },
+    revision,
+    unchecked: array(string),
+  },
+  ['items', 'checked', 'count', 'revision'],
+);
 
 /** Lists, sets and removes the JSON Schemas that the values under a prefix must fit. */
 export const SCHEMAS: Operation<'schemas'> = {

@@ -1,12 +1,14 @@
 import type { Readiness } from '../../../../database/service/service.js';
 import { answerLater } from '../../http/exchange.js';
 import { writeJson } from '../../http/response/answer.js';
-import { described, object, parameter, string, type Schema } from '../openapi-parts.js';
+import { array, boolean, described, object, parameter, string, type Schema } from '../openapi-parts.js';
 import { managementOperation } from './json-route.js';
 
 const PROMETHEUS_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
 
-const status = (name: string): Schema => object({ status: { const: name } });
+const checkList = array(object({ name: string, ok: boolean, detail: string }));
+const readiness = (status: string): Schema =>
+  object({ status: { const: status }, nodeId: string, checks: checkList }, ['status', 'nodeId']);
 
 /** What orchestrators and Prometheus poll. Rate limits never refuse it. */
 export const HEALTH = managementOperation(
@@ -16,7 +18,7 @@ export const HEALTH = managementOperation(
     right: 'anybody',
     operationId: 'livez',
     summary: 'Check whether the process is alive',
-    responses: { 200: described('the process is alive', status('live')) },
+    responses: { 200: described('the process is alive', object({ status: { const: 'live' } })) },
     isUnlimited: true,
     isNeverHeld: true,
     ignoresQuery: true,
@@ -36,8 +38,8 @@ export const HEALTH = managementOperation(
       },
     ],
     responses: {
-      200: described('the node is ready to serve requests', status('ready')),
-      503: described('the node is shutting down, or cannot serve requests', status('not ready')),
+      200: described('the node is ready to serve requests', readiness('ready')),
+      503: described('the node is shutting down, or cannot serve requests', readiness('not ready')),
     },
     isUnlimited: true,
     isNeverHeld: true,
