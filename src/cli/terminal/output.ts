@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { createRequire } from 'node:module';
 import { inspect } from 'node:util';
 import { wallMsAt, type ClockSteps } from '../../base/clock-steps.js';
 import { clusterClockSteps } from './cluster-times.js';
@@ -106,17 +107,37 @@ export function rawRows(rows: readonly (readonly string[])[]): string {
   return rows.map((row) => `${row.map(rawCell).join('\t')}\n`).join('');
 }
 
+let stringWidth: typeof import('string-width') | undefined;
+
+/** The columns that text takes in a terminal. Most text is ASCII, so the library is loaded only for other text. */
+function widthOf(text: string): number {
+  if (!/[^ -~]/.test(text)) return text.length;
+  stringWidth ??= createRequire(import.meta.url)('string-width') as typeof import('string-width');
+  return stringWidth(text);
+}
+
+/** The start of a line that fits into so many columns. Combining marks count too, so that the length is bounded. */
+export function clipToWidth(line: string, columns: number): string {
+  let end = 0;
+  for (const character of line) {
+    columns -= Math.max(1, widthOf(character));
+    if (columns < 0) break;
+    end += character.length;
+  }
+  return line.slice(0, end);
+}
+
 /** Text that fits into a line of a terminal. */
 export function cell(text: string): string {
   const clean = printable(text);
-  return clean.length > LONGEST_CELL ? `${clean.slice(0, LONGEST_CELL - 1)}\u2026` : clean;
+  return clipToWidth(clean, LONGEST_CELL) === clean ? clean : `${clipToWidth(clean, LONGEST_CELL - 1)}\u2026`;
 }
 
 /** Text in left-aligned columns below a header. */
 export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const lines = [header.map(printable), ...rows.map((row) => row.map(cell))];
-  const widths = header.map((_, column) => Math.max(...lines.map((line) => line[column]?.length ?? 0)));
-  const padded = lines.map((line) => line.map((text, i) => text.padEnd(widths[i]!)));
+  const widths = header.map((_, column) => Math.max(...lines.map((line) => widthOf(line[column] ?? ''))));
+  const padded = lines.map((line) => line.map((text, i) => text + ' '.repeat(widths[i]! - widthOf(text))));
   return padded.map((line) => `${line.join('  ').trimEnd()}\n`).join('');
 }
 

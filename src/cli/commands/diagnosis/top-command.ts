@@ -12,7 +12,7 @@ import { HIDDEN, HIDDEN_NOTE, LOAD_TITLES, loadName, rateText } from '../../../c
 import { addManagementOptions, callManagement, type ManagementOptions } from '../../connect/call-management.js';
 import { NotServingError, UsageError } from '../../exit-code.js';
 import { LONGEST_TIMER_MS, positiveSeconds, wholeNumber } from '../../input/numbers.js';
-import { cell, printable, rawRows, say, table, write, type Terminal } from '../../terminal/output.js';
+import { cell, clipToWidth, printable, rawRows, say, table, write, type Terminal } from '../../terminal/output.js';
 import { ownSequence } from '../../terminal/terminal-guard.js';
 import { setTimeout as after } from 'node:timers/promises';
 import { requireRelease, unreachableLines, warnOfUnreachable } from './node-answers.js';
@@ -106,14 +106,7 @@ async function refresh(terminal: Terminal, options: Options): Promise<never> {
 function clipped(text: string, { rows, columns }: { readonly rows?: number; readonly columns?: number }): string {
   const lines = text.trimEnd().split('\n');
   const shown = lines.slice(0, Math.max(1, (rows || Infinity) - 1));
-  return shown
-    .map(
-      (line) =>
-        `${Array.from(line)
-          .slice(0, columns || Infinity)
-          .join('')}\n`,
-    )
-    .join('');
+  return shown.map((line) => `${clipToWidth(line, columns || Infinity)}\n`).join('');
 }
 
 function observe(options: Options, seconds: number, limit: number): Promise<LoadJson> {
