@@ -7,8 +7,7 @@
 // one request id. The responses of one loop turn are written together (connection-output.ts).
 //
 // - The first request is the hello. Every request passes `#admit`, which checks the token and the rate limit.
-// - While too many requests are in flight, or the output is full, the connection reads no further request. TCP then
-//   slows the client down. The same applies while the gate holds requests.
+// - `#mustWait` lists the limits at which the connection reads no further request. read-flow.ts has the states.
 // - All connections share `host.reader` and `host.writer`. A connection that has put bytes into the writer must flush
 //   them before another connection runs.
 // - Malformed input closes only this connection (rule bad-input-costs-one-connection).
@@ -18,12 +17,7 @@ import { AssertionFailure } from '../../../base/assert.js';
 import { CairnError, errorOrThrow, SlowClientError } from '../../../base/errors.js';
 import type { LogFields, Logger } from '../../../base/logger.js';
 import { PLUGIN_CLIENT_NAME } from '../../../base/plugin-messages.js';
-import {
-  maxGetAnswerFrameBytes,
-  writeAbsentAnswerFrame,
-  writeGetAnswerFrame,
-  type HotRequestReader,
-} from '../../../encoding/codec/client-hot-codec.js';
+import type { HotRequestReader } from '../../../encoding/codec/client-hot-codec.js';
 import {
   CONNECTION_ID,
   decodeRequest,
@@ -57,6 +51,7 @@ import { ConnectionTimeouts } from './connection-timeouts.js';
 import { authenticate, helloOf, helloResponse, type HandshakeHost } from './handshake.js';
 import { HeldGets, type HeldGet } from './held-gets.js';
 import type { PageFrame, ServerPageStream } from './page-stream.js';
+import { ReadFlow } from './read-flow.js';
 import { RequestsUnderWay, type RequestObservers } from './requests-under-way.js';
 import { LATEST_READ, stalenessField, staleRead, type Body } from './requests.js';
 import { answerTooLarge, type CallKind, type UnaryRequests } from './unary-requests.js';
@@ -90,13 +85,12 @@ type State =
 export class ClientConnection implements Session {
   readonly host: ConnectionHost;
   readonly #stream: Connection;
+  readonly #flow: ReadFlow;
   readonly #underWay: RequestsUnderWay;
   readonly #output: ConnectionOutput;
   readonly #timeouts: ConnectionTimeouts;
   /** Anonymous clients share a rate limit with their network. */
   readonly #network: string;
-  /** The partition of the request that is being read; -1 without a key and with several. */
-  #partition = -1;
   readonly #share: BodyShare;
   readonly #splitter: FrameSplitter;
   #state: State = 'hello';
@@ -108,11 +102,6 @@ export class ClientConnection implements Session {
   readonly #heldGets = new HeldGets(() => this.#wake());
   /** Ranges, watches and queries. */
   readonly #streams: ConnectionStreams;
-  #reading = false;
-  #paused = false;
-  /** The requests that have arrived wait until the node has served those of other connections. */
-  #awaitsTurn = false;
-  #peerEnded = false;
   #awake = false;
   /** Input has arrived since the last sweep. */
   #active = true;
@@ -123,6 +112,9 @@ export class ClientConnection implements Session {
   constructor(stream: Connection, host: ConnectionHost, nowMs: number) {
     this.#stream = stream;
     this.host = host;
+    this.#flow = new ReadFlow(stream, () => {
+      if (this.isOpen) this.#readRequests();
+    });
     this.#share = new BodyShare(host);
     this.#splitter = new FrameSplitter(MAX_HELLO_BYTES, this.#share);
     this.service = host.admission.serviceFor(null, host.service);
@@ -135,7 +127,7 @@ export class ClientConnection implements Session {
     stream.onData = (chunk) => this.#receive(chunk);
     stream.onDrain = () => this.#drained();
     stream.onEnd = () => {
-      this.#peerEnded = true;
+      this.#flow.hasPeerEnded = true;
       this.#endWhenDone();
     };
     stream.onClose = () => this.#closed();
@@ -161,53 +153,43 @@ export class ClientConnection implements Session {
     if (this.#splitter.inFrame) this.#share.memory.progressed(chunk.length);
     this.#splitter.push(chunk);
     // A large frame occupies memory until its last chunk is read, so its chunks do not wait.
-    const mayWait = this.#state === 'open' && !this.#awaitsTurn && this.#share.memory.bytes <= SMALL_MESSAGE_BYTES;
-    if (!mayWait || this.#stream.tryHold?.(chunk.length, this.#takeTurn) !== true) return this.#readRequests();
-    this.#awaitsTurn = true;
-    this.#share.memory.awaitClient(null);
+    const mayWait = this.#state === 'open' && this.#share.memory.bytes <= SMALL_MESSAGE_BYTES;
+    if (mayWait && this.#flow.tryQueue(chunk.length)) this.#share.memory.awaitClient(null);
+    else this.#readRequests();
   }
-
-  readonly #takeTurn = (): void => {
-    this.#awaitsTurn = false;
-    if (this.#state !== 'closed') this.#readRequests();
-  };
 
   /** Reads requests until the input ends or a limit is reached, then writes the answers so far. */
   #readRequests(): void {
-    if (this.#reading) return;
-    this.#reading = true;
+    const flow = this.#flow;
+    if (flow.isReading) return;
+    flow.isReading = true;
     this.#underWay.readingBegins();
+    const waits = this.#readUntilLimit();
+    this.#output.flush(true);
+    flow.isReading = false;
+    this.#splitter.forgetFrame();
+    if (this.#splitter.inFrame) this.#share.memory.awaitClient(waits ? null : this.#evict);
+    if (this.isOpen) flow.setPaused(waits);
+    if (!waits) this.#endWhenDone();
+  }
+
+  /** Returns true at a limit, and false if no complete request is left or the connection ends. */
+  #readUntilLimit(): boolean {
     const { maxBytes } = this.#output;
     // While the gate holds requests, the node that has confirmed the gets may close.
     if (this.#heldGets.isReady && this.#state === 'open' && !this.host.gate.isHolding)
       this.#heldGets.retry(this.#retryGet);
-    let waits = false;
     while (this.#state === 'hello' || this.#state === 'open') {
-      if (this.#mustWait()) {
-        waits = true;
-        break;
-      }
-      if (!this.#nextRequest()) {
-        waits = this.#share.isWaiting;
-        break;
-      }
+      if (this.#mustWait()) return true;
+      if (!this.#nextRequest()) return this.#share.isWaiting;
       if (this.host.writer.at >= maxBytes) this.#output.flush();
     }
-    this.#output.flush(true);
-    this.#reading = false;
-    this.#splitter.forgetFrame();
-    if (this.#splitter.inFrame) this.#share.memory.awaitClient(waits ? null : this.#evict);
-    if (waits !== this.#paused && this.#state !== 'closed') {
-      this.#paused = waits;
-      if (waits) this.#stream.pause();
-      else this.#stream.resume();
-    }
-    if (!waits && this.#peerEnded) this.#endWhenDone();
+    return false;
   }
 
   #mustWait(): boolean {
-    if (this.#awaitsTurn || this.#share.isWaiting || (this.host.gate.isHolding && this.#state === 'open')) return true;
-    const limits = this.host.limits;
+    const { gate, limits } = this.host;
+    if (this.#flow.isQueued || this.#share.isWaiting || (gate.isHolding && this.#state === 'open')) return true;
     const held = this.#heldGets;
     if (this.#inFlight + held.length >= limits.maxInFlight || held.keyBytes >= limits.maxHeldKeyBytes) return true;
     return this.#waitingReads >= limits.maxWaitingReads || this.#output.isFull;
@@ -215,7 +197,7 @@ export class ClientConnection implements Session {
 
   /** Whether requests that have arrived could not be executed yet. */
   get #hasBacklog(): boolean {
-    return this.#paused || this.#heldGets.isReady;
+    return this.#flow.isPaused || this.#heldGets.isReady;
   }
 
   #waitForMemory(): void {
@@ -272,7 +254,6 @@ export class ClientConnection implements Session {
     const underWay = this.#underWay;
     const names = this.host.admission.isAudited ? this.#auditedNames(request) : null;
     underWay.begin(id, series, names, this.#splitter.end - this.#splitter.start);
-    this.#partition = -1;
     if (request !== null && this.#state === 'hello') this.#hello(request);
     else if (id === CONNECTION_ID) {
       const problem = 'each request needs an id of at least 1';
@@ -282,7 +263,7 @@ export class ClientConnection implements Session {
       if (request !== null) this.#dispatch(request);
       else this.#plain(series);
     }
-    if (underWay.waits) underWay.wait(this.#partition);
+    underWay.wait();
   }
 
   /** Closes the connection and returns false if its token is no longer valid, or if a token is now required. */
@@ -332,15 +313,9 @@ export class ClientConnection implements Session {
   #plain(series: RequestSeries): void {
     const { reader, putSeries } = this.host;
     const { bytes } = this.#splitter;
-    if (series === putSeries) this.requests.plainPut(this, bytes, reader);
-    else
-      this.#get(
-        reader.id,
-        bytes,
-        reader.keyStart,
-        reader.keyLength,
-        reader.isStale ? staleRead(0, reader.minRevision) : LATEST_READ,
-      );
+    if (series === putSeries) return this.requests.plainPut(this, bytes, reader);
+    const options = reader.isStale ? staleRead(0, reader.minRevision) : LATEST_READ;
+    this.#get(reader.id, bytes, reader.keyStart, reader.keyLength, options);
   }
 
   #hello(request: Request): void {
@@ -390,24 +365,19 @@ export class ClientConnection implements Session {
   /** Answers at once when the key is in memory, and needs no confirmation. */
   #get(id: number, bytes: Uint8Array, keyStart: number, keyLength: number, options: ReadOptions): void {
     const problem = keyLengthProblem(keyLength);
-    if (problem !== null) {
-      this.answerError(id, problem);
-      return;
-    }
+    if (problem !== null) return this.answerError(id, problem);
     const underWay = this.#underWay;
     if (underWay.isSampled) underWay.details.noteKey(bytes, keyStart, keyLength);
     const { service, host } = this;
-    const outcome = withinBudget(
-      service.tryGet(bytes, keyStart, keyLength, options, underWay.readMs),
-      service,
-      host.memory,
-    );
+    const tried = service.tryGet(bytes, keyStart, keyLength, options, underWay.readMs);
+    const outcome = withinBudget(tried, service, host.memory);
     if (typeof outcome === 'object') {
       this.#heldGets.add(underWay.hold(outcome.group.partition), bytes, keyStart, keyLength, outcome);
     } else if (outcome !== 'blocked') {
       if (underWay.isSampled && outcome === 'found') underWay.details.bytes += service.found.length;
       underWay.memoryGet();
-      this.#writeGet(id, outcome, options.consistency === 'stale' ? stalenessField(service.stalenessMs) : 0);
+      const stalenessMs = options.consistency === 'stale' ? stalenessField(service.stalenessMs) : 0;
+      this.#output.addGet(id, outcome === 'found' ? service.found : null, stalenessMs);
     } else this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);
   }
 
@@ -427,7 +397,7 @@ export class ClientConnection implements Session {
     if (outcome !== 'blocked') {
       if (this.#underWay.readMs - call.startedMs >= host.admission.slowMs) this.#heldGets.noteKey(get);
       this.#underWay.confirmedGet(call, outcome === 'found' ? service.found.length : 0);
-      this.#writeGet(call.id, outcome, 0);
+      this.#output.addGet(call.id, outcome === 'found' ? service.found : null, 0);
       if (host.writer.at >= this.#output.maxBytes) this.#output.flush();
       return true;
     }
@@ -437,29 +407,6 @@ export class ClientConnection implements Session {
     this.requests.get(this, call.id, keys.subarray(keyStart, keyStart + keyLength), options);
     return true;
   };
-
-  #writeGet(id: number, outcome: 'found' | 'absent', stalenessMs: number): void {
-    const { writer } = this.host;
-    const { found } = this.service;
-    if (outcome === 'absent') {
-      writer.reserve(maxGetAnswerFrameBytes(0, 0));
-      writer.at = writeAbsentAnswerFrame(writer.bytes, writer.at, id, stalenessMs);
-      return;
-    }
-    writer.reserve(maxGetAnswerFrameBytes(found.length, found.contentType.length));
-    writer.at = writeGetAnswerFrame(
-      writer.bytes,
-      writer.at,
-      id,
-      found.bytes,
-      found.start,
-      found.length,
-      found.revision,
-      found.expiresAtMs,
-      found.contentType,
-      stalenessMs,
-    );
-  }
 
   addStream(stream: ServerPageStream): boolean {
     const { id } = stream;
@@ -564,7 +511,7 @@ export class ClientConnection implements Session {
   }
 
   began(kind: CallKind, partition: number): void {
-    this.#partition = partition;
+    this.#underWay.partition = partition;
     this.#inFlight++;
     if (kind === 'read') this.#waitingReads++;
   }
@@ -611,7 +558,7 @@ export class ClientConnection implements Session {
   }
 
   #wake(): void {
-    if (this.#awake || this.#reading || this.#state === 'closed') return;
+    if (this.#awake || this.#flow.isReading || this.#state === 'closed') return;
     this.#awake = true;
     this.host.wake(this);
   }
@@ -674,10 +621,8 @@ export class ClientConnection implements Session {
 
   /** Answers with the error, then closes. Input that is still to come is dropped. */
   fail(id: number, error: CairnError): void {
-    this.host.logger.debug(
-      { peer: this.#stream.peer, code: error.code, reason: error.message },
-      'closing a client connection',
-    );
+    const fields = { peer: this.#stream.peer, code: error.code, reason: error.message };
+    this.host.logger.debug(fields, 'closing a client connection');
     this.answerError(id, error);
     this.#close();
   }
@@ -701,7 +646,7 @@ export class ClientConnection implements Session {
   }
 
   #endWhenDone(): void {
-    if (!this.#peerEnded || this.#paused || this.#awaitsTurn) return;
+    if (!this.#flow.isExhausted) return;
     for (const stream of this.#streams.values()) if (stream.endsWithInput) this.#streams.remove(stream.id);
     if (this.#isIdle) this.#close();
   }
@@ -724,8 +669,7 @@ export class ClientConnection implements Session {
   }
 
   destroy(): void {
-    if (this.#state === 'closed') return;
-    this.#stream.destroy();
+    if (this.isOpen) this.#stream.destroy();
   }
 
   #closed(): void {
@@ -749,19 +693,14 @@ export class ClientConnection implements Session {
     if (this.#state === 'closing') {
       if (timeouts.hasLingered(nowMs, bufferedBytes > 0 && !isStalled)) this.#stream.destroy();
     } else if (this.#state === 'hello' && timeouts.isHelloLate(nowMs)) {
-      this.refuse(
-        new CairnError('protocol_error', `the client sent no hello message within ${limits.helloTimeoutMs} ms`),
-      );
+      const problem = `the client sent no hello message within ${limits.helloTimeoutMs} ms`;
+      this.refuse(new CairnError('protocol_error', problem));
     } else if (isStalled) {
       logger.debug({ peer, bufferedBytes }, 'closing a client connection: the client does not read its answers');
       this.#stream.destroy();
-    } else if (timeouts.isFrameStalled(nowMs, this.#splitter.inFrame && !this.#paused, this.#framesRead)) {
-      this.refuse(
-        new CairnError(
-          'protocol_error',
-          `the client did not send the rest of a frame within ${limits.frameTimeoutMs} ms`,
-        ),
-      );
+    } else if (timeouts.isFrameStalled(nowMs, this.#splitter.inFrame && !this.#flow.isPaused, this.#framesRead)) {
+      const problem = `the client did not send the rest of a frame within ${limits.frameTimeoutMs} ms`;
+      this.refuse(new CairnError('protocol_error', problem));
     } else {
       this.#sendKeepalive();
       const timeoutMs = timeouts.streamTimeoutMs(bufferedBytes);

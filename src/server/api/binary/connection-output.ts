@@ -9,6 +9,7 @@ import {
   MAX_PROGRESS_FRAME_BYTES,
   MAX_PUT_ANSWER_FRAME_BYTES,
   maxGetAnswerFrameBytes,
+  writeAbsentAnswerFrame,
   writeGetAnswerFrame,
   writeProgressFrame,
   writePutAnswerFrame,
@@ -20,6 +21,7 @@ import {
   type ResponseFields,
 } from '../../../encoding/codec/client-protocol.js';
 import { FRAME_HEADER_BYTES } from '../../../encoding/codec/frame.js';
+import type { VersionView } from '../../../encoding/codec/versions.js';
 import { OK } from '../../observability/request-metrics.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Connection } from '../../../ports/network.js';
@@ -79,6 +81,20 @@ export class ConnectionOutput {
   get maxBytes(): number {
     const { memory, limits } = this.#host;
     return memory.isOvercommitted ? Math.min(SMALL_MESSAGE_BYTES, limits.maxBufferedBytes) : limits.maxBufferedBytes;
+  }
+
+  /** `found` is null for an absent key. The response goes into the shared writer, so `flush` must follow. */
+  addGet(id: number, found: VersionView | null, stalenessMs: number): void {
+    const { writer } = this.#host;
+    if (found === null) {
+      writer.reserve(maxGetAnswerFrameBytes(0, 0));
+      writer.at = writeAbsentAnswerFrame(writer.bytes, writer.at, id, stalenessMs);
+      return;
+    }
+    const { bytes, start, length, revision, expiresAtMs, contentType } = found;
+    writer.reserve(maxGetAnswerFrameBytes(length, contentType.length));
+    const { bytes: out, at } = writer;
+    writer.at = writeGetAnswerFrame(out, at, id, bytes, start, length, revision, expiresAtMs, contentType, stalenessMs);
   }
 
   addPut(id: number, revision: number): void {
@@ -176,8 +192,7 @@ export class ConnectionOutput {
 
   /** The system has taken all bytes. Returns whether the output was full. */
   drained(): boolean {
-    if (!this.unsent.drained()) return false;
-    if (!this.isFull) return false;
+    if (!this.unsent.drained() || !this.isFull) return false;
     this.isFull = false;
     if (!this.#awaitsMemory) this.#delivery.release();
     return true;

@@ -1,3 +1,12 @@
+// Counts and times the requests of one connection, and logs slow requests. Most requests are answered while they are
+// read, so only the other requests need an object and an entry in a map. Until it is counted, a request has a state:
+//
+// - *Current*: the request is being read, since `begin`. `answered` or `memoryGet` counts it. `forget` ends it
+//   uncounted, because it has no response of its own. Otherwise `hold` or `wait` moves it to one of the next states.
+// - *Held*: a Get waits for its confirmation, and held-gets.ts keeps its call. `confirmedGet` counts the Get if memory
+//   answers it. Otherwise `resume` makes it a waiting request.
+// - *Waiting*: the map has the request under its id. `answered` counts it, and `drop` ends it uncounted. If a client
+//   breaks the protocol and uses one id for two requests at a time, only one of them is counted.
 import { IdMap } from '../../../base/id-map.js';
 import type { RequestDetails } from '../../observability/request-details.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
@@ -56,18 +65,15 @@ export class BinaryCall implements AdmittedRequest {
   }
 }
 
-/**
- * Counts and times the requests of one connection, and logs slow ones. Most are answered while they
- * are read, so only the others need an entry in a map. When a client breaks the protocol and uses
- * an id twice at a time, only one of the two requests is counted.
- */
 export class RequestsUnderWay {
   readonly #observers: RequestObservers;
   readonly #peer: string;
   readonly #waiting = new IdMap<BinaryCall>();
   /** When the requests arrived that are being read. */
   readMs = 0;
-  /** The series of the request that is being read; null when it has been answered. */
+  /** The partition of the current request; -1 without a key and with several. */
+  partition = -1;
+  /** The series of the current request; null if no request is current. */
   #series: RequestSeries | null = null;
   #id = 0;
   #names: Names = null;
@@ -82,7 +88,6 @@ export class RequestsUnderWay {
   /** The client's address without its port. */
   readonly address: string;
 
-  /** `peer` is the client's address. */
   constructor(observers: RequestObservers, peer: string) {
     this.#observers = observers;
     this.#peer = peer;
@@ -99,16 +104,17 @@ export class RequestsUnderWay {
     this.#requestBytes = requestBytes;
     this.#details = null;
     this.#id = id;
+    this.partition = -1;
     this.#series = series;
     this.#names = names;
   }
 
-  /** Whether `cairn top` counts the request that began last. */
+  /** Whether `cairn top` counts the current request. */
   get isSampled(): boolean {
     return this.#weight !== null && this.#weight > 0;
   }
 
-  /** The details of the request that began last. */
+  /** The details of the current request. */
   get details(): RequestDetails {
     if (this.#details !== null) return this.#details;
     this.#details = this.#observers.admission.newDetails(this.#weight);
@@ -131,47 +137,40 @@ export class RequestsUnderWay {
     return this.#waiting.values();
   }
 
-  /** Whether the request that began last waits for its answer. */
-  get waits(): boolean {
-    return this.#series !== null;
+  /** Does nothing if no request is current. */
+  wait(): void {
+    if (this.#series !== null) this.#waiting.add(this.hold(this.partition));
   }
 
-  /** The request that began last is answered later. `partition` is -1 without a key. */
-  wait(partition: number): void {
-    this.#waiting.add(this.#take(partition));
-  }
-
-  /** The caller keeps the request that began last, until it passes the request to `confirmedGet` or `resume`. */
+  /** Ends the state *current*. The caller keeps the call, or counts it at once. */
   hold(partition: number): BinaryCall {
-    return this.#take(partition);
+    const call = new BinaryCall(this, this.#id, this.#series!, partition, this.#names);
+    this.#series = null;
+    return call;
   }
 
-  /** A request that was held waits for its answer like any other. */
   resume(call: BinaryCall): void {
     this.#waiting.add(call);
   }
 
-  /** Memory has answered a Get that was held. */
   confirmedGet(call: BinaryCall, valueBytes: number): void {
     call.details.bytes += valueBytes;
     this.#observers.admission.ended(call, OK, this.readMs - call.startedMs);
   }
 
-  /** The request that began last has no answer of its own. */
   forget(): void {
     this.#series = null;
   }
 
-  /** The answer to this waiting request will not be counted. */
   drop(id: number): void {
     this.#waiting.take(id);
   }
 
-  /** The request that began last is a Get that memory has answered. It is counted by `written`. */
+  /** Memory has answered the current Get. `written` adds it to the metrics. */
   memoryGet(): void {
     this.#memoryGets++;
     const { admission, clock } = this.#observers;
-    if (admission.isAudited || this.isSampled) admission.observe(this.#take(-1), OK, clock.monotonicMs() - this.readMs);
+    if (admission.isAudited || this.isSampled) admission.observe(this.hold(-1), OK, clock.monotonicMs() - this.readMs);
     this.#series = null;
   }
 
@@ -182,8 +181,8 @@ export class RequestsUnderWay {
 
   /** `code` is `OK`, `aborted`, or the code of the error. */
   answered(id: number, code: string, nowMs = this.#observers.clock.monotonicMs()): void {
-    const isBeingRead = this.#series !== null && id === this.#id;
-    const call = isBeingRead ? this.#take(-1) : this.#waiting.take(id);
+    const isCurrent = this.#series !== null && id === this.#id;
+    const call = isCurrent ? this.hold(-1) : this.#waiting.take(id);
     if (call !== undefined) this.#observers.admission.ended(call, code, nowMs - call.startedMs);
   }
 
@@ -195,7 +194,7 @@ export class RequestsUnderWay {
     this.#memoryGets = 0;
   }
 
-  /** The client has gone. */
+  /** Counts the held and the waiting requests as aborted, because the client has gone. */
   abort(held: readonly BinaryCall[]): void {
     const nowMs = this.#observers.clock.monotonicMs();
     for (const call of [...held, ...this.#waiting.takeAll()])
@@ -205,12 +204,5 @@ export class RequestsUnderWay {
   /** What log lines call a request. */
   nameOf(id: number): string {
     return `${this.#peer}#${id}`;
-  }
-
-  /** Takes the request that began last. */
-  #take(partition: number): BinaryCall {
-    const call = new BinaryCall(this, this.#id, this.#series!, partition, this.#names);
-    this.#series = null;
-    return call;
   }
 }
