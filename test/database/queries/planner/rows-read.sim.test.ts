@@ -146,4 +146,7 @@ test('a tiny tenant keeps its shared index for a $regex anywhere in the filter, 
     (await planOf(world, { prefix, filter: { kind: 3, ...filter } })).index;
   assert.equal(await indexFor({ $or: [{ a: 1 }, { tags: { $not: { $elemMatch: { $regex: 'x' } } } }] }), 'kind');
   assert.equal(await indexFor({ note: '$regex' }), null);
+  assert.equal(await indexFor({ note: { $in: ['{"$regex":"x"}'] } }), null);
+  assert.equal(await indexFor({ 'note.$regex': 1 }), null);
+  assert.equal(await indexFor({ 'a"$regex': 1 }), null);
 });
