@@ -8,7 +8,6 @@ import { partitionMap } from '../../replication/cluster/partition-map.js';
 import { Settings } from '../../replication/cluster/settings.js';
 import { NO_MEMBER } from '../../replication/raft/entry.js';
 import { MirrorView } from '../../database/reads/mirror-view.js';
-import type { EncryptionStatus } from '../../base/encryption-status.js';
 import { Splits } from '../../database/splits/splits.js';
 import { DEFAULT_SPLIT_TUNING } from '../../database/splits/tuning.js';
 import { campaignAfterSplit } from '../../replication/cluster/members/first-elections.js';
@@ -139,16 +138,17 @@ async function startServices(
   }
   const context = contextOf(options, local, links);
   const foundation = { options, context, local, links };
-  let onMapChanged = (): void => {};
-  const encryption = {
-    status: (): EncryptionStatus => withBackupKey(local.encryption.status(), streams?.backups?.keyId),
+  // Lower layers use these two features, which start after them. Until a feature is set here, its use is skipped.
+  const late: { backups?: StreamLayer['backups']; splits?: Splits } = {};
+  const encryption: Node['encryption'] = {
+    status: () => withBackupKey(local.encryption.status(), late.backups?.keyId),
   };
-  let streams: StreamLayer | null = null;
 
   const writes = await openWriteLayer(foundation);
-  const cluster = await openClusterLayer(foundation, writes, () => onMapChanged());
+  const cluster = await openClusterLayer(foundation, writes, () => late.splits?.participant.reconcile());
   const services = await openServiceLayer(foundation, { ...writes, ...cluster }, encryption);
-  streams = await openStreamLayer(foundation, { ...writes, ...cluster, ...services });
+  const streams = await openStreamLayer(foundation, { ...writes, ...cluster, ...services });
+  late.backups = streams.backups;
   const layers = { ...writes, ...cluster, ...services, ...streams };
   const splitTuning = { ...DEFAULT_SPLIT_TUNING, ...options.tuning?.splits };
   const splits = new Splits({ ...context, ...writes, ...cluster, log: local.log, splitTuning });
@@ -156,14 +156,12 @@ async function startServices(
 
   await startLayers(layers);
   const onMemberCall = watchForFormerPeers(options, local, { ...context, ...cluster }, isNewAndAlone);
-  const isUnusedFounder = known.missingMembers.length > 0 && host.allGroups.every(({ raft }) => raft.term === 0);
-  const claim = { ...options, own: ownAddress(options, [], options.peerPort), disk: options.disk.blocking };
   // After the join, no peer may see the former identity.
-  if (isUnusedFounder && options.join.length > 0 && (await joinInsteadOfFounding(claim))) options.onReopen();
+  if (await joinIfUnusedFounder(options, local, links)) options.onReopen();
   else await listen(options, links, host, cluster.membership, onMemberCall);
   void services.integrity.scrub.start();
   const campaigns = finished && campaignAfterSplit(host, options.clock, finished.leadsMeta === true);
-  onMapChanged = () => splits.participant.reconcile();
+  late.splits = splits;
   known.onSplit = () => splits.participant.splitElsewhere();
   splits.start();
   return {
@@ -190,16 +188,16 @@ async function startServices(
   };
 }
 
-async function startLayers({
-  timelines,
-  access,
-  backups,
-  feeds,
-  consumers,
-  role,
-  mirror,
-  indexes,
-}: Layers): Promise<void> {
+/** A founder that has never taken part in its cluster tries --join, if that is set. Returns true if it has joined. */
+async function joinIfUnusedFounder(options: NodeOptions, { host }: LocalNode, { known }: PeerLinks): Promise<boolean> {
+  const isUnusedFounder = known.missingMembers.length > 0 && host.allGroups.every(({ raft }) => raft.term === 0);
+  if (!isUnusedFounder || options.join.length === 0) return false;
+  const own = ownAddress(options, [], options.peerPort);
+  return await joinInsteadOfFounding({ ...options, own, disk: options.disk.blocking });
+}
+
+async function startLayers(layers: Layers): Promise<void> {
+  const { timelines, access, backups, feeds, consumers, role, mirror, indexes } = layers;
   await timelines.start();
   access.start();
   backups?.start();
