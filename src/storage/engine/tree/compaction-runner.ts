@@ -1,12 +1,10 @@
-import type { Compaction } from '../../lsm/compaction/picker.js';
 import { canRun } from '../../lsm/compaction/detours.js';
-import { mostOutputBytes } from '../../lsm/compaction/picker.js';
+import { mostOutputBytes, type Compaction } from '../../lsm/compaction/picker.js';
 import { rowRangesOf } from '../../lsm/compaction/older-rows.js';
 import { splitCompaction, type Subcompaction } from '../../lsm/compaction/subcompactions.js';
 import { compareBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { failpoint } from '../../../base/failpoints.js';
-import type { Semaphore } from '../../../base/semaphore.js';
 import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import { MAX_LEVELS, overlapping } from '../../lsm/version/version.js';
 import { intactRuns, type Hole } from '../damage/holes.js';
@@ -51,7 +49,7 @@ interface RunOptions {
  */
 export class CompactionRunner {
   readonly #context: CompactorContext;
-  readonly #planLock: Semaphore;
+  readonly #withoutPlanLock: WithoutPlanLock;
   readonly #isUrgent: () => boolean;
   /** Urgent jobs have only one worker, so the slices of other subcompactions stay in the background. */
   #hasUrgentSlice = false;
@@ -61,9 +59,9 @@ export class CompactionRunner {
   readBytes = 0;
   writtenBytes = 0;
 
-  constructor(context: CompactorContext, planLock: Semaphore, isUrgent: () => boolean) {
+  constructor(context: CompactorContext, withoutPlanLock: WithoutPlanLock, isUrgent: () => boolean) {
     this.#context = context;
-    this.#planLock = planLock;
+    this.#withoutPlanLock = withoutPlanLock;
     this.#isUrgent = isUrgent;
   }
 
@@ -76,10 +74,8 @@ export class CompactionRunner {
   /** The caller holds the plan lock. The lock is free during the merge, and is held again when this call settles. */
   async run(compaction: Compaction, options: RunOptions = {}): Promise<CompactionWork> {
     if (!canRun(compaction, this.unreadable(options.patch))) {
-      throw new CairnError(
-        'corruption',
-        'cannot compact a damaged table until its data has been repaired from other nodes',
-      );
+      const problem = 'cannot compact a damaged table until its data has been repaired from other nodes';
+      throw new CairnError('corruption', problem);
     }
     this.compactions++;
     if (compaction.trivialMove) {
@@ -88,9 +84,13 @@ export class CompactionRunner {
     }
     const { history, retry, versions } = this.#context;
     await history.advance();
+    const write = (): Promise<Outputs> => {
+      this.merging = compaction;
+      return this.#withoutPlanLock(() => this.#writeOutputs(compaction, options)).finally(() => (this.merging = null));
+    };
     // The whole compaction is repeated, because a sync that finds no space has lost the data that
     // it should have made durable.
-    const { written, opened } = await retry.run('compaction', () => this.#writeOutputs(compaction, options), 'fail');
+    const { written, opened } = await retry.run('compaction', write, 'fail');
     const readBytes = totalBytes(compaction.inputs) + totalBytes(compaction.outputInputs);
     const writtenBytes = totalBytes(written);
     this.readBytes += readBytes;
@@ -109,8 +109,6 @@ export class CompactionRunner {
     const view = versions.pin();
     const written: TableFile[] = [];
     const opened: OpenTable[] = [];
-    this.merging = compaction;
-    this.#planLock.release();
     try {
       await this.#merge(view, compaction, options, written);
       await makeTablesDurable(this.#context, written);
@@ -121,8 +119,6 @@ export class CompactionRunner {
       throw error;
     } finally {
       versions.unpin(view);
-      await this.#planLock.acquire();
-      this.merging = null;
     }
   }
 
@@ -240,5 +236,6 @@ export class CompactionRunner {
   }
 }
 
+type WithoutPlanLock = (work: () => Promise<Outputs>) => Promise<Outputs>;
 type Outputs = { readonly written: TableFile[]; readonly opened: OpenTable[] };
 type SliceBase = Omit<CompactionSliceInput, 'resumeAfter' | 'fileNumber' | 'path' | 'stopFlags'>;

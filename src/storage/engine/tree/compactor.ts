@@ -29,7 +29,7 @@ export class Compactor {
   readonly #context: CompactorContext;
   /**
    * A plan relies on the tables below level 0, so an import takes this lock to add such tables. `#run` holds the lock
-   * throughout, except between two compactions (`#yieldToOthers`) and during the merge, which can take minutes.
+   * throughout, except between two compactions (`#yieldToOthers`) and during a merge (`#withoutPlanLock`).
    */
   readonly #planLock = new Semaphore(1);
   #running: Promise<void> | null = null;
@@ -54,7 +54,7 @@ export class Compactor {
 
   constructor(context: CompactorContext) {
     this.#context = context;
-    this.runner = new CompactionRunner(context, this.#planLock, () => this.#isUrgent);
+    this.runner = new CompactionRunner(context, this.#withoutPlanLock.bind(this), () => this.#isUrgent);
   }
 
   /** The error that stopped compaction, or null. */
@@ -243,6 +243,16 @@ export class Compactor {
     for (let work = this.#others.shift(); work !== undefined; work = this.#others.shift()) await work();
   }
 
+  /** A merge can take minutes, so imports must not wait for it. */
+  async #withoutPlanLock<T>(work: () => Promise<T>): Promise<T> {
+    this.#planLock.release();
+    try {
+      return await work();
+    } finally {
+      await this.#planLock.acquire();
+    }
+  }
+
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error : new Error(String(error));
     this.#context.onError(error);
@@ -385,7 +395,6 @@ export class Compactor {
 function refusalOf(cause: unknown): CairnError {
   if (isCorruption(cause)) return cause;
   if (!isOutOfSpace(cause)) throw cause;
-  return new CairnError('disk_full', 'not enough disk space to rewrite all tables; free some space and retry', {
-    cause,
-  });
+  const problem = 'not enough disk space to rewrite all tables; free some space and retry';
+  return new CairnError('disk_full', problem, { cause });
 }
