@@ -45,7 +45,7 @@ export interface NodeScanOptions extends ReadReplicas {
 }
 
 /**
- * A scan over the node's groups.
+ * A scan over the node's Raft groups.
  *
  * A cursor keeps the memtables and tables that it reads, and slow readers could so keep many arenas
  * of 100 MB from being used again. So a cursor that is idle or old is closed. The next read opens
@@ -55,15 +55,14 @@ export class NodeScan implements Scan {
   readonly revision: Revision;
   done = false;
   readonly #options: NodeScanOptions;
-  readonly #clock: Clock;
   readonly #item = new CursorItem();
   /** What was left to read when the cursor was opened. */
   #range: PartRange;
   #cursor: Cursor | null = null;
   /** The cursor is still at the item that `take` got last. */
   #isGiven = false;
-  /** The group of that item, if it has one. */
-  #group: Uint8Array | null = null;
+  /** The key group of that item, if the scan groups keys by a delimiter and the key contains it. */
+  #keyGroup: Uint8Array | null = null;
   /** When the cursor's first seek ended. Its age excludes that seek and the wait before, which could starve a scan. */
   #positionedMs = 0;
   /** Pages that follow each other at once share slices. Null before the first. */
@@ -77,7 +76,6 @@ export class NodeScan implements Scan {
   constructor(options: NodeScanOptions) {
     this.revision = options.revision;
     this.#options = options;
-    this.#clock = options.clock;
     this.#range = options.scan;
     this.#slice = options.slice ?? null;
   }
@@ -95,7 +93,7 @@ export class NodeScan implements Scan {
   async read(limit: number, maxBytes: number, take: TakeItem): Promise<void> {
     this.#idle?.cancel();
     if (this.#slice?.isOver === true) await this.#slice.turn();
-    const slice = (this.#slice ??= new Slice(this.#clock));
+    const slice = (this.#slice ??= new Slice(this.#options.clock));
     const item = this.#item;
     let count = 0;
     let bytes = 0;
@@ -107,7 +105,7 @@ export class NodeScan implements Scan {
           const preparing = this.#prepareCursor();
           if (preparing !== null) {
             await preparing;
-            this.#positionedMs = this.#clock.monotonicMs();
+            this.#positionedMs = this.#options.clock.monotonicMs();
           }
           if (this.#closed) return this.#releaseSeek();
           this.#cursor = this.#openCursor(limit - count, maxBytes);
@@ -138,7 +136,7 @@ export class NodeScan implements Scan {
         await slice.turn();
       }
       if (this.done || !this.#keepsCursor()) this.#closeCursor();
-      else this.#idle = this.#clock.setTimer(IDLE_MS, () => this.#closeCursor());
+      else this.#idle = this.#options.clock.setTimer(IDLE_MS, () => this.#closeCursor());
     } catch (error) {
       this.#closeCursor();
       this.#releaseSeek();
@@ -210,26 +208,26 @@ export class NodeScan implements Scan {
 
   #give(cursor: Cursor, take: TakeItem): void {
     const item = this.#item;
-    this.#group = this.#groupAt(cursor);
-    item.show(cursor, this.#range.keysOnly || this.#group !== null, this.#options.engine.clockSteps);
+    this.#keyGroup = this.#keyGroupAt(cursor);
+    item.show(cursor, this.#range.keysOnly || this.#keyGroup !== null, this.#options.engine.clockSteps);
     if (this.#range.stored) item.showRecord(cursor);
     take(item);
     this.#isGiven = true;
     this.#cursorItems++;
   }
 
-  #groupAt({ key, keyStart, keyLength }: Cursor): Uint8Array | null {
-    const { groups } = this.#range;
-    return groups === undefined ? null : groupOf(copyBytes(key, keyStart, keyLength), groups);
+  #keyGroupAt({ key, keyStart, keyLength }: Cursor): Uint8Array | null {
+    const keyGroups = this.#range.groups;
+    return keyGroups === undefined ? null : groupOf(copyBytes(key, keyStart, keyLength), keyGroups);
   }
 
-  /** Moves to the next item, in a new cursor to the first. Passes over the rest of a group. */
+  /** Moves to the next item, in a new cursor to the first. Passes over the rest of a key group. */
   #step(cursor: Cursor): boolean {
     const { reverse } = this.#range;
     if (!this.#isGiven) return reverse ? cursor.seekToLast() : cursor.seekToFirst();
-    const group = this.#group;
-    if (group !== null && reverse) return cursor.seekBefore(group, LATEST);
-    const behind = group === null ? null : successorOfPrefix(group);
+    const keyGroup = this.#keyGroup;
+    if (keyGroup !== null && reverse) return cursor.seekBefore(keyGroup, LATEST);
+    const behind = keyGroup === null ? null : successorOfPrefix(keyGroup);
     if (behind !== null) return cursor.seek(behind, LATEST);
     return reverse ? cursor.previous() : cursor.next();
   }
