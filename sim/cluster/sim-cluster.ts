@@ -200,9 +200,9 @@ export class SimCluster {
   splitTuning: (() => Partial<SplitTuning>) | null = null;
   /** The data justifies a split by size while the cluster has fewer partitions than this. */
   largeBelow = 0;
-  /** True from the first call of `healAll`. */
   /** False ends two faults that outlast the healing: hidden log entries, and leader changes during index builds. */
   hasLastingFaults = true;
+  /** True from the first call of `healAll`. */
   #isHealed = false;
   /** Restarts pass --partitions too, which prevents automatic splits. */
   fixesPartitions = true;
