@@ -3,6 +3,7 @@ import zlib from 'node:zlib';
 import { readUint32 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import type { Compressor } from '../../ports/backup-target.js';
+import { gzipInParallel } from './parallel-gzip.js';
 
 const gzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gzip);
 const gunzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gunzip);
@@ -17,6 +18,8 @@ const LARGEST_BYTES = 1 << 30;
  */
 const CHUNK_BYTES = 256 << 10;
 const MAX_CHUNK_BYTES = 64 << 20;
+/** One thread keeps up with writes that fill smaller files, and leaves the other cores to clients. */
+const PARALLEL_BYTES = 16 << 20;
 
 /** Blocks, so it is for workers only. The result has memory of its own, in one piece. */
 export function gzipNow(bytes: Uint8Array): Uint8Array {
@@ -27,7 +30,9 @@ export function gzipNow(bytes: Uint8Array): Uint8Array {
 export class GzipCompressor implements Compressor {
   async gzip(bytes: Uint8Array): Promise<Uint8Array> {
     // The result fits into one chunk. Otherwise a busy node, whose turns are long, would write faster than its backup.
-    const packed = await gzip(bytes, { level: 1, chunkSize: bytes.length + CHUNK_BYTES });
+    const packed = await (bytes.length >= PARALLEL_BYTES
+      ? gzipInParallel(bytes)
+      : gzip(bytes, { level: 1, chunkSize: bytes.length + CHUNK_BYTES }));
     // A small result must not keep the large chunk in memory while it waits for the target.
     return packed.length < bytes.length / 2 ? Buffer.from(packed) : packed;
   }
