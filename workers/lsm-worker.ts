@@ -134,6 +134,10 @@ export function joinChunks({ input }: BackupTask<'joinChunks'>): JobAnswer {
   return answerOfBackupPart(() => backupJobs.joinChunks(input));
 }
 
+export function packPart({ input }: BackupTask<'packPart'>): JobAnswer {
+  return answerOfBackupPart(() => backupJobs.packPart(input));
+}
+
 export function reduceScan({ input }: { readonly input: ReduceScanInput }): JobAnswer {
   return answerOfPart(() => reduce(disk, input));
 }

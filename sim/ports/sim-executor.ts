@@ -66,6 +66,7 @@ export class SimExecutor<Jobs extends JobMap> implements Executor<Jobs> {
     this.#lanes = {
       urgent: { waiting: [], threads: 1, busy: 0 },
       background: { waiting: [], threads: backgroundThreads, busy: 0 },
+      bulk: { waiting: [], threads: backgroundThreads, busy: 0 },
       scan: { waiting: [], threads: backgroundThreads, busy: 0 },
     };
   }

@@ -13,7 +13,9 @@ export type JobPriority =
   /** Uses the processor time that is left over. */
   | 'background'
   /** For short jobs of a client's scan. They and background jobs never wait for each other. */
-  | 'scan';
+  | 'scan'
+  /** Like `background`, for work that can use all cores. With one thread for scans, it is `background`. */
+  | 'bulk';
 
 export interface Executor<Jobs extends JobMap> {
   /**

@@ -16,7 +16,7 @@ export interface PiscinaExecutorOptions {
   readonly workerUrl: URL;
   /** Threads for background jobs, at least 1. Urgent jobs have one. */
   readonly backgroundThreads: number;
-  /** Default: as many as for background jobs. */
+  /** For scans, and as many for bulk jobs. Default: as many as for background jobs. */
   readonly scanThreads?: number;
   /**
    * For a node that must be small: a pool starts with its first job, and ends when it has had none
@@ -48,8 +48,8 @@ const BACKGROUND_NICENESS = 10;
  */
 const SCAN_NICENESS_STEP = 6;
 const MAX_NICENESS = 19;
-/** Threads keep the buffers and the garbage of their last scan, so they end after this long without a scan. */
-const SCAN_IDLE_MS = 60_000;
+/** Threads keep the buffers and the garbage of their last job, so these pools end after this long without a job. */
+const IDLE_MS: Readonly<Partial<Record<JobPriority, number>>> = { scan: 60_000, bulk: 10_000 };
 /** How long `loaded` waits for the threads. */
 const MAX_LOADING_MS = 10_000;
 
@@ -112,7 +112,10 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
   }
 
   async #runOn(priority: JobPriority, name: string, input: unknown): Promise<JobAnswer> {
-    const idleMs = this.#options.idleMs ?? (priority === 'scan' ? SCAN_IDLE_MS : undefined);
+    const { backgroundThreads, scanThreads = backgroundThreads } = this.#options;
+    // A small node has no memory for a further thread.
+    if (priority === 'bulk' && scanThreads === 1) return this.#runOn('background', name, input);
+    const idleMs = this.#options.idleMs ?? IDLE_MS[priority];
     const pool = this.#pools.get(priority) ?? this.#start(priority);
     clearTimeout(pool.idleTimer);
     pool.jobs++;
@@ -137,12 +140,12 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
   #start(priority: JobPriority): Pool {
     const { workerUrl, backgroundThreads, scanThreads = backgroundThreads, idleMs } = this.#options;
     const scan = Math.min(MAX_NICENESS, getPriority() + SCAN_NICENESS_STEP);
-    const niceness = { urgent: 0, background: BACKGROUND_NICENESS, scan }[priority];
-    const threads = { urgent: 1, background: backgroundThreads, scan: scanThreads }[priority];
+    const niceness = { urgent: 0, background: BACKGROUND_NICENESS, scan, bulk: BACKGROUND_NICENESS }[priority];
+    const threads = { urgent: 1, background: backgroundThreads, scan: scanThreads, bulk: scanThreads }[priority];
     const piscina = newPool(workerUrl, threads, niceness);
     const pool: Pool = { piscina, jobs: 0, idleTimer: undefined };
-    // A busy node may have no descriptor or memory for a thread. Its scans go on without one.
-    if (priority === 'scan') piscina.on('error', () => undefined);
+    // A busy node may have no descriptor or memory for a thread. Its scans and backups go on without one.
+    if (priority === 'scan' || priority === 'bulk') piscina.on('error', () => undefined);
     // Other jobs are rejected then, and their next attempt starts a new pool.
     else if (idleMs !== undefined) piscina.on('error', () => this.#end(priority, pool));
     this.#pools.set(priority, pool);

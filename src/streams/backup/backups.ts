@@ -32,7 +32,7 @@ export interface BackupsOptions
     ClusterContext,
     Pick<TargetReachOptions, 'openTarget'>,
     Pick<BackupKeysOptions, 'encryptionKeys'>,
-    Pick<BackupRunOptions, 'clusterId' | 'service' | 'executor' | 'compressor'> {
+    Pick<BackupRunOptions, 'clusterId' | 'service' | 'executor' | 'workers' | 'compressor'> {
   readonly settings: Settings;
   readonly consumers: Consumers;
   readonly tuning?: { readonly backups?: Partial<BackupTuning> };

@@ -8,6 +8,7 @@ import { sleep } from '../../../src/ports/backoff.js';
 import { SimNode } from '../../server/node/sim-node.js';
 import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
 import { MemoryTarget } from '../../../sim/ports/memory-target.js';
+import { SimExecutor } from '../../../sim/ports/sim-executor.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 
 const PLAN = { address: '/backup', settings: {}, keep: '7d', baseEveryMs: 3_600_000 };
@@ -90,4 +91,35 @@ test('Rule pieces-show-the-timestamp: a morsel of a backup is cut only after the
   await node.run(readMorsel({ ...tables.localReplicas()!, gate }, NO_KEY, PART_BYTES, () => Promise.resolve()));
   assert.deepEqual([cutDuringWait, morsels.callCount()], [[0], 1]);
   tables.close();
+});
+
+test('parts are compressed in parallel, and written in order although a later part is compressed first', async (t) => {
+  const written: string[] = [];
+  const target = new MemoryTarget({
+    fault(call, name) {
+      if (call === 'write' && /^base\/.*\.gz$/.test(name)) written.push(name);
+      return null;
+    },
+  });
+  const machine = SimMachine.first(new Prng(1));
+  const backups = { openTarget: () => target, compressor: INLINE_COMPRESSOR };
+  const node = await SimNode.start(machine, { backups, workers: 3, tuning: { backups: { partBytes: PART_BYTES } } });
+  await node.run(node.node.membership.start());
+  const keys = Array.from({ length: 300 }, (_, i) => `k${1000 + i}`);
+  await node.run(Promise.all(keys.map((key) => node.put(key, '1'))));
+  const { run } = SimExecutor.prototype;
+  let [packs, running, mostRunning] = [0, 0, 0];
+  t.mock.method(SimExecutor.prototype, 'run', async function (this: unknown, ...job: Parameters<typeof run>) {
+    if (job[0] !== 'packPart') return run.apply(this, job);
+    mostRunning = Math.max(mostRunning, ++running);
+    await sleep(machine.clock, 200 - 60 * (packs++ % 3));
+    return run.apply(this, job).finally(() => running--);
+  });
+  await node.run(node.node.backups!.set(PLAN));
+  await node.run(sleep(machine.clock, 4000), 5000);
+  assert.deepEqual([written, mostRunning], [written.toSorted(), 4]);
+  assert.deepEqual(
+    written.flatMap((name) => keysOf(gunzipSync(target.files.get(name)!))),
+    keys,
+  );
 });

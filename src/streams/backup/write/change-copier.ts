@@ -21,6 +21,8 @@ export interface CopierOptions {
   readonly service: Pick<NodeService, 'openScan' | 'openTables'>;
   readonly consumer: Pick<Consumer, 'watch' | 'hasRoom'>;
   readonly executor: Executor<BackupJobs>;
+  /** The executor's threads for bulk jobs. Default: 1. */
+  readonly workers?: number;
   readonly clock: Clock;
   readonly features: Features;
   readonly engine?: { readonly clockSteps: ClockSteps };

@@ -32,8 +32,8 @@ export interface BegunPart {
 
 /** A part of a full backup (FORMAT.md). */
 export interface CopyKeysOutput {
-  /** The compressed part. It is a view of `room` if it fits there. */
-  readonly packed: Uint8Array;
+  /** A view of `room` if the lines fit there. */
+  readonly lines: Uint8Array;
   readonly count: number;
   /** The first key after the part; null at the end. */
   readonly next: Uint8Array | null;
@@ -45,10 +45,17 @@ export interface JoinChunksInput {
   readonly room: SharedArrayBuffer;
 }
 
+export interface PackPartInput {
+  readonly lines: Uint8Array;
+  /** Receives the compressed part if it fits, in place of the lines. */
+  readonly room: SharedArrayBuffer;
+}
+
 /** The jobs that workers do for backups. */
 export type BackupJobs = ChunkJobs & {
   copyKeys: { input: CopyKeysInput; output: CopyKeysOutput | BegunPart };
   joinChunks: { input: JoinChunksInput; output: CopyKeysOutput };
+  packPart: { input: PackPartInput; output: Uint8Array };
 };
 
 /** Creates the worker's job functions, which read the keys of a morsel and encode them as backup lines. */
@@ -84,12 +91,12 @@ export function createBackupJobs(
     copyKeys({ scan, partBytes, room, begunBytes }) {
       const next = read(scan, partBytes - begunBytes);
       const count = lines.lines;
-      if (next !== null && begunBytes + lines.bytes < partBytes) {
-        new Uint8Array(room).set(lines.view(), begunBytes);
-        return { begunBytes: begunBytes + lines.bytes, count, next };
-      }
-      const part = begunBytes === 0 ? lines.view() : Buffer.concat([new Uint8Array(room, 0, begunBytes), lines.view()]);
-      return { packed: movedTo(room, gzip(part)), count, next };
+      const bytes = begunBytes + lines.bytes;
+      if (bytes > room.byteLength)
+        return { lines: Buffer.concat([new Uint8Array(room, 0, begunBytes), lines.view()]), count, next };
+      new Uint8Array(room).set(lines.view(), begunBytes);
+      if (next !== null && bytes < partBytes) return { begunBytes: bytes, count, next };
+      return { lines: new Uint8Array(room, 0, bytes), count, next };
     },
     readChunk({ scan, maxBytes }) {
       const next = read(scan, maxBytes);
@@ -97,8 +104,9 @@ export function createBackupJobs(
     },
     joinChunks({ chunks, room }) {
       const { lines: joined, count, next } = joinChunks(chunks);
-      return { packed: movedTo(room, gzip(joined)), count, next };
+      return { lines: movedTo(room, joined), count, next };
     },
+    packPart: ({ lines: part, room }) => movedTo(room, gzip(part)),
   };
 }
 

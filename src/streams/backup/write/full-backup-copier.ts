@@ -12,7 +12,7 @@ import { LineWriter } from '../format/line-writer.js';
 import { earlierName, partName, completeName, type FullBackupRevisions } from '../format/names.js';
 
 const PAGE_BYTES = 256 << 10;
-/** The size of each upload buffer. Most compressed parts fit into it. */
+/** The size of the buffer in which a part is read, compressed and uploaded. Most parts fit into it. */
 const BUFFER_BYTES = 9 << 20;
 /** After each page the main thread pauses for this multiple of the read time, to serve clients. */
 const SCAN_PAUSE_FACTOR = 2;
@@ -25,7 +25,7 @@ const PAUSE_STEP_MS = 200;
 /**
  * Copies all keys at one read timestamp, or the remaining keys after an interruption. Workers read the keys from this
  * node's replicas, and from other nodes for partitions without a local replica. If that fails, for example on a damaged
- * table, the main thread scans the cluster instead.
+ * table, the main thread scans the cluster instead. Parts are read and uploaded in order, and compressed in parallel.
  */
 export class FullBackupCopier {
   count = 0;
@@ -34,12 +34,11 @@ export class FullBackupCopier {
   readonly #tables: TableReads;
   readonly #interruption: Interruption | null;
   #parts: number;
-  /** The upload of the latest part, during which the next part is read. */
-  #writing: Promise<unknown> = Promise.resolve();
+  /** The uploads that have not been awaited yet. Each upload begins after the previous upload. */
+  readonly #uploads: Promise<void>[] = [];
   #isStopped = false;
   readonly #begunMs: number;
-  /** Parts alternate between two buffers: one is uploaded while the other is filled. */
-  #buffers = newBuffers();
+  readonly #spareBuffers: SharedArrayBuffer[] = [];
 
   private constructor(options: CopierOptions, tables: TableReads, before: Interruption | null) {
     this.#options = options;
@@ -77,7 +76,7 @@ export class FullBackupCopier {
       if (this.#interruption !== null)
         await this.#writeJson(earlierName(this.revisions), { parts: this.#interruption.parts });
       await this.#copyParts(this.#begunMs + throttleMs);
-      await this.#writing;
+      await this.#uploads.at(-1);
       const finishedAt = new Date(this.#options.clock.wallMs()).toISOString();
       const summary = { revision: this.revisions.revision, parts: this.#parts, count: this.count, finishedAt };
       return await this.#writeJson(completeName(this.revisions), summary);
@@ -92,14 +91,20 @@ export class FullBackupCopier {
   }
 
   async #copyParts(throttleUntilMs: number): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, workers = 1 } = this.#options;
     let next: Uint8Array | null =
       this.#interruption === null ? new Uint8Array(0) : keyAfter(this.#interruption.lastKey);
     while (next !== null && !this.#isStopped) {
       const startedMs = clock.monotonicMs();
-      const part: CopyKeysOutput = (await this.#copyPart(next)) ?? (await this.#scanPart(next));
+      const room = this.#spareBuffers.pop() ?? new SharedArrayBuffer(BUFFER_BYTES);
+      const part: CopyKeysOutput = (await this.#copyPart(next, room)) ?? (await this.#scanPart(next));
+      const isThrottled = startedMs < throttleUntilMs;
+      const packing = part.count === 0 ? null : this.#pack(part.lines, room, isThrottled);
+      if (packing !== null) this.#queueUpload(packing, part.count, room);
+      // The pause also pays for the compression.
+      if (isThrottled) await packing;
       const pauseMs = Math.min(THROTTLE_FACTOR * (clock.monotonicMs() - startedMs), LONGEST_PAUSE_MS);
-      if (part.count > 0) await this.#writePart(part);
+      if (this.#uploads.length > workers) await this.#uploads.shift();
       next = part.next;
       if (next !== null) await this.#pauseUntil(Math.min(clock.monotonicMs() + pauseMs, throttleUntilMs));
     }
@@ -114,9 +119,8 @@ export class FullBackupCopier {
   }
 
   /** Reads a part on a worker. Resolves with null if the tables cannot be read, here or on other nodes. */
-  async #copyPart(startKey: Uint8Array): Promise<CopyKeysOutput | null> {
+  async #copyPart(startKey: Uint8Array, room: SharedArrayBuffer): Promise<CopyKeysOutput | null> {
     const { executor, tuning } = this.#options;
-    const room = this.#buffers[this.#parts % 2 === 0 ? 0 : 1];
     const replicas = this.#tables.localReplicas();
     try {
       if (replicas !== null) return await this.#copyMorsels(replicas, startKey, room);
@@ -140,15 +144,15 @@ export class FullBackupCopier {
         executor.run('copyKeys', { scan, partBytes, room, begunBytes }, 'background'),
       );
       const sum = { ...copied, count: count + copied.count };
-      if ('packed' in sum) return sum;
+      if ('lines' in sum) return sum;
       part = sum;
     }
-    return { packed: new Uint8Array(0), count: 0, next: startKey };
+    return { lines: new Uint8Array(0), count: 0, next: startKey };
   }
 
   /** The fallback for `#copyPart`: reads the part with a cluster-wide scan, on the main thread. */
   async #scanPart(startKey: Uint8Array): Promise<CopyKeysOutput> {
-    const { clock, service, tuning, compressor, features } = this.#options;
+    const { clock, service, tuning, features } = this.#options;
     // Only whole records have etcd's fields. Other nodes support `stored` from the same cluster version as mirrors.
     const stored = features.has('mirrors');
     const range = { startKey, endKey: null, reverse: false, keysOnly: false, ...(stored && { stored }) };
@@ -166,39 +170,47 @@ export class FullBackupCopier {
         await scan.read(tuning.pageItems, PAGE_BYTES, take);
         await sleep(clock, SCAN_PAUSE_FACTOR * (clock.monotonicMs() - startedMs));
       }
-      const packed = await compressor.gzip(lines.view());
-      return { count: lines.lines, packed, next: scan.done ? null : keyAfter(last) };
+      return { count: lines.lines, lines: lines.view(), next: scan.done ? null : keyAfter(last) };
     } finally {
       scan.close();
     }
+  }
+
+  /** Rejects if the worker dies, because the worker may have overwritten the lines. The backup then resumes. */
+  #pack(lines: Uint8Array, room: SharedArrayBuffer, isThrottled: boolean): Promise<Uint8Array> {
+    const { executor, compressor } = this.#options;
+    if (lines.buffer instanceof ArrayBuffer) return compressor.gzip(lines);
+    return executor.run('packPart', { lines, room }, isThrottled ? 'background' : 'bulk');
   }
 
   #writeJson(name: string, content: object): Promise<boolean> {
     return this.#writeWithRetries(name, Buffer.from(JSON.stringify(content)));
   }
 
-  /** Waits for the upload of the previous part, and starts the upload of this part. */
-  async #writePart({ packed, count }: CopyKeysOutput): Promise<void> {
-    await this.#writing;
+  /** An interrupted backup resumes after its last part, so no part may be written before an earlier part. */
+  #queueUpload(packing: Promise<Uint8Array>, count: number, room: SharedArrayBuffer): void {
     const name = partName(this.revisions, ++this.#parts);
     this.count += count;
-    this.#writing = this.#writeWithRetries(name, packed);
+    const upload = Promise.all([packing, this.#uploads.at(-1)]).then(async ([packed]) => {
+      // A failed write may still be reading its buffer, so that buffer must not be reused.
+      await this.#writeWithRetries(name, packed, () => this.#spareBuffers.push(room));
+    });
     // The promise is awaited later. This handler prevents an unhandled rejection until then.
-    this.#writing.catch(() => undefined);
+    upload.catch(() => undefined);
+    this.#uploads.push(upload);
   }
 
   /** Retries until the write succeeds. Rejects if the pinned history exceeds its limit of age or disk space. */
-  async #writeWithRetries(name: string, bytes: Uint8Array): Promise<boolean> {
+  async #writeWithRetries(name: string, bytes: Uint8Array, onFirstTry?: () => void): Promise<boolean> {
     const { target, clock, tuning, consumer } = this.#options;
     for (let isFirst = true; !this.#isStopped; isFirst = false) {
       try {
         await target.write(name, bytes);
+        if (isFirst) onFirstTry?.();
         return true;
       } catch (error) {
         if (!consumer.hasRoom || clock.monotonicMs() - this.#begunMs > tuning.historyMs) throw error;
         this.#options.onError(error as Error);
-        // The failed write may still be reading its buffer, so the buffers must not be reused.
-        if (isFirst) this.#buffers = newBuffers();
         await sleep(clock, tuning.pauseMs);
       }
     }
@@ -208,8 +220,4 @@ export class FullBackupCopier {
   stop(): void {
     this.#isStopped = true;
   }
-}
-
-function newBuffers(): readonly [SharedArrayBuffer, SharedArrayBuffer] {
-  return [new SharedArrayBuffer(BUFFER_BYTES), new SharedArrayBuffer(BUFFER_BYTES)];
 }
