@@ -3,6 +3,7 @@ import { createEngineJobs } from '../src/storage/engine/jobs/jobs.js';
 import type { SyncDisk } from '../src/ports/disk.js';
 import { schemaJobs } from '../src/encoding/json/schema/jobs.js';
 import type { Random } from '../src/ports/random.js';
+import { indexMorsel } from '../src/database/indexes/index-job.js';
 import { queryMorsel } from '../src/database/queries/morsel-job.js';
 import { reduceScan } from '../src/database/reads/pool/scan-job.js';
 import { splitJobSteps } from '../src/database/splits/split-job.js';
@@ -23,6 +24,7 @@ export function createNodeJobs(
     ...createBackupJobs(disk, gzip),
     splitSlice: (input) => runSteps(splitJobSteps(disk, random, input)),
     reduceScan: (input) => reduceScan(disk, input),
+    indexMorsel: (input) => indexMorsel(disk, input),
     queryMorsel: (input) => queryMorsel(disk, input),
   };
 }

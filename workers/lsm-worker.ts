@@ -12,6 +12,7 @@ import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
 import { schemaJobs, type SchemaJobs } from '../src/encoding/json/schema/jobs.js';
 import { NodeRandom } from '../src/platform/node-random.js';
 import type { PoolWorkerData } from '../src/platform/threads/piscina-executor.js';
+import { indexMorsel as computeIndexRows, type IndexMorselInput } from '../src/database/indexes/index-job.js';
 import { queryMorsel as collect, type QueryMorselInput } from '../src/database/queries/morsel-job.js';
 import { splitJobSteps, type SplitJobInput } from '../src/database/splits/split-job.js';
 import { reduceScan as reduce, type ReduceScanInput } from '../src/database/reads/pool/scan-job.js';
@@ -144,6 +145,10 @@ export function reduceScan({ input }: { readonly input: ReduceScanInput }): JobA
 
 export function queryMorsel({ input }: { readonly input: QueryMorselInput }): JobAnswer {
   return answerOfPart(() => collect(disk, input));
+}
+
+export function indexMorsel({ input }: { readonly input: IndexMorselInput }): JobAnswer {
+  return answerOfPart(() => computeIndexRows(disk, input));
 }
 
 export function checkValues({ input }: { readonly input: SchemaJobs['checkValues']['input'] }): JobAnswer {

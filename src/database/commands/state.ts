@@ -138,7 +138,7 @@ export interface IndexUpkeep {
    * rows beyond `maxBytes`, it writes nothing and returns false.
    */
   build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean;
-  /** Writes one row of the value that `key` got at `revision`. The row must have no version from there on. */
+  /** Writes one row of the value of `key` at `revision`, or with 0 at the entry's. The row must have no later version. */
   buildRow(rows: RowWriter, row: Uint8Array, key: Uint8Array, expiresAt: Revision, revision: Revision): void;
   /** Deletes a row of an index that no longer exists. */
   remove(rows: RowWriter, row: Uint8Array): void;

@@ -19,7 +19,7 @@ export interface BuilderStats extends WorkCounts {
 
 const STEP_KEYS = 256;
 /**
- * A partition prepares one step at a time. So a step of the only partition takes as many keys as the concurrent steps
+ * A partition prepares one step at a time. So the only partition reads as many keys at once as the concurrent steps
  * of several partitions, which saves cursors and commits without making a loop turn longer.
  */
 const ONLY_PARTITION_STEP_KEYS = MAX_RUNNING * STEP_KEYS;

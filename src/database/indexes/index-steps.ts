@@ -1,10 +1,10 @@
 import type { CairnError } from '../../base/errors.js';
 import type { Outcome } from '../commands/command.js';
-import type { Index } from '../commands/index-rows.js';
 import type { Key } from '../commands/key.js';
 import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
 import { READY, writeProgress, type IndexProgress } from '../index-catalog/index-progress.js';
 import { Step, type Evaluation } from '../writes/step.js';
+import type { IndexPage, PageValue } from './index-page.js';
 
 /**
  * A step ends near this size. The engine reserves the worst case for each row of an entry, so one with
@@ -16,8 +16,8 @@ export const MAX_STEP_BYTES = 32 << 10;
 export interface StepOwner {
   /** Returns an error once the leader, its term or its set of indexes has changed. */
   refusal(): CairnError | null;
-  /** Runs the evaluation, and counts the time that it takes. */
-  timed(evaluate: () => void): void;
+  /** Runs the evaluation, and counts `weight` times the time that it takes. */
+  timed(evaluate: () => void, weight: number): void;
 }
 
 /** Handles as many of its items as fit one entry, and notes in the progress row how far it came. */
@@ -27,6 +27,8 @@ export abstract class IndexStep extends Step {
   /** The progress row after the entry. Null means that it is deleted. */
   progress: IndexProgress | null = null;
   onAppended: () => void = () => undefined;
+  /** Scales the pause after the step. */
+  protected readonly weight: number = 1;
   readonly #owner: StepOwner;
   readonly #id: number;
 
@@ -47,7 +49,7 @@ export abstract class IndexStep extends Step {
   evaluate(evaluation: Evaluation): Outcome {
     const { group, limits, revision, rows } = evaluation;
     // Half of the entry stays free for the progress row and for what the writer adds.
-    this.#owner.timed(() => this.take(evaluation, Math.min(MAX_STEP_BYTES, limits.maxEntryBytes / 2)));
+    this.#owner.timed(() => this.take(evaluation, Math.min(MAX_STEP_BYTES, limits.maxEntryBytes / 2)), this.weight);
     writeProgress(rows, this.#id, group.partition, this.progress);
     return { revision };
   }
@@ -63,28 +65,30 @@ export abstract class IndexStep extends Step {
 export class BuildStep extends IndexStep {
   override readonly keys: readonly Key[];
   override readonly maxWaitMs: number;
-  readonly #index: Index;
-  readonly #isLast: boolean;
+  /** The evaluation only copies rows, so it is a smaller part of the main thread's work than in other steps. */
+  protected override readonly weight = 3;
+  readonly #page: IndexPage;
+  readonly #values: readonly PageValue[];
 
-  /** `isLast`: no key follows these, so the index is ready after them. */
-  constructor(owner: StepOwner, index: Index, keys: readonly Key[], isLast: boolean, maxWaitMs: number) {
-    super(owner, index.id);
-    this.keys = keys;
+  /** `values` are the next values of the page. */
+  constructor(owner: StepOwner, id: number, page: IndexPage, values: readonly PageValue[], maxWaitMs: number) {
+    super(owner, id);
+    this.keys = values.map(({ key }) => key);
     this.maxWaitMs = maxWaitMs;
-    this.#index = index;
-    this.#isLast = isLast;
+    this.#page = page;
+    this.#values = values;
   }
 
   override addsData(): boolean {
     return true;
   }
 
-  protected take({ state, revision, rows }: Evaluation, maxBytes: number): void {
-    const { keys } = this;
+  protected take(evaluation: Evaluation, maxBytes: number): void {
+    const values = this.#values;
     let count = 0;
-    while (count < keys.length && state.indexes.build(rows, this.#index, keys[count]!, revision, maxBytes)) count++;
+    while (count < values.length && this.#page.write(values[count]!, evaluation, maxBytes)) count++;
     this.takenCount = count;
-    this.progress = this.#isLast && count === keys.length ? READY : { phase: 'building', last: keys[count - 1]!.bytes };
+    this.progress = this.#page.endsWith(count) ? READY : { phase: 'building', last: values[count - 1]!.key.bytes };
   }
 }
 

@@ -39,12 +39,12 @@ export class Pacer {
     });
   }
 
-  /** Runs the evaluation of a step, and delays later steps by the time that it takes. */
-  timed(evaluate: () => void): void {
+  /** Runs the evaluation of a step, and delays later steps by `weight` times the time that it takes. */
+  timed(evaluate: () => void, weight = 1): void {
     const startedMs = this.#clock.monotonicMs();
     evaluate();
     const tookMs = Math.min(MAX_EVALUATION_MS, this.#clock.monotonicMs() - startedMs);
-    this.#nextMs += TIME_PER_EVALUATION * tookMs;
+    this.#nextMs += TIME_PER_EVALUATION * weight * tookMs;
   }
 
   /** Resolves after the delay, or at `close`. */

@@ -7,8 +7,7 @@
 // - A later intent is resolved with rows, but at the revision of its commit, which may lie in the
 //   past. So a step waits for the locks of its keys.
 //
-// A scan only lists keys. The step reads their values when it is evaluated, so no write can come
-// between (rule rows-with-their-value). A mirror builds in another way: see mirror-build.ts.
+// Workers compute the rows (index-page.ts). A mirror builds in another way: see mirror-build.ts.
 
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -17,10 +16,8 @@ import type { Revision } from '../../base/times.js';
 import type { ClusterContext } from '../../replication/cluster/context.js';
 import type { Settings } from '../../replication/cluster/settings.js';
 import { indexStart, type Index } from '../commands/index-rows.js';
-import { hashKey, type Key } from '../commands/key.js';
 import type { Group } from '../../replication/groups/group.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
-import { FLAG_CONTENT_TYPE } from '../../storage/lsm/record.js';
 import { INDEXES, LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import { Slice } from '../../ports/slice.js';
 import { AdoptStep } from '../schemas/adopt-step.js';
@@ -30,6 +27,7 @@ import type { LeaderLocks } from '../transactions/leader-locks.js';
 import type { OpenRecords } from '../transactions/open-records.js';
 import type { Step } from '../writes/step.js';
 import type { Writer } from '../writes/writer.js';
+import { IndexPage, type IndexPageOptions } from './index-page.js';
 import { BuildStep, RemovalStep, type IndexStep, type StepOwner } from './index-steps.js';
 import { MirrorBuildStep, MirrorPage } from './mirror-build.js';
 import type { Pacer } from './pacer.js';
@@ -40,6 +38,8 @@ const MAX_SCANNED_PAGE_BYTES = 256 << 10;
 /** The pause while older intents are open, or while the engine is behind. */
 const POLL_MS = 50;
 const MAX_LOCK_WAIT_MS = 1000;
+/** The steps that share a commit are applied in one turn of the event loop, for which clients wait. */
+const MAX_BUILD_STEP_KEYS = 128;
 
 export interface WorkCounts {
   stepsAppended: number;
@@ -49,7 +49,7 @@ export interface WorkCounts {
   buildsResumed: number;
 }
 
-export interface PartitionWorkOptions extends ClusterContext {
+export interface PartitionWorkOptions extends ClusterContext, Pick<IndexPageOptions, 'executor' | 'stepKeys'> {
   readonly known: Pick<SchemaCache, 'epoch' | 'indexes'>;
   readonly writer: Pick<Writer, 'execute'>;
   readonly records: Pick<OpenRecords, 'of' | 'isRead'>;
@@ -58,8 +58,6 @@ export interface PartitionWorkOptions extends ClusterContext {
   readonly settings: Pick<Settings, 'role'>;
   readonly pacer: Pacer;
   readonly counts: WorkCounts;
-  /** The most keys or rows of one step. */
-  readonly stepKeys: number;
 }
 
 /** The build or the removal of one index. */
@@ -70,7 +68,11 @@ interface Task {
   /** The revision of the progress row when it was read. Before the first step, that of the adoption. */
   readonly revision: Revision;
   progress: IndexProgress | null;
-  /** What a scan has listed and no step has handled yet: users' keys, or index rows. */
+  /** The values of a build that no step has handled yet. */
+  page: IndexPage | null;
+  /** The page after that, which a worker reads meanwhile. */
+  nextPage: Promise<IndexPage> | null;
+  /** The rows of a removal that no step has handled yet. */
   listed: Uint8Array[];
   /** Nothing follows what is listed. */
   isListedAll: boolean;
@@ -129,13 +131,13 @@ export class PartitionWork implements StepOwner {
         );
   }
 
-  timed(evaluate: () => void): void {
-    this.#options.pacer.timed(evaluate);
+  timed(evaluate: () => void, weight: number): void {
+    this.#options.pacer.timed(evaluate, weight);
   }
 
   /** Resolves when nothing is left to do with this set. After a rejection it may be called again. */
   async run(): Promise<void> {
-    const { host, replicas, engine, pacer, settings } = this.#options;
+    const { host, replicas, settings } = this.#options;
     // A step whose outcome is unknown may still be in the log.
     await host.whenApplied(this.#group);
     const adopted = await replicas.adoptedEpoch(this.#group);
@@ -146,13 +148,27 @@ export class PartitionWork implements StepOwner {
     // An earlier leader may have written under a role that this node has not heard of.
     const confirming = this.buildCount > 0 ? settings.role.confirm() : null;
     if (confirming !== null) await confirming;
+    const tasks = this.#tasks;
+    try {
+      await this.#runTasks();
+    } finally {
+      for (const { page, nextPage } of tasks) {
+        page?.close();
+        nextPage?.then((unused) => unused.close()).catch(() => undefined);
+      }
+    }
+  }
+
+  async #runTasks(): Promise<void> {
+    const { engine, pacer } = this.#options;
     while (this.#tasks.length > 0) {
       this.#checkCurrent();
       const hasRoom = engine.pressure === 'none' && engine.backlogExcess === 0;
       const task = hasRoom ? this.#tasks.find((each) => this.#mayContinue(each)) : undefined;
       if (task === undefined) await pacer.sleep(POLL_MS);
-      else if (this.#isMirror && task.index !== null) await this.#advanceOnMirror(task, task.index);
-      else await this.#advance(task);
+      else if (task.index === null) await this.#remove(task);
+      else if (this.#isMirror) await this.#advanceOnMirror(task, task.index);
+      else await this.#advance(task, task.index);
       this.#tasks = this.#tasks.filter((each) => !isFinished(each));
     }
   }
@@ -167,7 +183,17 @@ export class PartitionWork implements StepOwner {
       const progress = readProgress(row.value, row.valueStart, row.valueLength);
       if (index !== null && progress.phase !== 'building') return true;
       if (index !== null && progress.last.length > 0) counts.buildsResumed++;
-      tasks.push({ id, index, revision: row.revision, progress, listed: [], isListedAll: false, hasWaited: false });
+      tasks.push({
+        id,
+        index,
+        revision: row.revision,
+        progress,
+        page: null,
+        nextPage: null,
+        listed: [],
+        isListedAll: false,
+        hasWaited: false,
+      });
       return true;
     });
     return tasks.sort((a, b) => Number(a.index === null) - Number(b.index === null));
@@ -185,16 +211,45 @@ export class PartitionWork implements StepOwner {
     return false;
   }
 
-  /** Appends one step of the task. */
-  async #advance(task: Task): Promise<void> {
+  /** Appends one step of a build. */
+  async #advance(task: Task, index: Index): Promise<void> {
+    const { locks, stepKeys } = this.#options;
     const isDone = await this.#appendPaced(task, async () => {
-      if (task.listed.length === 0) await this.#list(task);
-      return this.#stepOf(task);
+      const page = await this.#pageOf(task, index);
+      const values = page.peek(Math.min(stepKeys, MAX_BUILD_STEP_KEYS));
+      const locked = values.findIndex(({ key }) => locks.isKeyLocked(this.#group, key.bytes));
+      return locked === 0
+        ? null
+        : new BuildStep(this, index.id, page, locked < 0 ? values : values.slice(0, locked), 0);
     });
     if (isDone) return;
     // Queue for the lock of a single key. Many keys might never be unlocked at the same time.
-    const isLast = task.isListedAll && task.listed.length === 1;
-    await this.#take(task, new BuildStep(this, task.index!, [this.#keyOf(task.listed[0]!)], isLast, MAX_LOCK_WAIT_MS));
+    await this.#take(task, new BuildStep(this, index.id, task.page!, task.page!.peek(1), MAX_LOCK_WAIT_MS));
+  }
+
+  /** Returns a page with values, unless the build has no values left. */
+  async #pageOf(task: Task, index: Index): Promise<IndexPage> {
+    const read = (startKey: Uint8Array): Promise<IndexPage> =>
+      IndexPage.read(this.#options, this.#group, index, { startKey, endKey: successorOfPrefix(index.prefix) });
+    while (task.page === null || (task.page.isEmpty && task.page.next !== null)) {
+      this.#checkCurrent();
+      task.page?.close();
+      task.page = await (task.nextPage ?? read(task.page?.next ?? startOf(task)));
+      // Several partitions need not read ahead, because one appends while another waits for its page.
+      const { next } = task.page;
+      task.nextPage = next !== null && this.#options.host.groups.length === 1 ? read(next) : null;
+      // The promise is awaited later. This handler prevents an unhandled rejection until then.
+      task.nextPage?.catch(() => undefined);
+    }
+    return task.page;
+  }
+
+  /** Appends one step of a removal. */
+  async #remove(task: Task): Promise<void> {
+    await this.#appendPaced(task, async () => {
+      if (task.listed.length === 0) await this.#list(task);
+      return new RemovalStep(this, task.id, task.listed, task.isListedAll);
+    });
   }
 
   /** Does what `advance` does for a build on a mirror. Each step has a page of its own. */
@@ -237,26 +292,12 @@ export class PartitionWork implements StepOwner {
     });
   }
 
-  /** Returns null if the next key is locked. */
-  #stepOf({ id, index, listed, isListedAll }: Task): IndexStep | null {
-    if (index === null) return new RemovalStep(this, id, listed, isListedAll);
-    const { locks } = this.#options;
-    const isLocked = (key: Uint8Array): boolean => locks.isKeyLocked(this.#group, key);
-    const locked = listed.findIndex(isLocked);
-    if (locked === 0) return null;
-    const keys = (locked < 0 ? listed : listed.slice(0, locked)).map((key) => this.#keyOf(key));
-    return new BuildStep(this, index, keys, isListedAll && locked < 0, 0);
-  }
-
-  #keyOf(bytes: Uint8Array): Key {
-    return hashKey(bytes, this.#options.host.groups.length);
-  }
-
   /** Resolves when the step is applied. Calls `mayContinue` when it is appended, unless it is the task's last step. */
   async #take(task: Task, step: IndexStep, mayContinue?: () => void): Promise<void> {
     step.onAppended = () => {
       this.#options.counts.stepsAppended++;
       task.listed = task.listed.slice(step.takenCount);
+      task.page?.drop(step.takenCount);
       task.progress = step.progress;
       if (!isFinished(task)) mayContinue?.();
     };
@@ -270,16 +311,12 @@ export class PartitionWork implements StepOwner {
     if (outcome instanceof CairnError) throw outcome;
   }
 
-  /** Lists the next page of keys or rows. */
+  /** Lists the next rows of a removal. */
   async #list(task: Task): Promise<void> {
-    const { id, index } = task;
-    const end = index === null ? indexStart(id + 1) : successorOfPrefix(index.prefix);
     const listed: Uint8Array[] = [];
     let bytes = 0;
-    task.isListedAll = await this.#scan(index === null ? INDEXES : USER_DATA, startOf(task), end, (row) => {
+    task.isListedAll = await this.#scan(INDEXES, startOf(task), indexStart(task.id + 1), (row) => {
       if (listed.length === this.#options.stepKeys || bytes >= MAX_SCANNED_PAGE_BYTES) return false;
-      // A raw value has no rows.
-      if ((row.value[row.valueStart]! & FLAG_CONTENT_TYPE) !== 0) return true;
       listed.push(copyBytes(row.key, row.keyStart, row.keyLength));
       bytes += row.keyLength + row.valueLength;
       return true;

@@ -54,6 +54,7 @@ export class TrackedReads {
   endChangedBy({ data, revision }: Entry): void {
     for (rows.open(data, 0, data.length, revision); rows.next();) {
       for (const range of this.ranges) range.rowApplied(rows);
+      if (this.#byHash.size === 0) continue;
       const { namespace, keyStart, keyLength } = rows;
       const reads = this.#byHash.get(xxHash32(data, keyStart, keyLength));
       if (reads === undefined) continue;

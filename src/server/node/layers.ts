@@ -88,7 +88,15 @@ export async function openWriteLayer({ options, context }: Foundation): Promise<
   const transactions = new Transactions({ ...context, records, locks, writer });
   const claims = new IdempotencyReservations({ ...context, partitionCount: host.groups.length, writer });
   const schemas = new Schemas({ ...context, ...schemaCache, writer });
-  const indexes = new Indexes({ ...context, ...schemaCache, ...options.tuning?.indexes, writer, records, locks });
+  const indexes = new Indexes({
+    ...context,
+    ...schemaCache,
+    ...options.tuning?.indexes,
+    writer,
+    records,
+    locks,
+    executor: options.executor,
+  });
   return { schemaCache, records, locks, seals, writer, transactions, claims, schemas, indexes };
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, mock, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
+import { IndexPage } from '../../../src/database/indexes/index-page.js';
 import { BuildStep, RemovalStep } from '../../../src/database/indexes/index-steps.js';
 import { deletionOf } from '../../../sim/writing.js';
 import { hold, IndexWorld, PARTITIONS, reset } from './index-world.js';
@@ -9,7 +10,7 @@ import { progressRowCount } from './stored-rows.js';
 afterEach(reset);
 
 /** These take three steps. */
-const KEYS = 600;
+const KEYS = 300;
 
 function stepCount(world: IndexWorld): number {
   return world.cluster.hosts.reduce((sum, { running }) => sum + (running?.node.indexes.stats.stepsAppended ?? 0), 0);
@@ -47,6 +48,44 @@ test('Rule rows-with-their-value: a build leaves no key without its rows, whatev
   release();
   await world.ready('n');
   assert.equal((await world.rows()).length, KEYS - 4 + 1);
+  await world.check();
+  world.cluster.stopAll();
+});
+
+test('Rule rows-with-their-value: a step redoes the keys that have changed since a worker read them', async () => {
+  const world = await IndexWorld.started(6);
+  const keys = (await world.fill(KEYS)).sort();
+  await world.store(keys[4]!, { n: 'expires' }, { ttlSeconds: 2 });
+  const read = IndexPage.read.bind(IndexPage);
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  let pageCount = 0;
+  mock.method(IndexPage, 'read', async (...given: Parameters<typeof read>) => {
+    const page = await read(...given);
+    pageCount++;
+    return released.then(() => page);
+  });
+  await world.create('n', 'n');
+  await world.until('each partition has a page', () => pageCount === PARTITIONS);
+  await world.store(keys[0]!, { n: 'changed' });
+  await world.store(keys[1]!, { n: world.keysOf(0, KEYS).indexOf(keys[1]!) }, { ttlSeconds: 600 });
+  await world.written(deletionOf(PARTITIONS, keys[2]!));
+  await world.store(keys[3]!, { n: 1 }, { contentType: 'text/plain' });
+  await world.scheduler.runFor(3000);
+  release();
+  await world.ready('n');
+  assert.equal((await world.rows()).length, KEYS - 3);
+  await world.check();
+  world.cluster.stopAll();
+});
+
+test('a morsel whose index rows exceed one page goes on in the next page', async () => {
+  const world = await IndexWorld.started(7);
+  await world.fill(KEYS, (n) => ({ n: Array.from({ length: 80 }, (_, i) => n + i) }));
+  const { mock: reads } = mock.method(IndexPage, 'read');
+  await world.build('n', 'n[]');
+  assert.ok(reads.callCount() > PARTITIONS);
+  assert.equal((await world.rows()).length, 80 * KEYS);
   await world.check();
   world.cluster.stopAll();
 });
@@ -103,7 +142,6 @@ test('a build goes on after a restart, over large values on disk and through a t
   await world.ready('n');
   assert.equal((await world.rows()).length, 60);
   await world.check();
-  assert.ok(stepCount(world) > 3, 'steps are cut by the size of their values');
   world.cluster.stopAll();
 });
 
