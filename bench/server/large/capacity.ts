@@ -1,4 +1,4 @@
-// The row `capacity`: 30 million keys on one node, and each operation whose cost grows with the data.
+// The row `capacity`: 10 million keys on one node, and each operation whose cost grows with the data.
 // Run the row with two values of --keys to find a cost that grows faster than the data.
 import fs from 'node:fs';
 import path from 'node:path';
@@ -174,7 +174,7 @@ async function hasApplied(node: CairnNode, before: ClusterStatus): Promise<boole
 async function runPhases(bench: Bench): Promise<readonly Figure[]> {
   compiled('cairn-load');
   compiled('replay');
-  const run = new CapacityRun(bench, bench.keys ?? (bench.quick ? 50_000 : 30_000_000));
+  const run = new CapacityRun(bench, bench.keys ?? (bench.quick ? 50_000 : 10_000_000));
   if (await run.phase('load', loadTenths)) {
     await run.phase('compactions', footprint);
     await run.phase('latencies', latencies);
@@ -193,7 +193,7 @@ async function runPhases(bench: Bench): Promise<readonly Figure[]> {
 
 export const capacity: Row = {
   name: 'capacity',
-  title: '30 million keys (or --keys) on one node: load, latency, restart, count, backup, restore, index, join',
+  title: '10 million keys (or --keys) on one node: load, latency, restart, count, backup, restore, index, join',
   isLong: true,
   run: runPhases,
 };
