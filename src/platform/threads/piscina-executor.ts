@@ -144,10 +144,13 @@ export class PiscinaExecutor<Jobs extends JobMap> implements Executor<Jobs> {
     const threads = { urgent: 1, background: backgroundThreads, scan: scanThreads, bulk: scanThreads }[priority];
     const piscina = newPool(workerUrl, threads, niceness);
     const pool: Pool = { piscina, jobs: 0, idleTimer: undefined };
-    // A busy node may have no descriptor or memory for a thread. Its scans and backups go on without one.
-    if (priority === 'scan' || priority === 'bulk') piscina.on('error', () => undefined);
-    // Other jobs are rejected then, and their next attempt starts a new pool.
-    else if (idleMs !== undefined) piscina.on('error', () => this.#end(priority, pool));
+    // A busy node may have no descriptor or memory for a thread. Piscina would let jobs wait for ever in a pool without
+    // threads. Ending the pool rejects those jobs, and their next attempt starts a new pool.
+    if (priority === 'scan' || priority === 'bulk') {
+      const endIfEmpty = (): void => void (piscina.threads.length === 0 && this.#end(priority, pool));
+      // A thread's replacement starts after this event, in the same turn.
+      piscina.on('workerDestroy', () => queueMicrotask(endIfEmpty)).on('error', () => undefined);
+    } else if (idleMs !== undefined) piscina.on('error', () => this.#end(priority, pool));
     this.#pools.set(priority, pool);
     const late = sleep(MAX_LOADING_MS, undefined, { ref: false });
     const loading = Promise.race([Promise.all(piscina.threads.map(whenLoaded)), late]);

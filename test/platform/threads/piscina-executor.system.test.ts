@@ -85,3 +85,24 @@ test('after close a job is rejected as unavailable', async () => {
   await executor.close();
   await assert.rejects(executor.run('echo', 'late', 'urgent'), { code: 'unavailable' });
 });
+
+for (const priority of ['scan', 'bulk'] as const) {
+  test(
+    `${priority} jobs are rejected if no thread can start, instead of waiting for ever`,
+    { timeout: 20_000 },
+    async () => {
+      const workerUrl = new URL('./missing-worker.js', import.meta.url);
+      // With `idleMs`, no pool of another priority starts.
+      const executor = new PiscinaExecutor<TestJobs>({
+        workerUrl,
+        backgroundThreads: 1,
+        scanThreads: 2,
+        idleMs: 60_000,
+      });
+      executors.push(executor);
+      const rejected = (): Promise<void> => assert.rejects(executor.run('echo', '', priority), { code: 'unavailable' });
+      await Promise.all(Array.from({ length: 6 }, rejected));
+      await rejected();
+    },
+  );
+}
