@@ -5,6 +5,7 @@ import { Prng } from '../../../sim/prng.js';
 import { readMorsel } from '../../../src/database/reads/table-reads.js';
 import { joinChunks } from '../../../src/streams/backup/write/backup-chunks.js';
 import { sleep } from '../../../src/ports/backoff.js';
+import type { JobMap } from '../../../src/ports/executor.js';
 import { SimNode } from '../../server/node/sim-node.js';
 import { INLINE_COMPRESSOR } from '../../../sim/ports/inline-compressor.js';
 import { MemoryTarget } from '../../../sim/ports/memory-target.js';
@@ -122,4 +123,31 @@ test('parts are compressed in parallel, and written in order although a later pa
     written.flatMap((name) => keysOf(gunzipSync(target.files.get(name)!))),
     keys,
   );
+});
+
+test('a full backup that has failed does not go on retrying the uploads of its earlier parts', async (t) => {
+  const tried = new Set<string>();
+  const target = new MemoryTarget({
+    fault(call, name) {
+      if (call !== 'write' || !/^base\/.*\.gz$/.test(name)) return null;
+      tried.add(name);
+      return 'fails';
+    },
+  });
+  const machine = SimMachine.first(new Prng(1));
+  const backups = { openTarget: () => target, compressor: INLINE_COMPRESSOR };
+  const node = await SimNode.start(machine, { backups, workers: 3, tuning: { backups: { partBytes: PART_BYTES } } });
+  await node.run(node.node.membership.start());
+  for (const key of ['a', 'b']) await node.run(node.put(key, JSON.stringify('x'.repeat(PART_BYTES))));
+  const { run } = SimExecutor.prototype;
+  let packs = 0;
+  t.mock.method(SimExecutor.prototype, 'run', function (this: SimExecutor<JobMap>, ...job: Parameters<typeof run>) {
+    if (job[0] === 'packPart' && ++packs === 2) this.killNext('after');
+    return run.apply(this, job);
+  });
+  await node.run(node.node.backups!.set(PLAN));
+  await node.run(sleep(machine.clock, 12_000), 13_000);
+  tried.clear();
+  await node.run(sleep(machine.clock, 3000), 4000);
+  assert.deepEqual([packs, tried.size], [4, 1]);
 });

@@ -81,6 +81,8 @@ export class FullBackupCopier {
       const summary = { revision: this.revisions.revision, parts: this.#parts, count: this.count, finishedAt };
       return await this.#writeJson(completeName(this.revisions), summary);
     } finally {
+      // After a failure, earlier parts may still be retrying their upload, and the caller no longer stops this copier.
+      this.stop();
       this.close();
     }
   }
