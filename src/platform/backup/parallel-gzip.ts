@@ -1,11 +1,14 @@
 // Deflates the pieces of a file on several threads. Each piece but the last ends with a flush at a byte boundary, so
 // together they are one deflate stream. The result is thus one gzip member (RFC 1952): some readers stop after the first.
 
-import { availableParallelism } from 'node:os';
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
+import { requireNative } from '../../base/native-module.js';
 import { Semaphore } from '../../base/semaphore.js';
+import { machineLimits } from '../process/machine-limits.js';
 
+/** Node.js 21 and 22.1 have no `zlib.crc32`. */
+const { crc32 } = requireNative('@node-rs/crc32') as typeof import('@node-rs/crc32');
 const deflateRaw = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.deflateRaw);
 
 const PIECE_BYTES = 2 << 20;
@@ -17,7 +20,12 @@ const MAX_THREADS = 3;
 const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 0xff);
 const TRAILER_BYTES = 8;
 
-const threads = new Semaphore(Math.min(availableParallelism(), MAX_THREADS));
+const threads = new Semaphore(gzipThreads(machineLimits()));
+
+/** When a CPU quota is used up, all threads pause. So one core of a quota is left to the main thread. */
+export function gzipThreads({ cores, hasQuota }: { readonly cores: number; readonly hasQuota: boolean }): number {
+  return Math.max(1, Math.min(Math.ceil(cores) - Number(hasQuota), MAX_THREADS));
+}
 
 /** `bytes` must not be empty. */
 export async function gzipInParallel(bytes: Uint8Array): Promise<Uint8Array> {
@@ -34,7 +42,7 @@ export async function gzipInParallel(bytes: Uint8Array): Promise<Uint8Array> {
     appended = Promise.all([threads.run(() => deflateRaw(pieceAt(i), options)), appended]).then(([packed]) => {
       output.set(packed, length);
       length += packed.length;
-      crc = zlib.crc32(pieceAt(i), crc);
+      crc = crc32(pieceAt(i), crc);
     });
   }
   await appended;
