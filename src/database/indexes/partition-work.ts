@@ -299,7 +299,10 @@ export class PartitionWork implements StepOwner {
       task.listed = task.listed.slice(step.takenCount);
       task.page?.drop(step.takenCount);
       task.progress = step.progress;
-      if (!isFinished(task)) mayContinue?.();
+      if (!isFinished(task)) return mayContinue?.();
+      // The other tasks of the partition may take hours.
+      task.page?.close();
+      task.page = null;
     };
     const outcome = await this.#options.writer.execute(this.#group.partition, step);
     // After `key_locked` nothing was written, and the next step avoids the key or waits for it.

@@ -172,6 +172,32 @@ test('ready indexes are removed although their first steps have to wait for othe
   world.cluster.stopAll();
 });
 
+test('a finished build tracks no writes, although its partition has other work left', async () => {
+  const world = await IndexWorld.started(11);
+  await world.fill(3);
+  await world.build('a', 'a');
+  const release = hold(RemovalStep);
+  await world.run(world.node.indexes.remove('a'));
+  const trackedAtRemoval: number[] = [];
+  const { host } = world.node;
+  const evaluate = Reflect.get(RemovalStep.prototype, 'evaluate');
+  mock.method(RemovalStep.prototype, 'evaluate', function (this: RemovalStep, ...given: Parameters<typeof evaluate>) {
+    trackedAtRemoval.push(given[0].group.trackedReads.ranges.size);
+    return evaluate.apply(this, given);
+  });
+  const releaseBuild = hold(BuildStep);
+  await world.create('n', 'n');
+  await world.scheduler.runFor(200);
+  release();
+  releaseBuild();
+  await world.settle();
+  assert.deepEqual(
+    trackedAtRemoval,
+    host.groups.map(() => 0),
+  );
+  world.cluster.stopAll();
+});
+
 test('a removal finds the rows of an index whose build never began', async () => {
   const world = await IndexWorld.started(5);
   const release = hold(BuildStep);
