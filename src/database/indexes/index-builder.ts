@@ -7,7 +7,7 @@ import { PartitionWork, type PartitionWorkOptions, type WorkCounts } from './par
 
 export interface IndexBuilderOptions extends Omit<PartitionWorkOptions, 'pacer' | 'counts' | 'known' | 'stepKeys'> {
   readonly known: SchemaCache;
-  /** The most keys or rows that one step of a build or removal takes. */
+  /** The most keys or rows that one step of a build or removal takes. The size of a build's morsels follows from it. */
   readonly stepKeys?: number;
 }
 

@@ -16,7 +16,7 @@ export interface CopyKeysInput {
   readonly scan: SharedScan;
   /** A part ends when its lines have this size before compression. */
   readonly partBytes: number;
-  /** Receives the part if it fits. Allocating memory for each part would cause constant garbage collection. */
+  /** Receives the lines if they fit. Allocating memory for each part would cause constant garbage collection. */
   readonly room: SharedArrayBuffer;
   /** The size of the lines that earlier morsels of this part have left in `room`, which must exceed `partBytes`. */
   readonly begunBytes: number;
