@@ -26,6 +26,7 @@ const LAYERS_SEEN: Readonly<Record<string, readonly string[]>> = {
     'client',
     'streams/backup',
     'database/splits',
+    'database/indexes',
     'database/queries',
     'database/reads',
     'storage/engine',
