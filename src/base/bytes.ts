@@ -1,3 +1,6 @@
+/** All modules share this array, so its buffer must never be transferred to another thread. */
+export const NO_BYTES: Uint8Array<ArrayBuffer> = new Uint8Array(0);
+
 /**
  * Compares bytes as unsigned numbers, as `Buffer.compare` does, never in the order of JavaScript
  * strings. On short keys a loop beats `Buffer.compare`, because it needs no subarrays.

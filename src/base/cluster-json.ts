@@ -60,14 +60,15 @@ export interface NodeEntry {
   readonly dataDir?: string;
   readonly advertiseHost?: string | undefined;
   readonly sizeBytes?: number;
-  readonly storage?: {
-    readonly memtableBytes: number;
-    readonly frozenMemtables: number;
-    readonly levels: readonly { readonly files: number; readonly bytes: number }[];
-    readonly logBytes: number;
-    readonly blockCacheBytes: number;
-    readonly tableBytes: number;
-  };
+  readonly storage?: StorageSizes & { readonly tableBytes: number };
+}
+
+export interface StorageSizes {
+  readonly memtableBytes: number;
+  readonly frozenMemtables: number;
+  readonly levels: readonly { readonly files: number; readonly bytes: number }[];
+  readonly logBytes: number;
+  readonly blockCacheBytes: number;
 }
 
 export interface PartitionEntry {

@@ -124,7 +124,7 @@ export const FOREIGN_USER_NAME: RegExp = /^[\x21-\x7e]{1,200}#[\x20-\x7e]{1,255}
 /** The part of these names that cluster version 5 can store. */
 const SHORT_FOREIGN_USER_NAME = /^[\x21-\x7e]{1,200}#[\x21-\x7e]{1,100}$/;
 
-const EMPTY_CONFIG: AuthConfig = {
+export const EMPTY_CONFIG: AuthConfig = {
   epoch: 0,
   isEnabled: false,
   users: [],

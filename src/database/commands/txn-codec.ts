@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../base/bytes.js';
 import { invalidRequest, CairnError } from '../../base/errors.js';
 import type { RequestFields, ResponseFields } from '../../encoding/codec/client-protocol.js';
 import { OPERATORS, type Answer, type Compare, type Increment, type Txn, type TxnOperation } from './command.js';
@@ -16,8 +17,6 @@ import type { StoredVersion } from '../../encoding/codec/versions.js';
 export type TxnFields = NonNullable<RequestFields['txn']>;
 export type TxnAnswerFields = NonNullable<ResponseFields['txn']>;
 type ResultFields = NonNullable<TxnAnswerFields['results']>[number];
-
-const NO_BYTES = new Uint8Array(0);
 
 export function txnFields({ compares, success, failure }: Txn): TxnFields {
   const encode = (each: TxnOperation): OperationFields => operationSpecOf(each).encode(each);

@@ -1,4 +1,4 @@
-import { compareRanges, copyBytes } from '../../base/bytes.js';
+import { compareRanges, copyBytes, NO_BYTES } from '../../base/bytes.js';
 import type { SortPath } from '../../encoding/json/query/request.js';
 
 /** The order of a query's items. Keys break ties, in the direction of the last path. */
@@ -10,8 +10,6 @@ export interface Rank {
   readonly fields: Uint8Array;
   readonly key: Uint8Array;
 }
-
-const NO_BYTES = new Uint8Array(0);
 
 /** A rank in other memory. One view serves many ranks in turn, so a comparison allocates nothing. */
 export class RankView {

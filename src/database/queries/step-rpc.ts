@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
 import { checkIndexes } from '../../encoding/codec/part-protocol.js';
@@ -24,8 +25,6 @@ export interface StepResponse {
   /** Null: nothing is left that the page needs. */
   readonly position: Uint8Array | null;
 }
-
-const NO_BYTES = new Uint8Array(0);
 
 const TASK = jsonCodec<Omit<Task, 'after'>>(
   'a query and its plan',

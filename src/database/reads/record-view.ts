@@ -1,4 +1,4 @@
-import { copyBytes } from '../../base/bytes.js';
+import { copyBytes, NO_BYTES } from '../../base/bytes.js';
 import { expiryMsOf, NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
 import type { Revision } from '../../base/times.js';
 import { WordCopier } from '../../encoding/codec/items/word-copier.js';
@@ -86,14 +86,12 @@ export class VersionCopies {
   }
 }
 
-const EMPTY = new Uint8Array(0);
-
 /**
  * The item that a cursor stands at. One view serves all items of a scan, because an object and
  * buffers for each item would take much of the time of a range read.
  */
 export class CursorItem extends RecordView implements ItemView {
-  key: Uint8Array = EMPTY;
+  key: Uint8Array = NO_BYTES;
   keyStart = 0;
   keyLength = 0;
 

@@ -1,9 +1,7 @@
-import { copyBytes } from '../../base/bytes.js';
+import { copyBytes, NO_BYTES } from '../../base/bytes.js';
 import type { ItemView, StoredItem } from '../../encoding/codec/versions.js';
 import { KeyBuffer } from '../../storage/lsm/key-buffer.js';
 import type { ItemSource, TakeItem } from './scan.js';
-
-const NO_BYTES = new Uint8Array(0);
 
 /** Reads items into memory of their own. */
 export async function collectItems(source: ItemSource, limit: number, maxBytes: number): Promise<StoredItem[]> {

@@ -7,6 +7,7 @@
 // serve a call, and `NodeService` serves it from this node's replicas.
 
 import type { ClockSteps } from '../../base/clock-steps.js';
+import type { StorageSizes } from '../../base/cluster-json.js';
 import type { EncryptionStatus } from '../../base/encryption-status.js';
 import type { CairnError } from '../../base/errors.js';
 import type { Slowness } from '../../base/slowness.js';
@@ -178,12 +179,6 @@ export interface NodeStatus {
     /** This is null until it was measured. */
     readonly roundTripMs: number | null;
   }[];
-  readonly storage: {
-    readonly memtableBytes: number;
-    readonly frozenMemtables: number;
-    readonly levels: readonly { readonly files: number; readonly bytes: number }[];
-    readonly logBytes: number;
-    readonly blockCacheBytes: number;
-  };
+  readonly storage: StorageSizes;
   readonly encryption?: EncryptionStatus;
 }

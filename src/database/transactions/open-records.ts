@@ -1,4 +1,4 @@
-import { copyBytes } from '../../base/bytes.js';
+import { copyBytes, NO_BYTES } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { SmallMap } from '../../base/small-map.js';
@@ -38,7 +38,6 @@ export interface OpenRecordsOptions extends Pick<ClusterContext, 'clock' | 'logg
   readonly engine: Pick<Engine, 'scan' | 'damage'>;
 }
 
-const NO_BYTES = new Uint8Array(0);
 const FIRST_PAUSE_MS = 1000;
 const LAST_PAUSE_MS = 60_000;
 

@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../base/bytes.js';
 import type { KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.js';
@@ -21,7 +22,6 @@ export interface ChangesResponse extends ChangeList {
 }
 
 type ChangeFields = Parameters<typeof peerWire.ChangeItem.encode>[0];
-const NO_BYTES = new Uint8Array(0);
 
 /** Requests the changes that the replicas of a node have applied. */
 export const CHANGES: Rpc<ChangesPoll, ChangesResponse> = {

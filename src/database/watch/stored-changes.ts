@@ -10,7 +10,7 @@
 // - The caller ensures that `upTo` is resolved, and that the local replicas have applied all changes up to it.
 // - Reading a list pins the history. A Raft snapshot may raise the history floor despite the pin, so the floor is
 //   checked again after the read. Lost history causes `history_gone`, never a gap (rule watches-miss-nothing).
-import { compareRanges, copyBytes } from '../../base/bytes.js';
+import { compareRanges, copyBytes, NO_BYTES } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { xxHash32 } from '../../base/hash.js';
 import type { KeyRange } from '../../base/key-ranges.js';
@@ -53,7 +53,6 @@ const MAX_ROUND_SCANS = 2;
 const CROWD_PERIOD: Revision = 10_000 * REVISIONS_PER_MS;
 /** Such a scan merges all partitions that have expiries. */
 const MAX_EXPIRY_SCANS = 1;
-const EMPTY = new Uint8Array(0);
 
 export interface StoredRequest {
   /** The ranges are sorted and do not overlap. */
@@ -169,7 +168,7 @@ export class StoredChanges {
     const space = spaceOf(replicas.get(partition)!, USER_DATA);
     const { endKey } = ranges.at(-1)!;
     const lower = makeRowKey(space, ranges[0]!.startKey);
-    const upper = endKey === null ? makeRowKey(space + 1, EMPTY) : makeRowKey(space, endKey);
+    const upper = endKey === null ? makeRowKey(space + 1, NO_BYTES) : makeRowKey(space, endKey);
     if (index.isCancelled) throw readAbandoned();
     this.#mustKeep(pin);
     let cursor = this.#engine.cursor({ lower, upper, above: after });

@@ -1,11 +1,10 @@
 import { allocateUnfilled } from '../../base/allocate-unfilled.js';
-import { readUint32, writeUint32 } from '../../base/bytes.js';
+import { NO_BYTES, readUint32, writeUint32 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 
 /** A frame of the client protocol: a u32 little-endian length, then a message (proto/README.md). */
 export const FRAME_HEADER_BYTES = 4;
 
-const NO_BYTES = new Uint8Array(0);
 const FIRST_BUFFER_BYTES = 4096;
 /** A frame up to this size gets its full buffer as soon as a minimum share of its bytes has arrived. */
 const MAX_EAGER_BYTES = 1 << 20;

@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../base/bytes.js';
 import { parseJsonString } from '../../base/chosen-names.js';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
@@ -6,23 +7,23 @@ import { CairnError } from '../../base/errors.js';
 export const MAX_JSON_DEPTH = 128;
 
 const TAB = 0x09;
-const LINE_FEED = 0x0a;
-const CARRIAGE_RETURN = 0x0d;
-const SPACE = 0x20;
-const QUOTE = 0x22;
+export const LINE_FEED = 0x0a;
+export const CARRIAGE_RETURN = 0x0d;
+export const SPACE = 0x20;
+export const QUOTE = 0x22;
 const PLUS = 0x2b;
 const COMMA = 0x2c;
 const MINUS = 0x2d;
-const POINT = 0x2e;
-const ZERO = 0x30;
-const NINE = 0x39;
+export const POINT = 0x2e;
+export const ZERO = 0x30;
+export const NINE = 0x39;
 const COLON = 0x3a;
-const BACKSLASH = 0x5c;
-const OPEN_BRACKET = 0x5b;
-const CLOSE_BRACKET = 0x5d;
+export const BACKSLASH = 0x5c;
+export const OPEN_BRACKET = 0x5b;
+export const CLOSE_BRACKET = 0x5d;
 const LETTER_E = 0x65;
 const LETTER_U = 0x75;
-const OPEN_BRACE = 0x7b;
+export const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
 /** 1: the byte needs a check in a string (quote, backslash, control character, not ASCII). */
@@ -89,7 +90,7 @@ export class JsonScanner {
 
   /** Drops the reference to the text, so that its memory can be freed. */
   release(): void {
-    this.#bytes = EMPTY;
+    this.#bytes = NO_BYTES;
     this.#words = null;
   }
 
@@ -377,7 +378,6 @@ export class JsonScanner {
   }
 }
 
-const EMPTY = new Uint8Array(0);
 const SHARED_SCANNER = new JsonScanner();
 
 /** Throws `invalid_json` unless the range is one JSON value, perhaps with white space around it. */

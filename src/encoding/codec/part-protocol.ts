@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyGroups } from '../../base/key-groups.js';
 import { principalOf, rolesField, userField, type Principal } from '../../base/principal.js';
@@ -44,8 +45,6 @@ export interface PartResponse {
   readonly page: Uint8Array;
   readonly done: boolean;
 }
-
-const NO_BYTES = new Uint8Array(0);
 
 export function encodePartRequest({ revision, partitions, indexes, read, maxBytes }: PartRequest): Uint8Array {
   const isRange = 'range' in read;

@@ -1,4 +1,4 @@
-import { readUint53 } from '../../base/bytes.js';
+import { NO_BYTES, readUint53 } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { MAX_PEER_REVISION } from './peer-protocol.js';
 
@@ -6,7 +6,6 @@ const WIRE_VARINT = 0;
 const WIRE_FIXED64 = 1;
 const WIRE_BYTES = 2;
 const WIRE_FIXED32 = 5;
-const NO_BYTES = new Uint8Array(0);
 /** Added to tags from field number 32 on, so that none equals a known tag. Keeps the wire type. */
 const LATE_TAGS = 0x1000;
 

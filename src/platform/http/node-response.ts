@@ -1,11 +1,11 @@
 import { isIPv4, isIPv6 } from 'node:net';
+import { NO_BYTES } from '../../base/bytes.js';
 import type { BodyHandler, HttpResponse } from '../../ports/http.js';
 import { continueOutput } from '../network/output-budget.js';
 import type { RequestHead } from './request-head.js';
 import { endOfHead, headLines } from './response-head.js';
 import { MAX_PIECE_BYTES, type SocketOutput } from './socket-output.js';
 
-const NO_BYTES = new Uint8Array(0);
 const VERSION = Buffer.from('HTTP/1.1 ');
 const LENGTH_HEADER = Buffer.from('\r\nContent-Length: ');
 const KEEP_ALIVE_HEADER = Buffer.from('\r\nConnection: keep-alive');

@@ -5,6 +5,7 @@
 // copied. The search for the end of a line continues where it has stopped, so a head that arrives byte by byte takes
 // linear time.
 
+import { NO_BYTES } from '../../base/bytes.js';
 import { MAX_HEAD_BYTES } from '../../ports/http.js';
 import {
   headTooLarge,
@@ -21,7 +22,6 @@ const LF = 0x0a;
 const CR = 0x0d;
 const SPACE = 0x20;
 const NO_INPUT = Buffer.alloc(0);
-const NO_BYTES = new Uint8Array(0);
 
 /** `MAX_HEAD_BYTES` does not count the method, the version, colons, spaces and line breaks. */
 const MAX_TEXT_BYTES = MAX_HEAD_BYTES + 1024;

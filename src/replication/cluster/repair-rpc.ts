@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../base/bytes.js';
 import { decodePeerMessage, peerWire } from '../../encoding/codec/peer-protocol.js';
 import type { VersionPage, VersionRange } from '../../storage/engine/damage/version-page.js';
 import type { Rpc } from '../peers/rpc.js';
@@ -12,8 +13,6 @@ export interface RepairPage extends VersionPage {
   /** The replica's applied index after it has read the page. */
   readonly appliedIndex: number;
 }
-
-const NO_BYTES = new Uint8Array(0);
 
 export const REPAIR: Rpc<RepairRequest, RepairPage> = {
   number: peerWire.Rpc.REPAIR,

@@ -1,4 +1,4 @@
-import { copyInto, readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
+import { copyInto, NO_BYTES, readUint32, readUint53, writeUint32, writeUint53 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import type { Revision } from '../../base/times.js';
 import {
@@ -37,7 +37,6 @@ const OWN_REVISION = 0x8000;
 const MAX_DOUBLED_BYTES = 64 << 10;
 /** In `RowWriter.keyHash`: the entry has several rows. */
 export const MANY_KEYS = -1;
-const EMPTY = new Uint8Array(0);
 
 /** A key and its xxHash32, which the request has computed once. */
 export interface RowKey {
@@ -84,7 +83,7 @@ export class RowWriter {
   /** The hash of the only key, or MANY_KEYS. */
   keyHash = MANY_KEYS;
   #slabs = new PayloadSlabs(0);
-  #bytes: Uint8Array = EMPTY;
+  #bytes: Uint8Array = NO_BYTES;
   #start = 0;
   #at = 0;
   #end = 0;
@@ -93,7 +92,7 @@ export class RowWriter {
   open(slabs: PayloadSlabs): this {
     this.count = 0;
     this.#slabs = slabs;
-    this.#bytes = EMPTY;
+    this.#bytes = NO_BYTES;
     this.#start = this.#at = this.#end = 0;
     return this;
   }
@@ -241,7 +240,7 @@ export class RowWriter {
 
 /** Walks over the rows of one payload without allocating anything for a row. */
 export class RowReader {
-  bytes: Uint8Array = EMPTY;
+  bytes: Uint8Array = NO_BYTES;
   namespace = 0;
   keyStart = 0;
   keyLength = 0;

@@ -1,4 +1,4 @@
-import { compareBytes, equalRanges } from '../../base/bytes.js';
+import { compareBytes, equalRanges, NO_BYTES } from '../../base/bytes.js';
 import { xxHash32 } from '../../base/hash.js';
 import { disjoint, immediateSuccessor, type KeyRange } from '../../base/key-ranges.js';
 import type { Keyring } from '../../encoding/codec/keyring.js';
@@ -14,8 +14,6 @@ import { readBlock } from '../../storage/lsm/table/table-reader.js';
 import type { TableFile } from '../../storage/lsm/version/table-file.js';
 import { rebuildIndex, type RebuiltIndex } from './rebuild-index.js';
 import type { Row } from './rows.js';
-
-const EMPTY = new Uint8Array(0);
 
 interface OpenTable {
   readonly file: SyncFile;
@@ -41,7 +39,7 @@ export class CheckedTable {
   readonly #holes: { readonly start: Uint8Array; readonly end: Uint8Array }[] = [];
   readonly #damagedBlocks = new Set<number>();
   /** The Bloom filter, if the table has damaged blocks. */
-  #filter: Uint8Array = EMPTY;
+  #filter: Uint8Array = NO_BYTES;
   #rebuilt: RebuiltIndex | null = null;
   #isReadable = true;
   /** The scans of all partitions share the open table. */
@@ -62,13 +60,13 @@ export class CheckedTable {
 
   /** The holes within a space, as sorted ranges of keys. */
   holesIn(space: number): KeyRange[] {
-    const [first, next] = [makeRowKey(space, EMPTY), makeRowKey(space + 1, EMPTY)];
+    const [first, next] = [makeRowKey(space, NO_BYTES), makeRowKey(space + 1, NO_BYTES)];
     const touching = this.#holes.filter(
       ({ start, end }) => compareBytes(start, next) < 0 && compareBytes(end, first) > 0,
     );
     return disjoint(
       touching.map(({ start, end }) => ({
-        startKey: compareBytes(start, first) <= 0 ? EMPTY : start.subarray(SPACE_BYTES),
+        startKey: compareBytes(start, first) <= 0 ? NO_BYTES : start.subarray(SPACE_BYTES),
         endKey: isInSpace(end, space) ? end.subarray(SPACE_BYTES) : null,
       })),
     );
@@ -91,9 +89,9 @@ export class CheckedTable {
     try {
       const { index } = open.meta;
       const cursor = new BlockCursor();
-      let key: Uint8Array = EMPTY;
+      let key: Uint8Array = NO_BYTES;
       for (
-        let block = Math.max(0, index.find(makeRowKey(space, EMPTY), 0, SPACE_BYTES, LATEST));
+        let block = Math.max(0, index.find(makeRowKey(space, NO_BYTES), 0, SPACE_BYTES, LATEST));
         block < index.count;
         block++
       ) {

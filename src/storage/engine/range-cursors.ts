@@ -1,5 +1,5 @@
 import { binarySearch } from '../../base/binary-search.js';
-import { compareBytes } from '../../base/bytes.js';
+import { compareBytes, NO_BYTES } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
 import type { Cursor } from '../lsm/cursor.js';
 import { LevelCursor } from '../lsm/cursors/level-cursor.js';
@@ -46,8 +46,6 @@ export interface ScanRange {
   readonly indexPrefix?: Uint8Array | undefined;
 }
 
-const EMPTY = new Uint8Array(0);
-
 /** False for a node's own work, such as an index build, which reads a range once and gains nothing from caches. */
 export function isUserScan({ spaces, expiryAt }: ScanRange): boolean {
   return expiryAt === undefined && spaces.every(isScannedByUsers);
@@ -67,7 +65,7 @@ export function openTables(levels: readonly (readonly OpenTable[])[], bounds: Ro
       }
       continue;
     }
-    const first = firstAtOrAfter(tables, bounds.lower ?? EMPTY);
+    const first = firstAtOrAfter(tables, bounds.lower ?? NO_BYTES);
     let end = first;
     while (end < tables.length && touches(tables[end]!, bounds)) end++;
     if (end === first + 1) {
@@ -92,7 +90,7 @@ export function mergeSpaces(
   const owners: number[] = [];
   // The row keys of the bounds, rewritten for each space.
   const lower = makeRowKey(0, startKey);
-  const upper = makeRowKey(0, endKey ?? EMPTY);
+  const upper = makeRowKey(0, endKey ?? NO_BYTES);
   const bounds = { lower, upper, prefix: RangePrefix.of(startKey, endKey) };
   for (const space of spaces) {
     writeSpace(lower, 0, space);

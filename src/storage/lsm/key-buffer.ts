@@ -1,7 +1,7 @@
+import { NO_BYTES } from '../../base/bytes.js';
 import type { Cursor } from './cursor.js';
 import { MAX_ROW_KEY_BYTES } from './row-key.js';
 
-const EMPTY = new Uint8Array(0);
 /** Most keys are short. */
 const FIRST_KEY_BYTES = 64;
 
@@ -30,6 +30,6 @@ export class KeyBuffer {
 
   view(): Uint8Array {
     // The first view of a short array makes V8 move it off the heap.
-    return this.length === 0 ? EMPTY : this.bytes.subarray(0, this.length);
+    return this.length === 0 ? NO_BYTES : this.bytes.subarray(0, this.length);
   }
 }

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { Access } from '../../database/access/access.js';
-import { AUTH_CONFIG, type AuthConfig } from '../../database/access/auth-config.js';
+import { AUTH_CONFIG, EMPTY_CONFIG, type AuthConfig } from '../../database/access/auth-config.js';
 import {
   adoptAccess,
   exportAccess,
@@ -67,15 +67,7 @@ interface CachedExport extends ExportedSettings {
   readonly clockSteps: ClockSteps | undefined;
 }
 
-const NO_ACCESS: CopiedAccess = {
-  epoch: 0,
-  isEnabled: false,
-  users: [],
-  roles: [],
-  tokens: [],
-  revoked: [],
-  trusted: [],
-};
+const NO_ACCESS: CopiedAccess = { ...EMPTY_CONFIG, trusted: [] };
 
 export class CopiedSettings {
   readonly #options: CopiedSettingsOptions;

@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../../base/bytes.js';
 import { checkIndexes } from '../../../encoding/codec/part-protocol.js';
 import { decodePeerMessage, peerWire } from '../../../encoding/codec/peer-protocol.js';
 import type { Rpc } from '../../../replication/peers/rpc.js';
@@ -20,7 +21,6 @@ export interface BackupChunk {
 
 /** A chunk waits for a worker, which may be busy with compactions. */
 export const CHUNK_RESPONSE_MS = 10_000;
-const NO_BYTES = new Uint8Array(0);
 
 /** The peer protocol calls a chunk a `SortedRun`. */
 export const RUN: Rpc<ChunkRequest, BackupChunk> = {

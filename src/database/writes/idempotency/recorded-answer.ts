@@ -1,4 +1,4 @@
-import { copyBytes } from '../../../base/bytes.js';
+import { copyBytes, NO_BYTES } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import { partitionOf } from '../../../base/placement.js';
@@ -11,7 +11,6 @@ import { commandOutcomeOf } from '../../commands/command-codec.js';
 import { specOf } from '../../commands/command-table.js';
 import type { Batch, Command, Outcome } from '../../commands/command.js';
 
-const NO_BYTES = new Uint8Array(0);
 const MAX_VIOLATIONS = 10;
 
 /**

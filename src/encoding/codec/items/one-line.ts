@@ -1,8 +1,5 @@
+import { CARRIAGE_RETURN, LINE_FEED, SPACE } from '../json-scan.js';
 import type { ByteWriter } from './byte-writer.js';
-
-const LINE_FEED = 0x0a;
-const CARRIAGE_RETURN = 0x0d;
-const SPACE = 0x20;
 
 /**
  * Puts the JSON written since `start` on one line. Values are stored verbatim, so they can contain line breaks between

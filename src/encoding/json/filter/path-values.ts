@@ -1,10 +1,11 @@
+import { NO_BYTES } from '../../../base/bytes.js';
+
 const NOWHERE = -1;
 /** A span is stored as (start, end), and an array as (start, number of its first element, size). */
 const SPAN_FIELDS = 2;
 const ARRAY_FIELDS = 3;
 /** `release` shrinks buffers that are larger than this many numbers. */
 const MAX_KEPT_NUMBERS = 16;
-const NO_BYTES = new Uint8Array(0);
 
 /**
  * The values of one path in the value that a `PathReader` has read last. An array at the end of the path counts as its

@@ -1,5 +1,6 @@
 // The key of a group is the JSON text of its `by` values, with a line feed after each. Every value is in canonical
 // form, so two keys have the same bytes exactly when their values are equal.
+import { BACKSLASH, LINE_FEED, POINT, QUOTE, ZERO } from '../../codec/json-scan.js';
 import type { ByteWriter } from '../../codec/items/byte-writer.js';
 import { decimal } from '../decimal.js';
 import type { PathValues } from '../filter/path-values.js';
@@ -9,11 +10,6 @@ import { numberText, numberTooLarge } from './number-text.js';
 import type { GroupBy } from './request.js';
 import { beginsNumber, PART_PLACES, POWERS_OF_TEN, ShortNumber } from './short-number.js';
 
-const LINE_FEED = 0x0a;
-const QUOTE = 0x22;
-const POINT = 0x2e;
-const ZERO = 0x30;
-const BACKSLASH = 0x5c;
 const LETTER_F = 0x66;
 const LETTER_T = 0x74;
 /** The sum of two such numbers is still exact in a double. */

@@ -2,16 +2,13 @@
 // would round its numbers. So the paths form a tree, and a projection walks the value's bytes once: it copies the text
 // of the selected members, and skips all other members. It checks nothing, because stored JSON is valid.
 
+import { CLOSE_BRACKET, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../codec/json-scan.js';
 import { equalRanges } from '../../../base/bytes.js';
 import { ByteWriter } from '../../codec/items/byte-writer.js';
 import type { Path } from '../filter/path.js';
 import { skipComma, skipMembers, skipSpace, skipString, skipValue, cachedViewOf } from '../filter/skip.js';
 import { bytesOfString, unescapeInto } from '../filter/strings.js';
 
-const QUOTE = 0x22;
-const OPEN_BRACKET = 0x5b;
-const CLOSE_BRACKET = 0x5d;
-const OPEN_BRACE = 0x7b;
 const FIRST_OUTPUT_BYTES = 256;
 /** `unescapeInto` may write this many bytes beyond its limit. */
 const UNESCAPE_SPARE_BYTES = 3;

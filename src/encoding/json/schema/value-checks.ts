@@ -1,3 +1,4 @@
+import { NINE, ZERO } from '../../codec/json-scan.js';
 import { compareNumbers, isMultiple, isWhole } from '../decimal.js';
 import { TextValue } from '../draft.js';
 import { equalValues } from '../equal.js';
@@ -7,8 +8,6 @@ import type { Check, CheckRun } from './check-run.js';
 import type { Pattern } from './pattern.js';
 import type { SchemaObject } from './schema-object.js';
 
-const NINE = 0x39;
-const ZERO = 0x30;
 /** Numbers with up to this many digits are exact as doubles. */
 const MAX_EXACT_DIGITS = 15;
 

@@ -16,7 +16,6 @@ import type { RequestDetails } from '../../observability/request-details.js';
 import type { MemoryShare } from '../../../ports/memory-budget.js';
 import type { Recipient } from '../../../ports/response-memory.js';
 import { isLarge, sendLargeVersion, sendReadOnlyTxn } from '../budgeted-reads.js';
-import type { TcpLimits } from './limits.js';
 import {
   clientName,
   idempotent,
@@ -26,7 +25,6 @@ import {
   versionFields,
   type CheckedCommand,
   type CommandChecks,
-  type JsonCheck,
 } from './requests.js';
 
 /** Gets the answers: a client's connection, or the envelope of forwarded requests. */
@@ -53,15 +51,13 @@ export interface AnswerSink extends Caller, Recipient {
 /** Reads have a limit of their own, because each may hold a whole value. */
 export type CallKind = 'write' | 'read';
 
-export interface UnaryRequestsOptions {
+export interface UnaryRequestsOptions extends Omit<CommandChecks, 'partitionCount'> {
   readonly service: KeyCalls;
   /**
    * The user who sends the requests; '' without authentication. Idempotency keys belong to their
    * user.
    */
   readonly user?: string;
-  readonly limits: Pick<TcpLimits, 'maxValueBytes' | 'maxBatchKeys'>;
-  readonly checkJson: JsonCheck;
 }
 
 /** Executes requests that have one answer: checks them, calls the service and answers. */

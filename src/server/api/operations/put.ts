@@ -1,3 +1,4 @@
+import { OPEN_BRACE, SPACE } from '../../../encoding/codec/json-scan.js';
 import { invalidRequest, errorOrThrow, type CairnError } from '../../../base/errors.js';
 import type { JsonScanner } from '../../../encoding/codec/json-scan.js';
 import { NEVER, type Put } from '../../../database/commands/command.js';
@@ -36,8 +37,6 @@ import {
 } from './openapi-parts.js';
 import type { Operation } from './operation.js';
 
-const SPACE = 0x20;
-const OPEN_BRACE = 0x7b;
 const FIRST_OF_BYTE_ORDER_MARK = 0xef;
 /** A look at the first member costs the same for a value of any size. */
 const HEAD_BYTES = 64;

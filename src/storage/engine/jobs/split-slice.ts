@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Random } from '../../../ports/random.js';
@@ -67,15 +68,13 @@ export function* splitSliceSteps(
   }
 }
 
-const EMPTY = new Uint8Array(0);
-
 class ChildWriters implements MergeTarget, RoutedRow {
   estimatedBytes = 0;
   namespace = 0;
-  key: Uint8Array = EMPTY;
+  key: Uint8Array = NO_BYTES;
   keyStart = 0;
   keyLength = 0;
-  value: Uint8Array = EMPTY;
+  value: Uint8Array = NO_BYTES;
   valueStart = 0;
   valueLength = 0;
   /** By output. Null until the output gets its first row. */

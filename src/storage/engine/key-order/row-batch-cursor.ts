@@ -3,7 +3,7 @@
 // the rows of the tables *directly* for the rest of the scan.
 
 import { assert } from '../../../base/assert.js';
-import { compareBytes, copyBytes } from '../../../base/bytes.js';
+import { compareBytes, copyBytes, NO_BYTES } from '../../../base/bytes.js';
 import { immediateSuccessor } from '../../../base/key-ranges.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../../lsm/cursor.js';
@@ -13,7 +13,6 @@ import { compareBounds, RowBatch, RowBatchBuilder, SPARE_ROWS, type BatchBounds 
 import type { RowBatchList } from './row-batch-list.js';
 import type { RowCache } from './row-cache.js';
 
-const EMPTY = new Uint8Array(0);
 /** A scan without a page size, or a scan that jumps, may need only one key. Its batches grow while it steps on. */
 const MIN_BATCH_ROWS = 8;
 const BATCH_GROWTH = 4;
@@ -47,11 +46,11 @@ export interface RowBatchCursorOptions {
 /** Shows at least the version that the range reads of each key in the tables, including tombstones. */
 export class RowBatchCursor implements Cursor {
   valid = false;
-  key: Uint8Array = EMPTY;
+  key: Uint8Array = NO_BYTES;
   keyStart = 0;
   keyLength = 0;
   revision: Revision = 0;
-  value: Uint8Array = EMPTY;
+  value: Uint8Array = NO_BYTES;
   valueStart = 0;
   valueLength = 0;
 

@@ -1,10 +1,10 @@
+import { NO_BYTES } from '../../../base/bytes.js';
 import { LATEST, makeRowKey } from '../../lsm/row-key.js';
 import type { TableReader } from '../../lsm/table/table-reader.js';
 import { findTable } from '../../lsm/version/version.js';
 import type { PageHint, ScanRange } from '../range-cursors.js';
 import type { TreeView } from '../tree/version-set.js';
 
-const EMPTY = new Uint8Array(0);
 const BLOCK_BYTES = 4096;
 /** All counts are halved whenever scans have read this many times the capacity of the cache. */
 const CAPACITIES_PER_EPOCH = 8;
@@ -47,7 +47,7 @@ export class RangeFrequencies {
   admits(view: TreeView, { spaces, startKey, endKey }: ScanRange, { rows, isForward }: PageHint): boolean {
     if (this.#rawBytesOf(view) <= this.#cacheBytes) return true;
     const lower = makeRowKey(spaces[0]!, startKey);
-    const upper = endKey === null ? makeRowKey(spaces[0]! + 1, EMPTY) : makeRowKey(spaces[0]!, endKey);
+    const upper = endKey === null ? makeRowKey(spaces[0]! + 1, NO_BYTES) : makeRowKey(spaces[0]!, endKey);
     const extent = { from: isForward ? lower : upper, to: isForward ? upper : lower, rows: rows / spaces.length };
     let lowest = MAX_COUNT;
     let mostBlocks = 1;

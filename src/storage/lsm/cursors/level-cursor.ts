@@ -1,13 +1,11 @@
 import { assert } from '../../../base/assert.js';
 import { binarySearch } from '../../../base/binary-search.js';
-import { compareBytes } from '../../../base/bytes.js';
+import { compareBytes, NO_BYTES } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { LoadBatch } from '../load-batch.js';
 import type { TableReader } from '../table/table-reader.js';
 import { TableCursor } from './table-cursor.js';
-
-const EMPTY = new Uint8Array(0);
 
 /**
  * Reads the tables of one level, which are sorted and don't overlap, as one run. It makes a table's
@@ -30,7 +28,7 @@ export class LevelCursor implements Cursor {
     return this.#current !== undefined && this.#current.valid;
   }
   get key(): Uint8Array {
-    return this.#current === undefined ? EMPTY : this.#current.key;
+    return this.#current === undefined ? NO_BYTES : this.#current.key;
   }
   get keyStart(): number {
     return this.#current === undefined ? 0 : this.#current.keyStart;
@@ -42,7 +40,7 @@ export class LevelCursor implements Cursor {
     return this.#current === undefined ? 0 : this.#current.revision;
   }
   get value(): Uint8Array {
-    return this.#current === undefined ? EMPTY : this.#current.value;
+    return this.#current === undefined ? NO_BYTES : this.#current.value;
   }
   get valueStart(): number {
     return this.#current === undefined ? 0 : this.#current.valueStart;

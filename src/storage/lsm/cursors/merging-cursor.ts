@@ -1,12 +1,11 @@
 import { assert } from '../../../base/assert.js';
-import { compareRanges, copyBytes } from '../../../base/bytes.js';
+import { compareRanges, copyBytes, NO_BYTES } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { keyHead } from '../key-head.js';
 import { LoadBatch } from '../load-batch.js';
 import { retainRecord } from '../record-copy.js';
 
-const EMPTY = new Uint8Array(0);
 export const FORWARD = 1;
 export const BACKWARD = -1;
 export type Direction = typeof FORWARD | typeof BACKWARD;
@@ -30,11 +29,11 @@ export type SeekKind = 'seek' | 'seekBefore' | 'seekToFirst' | 'seekToLast';
  */
 export class MergingCursor implements Cursor {
   valid = false;
-  key: Uint8Array = EMPTY;
+  key: Uint8Array = NO_BYTES;
   keyStart = 0;
   keyLength = 0;
   revision: Revision = 0;
-  value: Uint8Array = EMPTY;
+  value: Uint8Array = NO_BYTES;
   valueStart = 0;
   valueLength = 0;
 
@@ -55,7 +54,7 @@ export class MergingCursor implements Cursor {
   /** Set while a seek is waiting for a block. The children have moved, but the merge's position is unchanged. */
   #scattered = false;
   #seekKind: SeekKind = 'seek';
-  #seekKey: Uint8Array = EMPTY;
+  #seekKey: Uint8Array = NO_BYTES;
   #seekRevision: Revision = 0;
   #blocked: Cursor[] = [];
 
@@ -87,11 +86,11 @@ export class MergingCursor implements Cursor {
   }
 
   seekToFirst(): boolean {
-    return this.#seekAll('seekToFirst', EMPTY, 0);
+    return this.#seekAll('seekToFirst', NO_BYTES, 0);
   }
 
   seekToLast(): boolean {
-    return this.#seekAll('seekToLast', EMPTY, 0);
+    return this.#seekAll('seekToLast', NO_BYTES, 0);
   }
 
   next(): boolean {

@@ -1,9 +1,7 @@
 import { assert } from '../../../base/assert.js';
-import { compareRanges } from '../../../base/bytes.js';
+import { compareRanges, NO_BYTES } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
-
-const EMPTY = new Uint8Array(0);
 
 /**
  * Merges a source in memory, the top, with an older one, the base, for a reader at a revision.
@@ -15,11 +13,11 @@ const EMPTY = new Uint8Array(0);
  */
 export class OverlayCursor implements Cursor {
   valid = false;
-  key: Uint8Array = EMPTY;
+  key: Uint8Array = NO_BYTES;
   keyStart = 0;
   keyLength = 0;
   revision: Revision = 0;
-  value: Uint8Array = EMPTY;
+  value: Uint8Array = NO_BYTES;
   valueStart = 0;
   valueLength = 0;
 

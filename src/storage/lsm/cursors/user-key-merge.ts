@@ -1,10 +1,8 @@
-import { compareRanges } from '../../../base/bytes.js';
+import { compareRanges, NO_BYTES } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
 import { LATEST, readSpace, SPACE_BYTES, writeSpace } from '../row-key.js';
 import { FORWARD, MergingCursor, type Direction, type SeekKind } from './merging-cursor.js';
-
-const EMPTY = new Uint8Array(0);
 
 /**
  * The versions of several spaces (row-key.ts), merged in the order of their keys. Only keys in
@@ -18,7 +16,7 @@ export class UserKeyMerge extends MergingCursor {
   readonly #startKey: Uint8Array;
   readonly #endKey: Uint8Array | null;
   /** Scratch for the row key that a child seeks. */
-  #rowKey = EMPTY;
+  #rowKey = NO_BYTES;
 
   constructor(children: readonly Cursor[], spaces: readonly number[], startKey: Uint8Array, endKey: Uint8Array | null) {
     super(children, SPACE_BYTES, commonBytes(startKey, endKey));
@@ -40,7 +38,7 @@ export class UserKeyMerge extends MergingCursor {
           : child.seek(this.#rowKeyOf(space, key), at);
       case 'seekToLast':
         return end === null
-          ? child.seekBefore(this.#rowKeyOf(space + 1, EMPTY), LATEST)
+          ? child.seekBefore(this.#rowKeyOf(space + 1, NO_BYTES), LATEST)
           : child.seekBefore(this.#rowKeyOf(space, end), LATEST);
       case 'seekBefore':
         return end !== null && compareRanges(key, 0, key.length, end, 0, end.length) >= 0

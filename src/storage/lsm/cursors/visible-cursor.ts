@@ -1,5 +1,5 @@
 import { assert } from '../../../base/assert.js';
-import { compareRanges, copyBytes } from '../../../base/bytes.js';
+import { compareRanges, copyBytes, NO_BYTES } from '../../../base/bytes.js';
 import { bugPlanted } from '../../../base/mutations.js';
 import type { Revision } from '../../../base/times.js';
 import type { Cursor } from '../cursor.js';
@@ -41,7 +41,6 @@ export interface AbsentRows {
   furthest?(key: Uint8Array, isForward: boolean): Uint8Array;
 }
 
-const EMPTY = new Uint8Array(0);
 /** After passing this many entries of a row one by one, a seek is cheaper. */
 const STEPS_BEFORE_SEEK = 8;
 
@@ -66,11 +65,11 @@ type Standing = 'at' | 'before' | 'unknown';
  */
 export class VisibleCursor implements Cursor {
   valid = false;
-  key: Uint8Array = EMPTY;
+  key: Uint8Array = NO_BYTES;
   keyStart = 0;
   keyLength = 0;
   revision: Revision = 0;
-  value: Uint8Array = EMPTY;
+  value: Uint8Array = NO_BYTES;
   valueStart = 0;
   valueLength = 0;
 
@@ -96,10 +95,10 @@ export class VisibleCursor implements Cursor {
 
   #operation: Operation = 'none';
   #move: Move = 'stay';
-  #seekKey: Uint8Array = EMPTY;
+  #seekKey: Uint8Array = NO_BYTES;
   #seekRevision: Revision = 0;
   /** The target of `seek` or `seekBefore`. */
-  #targetKey: Uint8Array = EMPTY;
+  #targetKey: Uint8Array = NO_BYTES;
   #targetRevision: Revision = LATEST;
   /** Forward: the row whose remaining entries are skipped. */
   #passing: KeyBuffer | undefined;
@@ -108,7 +107,7 @@ export class VisibleCursor implements Cursor {
   #inRow = false;
   #found = false;
   #foundRevision: Revision = 0;
-  #foundValue: Uint8Array = EMPTY;
+  #foundValue: Uint8Array = NO_BYTES;
   #foundStart = 0;
   #foundLength = 0;
 
@@ -141,7 +140,7 @@ export class VisibleCursor implements Cursor {
 
   seekToFirst(): boolean {
     if (this.#operation !== 'seekToFirst') {
-      this.#begin('seekToFirst', EMPTY, LATEST);
+      this.#begin('seekToFirst', NO_BYTES, LATEST);
       this.#move = 'seekToFirst';
     }
     return this.#forward() || this.#suspend();
@@ -149,7 +148,7 @@ export class VisibleCursor implements Cursor {
 
   seekToLast(): boolean {
     if (this.#operation !== 'seekToLast') {
-      this.#begin('seekToLast', EMPTY, LATEST);
+      this.#begin('seekToLast', NO_BYTES, LATEST);
       this.#move = 'seekToLast';
     }
     return this.#backward() || this.#suspend();
@@ -169,7 +168,7 @@ export class VisibleCursor implements Cursor {
     if (this.#operation !== 'previous') {
       assert(this.valid, 'previous of a cursor without a position');
       const standing = this.#standing;
-      this.#begin('previous', EMPTY, LATEST);
+      this.#begin('previous', NO_BYTES, LATEST);
       if (standing === 'before') this.#move = 'stay';
       else this.#seekChild('seekBefore', this.#current.view(), LATEST);
     }
@@ -228,7 +227,7 @@ export class VisibleCursor implements Cursor {
   }
 
   #beginNext(): void {
-    this.#begin('next', EMPTY, LATEST);
+    this.#begin('next', NO_BYTES, LATEST);
     this.#passing = this.#current;
   }
 
@@ -249,7 +248,7 @@ export class VisibleCursor implements Cursor {
     if (this.valid && this.key !== this.#current.bytes) this.#copyKey();
     this.#operation = operation;
     this.#standing = 'unknown';
-    this.#targetKey = rowKey.length === 0 ? EMPTY : copyBytes(rowKey);
+    this.#targetKey = rowKey.length === 0 ? NO_BYTES : copyBytes(rowKey);
     this.#targetRevision = revision;
     this.#passing = undefined;
     this.#steps = 0;

@@ -1,11 +1,10 @@
+import { NO_BYTES } from '../../../base/bytes.js';
 import { MAX_USER_KEY_BYTES, readSpace } from '../row-key.js';
 import type { Arena } from './arena.js';
 import { NO_LEAF, type RowOrder } from './key-order.js';
 import { ROW_HEADER_WORDS, WORD_BYTES } from './layout.js';
 import type { Memtable } from './memtable.js';
 import type { RowTree } from './row-tree.js';
-
-const EMPTY = new Uint8Array(0);
 
 /** The memtable's tree already sorts the rows of one space by user key, so this order is only a view of the tree. */
 export class SpaceOrder implements RowOrder {
@@ -29,7 +28,7 @@ export class SpaceOrder implements RowOrder {
 
   find(key: Uint8Array | null): void {
     const { search } = this.arena;
-    if (key === null) search.load(this.#space + 1, EMPTY, 0, 0);
+    if (key === null) search.load(this.#space + 1, NO_BYTES, 0, 0);
     else search.load(this.#space, key, 0, Math.min(key.length, MAX_USER_KEY_BYTES + 1));
     this.#search();
   }

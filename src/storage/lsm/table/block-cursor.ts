@@ -1,13 +1,12 @@
 import { assert } from '../../../base/assert.js';
 import { binarySearch } from '../../../base/binary-search.js';
-import { compareRanges } from '../../../base/bytes.js';
+import { compareRanges, NO_BYTES } from '../../../base/bytes.js';
 import type { Revision } from '../../../base/times.js';
 import type { Block } from './block.js';
 import { BlockRun } from './block-run.js';
 import { BlockSearch, lastRestartBefore } from './block-search.js';
 import { EntryHeader, sharedTooLong } from './entry-header.js';
 
-const EMPTY = new Uint8Array(0);
 /** Most keys fit. */
 const FIRST_KEY_BYTES = 64;
 const SLAB_BYTES = 8192;
@@ -28,11 +27,11 @@ const search = new BlockSearch();
  */
 export class BlockCursor {
   valid = false;
-  key: Uint8Array = EMPTY;
+  key: Uint8Array = NO_BYTES;
   keyStart = 0;
   keyLength = 0;
   revision: Revision = 0;
-  value: Uint8Array = EMPTY;
+  value: Uint8Array = NO_BYTES;
   valueStart = 0;
   valueLength = 0;
 
@@ -41,7 +40,7 @@ export class BlockCursor {
   #offset = 0;
   #end = 0;
   /** `next` rebuilds keys here, from `#keyAt` on. */
-  #keyBuffer = EMPTY;
+  #keyBuffer = NO_BYTES;
   #keyAt = 0;
   #keyRoom = 0;
   /**
@@ -63,7 +62,7 @@ export class BlockCursor {
     this.#block = block;
     this.#runPosition = -1;
     this.valid = false;
-    this.value = block === undefined ? EMPTY : block.bytes;
+    this.value = block === undefined ? NO_BYTES : block.bytes;
   }
 
   get isFirst(): boolean {

@@ -1,4 +1,4 @@
-import { compareRanges } from '../../../base/bytes.js';
+import { compareRanges, NO_BYTES } from '../../../base/bytes.js';
 import { CorruptionError } from '../../../base/errors.js';
 import { PLAIN, type KeyId } from '../../../base/key-id.js';
 import type { Revision } from '../../../base/times.js';
@@ -20,8 +20,6 @@ export const FOUND = 1;
  * Block `blockedOn` is not in memory: load it from the source, and pass it to `findFrom`.
  */
 export const BLOCKED = 2;
-
-const EMPTY = new Uint8Array(0);
 
 /**
  * Supplies decoded blocks: on the main thread from a block cache over asynchronous reads, in a
@@ -61,7 +59,7 @@ export class TableReader {
   blockedOn = -1;
 
   readonly #search = new BlockSearch();
-  #foundBytes: Uint8Array = EMPTY;
+  #foundBytes: Uint8Array = NO_BYTES;
 
   constructor(meta: TableMeta, source: BlockSource) {
     this.meta = meta;
@@ -134,7 +132,7 @@ export class TableReader {
   /** Call this once after FOUND. If the reader kept the bytes, each table would hold a block outside of the cache. */
   takeFoundBytes(): Uint8Array {
     const bytes = this.#foundBytes;
-    this.#foundBytes = EMPTY;
+    this.#foundBytes = NO_BYTES;
     return bytes;
   }
 

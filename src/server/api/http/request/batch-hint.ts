@@ -1,6 +1,7 @@
 // A PUT takes {"value": ..., "ttl": ...}, but a batch takes bare values. Such an object is a valid value, so the batch
 // stores it, and the response explains the difference. The same goes for a "ttl" beside the keys, which is a valid key.
 
+import { OPEN_BRACE, SPACE } from '../../../../encoding/codec/json-scan.js';
 import { equalRanges } from '../../../../base/bytes.js';
 import type { BatchOperation } from '../../../../database/commands/command.js';
 import { JsonText } from '../../../../encoding/json/json-text.js';
@@ -8,8 +9,6 @@ import { keyText } from './batch-body.js';
 import { clip } from './key.js';
 import { TTL_REMEDY } from './ttl.js';
 
-const SPACE = 0x20;
-const OPEN_BRACE = 0x7b;
 const VALUE = Buffer.from('"value"');
 const TTL = Buffer.from('"ttl"');
 const TTL_KEY = Buffer.from('ttl');

@@ -1,4 +1,5 @@
-const NO_BYTES = new Uint8Array(0);
+import { NO_BYTES } from '../../../../base/bytes.js';
+
 /** A smaller buffer is left to the garbage collector. */
 const MIN_FREED_BYTES = 256 << 10;
 

@@ -1,13 +1,11 @@
 import { parseJsonString } from '../../../../base/chosen-names.js';
 import { decodeText } from '../../../../base/decode-text.js';
 import { invalidRequest, CairnError } from '../../../../base/errors.js';
-import { jsonProblem, type JsonScanner } from '../../../../encoding/codec/json-scan.js';
+import { jsonProblem, OPEN_BRACE, QUOTE, type JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { safeIntegerOf } from '../../../../encoding/json/decimal.js';
 import type { ObjectSchema } from '../../operations/openapi-parts.js';
 import { clip } from './key.js';
 
-const QUOTE = 0x22;
-const OPEN_BRACE = 0x7b;
 const NO_BODY = new Uint8Array(0);
 
 interface Span {

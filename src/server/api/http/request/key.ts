@@ -1,3 +1,4 @@
+import { BACKSLASH, QUOTE } from '../../../../encoding/codec/json-scan.js';
 import { copyBytes } from '../../../../base/bytes.js';
 import { CairnError } from '../../../../base/errors.js';
 import { hashKey, type Key } from '../../../../database/commands/key.js';
@@ -8,8 +9,6 @@ export const KEY_PATH = '/api/v1/kv/{key}';
 export const KEY_OFFSET = KEY_PATH.indexOf('{');
 
 const PERCENT = 0x25;
-const QUOTE = 0x22;
-const BACKSLASH = 0x5c;
 /** V8 keeps a typed array of this size on its heap, which costs far less than the buffer that TextEncoder allocates. */
 const MAX_HEAP_ARRAY_BYTES = 64;
 const UTF8 = new TextEncoder();

@@ -1,5 +1,5 @@
 import { invalidRequest } from '../../../../base/errors.js';
-import { compareBytes } from '../../../../base/bytes.js';
+import { compareBytes, NO_BYTES } from '../../../../base/bytes.js';
 import { clampBound, swappedBoundsHint, withinPrefix } from '../../../../base/key-ranges.js';
 import { decodeAfter, decodeCursor } from '../../../../encoding/codec/range-cursor.js';
 import { MAX_USER_KEY_BYTES } from '../../../../storage/lsm/row-key.js';
@@ -18,7 +18,6 @@ import {
 
 /** These parameters have no meaning for a count. */
 const NOT_WITH_COUNT = ['limit', 'cursor', 'after', 'reverse', 'keysOnly', 'delimiter', 'download'];
-const EMPTY = new Uint8Array(0);
 
 export interface RangeRequest {
   readonly scan: ScanOptions;
@@ -89,7 +88,7 @@ export function readRangeQuery(query: Query, store: StoreTimes): RangeRequest {
 /** The bound of a range may be longer than a key. */
 function boundOf(query: Query, name: string): Uint8Array {
   const text = query.get(name);
-  return text === undefined ? EMPTY : shortBound(keyBytes(text));
+  return text === undefined ? NO_BYTES : shortBound(keyBytes(text));
 }
 
 function delimiterOf(query: Query): Uint8Array {
@@ -106,7 +105,7 @@ function refuseWithCount(query: Query): void {
 
 export function boundary(query: Query, name: string): Uint8Array {
   const text = query.get(name);
-  return text === undefined ? EMPTY : boundaryBytes(text, name);
+  return text === undefined ? NO_BYTES : boundaryBytes(text, name);
 }
 
 /** Encodes a bound or a prefix. `name` is its parameter, for the error. */

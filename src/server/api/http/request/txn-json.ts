@@ -1,3 +1,4 @@
+import { BACKSLASH, OPEN_BRACE, OPEN_BRACKET } from '../../../../encoding/codec/json-scan.js';
 import { invalidRequest, CairnError, errorOrThrow } from '../../../../base/errors.js';
 import type { Revision } from '../../../../base/times.js';
 import type { JsonScanner } from '../../../../encoding/codec/json-scan.js';
@@ -21,9 +22,6 @@ import { parseTtl, secondsOfJson } from './ttl.js';
 
 const EXPECTED = 'expected {"compare": [...], "success": [...], "failure": [...]}';
 const OPERATORS: readonly CompareOperator[] = ['=', '!=', '<', '<=', '>', '>='];
-const OPEN_BRACKET = 0x5b;
-const OPEN_BRACE = 0x7b;
-const BACKSLASH = 0x5c;
 /** A transaction that is not rejected is scanned twice, and the scan does not limit the length of the lists. */
 const MAX_SKIMMED_BYTES = 16 << 10;
 const NO_PATCH = Buffer.from('{}');

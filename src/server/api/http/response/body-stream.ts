@@ -8,6 +8,7 @@
  *   one byte at first, as the buffer of the server would grow if the socket took less than each
  *   write adds.
  */
+import { NO_BYTES } from '../../../../base/bytes.js';
 import { MAX_CORKED_BYTES } from '../../../../ports/http.js';
 import type { Exchange } from '../exchange.js';
 import { ReaderTimeout } from './reader-timeout.js';
@@ -19,7 +20,6 @@ import { ReaderTimeout } from './reader-timeout.js';
 const PIECE_BYTES = MAX_CORKED_BYTES - 256;
 /** A stream with a full socket holds several megabytes. Further streams get only the server's short timeout. */
 export const MAX_SLOW_STREAMS = 128;
-const NO_BYTES = new Uint8Array(0);
 /** Thousands of idle watches send a progress event each second. They share this promise. */
 const SENT = Promise.resolve();
 
