@@ -3,7 +3,7 @@ import zlib from 'node:zlib';
 import { readUint32 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import type { Compressor } from '../../ports/backup-target.js';
-import { gzipInParallel } from './parallel-gzip.js';
+import { GZIP_THREADS, gzipInParallel } from './parallel-gzip.js';
 
 const gzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gzip);
 const gunzip = promisify<Uint8Array, zlib.ZlibOptions, Uint8Array>(zlib.gunzip);
@@ -30,7 +30,7 @@ export function gzipNow(bytes: Uint8Array): Uint8Array {
 export class GzipCompressor implements Compressor {
   async gzip(bytes: Uint8Array): Promise<Uint8Array> {
     // The result fits into one chunk. Otherwise a busy node, whose turns are long, would write faster than its backup.
-    const packed = await (bytes.length >= PARALLEL_BYTES
+    const packed = await (bytes.length >= PARALLEL_BYTES && GZIP_THREADS > 1
       ? gzipInParallel(bytes)
       : gzip(bytes, { level: 1, chunkSize: bytes.length + CHUNK_BYTES }));
     // A small result must not keep the large chunk in memory while it waits for the target.

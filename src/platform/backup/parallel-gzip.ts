@@ -16,14 +16,18 @@ const PIECE_BYTES = 2 << 20;
 const MAX_GROWTH_BYTES = 16 << 10;
 /** The pool of libuv has four threads, and file calls need one. */
 const MAX_THREADS = 3;
+/** Until the next garbage collection, the pieces need as much memory again as the result. */
+const MIN_MEMORY_BYTES = 1 << 30;
 /** Deflate at its fastest level, without a name or a time, on an unknown system. */
 const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 0xff);
 const TRAILER_BYTES = 8;
 
-const threads = new Semaphore(gzipThreads(machineLimits()));
+export const GZIP_THREADS: number = gzipThreads(machineLimits());
+const threads = new Semaphore(GZIP_THREADS);
 
 /** When a CPU quota is used up, all threads pause. So one core of a quota is left to the main thread. */
-export function gzipThreads({ cores, hasQuota }: { readonly cores: number; readonly hasQuota: boolean }): number {
+export function gzipThreads({ cores, hasQuota, memoryBytes }: ReturnType<typeof machineLimits>): number {
+  if (memoryBytes < MIN_MEMORY_BYTES) return 1;
   return Math.max(1, Math.min(Math.ceil(cores) - Number(hasQuota), MAX_THREADS));
 }
 

@@ -31,8 +31,10 @@ test('a large file needs no zlib.crc32, which Node.js 21 and 22.1 lack', async (
   assert.ok(bytes.equals(await new GzipCompressor().gunzip(await gzipInParallel(bytes))));
 });
 
-test('the threads that compress leave a core of a CPU quota to the main thread', () => {
-  const threadsOf = (hasQuota: boolean): number[] => [1, 2, 3, 64].map((cores) => gzipThreads({ cores, hasQuota }));
+test('the threads that compress leave a core of a CPU quota to the main thread, and need memory', () => {
+  const threadsOf = (hasQuota: boolean, memoryBytes = 1024 * MIB): number[] =>
+    [1, 2, 3, 64].map((cores) => gzipThreads({ cores, hasQuota, memoryBytes }));
+  assert.deepEqual(threadsOf(false, 512 * MIB), [1, 1, 1, 1]);
   assert.deepEqual(threadsOf(false), [1, 2, 3, 3]);
   assert.deepEqual(threadsOf(true), [1, 1, 2, 3]);
 });
