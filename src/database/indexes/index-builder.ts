@@ -9,6 +9,8 @@ export interface IndexBuilderOptions extends Omit<PartitionWorkOptions, 'pacer' 
   readonly known: SchemaCache;
   /** The most keys or rows that one step of a build or removal takes. The size of a build's morsels follows from it. */
   readonly stepKeys?: number;
+  /** Returns how many reads and writes the node has served. */
+  readonly requestCount?: () => number;
 }
 
 export interface BuilderStats extends WorkCounts {
@@ -44,7 +46,7 @@ export class IndexBuilder {
 
   constructor(options: IndexBuilderOptions) {
     this.#options = options;
-    this.#pacer = new Pacer(options.clock);
+    this.#pacer = new Pacer(options.clock, options.requestCount);
   }
 
   get stats(): BuilderStats {

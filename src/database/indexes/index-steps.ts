@@ -16,8 +16,8 @@ export const MAX_STEP_BYTES = 32 << 10;
 export interface StepOwner {
   /** Returns an error once the leader, its term or its set of indexes has changed. */
   refusal(): CairnError | null;
-  /** Runs the evaluation, and counts `weight` times the time that it takes. */
-  timed(evaluate: () => void, weight: number): void;
+  /** Runs the evaluation, and counts the time that it takes. */
+  timed(evaluate: () => void, onlyCopies: boolean): void;
 }
 
 /** Handles as many of its items as fit one entry, and notes in the progress row how far it came. */
@@ -27,8 +27,8 @@ export abstract class IndexStep extends Step {
   /** The progress row after the entry. Null means that it is deleted. */
   progress: IndexProgress | null = null;
   onAppended: () => void = () => undefined;
-  /** Scales the pause after the step. */
-  protected readonly weight: number = 1;
+  /** Whether a worker has computed the rows, so that the evaluation is a small part of the step's cost. */
+  protected readonly onlyCopies: boolean = false;
   readonly #owner: StepOwner;
   readonly #id: number;
 
@@ -49,7 +49,7 @@ export abstract class IndexStep extends Step {
   evaluate(evaluation: Evaluation): Outcome {
     const { group, limits, revision, rows } = evaluation;
     // Half of the entry stays free for the progress row and for what the writer adds.
-    this.#owner.timed(() => this.take(evaluation, Math.min(MAX_STEP_BYTES, limits.maxEntryBytes / 2)), this.weight);
+    this.#owner.timed(() => this.take(evaluation, Math.min(MAX_STEP_BYTES, limits.maxEntryBytes / 2)), this.onlyCopies);
     writeProgress(rows, this.#id, group.partition, this.progress);
     return { revision };
   }
@@ -65,8 +65,7 @@ export abstract class IndexStep extends Step {
 export class BuildStep extends IndexStep {
   override readonly keys: readonly Key[];
   override readonly maxWaitMs: number;
-  /** The evaluation only copies rows, so it is a smaller part of the main thread's work than in other steps. */
-  protected override readonly weight = 3;
+  protected override readonly onlyCopies = true;
   readonly #page: IndexPage;
   readonly #values: readonly PageValue[];
 

@@ -8,6 +8,13 @@ export const MAX_RUNNING = 4;
  * steps get about two thirds of the main thread.
  */
 const TIME_PER_EVALUATION = 4;
+/**
+ * The factors for a step that only copies rows from a worker. That worker and the more frequent flushes use other
+ * cores, so the build leaves more time while the node serves clients.
+ */
+const TIME_PER_COPY = { alone: 10, besideClients: 32 };
+/** The node serves clients if its count of requests has changed in such a period. */
+const REQUEST_POLL_MS = 100;
 /** A longer time means that the process was paused, which is no reason to pause further. */
 const MAX_EVALUATION_MS = 10;
 
@@ -19,9 +26,13 @@ export class Pacer {
   /** No step begins before this. */
   #nextMs = -Infinity;
   #isClosed = false;
+  readonly #requestCount: () => number;
+  #requests = { polledMs: -Infinity, count: 0, hasChanged: false };
 
-  constructor(clock: Clock) {
+  /** `requestCount` returns how many reads and writes the node has served. */
+  constructor(clock: Clock, requestCount: () => number = () => 0) {
     this.#clock = clock;
+    this.#requestCount = requestCount;
   }
 
   get #pauseMs(): number {
@@ -39,12 +50,20 @@ export class Pacer {
     });
   }
 
-  /** Runs the evaluation of a step, and delays later steps by `weight` times the time that it takes. */
-  timed(evaluate: () => void, weight = 1): void {
+  /** Runs the evaluation of a step, and delays later steps in proportion to the time that it takes. */
+  timed(evaluate: () => void, onlyCopies = false): void {
     const startedMs = this.#clock.monotonicMs();
     evaluate();
     const tookMs = Math.min(MAX_EVALUATION_MS, this.#clock.monotonicMs() - startedMs);
-    this.#nextMs += TIME_PER_EVALUATION * weight * tookMs;
+    this.#nextMs += tookMs * (onlyCopies ? this.#timePerCopy(startedMs) : TIME_PER_EVALUATION);
+  }
+
+  #timePerCopy(nowMs: number): number {
+    if (nowMs - this.#requests.polledMs >= REQUEST_POLL_MS) {
+      const count = this.#requestCount();
+      this.#requests = { polledMs: nowMs, count, hasChanged: count !== this.#requests.count };
+    }
+    return this.#requests.hasChanged ? TIME_PER_COPY.besideClients : TIME_PER_COPY.alone;
   }
 
   /** Resolves after the delay, or at `close`. */

@@ -131,8 +131,8 @@ export class PartitionWork implements StepOwner {
         );
   }
 
-  timed(evaluate: () => void, weight: number): void {
-    this.#options.pacer.timed(evaluate, weight);
+  timed(evaluate: () => void, onlyCopies: boolean): void {
+    this.#options.pacer.timed(evaluate, onlyCopies);
   }
 
   /** Resolves when nothing is left to do with this set. After a rejection it may be called again. */

@@ -38,6 +38,7 @@ import { Watches } from '../../database/watch/watches.js';
 import { IdempotencyReservations } from '../../database/writes/idempotency/reservations.js';
 import { Integrity } from './integrity/integrity.js';
 import type { LocalNode } from './local-node.js';
+import { countReadsAndWrites } from '../observability/request-metrics.js';
 import type { NodeOptions } from './node-options.js';
 import { nodeStatus, peerStatus } from './node-status.js';
 import type { PeerLinks } from './peer-links.js';
@@ -96,6 +97,7 @@ export async function openWriteLayer({ options, context }: Foundation): Promise<
     records,
     locks,
     executor: options.executor,
+    requestCount: () => countReadsAndWrites(options.servedRequests?.() ?? []),
   });
   return { schemaCache, records, locks, seals, writer, transactions, claims, schemas, indexes };
 }

@@ -74,6 +74,11 @@ export class RequestSeries {
   }
 }
 
+export function countReadsAndWrites(series: readonly RequestSeries[]): number {
+  const outcomes = series.flatMap((each) => (each.traffic === 'read' || each.traffic === 'write' ? each.outcomes : []));
+  return outcomes.reduce((sum, [, count]) => sum + count, 0);
+}
+
 /** The requests of one protocol. */
 export class RequestMetrics {
   readonly #protocol: Protocol;
