@@ -40,6 +40,6 @@ test('a slow scan does not shorten the pauses after later index steps', async ()
 });
 
 test('steps that copy rows pause longer while the node serves requests', async () => {
-  const begins = await beginsOf(new Array<number>(7).fill(0), (nowMs) => Math.min(nowMs + 1, 100));
+  const begins = await beginsOf([0, 0, 0, 0, 0, 0, 0], (nowMs) => Math.min(nowMs + 1, 100));
   assert.deepEqual(begins, [0, 64, 128, 192, 256, 276, 296]);
 });
