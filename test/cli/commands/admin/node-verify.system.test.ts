@@ -63,8 +63,11 @@ test('three nodes with one partition that have each lost another block serve eve
     assert.equal((JSON.parse(range.body) as { items: unknown[] }).items.length, 40);
     for (let i = 0; i < 40; i++) assert.equal((await cluster.call(name, 'GET', `/api/v1/kv/key${i}`)).status, 200);
   };
-  await Promise.all(members.map(readAll));
-  await until('the damaged tables are gone', () => paths.every((path) => !existsSync(path)));
+  // A node finds its damage only when it reads its own replica, and a slow node may pass reads on.
+  await until('the damaged tables are gone', async () => {
+    await Promise.all(members.map(readAll));
+    return paths.every((path) => !existsSync(path));
+  });
   assert.equal((await cairn(cluster, 'node verify')).code, 0);
   await Promise.all(members.map(readAll));
 });
