@@ -21,7 +21,7 @@ test('the error alerts in a real Prometheus', { skip: missing('prometheus') }, a
   const etcd = await connect(t, urlOf(etcdPort));
   const client = await RawClient.open(t, ports.client, '', host);
 
-  /** Each request counts as a success. It also has a mistake of the client: an empty key, or an unknown lease. */
+  /** Each request but the lock counts as a success. Each has a mistake of the client: an empty key, or an unknown lease. */
   const sendRequests = async (): Promise<void> => {
     client.send({ id: 2, batch: { operations: ['', 'a'].map((key) => ({ delete: { key: bytes(key) } })) } });
     const headers = { 'content-type': 'application/json' };
@@ -54,10 +54,11 @@ test('the error alerts in a real Prometheus', { skip: missing('prometheus') }, a
     const kinds = await select('count by (protocol, kind) (cairn_partial_failures_total)');
     assert.deepEqual(kinds.map((labels) => `${labels['protocol']} ${labels['kind']}`).sort(), [
       'etcd lease_keep_alive',
-      'etcd lock',
       'http batch',
       'tcp batch',
     ]);
-    assert.deepEqual(await select('cairn_etcd_requests_total{code!="ok"}'), []);
+    // A lock is counted at its end, so its error is its outcome.
+    await sendUntil('cairn_etcd_requests_total{kind="lock",code=~"unavailable|deadline_exceeded"}');
+    assert.deepEqual(await select('cairn_etcd_requests_total{kind!="lock",code!="ok"}'), []);
   });
 });
