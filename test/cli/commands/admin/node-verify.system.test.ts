@@ -13,7 +13,7 @@ const addressOf = (cluster: Cluster, name: string): string =>
 const cairn = (cluster: Cluster, words: string): Promise<Ran> =>
   runCli([...words.split(' '), '--management', addressOf(cluster, 'n1')]);
 
-/** Each node has all its data in one table. */
+/** Each node has its keys in one table. Entries that it applies during the compaction may make a second, small table. */
 async function startWithTables(t: TestContext, members: readonly string[], partitions = 2): Promise<Cluster> {
   const cluster = await Cluster.start(temporaryDirectory(t), { members, partitions });
   afterwards(t, () => cluster.stopAll());
@@ -25,9 +25,10 @@ async function startWithTables(t: TestContext, members: readonly string[], parti
   return cluster;
 }
 
-/** Flips a bit at this share of the table's length, and returns the path of the table. */
+/** Flips a bit at this share of the largest table's length, and returns the path of the table. */
 function flipBit(dataDir: string, share = 0.25): string {
-  const path = join(dataDir, 'tables', readdirSync(join(dataDir, 'tables')).toSorted().at(-1)!);
+  const paths = readdirSync(join(dataDir, 'tables')).map((name) => join(dataDir, 'tables', name));
+  const path = paths.toSorted((a, b) => statSync(b).size - statSync(a).size)[0]!;
   const bytes = readFileSync(path);
   bytes[Math.floor(bytes.length * share)]! ^= 1;
   writeFileSync(path, bytes, { flag: 'r+' });
@@ -63,11 +64,8 @@ test('three nodes with one partition that have each lost another block serve eve
     assert.equal((JSON.parse(range.body) as { items: unknown[] }).items.length, 40);
     for (let i = 0; i < 40; i++) assert.equal((await cluster.call(name, 'GET', `/api/v1/kv/key${i}`)).status, 200);
   };
-  // A node finds its damage only when it reads its own replica, and a slow node may pass reads on.
-  await until('the damaged tables are gone', async () => {
-    await Promise.all(members.map(readAll));
-    return paths.every((path) => !existsSync(path));
-  });
+  await Promise.all(members.map(readAll));
+  await until('the damaged tables are gone', () => paths.every((path) => !existsSync(path)));
   assert.equal((await cairn(cluster, 'node verify')).code, 0);
   await Promise.all(members.map(readAll));
 });
