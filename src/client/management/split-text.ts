@@ -25,9 +25,10 @@ export function describeSplit({ partitions, stage, isAutomatic, problem }: Split
   return `${text}${stage === 'waiting' ? ':' : ';'} ${problem}`;
 }
 
-/** A whole number from 0 to 100. */
+/** A whole number from 0 to 100. Only tables count, so nodes with all their data in memtables report no bytes. */
 export function copiedPercent(nodes: readonly NodeSplitProgress[]): number {
   const totalBytes = nodes.reduce((sum, node) => sum + node.totalBytes, 0);
   const copiedBytes = nodes.reduce((sum, node) => sum + Math.min(node.copiedBytes, node.totalBytes), 0);
-  return totalBytes === 0 ? 0 : Math.floor((100 * copiedBytes) / totalBytes);
+  if (totalBytes > 0) return Math.floor((100 * copiedBytes) / totalBytes);
+  return nodes.some(({ state }) => state === 'catching_up' || state === 'ready') ? 100 : 0;
 }

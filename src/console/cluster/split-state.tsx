@@ -30,11 +30,10 @@ export function SplitState({ split }: { readonly split: SplitJson }): JSX.Elemen
 
 function NodeCopy({ node }: { readonly node: NodeSplitProgress }): JSX.Element {
   const { id, state, copiedBytes, totalBytes, problem } = node;
-  const isCopied = state === 'catching_up' || state === 'ready';
   const text = state === 'copying' ? `${bytes(copiedBytes)} of ${bytes(totalBytes)}` : state.replaceAll('_', ' ');
   return (
     <p class="note node-copy">
-      <progress value={isCopied ? 100 : copiedPercent([node])} max={100} aria-label={`Copy on ${id}`} />
+      <progress value={copiedPercent([node])} max={100} aria-label={`Copy on ${id}`} />
       {id}: {problem ?? text}
     </p>
   );
