@@ -10,7 +10,7 @@ export interface IndexBuilderOptions extends Omit<PartitionWorkOptions, 'pacer' 
   /** The most keys or rows that one step of a build or removal takes. The size of a build's morsels follows from it. */
   readonly stepKeys?: number;
   /** Returns how many reads and writes the node has served. */
-  readonly requestCount?: () => number;
+  readonly requestCount: () => number;
 }
 
 export interface BuilderStats extends WorkCounts {

@@ -30,7 +30,7 @@ export class Pacer {
   #requests = { polledMs: -Infinity, count: 0, hasChanged: false };
 
   /** `requestCount` returns how many reads and writes the node has served. */
-  constructor(clock: Clock, requestCount: () => number = () => 0) {
+  constructor(clock: Clock, requestCount: () => number) {
     this.#clock = clock;
     this.#requestCount = requestCount;
   }

@@ -38,7 +38,7 @@ import { Watches } from '../../database/watch/watches.js';
 import { IdempotencyReservations } from '../../database/writes/idempotency/reservations.js';
 import { Integrity } from './integrity/integrity.js';
 import type { LocalNode } from './local-node.js';
-import { countReadsAndWrites } from '../observability/request-metrics.js';
+import { ClientActivity } from '../observability/request-metrics.js';
 import type { NodeOptions } from './node-options.js';
 import { nodeStatus, peerStatus } from './node-status.js';
 import type { PeerLinks } from './peer-links.js';
@@ -77,6 +77,7 @@ export interface WriteLayer {
   readonly claims: IdempotencyReservations;
   readonly schemas: Schemas;
   readonly indexes: Indexes;
+  readonly activity: ClientActivity;
 }
 
 export async function openWriteLayer({ options, context }: Foundation): Promise<WriteLayer> {
@@ -89,6 +90,7 @@ export async function openWriteLayer({ options, context }: Foundation): Promise<
   const transactions = new Transactions({ ...context, records, locks, writer });
   const claims = new IdempotencyReservations({ ...context, partitionCount: host.groups.length, writer });
   const schemas = new Schemas({ ...context, ...schemaCache, writer });
+  const activity = new ClientActivity(options.servedRequests);
   const indexes = new Indexes({
     ...context,
     ...schemaCache,
@@ -97,9 +99,9 @@ export async function openWriteLayer({ options, context }: Foundation): Promise<
     records,
     locks,
     executor: options.executor,
-    requestCount: () => countReadsAndWrites(options.servedRequests?.() ?? []),
+    requestCount: () => activity.count,
   });
-  return { schemaCache, records, locks, seals, writer, transactions, claims, schemas, indexes };
+  return { schemaCache, records, locks, seals, writer, transactions, claims, schemas, indexes, activity };
 }
 
 export interface ClusterLayer extends Awaited<ReturnType<typeof openMembers>> {

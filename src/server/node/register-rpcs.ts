@@ -23,6 +23,7 @@ import type { Splits } from '../../database/splits/splits.js';
 import { CHANGES } from '../../database/watch/changes-rpc.js';
 import type { Watches } from '../../database/watch/watches.js';
 import { throwIf } from '../api/problem.js';
+import type { ClientActivity } from '../observability/request-metrics.js';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 
 export interface RpcHandlers extends ClusterContext, Pick<Reads, 'localGets' | 'confirmations'> {
@@ -37,12 +38,13 @@ export interface RpcHandlers extends ClusterContext, Pick<Reads, 'localGets' | '
   readonly watches: Watches;
   readonly splits: Pick<Splits, 'status' | 'hasFixedCount' | 'space'>;
   readonly access: Access;
+  readonly activity: ClientActivity;
   readonly maxValueBytes: number;
 }
 
 /** Serves the RPCs of the data path. Settings, members and reads serve their own when they open. */
 export function registerRpcs(handlers: RpcHandlers): void {
-  const { host, clock, logger, serve, map, maxValueBytes } = handlers;
+  const { host, clock, logger, serve, map, activity, maxValueBytes } = handlers;
   const { localService, membership, replicaReadServer, queries, transactions, claims, watches, splits, access } =
     handlers;
   const calls = new ForwardedCalls({
@@ -57,9 +59,15 @@ export function registerRpcs(handlers: RpcHandlers): void {
     queuePool: handlers.queuePool,
     limits: { maxValueBytes },
   });
-  serve(CALL, (call, from, timeoutMs) => calls.handle(call, from, timeoutMs));
+  serve(CALL, (call, from, timeoutMs) => {
+    activity.forwardedCalls++;
+    return calls.handle(call, from, timeoutMs);
+  });
   const gets = new ForwardedGets({ ...handlers, access: access.known });
-  serve(GETS, (request) => gets.handle(request));
+  serve(GETS, (request) => {
+    activity.forwardedCalls++;
+    return gets.handle(request);
+  });
   serve(CLAIM, claims.answer);
   serve(WRITE_CLAIM, claims.answer);
   serve(FIND_RECORD, claims.findRecord);

@@ -74,9 +74,19 @@ export class RequestSeries {
   }
 }
 
-export function countReadsAndWrites(series: readonly RequestSeries[]): number {
-  const outcomes = series.flatMap((each) => (each.traffic === 'read' || each.traffic === 'write' ? each.outcomes : []));
-  return outcomes.reduce((sum, [, count]) => sum + count, 0);
+/** Counts the reads and writes of this node's clients, and the calls that other nodes forward for their clients. */
+export class ClientActivity {
+  forwardedCalls = 0;
+  readonly #series: () => readonly RequestSeries[];
+
+  constructor(series: () => readonly RequestSeries[] = () => []) {
+    this.#series = series;
+  }
+
+  get count(): number {
+    const series = this.#series().filter(({ traffic }) => traffic === 'read' || traffic === 'write');
+    return series.flatMap(({ outcomes }) => outcomes).reduce((sum, [, count]) => sum + count, this.forwardedCalls);
+  }
 }
 
 /** The requests of one protocol. */
