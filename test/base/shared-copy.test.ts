@@ -19,3 +19,11 @@ test('a copy to and from shared memory changes its bytes and no others, at any a
     }
   }
 });
+
+test('memory that is not shared is copied without `fill`, which is slow in Deno', (t) => {
+  const source = Uint8Array.from({ length: 2000 }, (_, i) => i);
+  const target = new Uint8Array(2003);
+  const fill = t.mock.method(Buffer.prototype as Buffer, 'fill');
+  copyShared(target, 3, source);
+  assert.deepEqual([fill.mock.callCount(), target.subarray(3)], [0, source]);
+});
