@@ -1,5 +1,5 @@
 import { copyBytes } from '../../base/bytes.js';
-import { invalidRequest, CairnError } from '../../base/errors.js';
+import { errorOrThrow, invalidRequest, CairnError } from '../../base/errors.js';
 import { without, type KeyRange } from '../../base/key-ranges.js';
 import type { Revision } from '../../base/times.js';
 import type { Clock } from '../../ports/clock.js';
@@ -95,14 +95,16 @@ export async function deleteStep(
       passed += page.passed;
       const isFull = !scan.done && passed >= STEP_KEYS;
       // The next page is read while this one is on its way to the disk.
-      const [{ count, failure }, next]: [Deleted, Page | null] = await Promise.all([
+      const [{ count, failure }, next]: [Deleted, Page | CairnError | null] = await Promise.all([
         deletePage(service, page, upTo),
-        isFull ? null : readPage(service, scan, upTo, caller),
+        isFull ? null : readPage(service, scan, upTo, caller).catch(errorOrThrow),
       ]);
       deleted += count;
-      if (failure !== null && lastKey === null) throw failure;
+      if (failure !== null && lastKey === null) throw deleted === 0 ? failure : afterDeletions(failure, deleted);
       if (failure !== null) return { deleted, upTo, lastKey, failure };
       lastKey = page.lastKey;
+      // The status of a failed read would tell the caller that nothing was deleted.
+      if (next instanceof CairnError) return { deleted, upTo, lastKey, failure: next };
       if (isFull || (next !== null && clock.monotonicMs() >= endMs)) return { deleted, upTo, lastKey };
       page = caller.isOpen ? next : null;
     }
@@ -110,6 +112,11 @@ export async function deleteStep(
   } finally {
     scan.close();
   }
+}
+
+/** The code of the error alone would tell the caller that nothing was deleted. */
+function afterDeletions({ code, message, extra }: CairnError, deleted: number): CairnError {
+  return new CairnError(code, message, { extra: { ...extra, deleted, outcome: 'unknown' } });
 }
 
 async function countUnchanged(scan: Scan, upTo: Revision, caller: Caller): Promise<number> {

@@ -49,6 +49,36 @@ test('Rule range-deletes-spare-newer-keys: a key that is written between the sca
   assert.deepEqual(await deleteBesideWrite(), [11, ['job:15']]);
 });
 
+test('a step that fails after it has deleted keys does not claim that nothing was executed', async () => {
+  const { world, service } = await filled();
+  const unavailable = new CairnError('unavailable', 'no leader', { extra: { deleted: 2 } });
+  const step = (faults: Partial<Pick<Service, 'openScan' | 'write'>>): ReturnType<typeof deleteStep> => {
+    const sound = {
+      partitionCount: GROUPS,
+      openScan: service.openScan.bind(service),
+      write: service.write.bind(service),
+    };
+    const deletion = { ...ALL_KEYS, upTo: 0, isDry: false };
+    return world.run(
+      deleteStep({ ...sound, ...faults }, { monotonicMs: () => 0 }, deletion, [ALL_KEYS], { isOpen: true }),
+    );
+  };
+  await assert.rejects(step({ write: (_command, done) => done(unavailable) }), {
+    extra: { deleted: 2, outcome: 'unknown' },
+  });
+  const { deleted, lastKey, failure } = await step({
+    async openScan(options) {
+      const scan = await service.openScan(options);
+      const read = scan.read.bind(scan);
+      let pages = 0;
+      scan.read = (_items, ...rest) => (pages++ === 0 ? read(1, ...rest) : Promise.reject(unavailable));
+      return scan;
+    },
+  });
+  assert.deepEqual([deleted, Buffer.from(lastKey!).toString(), failure], [1, KEYS[0], unavailable]);
+  world.cluster.stopAll();
+});
+
 test('a page that fails in one partition counts the others, and counts all keys once when it is repeated', async () => {
   const { world, service, upTo } = await filled();
   const keys = KEYS.map((key) => hashKey(Buffer.from(key), GROUPS));
