@@ -12,6 +12,7 @@ import { NodeRandom } from '../platform/node-random.js';
 import { problemOfCredentials } from '../platform/network/secure-sockets.js';
 import { shareAcrossCopies } from './class-identity.js';
 import { BinaryClient } from './client.js';
+import { cloneSafeRandom } from './clone-safe-random.js';
 import { invalid } from './errors.js';
 import type { ClientOptions, TlsFiles, Token } from './options.js';
 import { TOLERANCES, tolerated } from './tolerated-options.js';
@@ -20,6 +21,8 @@ export class CairnClient extends BinaryClient {
   /** Throws a TypeError or an InvalidRequestError if the options are invalid. */
   constructor(given: ClientOptions<Token>) {
     const options = tolerated(given, TOLERANCES.client, 'options', given?.strict === true);
+    // A client that waits before it connects again must keep the process alive.
+    const clock = new NodeClock({ keepsAlive: true });
     super(options, {
       network: new NodeNetwork({
         connectTimeoutMs: options.connectTimeoutMs ?? 5000,
@@ -27,9 +30,8 @@ export class CairnClient extends BinaryClient {
         batchesByTurn: true,
         ...tlsOf(options.tls),
       }),
-      // A client that waits before it connects again must keep the process alive.
-      clock: new NodeClock({ keepsAlive: true }),
-      random: new NodeRandom(),
+      clock,
+      random: cloneSafeRandom(new NodeRandom(), clock),
     });
   }
 }

@@ -12,13 +12,15 @@ export interface NamedWrite extends WriteName {
  * of writing twice: see Session in proto/client.proto.
  */
 export class SessionSlots {
+  readonly #random: Pick<Random, 'fill'>;
+  /** The first write draws this id, so processes that start from one snapshot of an unused client get different ids. */
   readonly #client = new Uint8Array(SESSION_CLIENT_BYTES);
   /** Slots that no write has. */
   readonly #free: NamedWrite[] = [];
   #slots = 0;
 
   constructor(random: Pick<Random, 'fill'>) {
-    random.fill(this.#client);
+    this.#random = random;
   }
 
   /** The number of writes in progress. */
@@ -31,6 +33,7 @@ export class SessionSlots {
     let name = this.#free.pop();
     if (name === undefined) {
       if (this.#slots >= MAX_SESSION_SLOTS) return null;
+      if (this.#slots === 0) this.#random.fill(this.#client);
       name = { client: this.#client, slot: this.#slots++, sequence: 0, repeated: false };
     }
     name.sequence++;
