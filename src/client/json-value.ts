@@ -1,5 +1,6 @@
 import { isDate } from 'node:util/types';
 import { TextDecoder } from 'node:util';
+import { parseJsonText } from '../base/parse-json.js';
 import { MAX_JSON_DEPTH } from '../encoding/codec/json-scan.js';
 import { ClientError } from './errors.js';
 import { found, typeTagOf } from './found.js';
@@ -30,13 +31,13 @@ export function jsonBytes(value: unknown, where: string, isStrict = true): Uint8
   return Buffer.from(text, 'utf8');
 }
 
-/** Parses what a node sent. */
+/** Parses what a node sent. The response may be that of a write, so the outcome of an error is unknown. */
 export function parseJson(bytes: Uint8Array): unknown {
   try {
-    return JSON.parse(UTF8.decode(bytes));
+    return parseJsonText(UTF8.decode(bytes));
   } catch (cause) {
     const message = `the response of ${bytes.length} bytes is not valid JSON: ${(cause as Error).message}`;
-    throw new ClientError('protocol_error', message, 'not_executed', { cause });
+    throw new ClientError('protocol_error', message, 'unknown', { cause });
   }
 }
 

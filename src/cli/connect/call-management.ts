@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { FeedListJson } from '../../base/feed-json.js';
+import { parseJsonText } from '../../base/parse-json.js';
 import { AuthError } from '../../client/errors.js';
 import { getHistoryWindow, listFeeds, type Call } from '../../client/management/calls.js';
 import { NotFoundError, UsageError } from '../exit-code.js';
@@ -65,7 +66,7 @@ export interface Answer<Json> {
 
 export async function fetchAnswer<Json>(node: NodePort, call: Call<Json>, init?: RequestInit): Promise<Answer<Json>> {
   const text = await (await callHttp(node, call, init)).text();
-  return { json: JSON.parse(text) as Json, text };
+  return { json: parseJsonText(text) as Json, text };
 }
 
 export async function callManagement<Json>(options: ManagementPort, call: Call<Json>): Promise<Json> {

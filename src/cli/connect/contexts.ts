@@ -1,5 +1,6 @@
 import { statSync } from 'node:fs';
 import path from 'node:path';
+import { parseJsonText } from '../../base/parse-json.js';
 import { makePrivateDirectory } from '../../platform/disk/user-files.js';
 import { readTextFile, rereader } from '../../platform/disk/user-text.js';
 import { isToken } from '../../platform/secrets/token-file.js';
@@ -76,7 +77,7 @@ function modeOf(file: string): number | null {
 }
 
 function parse(text: string): Contexts {
-  const { current = null, contexts = {} } = JSON.parse(text) as { current?: string; contexts?: object };
+  const { current = null, contexts = {} } = parseJsonText(text) as { current?: string; contexts?: object };
   const byName = new Map<string, Context>(Object.entries(contexts));
   for (const [name, context] of byName) {
     if (typeof context?.url !== 'string' || Object.values(context).some((value) => typeof value !== 'string')) {

@@ -1,4 +1,5 @@
 import { errorOrThrow } from '../../base/errors.js';
+import { parseJsonText } from '../../base/parse-json.js';
 import { parsePath, type Path } from '../../encoding/json/filter/path.js';
 import { positionWarnings, wildcardWarning } from '../../encoding/json/filter/position-warnings.js';
 import { timeWarningOfText } from '../../encoding/json/filter/time-warnings.js';
@@ -51,7 +52,7 @@ function validPaths(texts: readonly string[]): Path[] {
 
 /** `filter` must be valid JSON. */
 export function warnOfFilter(terminal: Terminal, filter: string): void {
-  const names = memberNames(JSON.parse(filter));
+  const names = memberNames(parseJsonText(filter));
   warnOfPositions(terminal, names);
   for (const warning of [wildcardWarning(validPaths(names)), timeWarningOfText(filter)]) {
     if (warning !== null) warn(terminal, printable(warning));

@@ -1,5 +1,6 @@
 import { createPrivateKey, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
 import { CairnError } from '../../base/errors.js';
+import { parseJsonText } from '../../base/parse-json.js';
 import type { SignatureAlgorithm, VerifyingKey } from '../../encoding/codec/jwks.js';
 
 /** What a token says (RFC 7519), as far as Cairn reads it. */
@@ -129,7 +130,7 @@ export function claimText(value: unknown): string {
 
 function decode(part: string): Readonly<Record<string, unknown>> | null {
   try {
-    const value: unknown = JSON.parse(Buffer.from(part, 'base64url').toString('utf8'));
+    const value: unknown = parseJsonText(Buffer.from(part, 'base64url').toString('utf8'));
     return typeof value === 'object' && value !== null ? (value as Readonly<Record<string, unknown>>) : null;
   } catch {
     return null;

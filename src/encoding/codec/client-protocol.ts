@@ -1,5 +1,6 @@
 import protobuf from 'protobufjs/minimal.js';
 import { CairnError, type ErrorCode, type ErrorExtra } from '../../base/errors.js';
+import { parseJsonText } from '../../base/parse-json.js';
 import { encodeFrame } from './encode-frame.js';
 import { cairn } from './generated/client.js';
 
@@ -179,7 +180,7 @@ export function errorFromWire(fields: ErrorFields): CairnError {
 function structureOf(json: string | null | undefined): ErrorExtra[string] | undefined {
   if (!json) return undefined;
   try {
-    return JSON.parse(json) as ErrorExtra[string];
+    return parseJsonText(json) as ErrorExtra[string];
   } catch {
     // Ignore malformed details, so that the error's code and message still reach the caller.
     return undefined;

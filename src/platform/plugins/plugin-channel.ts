@@ -11,6 +11,7 @@ import { Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import type { Duplex } from 'node:stream';
 import { Fifo } from '../../base/fifo.js';
+import { parseJsonText } from '../../base/parse-json.js';
 import type { CallMessage, FromPlugin, ToPlugin } from '../../base/plugin-messages.js';
 
 type Message = ToPlugin | FromPlugin;
@@ -181,8 +182,8 @@ function decode(bytes: Buffer, at: number, end: number): Message | null {
   const bodyAt = at + FIELDS.head + bytes.readUInt32LE(at + FIELDS.headBytes);
   if (kind === KIND.result) return { type: 'answer', id, json: bytes.toString('utf8', bodyAt, end) };
   try {
-    if (kind === KIND.json) return JSON.parse(bytes.toString('utf8', bodyAt, end)) as Message | null;
-    const head = JSON.parse(bytes.toString('utf8', at + FIELDS.head, bodyAt)) as CallHead;
+    if (kind === KIND.json) return parseJsonText(bytes.toString('utf8', bodyAt, end)) as Message | null;
+    const head = parseJsonText(bytes.toString('utf8', at + FIELDS.head, bodyAt)) as CallHead;
     const [method, path, query, user, token] = head;
     let body: CallMessage['body'] = null;
     if (kind === KIND.jsonCall) body = bytes.toString('utf8', bodyAt, end);

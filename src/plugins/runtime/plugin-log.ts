@@ -2,6 +2,7 @@
 // node, which has one thread and one log for all its work. So a token bucket limits their rate, and
 // a line that is dropped is not even formatted.
 
+import { parseJsonText } from '../../base/parse-json.js';
 import { pino, stdSerializers, type Logger } from 'pino';
 import type { LogMessage } from '../../base/plugin-messages.js';
 import type { Clock } from '../../ports/clock.js';
@@ -83,7 +84,7 @@ function plainFields(fields: Record<string, unknown>): Record<string, unknown> {
 }
 
 function messageOf(line: string): LogMessage {
-  const { level, msg = '', ...fields } = JSON.parse(line) as Record<string, unknown>;
+  const { level, msg = '', ...fields } = parseJsonText(line) as Record<string, unknown>;
   const message = typeof msg === 'string' ? msg : JSON.stringify(msg);
   const head = { type: 'log', level: levelOf(Number(level)) } as const;
   if (line.length <= MAX_LINE_LENGTH) return { ...head, fields, message };

@@ -1,3 +1,4 @@
+import { parseJsonText } from '../../base/parse-json.js';
 import type { PluginProblem } from '../../base/plugin-messages.js';
 import { found, typeTagOf } from '../../client/found.js';
 import { answerJson } from './answer-json.js';
@@ -36,7 +37,7 @@ export function checkedRouteError(status: unknown, code: unknown, message: unkno
   const taken = OWN_MEMBERS.find((name) => Object.hasOwn(extra, name));
   if (taken !== undefined) throw wrong(`extra members other than ${OWN_MEMBERS.join(', ')}`, found(taken));
   // The copy holds only JSON, so it can always be sent.
-  const members = JSON.parse(answerJson({ ...extra }, 'plugin.error')) as Record<string, unknown>;
+  const members = parseJsonText(answerJson({ ...extra }, 'plugin.error')) as Record<string, unknown>;
   return new RouteError(status, code, message, members);
 }
 

@@ -12,6 +12,7 @@ import { CairnError, CorruptionError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import { xxHash32 } from '../../base/hash.js';
 import { bugPlanted } from '../../base/mutations.js';
+import { parseJsonText } from '../../base/parse-json.js';
 import { Semaphore } from '../../base/semaphore.js';
 import type { Revision } from '../../base/times.js';
 import { requireFeature, type Feature } from '../../base/versions.js';
@@ -66,7 +67,7 @@ export function defineSetting<T extends Versioned>(spec: SettingSpec<T>): Settin
     decode(bytes) {
       try {
         const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
-        const document = { ...spec.defaults, ...(JSON.parse(text) as T) };
+        const document = { ...spec.defaults, ...(parseJsonText(text) as T) };
         if (Number.isSafeInteger(document.epoch) && spec.isValid(document)) return document;
       } catch {
         // Reported below.

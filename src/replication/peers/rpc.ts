@@ -1,4 +1,5 @@
 import { CairnError } from '../../base/errors.js';
+import { parseJsonText } from '../../base/parse-json.js';
 import { encodeError } from '../../encoding/codec/client-protocol.js';
 import { peerWire } from '../../encoding/codec/peer-protocol.js';
 
@@ -53,7 +54,7 @@ export function jsonCodec<T extends object>(expected: string, isWhole: (value: T
     encode: (value) => Buffer.from(JSON.stringify(value)),
     decode(bytes) {
       try {
-        const value = JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8')) as T;
+        const value = parseJsonText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8')) as T;
         if (typeof value === 'object' && value !== null && isWhole(value)) return value;
       } catch {
         // Reported below.

@@ -19,6 +19,7 @@ import { areClockSteps, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
 import type { Features } from '../../base/versions.js';
 import { PLAIN } from '../../base/key-id.js';
+import { parseJsonText } from '../../base/parse-json.js';
 import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.js';
 import type { Settings } from '../../replication/cluster/settings.js';
 import { isJsonPath } from '../../encoding/json/filter/path.js';
@@ -147,7 +148,7 @@ function withAllIndexes({ schemas, allIndexes = schemas.indexes }: Copy): Copied
 /** The error shows nothing of the text, which may have password hashes. */
 function parseCopy(json: string): Copy {
   try {
-    const copy = JSON.parse(json) as Copy;
+    const copy = parseJsonText(json) as Copy;
     const hasSchemas = isCopiedSchemas(copy.schemas) && isCopiedSchemas(withAllIndexes(copy));
     const hasSteps = areClockSteps(copy.clockSteps ?? []);
     if ((copy.access === null || isCopiedAccess(copy.access)) && hasSchemas && hasSteps) return copy;

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { errorOrThrow } from '../../../base/errors.js';
+import { parseJsonText } from '../../../base/parse-json.js';
 import type { SchemaEntry } from '../../../client/management/bodies.js';
 import * as calls from '../../../client/management/calls.js';
 import type { IndexDefinition } from '../../../database/commands/index-rows.js';
@@ -72,7 +73,7 @@ export async function relaxOtherSchemas(
 ): Promise<void> {
   for (const { prefix, mode, schema } of await currentSchemas(options)) {
     const then = schemas.find((each) => each.prefix === prefix);
-    const isSame = then?.mode === mode && isDeepStrictEqual(JSON.parse(then.schema), schema);
+    const isSame = then?.mode === mode && isDeepStrictEqual(parseJsonText(then.schema), schema);
     if (isSame || mode === 'warn') continue;
     await setSchema({ prefix, mode: 'warn', schema: await schemaText(prefix, options) }, options);
     say(`until the restore is done, the schema of ${JSON.stringify(prefix)} only warns and refuses nothing`);

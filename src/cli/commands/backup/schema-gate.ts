@@ -9,6 +9,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { PastSettings } from '../../../streams/backup/restore/past-settings.js';
 import type { Violation } from '../../../base/errors.js';
+import { parseJsonText } from '../../../base/parse-json.js';
 import { AuthError, clientError, SchemaError, type ClientError } from '../../../client/errors.js';
 import type { BatchOperation, BatchResult, CairnClient } from '../../../client/index.js';
 import { schemaJobs } from '../../../encoding/json/schema/jobs.js';
@@ -144,7 +145,7 @@ export class SchemaGate {
     const { past, scope, http } = this.#options;
     const schema = await schemaText(prefix, http!);
     const earlier = past.find((each) => each.prefix === prefix);
-    const isSame = earlier !== undefined && isDeepStrictEqual(JSON.parse(earlier.schema), JSON.parse(schema));
+    const isSame = earlier !== undefined && isDeepStrictEqual(parseJsonText(earlier.schema), parseJsonText(schema));
     const isReplaced = scope === 'all' || (scope === 'new' && earlier !== undefined);
     if (!isSame && !isReplaced) return 'the schema has changed since that time';
     if (isDry) return checkSchemaChange(http!).then(() => null);

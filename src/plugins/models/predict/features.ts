@@ -1,6 +1,7 @@
 // Turns a JSON value into one row of each input of a model. Nothing becomes zero silently: a path
 // that is missing, an element of another type and a wrong length are all `invalid_input`.
 
+import { parseJsonText } from '../../../base/parse-json.js';
 import { parsePath } from '../../../encoding/json/filter/path.js';
 import { arrayIndex } from '../../../encoding/json/pointer.js';
 import type { InputSpec } from '../model-json.js';
@@ -63,7 +64,7 @@ export function parseExact(text: string): unknown {
   const quoted = text.replaceAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>
     /^-?\d{16,}$/.test(token) ? `"${token}"` : token,
   );
-  return JSON.parse(quoted);
+  return parseJsonText(quoted);
 }
 
 function isInteger64({ datatype }: InputSpec): boolean {

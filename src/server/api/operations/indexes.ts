@@ -1,5 +1,6 @@
 import type { Identity } from '../../../database/access/identity.js';
 import type { LogFields } from '../../../base/logger.js';
+import { parseJsonText } from '../../../base/parse-json.js';
 import type { IndexJson } from '../../../base/query-json.js';
 import { MAX_QUERY_BYTES } from '../../../encoding/json/filter/parse-filter.js';
 import { readRequest } from '../../../encoding/json/query/request-object.js';
@@ -167,7 +168,7 @@ function nameOf(request: HttpRequest): string {
 /** JSON.parse alone would take the last of two members with one name. */
 function definitionOf(body: Uint8Array): unknown {
   readRequest(body).object(Object.keys(INDEX_DEFINITION.properties));
-  return JSON.parse(Buffer.from(body).toString('utf8'));
+  return parseJsonText(Buffer.from(body).toString('utf8'));
 }
 
 function answerJson(exchange: Exchange, answer: object): void {

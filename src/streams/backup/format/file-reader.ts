@@ -1,4 +1,5 @@
 import { CairnError, CorruptionError } from '../../../base/errors.js';
+import { parseJsonText } from '../../../base/parse-json.js';
 import type { BackupTarget, Compressor } from '../../../ports/backup-target.js';
 import { parseAnyLine, type LinePut, type OperationLine } from './line-reader.js';
 import { UsualPutReader } from './usual-put.js';
@@ -78,7 +79,7 @@ export function jsonOf(bytes: Uint8Array, name: string): Readonly<Record<string,
 /** Returns null if the bytes are not a JSON object. */
 export function objectIn(bytes: Uint8Array): Readonly<Record<string, unknown>> | null {
   try {
-    const value: unknown = JSON.parse(Buffer.from(bytes).toString());
+    const value: unknown = parseJsonText(Buffer.from(bytes).toString());
     return typeof value === 'object' ? (value as Readonly<Record<string, unknown>> | null) : null;
   } catch {
     return null;

@@ -1,6 +1,7 @@
 import { parseJsonString } from '../../../../base/chosen-names.js';
 import { decodeText } from '../../../../base/decode-text.js';
 import { invalidRequest, CairnError } from '../../../../base/errors.js';
+import { parseJsonText } from '../../../../base/parse-json.js';
 import { jsonProblem, OPEN_BRACE, QUOTE, type JsonScanner } from '../../../../encoding/codec/json-scan.js';
 import { safeIntegerOf } from '../../../../encoding/json/decimal.js';
 import type { ObjectSchema } from '../../operations/openapi-parts.js';
@@ -96,7 +97,7 @@ export class JsonMembers {
 
   /** Parses a member. Returns undefined if it is missing. */
   value(name: string): unknown {
-    return this.has(name) ? JSON.parse(this.source(name)) : undefined;
+    return this.has(name) ? parseJsonText(this.source(name)) : undefined;
   }
 
   optionalText(name: string): string | undefined {
