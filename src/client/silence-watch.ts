@@ -1,5 +1,5 @@
 // A node that hangs, or whose zone is cut off, does not close its connections. Only a ping distinguishes such a node
-// from a slow node. So a node that has calls in flight and sends nothing for `silenceMs` gets a ping. If the node stays
+// from a slow node. So a node that owes a response and sends nothing for `silenceMs` gets a ping. If the node stays
 // silent for that time again, the client gives up the connection, or tests it if it knows no other node (pool.ts).
 
 import type { Clock, Timer } from '../ports/clock.js';
@@ -72,9 +72,10 @@ export class SilenceWatch {
 
   #check(): void {
     this.#timer = null;
-    if (!this.#watched.hasCalls()) return;
-    if (this.#hasHeard) this.sent();
-    else if (++this.#silentChecks < CHECKS_PER_SILENCE) this.#checkLater();
+    // The silence goes on after its calls have been aborted. Otherwise calls with a short timeout would never fail over.
+    if (this.#hasHeard) {
+      if (this.#watched.hasCalls()) this.sent();
+    } else if (++this.#silentChecks < CHECKS_PER_SILENCE) this.#checkLater();
     else if (this.#isPinged) this.#watched.giveUp();
     else {
       this.suspect();

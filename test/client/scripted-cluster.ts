@@ -1,0 +1,128 @@
+import { Prng } from '../../sim/prng.js';
+import { uniform } from '../../sim/ports/delay.js';
+import { Scheduler } from '../../sim/ports/scheduler.js';
+import { SimClock } from '../../sim/ports/sim-clock.js';
+import { SimNetwork } from '../../sim/ports/sim-network.js';
+import { SimRandom } from '../../sim/ports/sim-random.js';
+import { CairnError, type ErrorCode, type ErrorExtra } from '../../src/base/errors.js';
+import { BinaryClient } from '../../src/client/client.js';
+import type { ClientOptions } from '../../src/client/options.js';
+import {
+  decodeRequest,
+  DEFAULT_MAX_FRAME_BYTES,
+  encodeResponseFrame,
+  errorToWire,
+  PROTOCOL_MAGIC,
+  PROTOCOL_MAJOR,
+  PROTOCOL_MINOR,
+  type Request,
+  type ResponseFields,
+} from '../../src/encoding/codec/client-protocol.js';
+import { FrameSplitter } from '../../src/encoding/codec/frame.js';
+import type { Connection } from '../../src/ports/network.js';
+
+const PORT = 9090;
+const NODES = ['n1', 'n2', 'n3'];
+const REVISION = 7;
+/** One response that suits a query, an aggregate, a step of a filtered write, and a call of the catalog. */
+const JSON_RESPONSE = {
+  items: [{ key: 'a', value: 1, revision: REVISION }],
+  groups: [],
+  revision: REVISION,
+  epoch: 1,
+  state: 'ready',
+  matched: 0,
+  changed: 0,
+  skipped: 0,
+  failed: 0,
+  failures: [],
+};
+
+/** A client, and three nodes that give a plausible response to every request, on simulated time. */
+export class ScriptedCluster {
+  readonly scheduler = new Scheduler(new Prng(1));
+  readonly clock = new SimClock(this.scheduler);
+  readonly client: BinaryClient;
+  /** The requests of calls, without those that only maintain connections and streams. */
+  readonly requests: Request[] = [];
+  /** These nodes keep their connections open, and read nothing. */
+  readonly hanging = new Set<string>();
+  /** The leader of each partition, as a position from 1. */
+  leaders = [1];
+  /** Replaces the response to a request of a call, unless it returns undefined. */
+  respond: (request: Request) => ResponseFields | undefined = () => undefined;
+
+  constructor(options: Partial<ClientOptions> = {}) {
+    const link = { latency: uniform(1, 2) };
+    const network = new SimNetwork({ scheduler: this.scheduler, prng: new Prng(2), link, connectTimeoutMs: 5000 });
+    for (const node of NODES) void network.host(node).listen(node, PORT, (each) => this.#serve(node, each));
+    this.client = new BinaryClient(
+      { endpoints: NODES.map((node) => `${node}:${PORT}`), ...options },
+      { network: network.host('client'), clock: this.clock, random: new SimRandom(3) },
+    );
+  }
+
+  /** Lets the client learn the map, and connect to the leaders. */
+  async warmUp(): Promise<void> {
+    for (let round = 0; round < 3; round++) {
+      await this.scheduler.run(Promise.all(Array.from('abcdefgh', (key) => this.client.put(key, 1))));
+      await this.scheduler.runFor(50);
+    }
+    this.requests.length = 0;
+  }
+
+  #serve(nodeId: string, connection: Connection): void {
+    const frames = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
+    connection.onData = (chunk) => {
+      if (this.hanging.has(nodeId)) return;
+      for (frames.push(chunk.slice()); frames.next();) {
+        const request = decodeRequest(frames.bytes, frames.start, frames.end);
+        if (request.rangeMore || request.rangeStop) continue;
+        connection.write(encodeResponseFrame({ id: request.id, ...this.#response(nodeId, request) }));
+      }
+    };
+  }
+
+  #response(nodeId: string, request: Request): ResponseFields {
+    if (request.ping) return { ping: {} };
+    if (request.hello) {
+      const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
+      return { hello: { magic: PROTOCOL_MAGIC, ...version, nodeId, hasUser: true } };
+    }
+    if (request.clusterMap) {
+      return {
+        clusterMap: { nodes: NODES.map((host) => ({ nodeId: host, host, port: PORT })), leaders: this.leaders },
+      };
+    }
+    this.requests.push(request);
+    return this.respond(request) ?? usualResponse(request);
+  }
+}
+
+export function errorResponse(code: ErrorCode, extra: ErrorExtra = {}): ResponseFields {
+  return { error: errorToWire(new CairnError(code, code, { extra })) };
+}
+
+export function jsonResponse(members: object): ResponseFields {
+  return { query: { json: Buffer.from(JSON.stringify({ ...JSON_RESPONSE, ...members })) } };
+}
+
+function usualResponse(request: Request): ResponseFields {
+  const { put, patch, batch, multiGet, txn, deleteUnchanged } = request;
+  const revision = REVISION;
+  const found = { revision, value: Buffer.from('1') };
+  const item = { key: Buffer.from('a'), ...found };
+  if (put || patch) return { put: { revision } };
+  if (request.get) return { get: found };
+  if (request.delete) return { delete: { revision, deleted: true } };
+  if (batch) return { batch: { results: batch.operations!.map(() => ({ revision })) } };
+  if (multiGet) return { multiGet: { revision, versions: multiGet.keys!.map(() => found) } };
+  if (txn) return { txn: { succeeded: true, revision, results: txn.success!.map(() => ({ revision, found })) } };
+  // The queue of every lock is empty.
+  if (request.range) return { rangePage: { revision, done: true, items: request.range.limit === 1 ? [] : [item] } };
+  if (request.watch) return { watch: { revision: revision + 1, events: [{ ...item, revision: revision + 1 }] } };
+  if (request.versions) return { versions: { versions: [found], done: true } };
+  if (request.rights) return { rights: { write: [{}] } };
+  if (deleteUnchanged) return { deleteUnchanged: { revision, deleted: deleteUnchanged.keys!.length } };
+  return jsonResponse({});
+}
