@@ -6,6 +6,7 @@ import { nameKey } from '../base/chosen-names.js';
 import { xxHash32 } from '../base/hash.js';
 import { encodeBatchFrame, type PutSpans, type WriteName } from '../encoding/codec/client-hot-codec.js';
 import { encodeRequestFrame, errorFromWire } from '../encoding/codec/client-protocol.js';
+import { CALL_OPTIONS, copyOptions } from './check-options.js';
 import { ClientError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
 import { NO_BYTES, batchFields, checkKeyCount, listOf, wanted, type BatchFields } from './fields.js';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
@@ -76,7 +77,7 @@ function send<Operation>(
   }
   if (parts.size <= 1 || calls.isClosed)
     return sendPart(calls, form, operations, options, parts.keys().next().value ?? calls.pool);
-  return calls.whileUnderWay(sendParts(calls, form, operations, parts, options));
+  return calls.whileUnderWay(sendParts(calls, form, operations, parts, copyOptions(options, CALL_OPTIONS.call)));
 }
 
 /** Sends each leader its part. `parts` maps each route to the positions of its operations. */

@@ -11,7 +11,7 @@ import {
 } from '../encoding/codec/client-protocol.js';
 import { sleep } from '../ports/backoff.js';
 import { closedError, type Calls } from './calls.js';
-import { checkMembers, CALL_OPTIONS } from './check-options.js';
+import { checkedCopy, checkMembers, CALL_OPTIONS } from './check-options.js';
 import { ConflictError, DeadlineError } from './errors.js';
 import { binaryOf, bytesOf, NO_BYTES, wanted } from './fields.js';
 import { found } from './found.js';
@@ -41,8 +41,9 @@ export function createIndex(
 }
 
 /** A build may take hours, so the client's default deadline applies only to each poll. */
-export async function waitForIndex(calls: Calls, name: string, options: CallOptions): Promise<IndexJson> {
+export async function waitForIndex(calls: Calls, name: string, given: CallOptions): Promise<IndexJson> {
   const request = { indexes: { action: CATALOG_GET, name: checkedText(name, 'name') } };
+  const options = checkedCopy(given, CALL_OPTIONS.call);
   const { clock } = calls.ports;
   const startMs = clock.monotonicMs();
   let poll = options;
@@ -126,9 +127,9 @@ function set<T, Kind extends keyof CatalogRequest>(
   calls: Calls,
   kind: Kind,
   fields: CatalogRequest[Kind],
-  options: CallOptions,
+  given: CallOptions,
 ): Promise<T> {
-  checkMembers(options, CALL_OPTIONS.call, 'options');
+  const options = checkedCopy(given, CALL_OPTIONS.call);
   if (calls.isClosed) throw closedError();
   const { clock } = calls.ports;
   const endMs = clock.monotonicMs() + calls.limitsOf(options).deadlineMs;

@@ -364,6 +364,27 @@ export function checkMembers(given: object, rules: RuleSet, where: string): void
   isCorrect(given, rules, where, true);
 }
 
+/** Works like `checkMembers`, and returns the result of `copyOptions`. */
+export function checkedCopy<T extends object>(given: T, rules: RuleSet): T {
+  checkMembers(given, rules, 'options');
+  return copyOptions(given, rules);
+}
+
+/**
+ * A copy for a call that reads its options after it has waited, when the caller may have changed them. Unlike a spread,
+ * the copy includes the getters and methods of a class. Filters and other objects are not copied: encode them at once.
+ */
+export function copyOptions<T extends object>(given: T, rules: RuleSet): T {
+  const copy: Record<string, unknown> = {};
+  for (const name in rules) {
+    const value = (given as Readonly<Record<string, unknown>>)[name];
+    if (typeof value === 'function') copy[name] = value.bind(given);
+    else if (rules[name] === KEY && isUint8Array(value)) copy[name] = Buffer.from(value);
+    else if (value !== undefined) copy[name] = value;
+  }
+  return copy as T;
+}
+
 /** With `throws`, invalid members cause the errors of `checkMembers` instead of the result false. */
 export function isCorrect(given: object, rules: RuleSet, where: string, throws: boolean): boolean {
   if (typeof given !== 'object' || given === null || typeTagOf(given) !== 'Object') {

@@ -10,7 +10,7 @@ import { mergePatchHint } from '../encoding/json/update-syntax.js';
 import { sendBatch } from './batch.js';
 import { CALLS_OF, Calls, NO_OPTIONS, closedError } from './calls.js';
 import * as catalog from './catalog.js';
-import { CALL_OPTIONS, checkMembers, type RuleSet } from './check-options.js';
+import { CALL_OPTIONS, checkedCopy, checkMembers, type RuleSet } from './check-options.js';
 import { readTimeOf } from './clock-steps.js';
 import { LINEARIZABLE_FIELDS, understoodBy, type ConsistencyFields } from './consistency.js';
 import { increment } from './counters.js';
@@ -34,6 +34,7 @@ import {
   wireType,
 } from './fields.js';
 import { found } from './found.js';
+import { iterate, mapItems } from './iteration.js';
 import { jsonBytes, parseJson } from './json-value.js';
 import { pagedVersions, parsedVersion } from './key-versions.js';
 import { keyedResult } from './keyed-result.js';
@@ -81,9 +82,8 @@ import type {
   FilteredWatchOptions,
 } from './query-types.js';
 import type { Projected } from './typed-query.js';
-import { filterText } from './filter-text.js';
 import { queryPage, rangePage } from './pages.js';
-import { aggregateAnswer, countMatches, explanationOf, hintOfTimes, parsedMatch, queryItems } from './query.js';
+import { aggregateAnswer, countMatches, explanationOf, matchParser, queryItems } from './query.js';
 import { deleteRange } from './range-deletion.js';
 import { boundsOf, listEntries, pagesOf, rangeItems } from './range.js';
 import type {
@@ -123,7 +123,7 @@ import {
 import { TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 import { parsedAnswer, sendTxn, txnRequestFields } from './txn.js';
-import { parsedEvent, watchEvents, watchedRanges } from './watch.js';
+import { parsedEvent, watchOf } from './watch.js';
 
 /**
  * A client of the binary protocol. It pipelines calls over one connection to each node, and reconnects automatically.
@@ -189,11 +189,12 @@ export class BinaryClient {
     consistency: ConsistencyFields,
     decode: (response: ResponseFields) => T,
   ): Promise<T> {
+    const { at = 0 } = options;
     let sent = consistency;
     return this.#calls.unary(options, this.#calls.pool, {
       isRead: true,
       check: (channel) => void (sent = understoodBy(channel, consistency)),
-      encode: (id) => encodeRequestFrame({ id, get: { key, at: options.at ?? 0, ...sent } }),
+      encode: (id) => encodeRequestFrame({ id, get: { key, at, ...sent } }),
       decode,
     });
   }
@@ -211,8 +212,9 @@ export class BinaryClient {
   async #getMany(keys: readonly Key[], given: GetOptions): Promise<ReadEntries['entries']> {
     const options = this.#calls.tolerated(given, TOLERANCES.read);
     const keyBytes = listOf(keys, 'keys').map((key, i) => bytesOf(key, `keys[${i}]`, this.#calls.isStrict));
+    const onStaleness = this.#calls.consistency.fieldsOf(options) === LINEARIZABLE_FIELDS ? null : options.onStaleness;
     const { entries, stalenessMs } = await this.#readMany(keyBytes, options);
-    if (this.#calls.consistency.fieldsOf(options) !== LINEARIZABLE_FIELDS) options.onStaleness?.(stalenessMs);
+    onStaleness?.call(options, stalenessMs);
     return entries;
   }
 
@@ -365,7 +367,8 @@ export class BinaryClient {
 
   async #commit({ reads, writes }: TransactionChanges, options: CallOptions): Promise<Conflict | null> {
     try {
-      const { succeeded, failedCompare = -1 } = await this.txnRaw({ compare: reads, success: writes }, options);
+      const fields = txnRequestFields({ compare: reads, success: writes }, true);
+      const { succeeded, failedCompare = -1 } = await sendTxn(this.#calls, fields, options);
       return succeeded ? null : conflictOf(reads.length === 1 ? reads[0] : reads[failedCompare]);
     } catch (error) {
       // The ranges can no longer be compared, so the function must read them again.
@@ -400,8 +403,8 @@ export class BinaryClient {
    * @example
    * for await (const { key, value } of cairn.range({ prefix: 'user:', limit: 100 })) console.log(key, value);
    */
-  async *range<T = unknown>(options: RangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
-    for await (const item of rangeItems(this.#calls, options, false)) yield namedItem<T>(item);
+  range<T = unknown>(options: RangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
+    return mapItems(rangeItems(this.#calls, options, false), namedItem<T>);
   }
 
   /** Works like `range`, but yields the stored bytes. */
@@ -410,16 +413,16 @@ export class BinaryClient {
   }
 
   /** Works like `range`, but yields no values. */
-  async *rangeKeys(
+  rangeKeys(
     options: RangeOptions = NO_OPTIONS,
   ): AsyncGenerator<
     { readonly key: string; readonly keyBytes: Uint8Array; readonly revision: number },
     void,
     undefined
   > {
-    for await (const { keyBytes, revision } of rangeItems(this.#calls, options, true)) {
-      yield keyedResult({ key: Buffer.from(keyBytes).toString(), keyBytes, revision });
-    }
+    return mapItems(rangeItems(this.#calls, options, true), ({ keyBytes, revision }) =>
+      keyedResult({ key: Buffer.from(keyBytes).toString(), keyBytes, revision }),
+    );
   }
 
   /**
@@ -437,9 +440,8 @@ export class BinaryClient {
    * Lists keys as a directory lists files and subdirectories. Keys that are equal up to the first delimiter after the
    * prefix appear once, as a group. Nodes skip the other keys of a group.
    */
-  async *list(options: ListOptions = NO_OPTIONS): AsyncGenerator<ListEntry, void, undefined> {
-    checkOptions(options, CALL_OPTIONS.list);
-    yield* listEntries(this.#calls, options);
+  list(options: ListOptions = NO_OPTIONS): AsyncGenerator<ListEntry, void, undefined> {
+    return iterate(() => listEntries(this.#calls, checkedCopy(options, CALL_OPTIONS.list)));
   }
 
   /**
@@ -477,8 +479,8 @@ export class BinaryClient {
    * }
    */
   query<T = unknown>(options: QueryOptions): AsyncGenerator<RangeItem<T>, void, undefined>;
-  async *query<T>(options: QueryOptions): AsyncGenerator<RangeItem<T> | KeyItem, void, undefined> {
-    for await (const item of queryItems(this.#calls, options)) yield parsedMatch<T>(item, options);
+  query<T>(options: QueryOptions): AsyncGenerator<RangeItem<T> | KeyItem, void, undefined> {
+    return iterate(() => mapItems(queryItems(this.#calls, options), matchParser<T>(options)));
   }
 
   /** With `keysOnly` the items have no values. */
@@ -493,13 +495,14 @@ export class BinaryClient {
    */
   queryPage<T = unknown>(options: QueryPageOptions): Promise<Page<RangeItem<T>>>;
   async queryPage<T>(options: QueryPageOptions): Promise<Page<RangeItem<T> | KeyItem>> {
+    const parseMatch = matchParser<T>(options);
     const page = await queryPage(this.#calls, options);
-    return { ...page, items: page.items.map((item) => parsedMatch<T>(item, options)) };
+    return { ...page, items: page.items.map((item) => parseMatch(item)) };
   }
 
   /** Works like `query`, but yields the stored bytes. With `keysOnly` they are empty. */
   queryRaw(options: QueryOptions): AsyncGenerator<RawRangeItem, void, undefined> {
-    return queryItems(this.#calls, options);
+    return iterate(() => queryItems(this.#calls, options));
   }
 
   /**
@@ -538,8 +541,9 @@ export class BinaryClient {
    * keys, nothing is deleted.
    */
   async deleteRange(options: DeleteRangeOptions): Promise<{ deleted: number; revision: number }> {
-    checkMembers(options, CALL_OPTIONS.deleteRange, 'options');
-    return deleteRange(this.#calls, options, (key, call) => this.delete(key, call));
+    return deleteRange(this.#calls, checkedCopy(options, CALL_OPTIONS.deleteRange), (key, call) =>
+      this.delete(key, call),
+    );
   }
 
   /**
@@ -630,30 +634,19 @@ export class BinaryClient {
    * Yields the versions of a key, newest first, as far back as the nodes keep them (`--history-window`). Yields nothing
    * if the key did not exist during that time.
    */
-  async *versions<T = unknown>(
+  versions<T = unknown>(
     key: Key,
     options: VersionsOptions = NO_OPTIONS,
   ): AsyncGenerator<KeyVersion<T>, void, undefined> {
-    for await (const version of this.versionsRaw(key, options)) yield parsedVersion<T>(version);
+    return mapItems(this.versionsRaw(key, options), parsedVersion<T>);
   }
 
   /**
    * Works like `versions`, but yields the stored bytes. Returns the revision at which the history
    * begins.
    */
-  async *versionsRaw(
-    key: Key,
-    options: VersionsOptions = NO_OPTIONS,
-  ): AsyncGenerator<RawKeyVersion, number, undefined> {
-    const keyBytes = bytesOf(key, 'key');
-    checkOptions(options, CALL_OPTIONS.versions);
-    const ask = (before: number, limit: number): Promise<NonNullable<ResponseFields['versions']>> =>
-      this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
-        isRead: true,
-        encode: (id) => encodeRequestFrame({ id, versions: { key: keyBytes, before, limit } }),
-        decode: (response) => wanted(response.versions, response),
-      });
-    return yield* pagedVersions(ask, options.limit ?? Number.POSITIVE_INFINITY);
+  versionsRaw(key: Key, options: VersionsOptions = NO_OPTIONS): AsyncGenerator<RawKeyVersion, number, undefined> {
+    return iterate(() => pagedVersions(this.#calls, bytesOf(key, 'key'), checkedCopy(options, CALL_OPTIONS.versions)));
   }
 
   /**
@@ -681,8 +674,8 @@ export class BinaryClient {
   ): AsyncGenerator<WithValue<WatchEvent<T>, T>, void, undefined>;
   /** With `keysOnly` no event has a value. */
   watch<T = unknown>(options: WatchOptions): AsyncGenerator<WatchEvent<T>, void, undefined>;
-  async *watch<T>(options: WatchOptions): AsyncGenerator<FilteredWatchEvent<T>, void, undefined> {
-    for await (const event of this.watchRaw(options)) yield parsedEvent<T>(event);
+  watch<T>(options: WatchOptions): AsyncGenerator<FilteredWatchEvent<T>, void, undefined> {
+    return mapItems(this.watchRaw(options), parsedEvent<T>);
   }
 
   /** Works like `watch`, but yields the stored bytes. */
@@ -690,42 +683,7 @@ export class BinaryClient {
   /** Works like `watch`, but yields the stored bytes. */
   watchRaw(options: WatchOptions): AsyncGenerator<RawWatchEvent, void, undefined>;
   watchRaw(options: Partial<FilteredWatchOptions>): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
-    return this.#watch(options, this.#calls.consistency.fieldsOf(NO_OPTIONS));
-  }
-
-  async *#watch(
-    options: Partial<FilteredWatchOptions>,
-    consistency: ConsistencyFields,
-  ): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
-    checkMembers(options, CALL_OPTIONS.watch, 'options');
-    if (this.#calls.isClosed) throw closedError();
-    const { since = 0, initial = false, previous = false, keysOnly = false, progress = false } = options;
-    if (since > 0 && initial)
-      throw new TypeError(
-        'options: since and initial cannot be combined; ' +
-          'a watch begins either after a revision or with the current values',
-      );
-    if (previous && keysOnly)
-      throw new TypeError('options: previous and keysOnly cannot be combined, because keysOnly omits all values');
-    const filter = options.filter === undefined ? null : filterText(options.filter);
-    if (filter !== null) hintOfTimes(this.#calls, filter);
-    const request = {
-      ranges: watchedRanges(options),
-      since,
-      initial,
-      filter,
-      previous,
-      keysOnly,
-      progress,
-      progressSeconds: options.progressSeconds ?? 1,
-      consistency,
-      onOutage: options.onOutage,
-    };
-    try {
-      yield* watchEvents(request, this.#calls.limitsOf(options), this.#calls);
-    } catch (error) {
-      throw atCaller(error);
-    }
+    return iterate(() => watchOf(this.#calls, options, this.#calls.consistency.fieldsOf(NO_OPTIONS)));
   }
 
   /**
@@ -751,15 +709,15 @@ export class BinaryClient {
    * @example
    * for await (const { signal } of cairn.elect('scheduler', { host })) await runScheduler(signal);
    */
-  async *elect(
+  elect(
     name: string,
     value: unknown,
     options: ElectionOptions = NO_OPTIONS,
   ): AsyncGenerator<HeldLock, void, undefined> {
-    checkOptions(options, CALL_OPTIONS.election);
-    // Refuses what JSON would change.
-    jsonBytes(value, 'value');
-    yield* this.#locks.elect(name, value, options);
+    return iterate(() => {
+      const election = checkedCopy(options, CALL_OPTIONS.election);
+      return this.#locks.elect(name, parseJson(jsonBytes(value, 'value')), election);
+    });
   }
 
   /** Returns the current leader of an election, or null if there is no leader. */
@@ -769,12 +727,11 @@ export class BinaryClient {
   }
 
   /** Yields the current leader and then each new one, or null for none, until the loop ends or the signal aborts. */
-  async *leaders<T = unknown>(
+  leaders<T = unknown>(
     name: string,
     options: CallOptions = NO_OPTIONS,
   ): AsyncGenerator<Leader<T> | null, void, undefined> {
-    checkOptions(options, CALL_OPTIONS.call);
-    yield* this.#locks.leaders<T>(name, options);
+    return iterate(() => this.#locks.leaders<T>(name, checkedCopy(options, CALL_OPTIONS.call)));
   }
 
   #lockCalls(): LockCalls {
@@ -797,7 +754,8 @@ export class BinaryClient {
 
   async *#watchForLock(options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
     // Without a filter there is no event `leave`.
-    for await (const event of this.#watch(options, LINEARIZABLE_FIELDS)) yield parsedEvent(event) as WatchEvent;
+    for await (const event of watchOf(this.#calls, options, LINEARIZABLE_FIELDS))
+      yield parsedEvent(event) as WatchEvent;
   }
 
   /**

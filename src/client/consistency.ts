@@ -12,6 +12,8 @@ export interface ConsistencyFields {
   readonly minRevision: number;
 }
 
+export type GivenConsistency = { readonly [Name in keyof ConsistencyOptions]?: ConsistencyOptions[Name] | undefined };
+
 export const LINEARIZABLE_FIELDS: ConsistencyFields = { consistency: wire.Consistency.LINEARIZABLE, minRevision: 0 };
 
 /** Chooses the consistency of each read of one client. */
@@ -24,7 +26,7 @@ export class ReadConsistency {
     this.isStale = isStale;
   }
 
-  fieldsOf({ consistency, minRevision }: ConsistencyOptions): ConsistencyFields {
+  fieldsOf({ consistency, minRevision }: GivenConsistency): ConsistencyFields {
     if (consistency === undefined ? !this.isStale : consistency !== 'stale') return LINEARIZABLE_FIELDS;
     const demanded = minRevision === 0 ? 0 : Math.max(minRevision ?? 0, this.#minRevision);
     return { consistency: wire.Consistency.STALE, minRevision: demanded };

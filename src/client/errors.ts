@@ -7,7 +7,7 @@ import { shareAcrossCopies } from './class-identity.js';
  * What became of a write whose call failed.
  * - 'not_executed': the server did not execute the write. It is safe to repeat.
  * - 'refused': the server checked the write and wrote nothing.
- * - 'unknown': the server may have executed the write, once.
+ * - 'unknown': the server may have executed the write, once. A call of several steps may have executed some of them.
  */
 export type Outcome = 'not_executed' | 'refused' | 'unknown';
 
@@ -266,6 +266,12 @@ export function atCaller(error: unknown): unknown {
 export function asUncertain<T>(error: T): T | ClientError {
   if (!(error instanceof ClientError) || error.outcome === 'unknown' || isVerdict(error.code)) return error;
   return withMessage(error, `${error.message}; an earlier attempt may have been executed`, 'unknown');
+}
+
+/** Changes the outcome of a step to `unknown`, because other steps of the same call may have changed keys. */
+export function asPartial(error: unknown): unknown {
+  if (!(error instanceof ClientError) || error.outcome === 'unknown') return error;
+  return withMessage(error, `${error.message}; a part of the call may have been executed`, 'unknown');
 }
 
 /** Replaces the node's name for an operation of a transaction, such as `success[3]`, by the caller's name for it. */

@@ -12,7 +12,8 @@ import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
 import { TOLERANCES, tolerated } from './tolerated-options.js';
 import { warnOnce } from './warnings.js';
 
-// Converts the arguments of calls to fields of protocol messages, and the fields of responses to results.
+// Converts the arguments of calls to fields of protocol messages, and the fields of responses to results. A request is
+// encoded when a connection is ready, and again for each retry. Its fields therefore share no memory with the caller.
 
 export type WireItem = NonNullable<NonNullable<ResponseFields['rangePage']>['items']>[number];
 
@@ -40,14 +41,13 @@ export function listOf<T>(list: readonly T[], where: string): T[] {
 }
 
 /**
- * The key in UTF-8. Throws for text with half of a surrogate pair, which UTF-8 can't hold. Without
- * `isStrict` such a half becomes U+FFFD.
+ * A copy of the key, in UTF-8 if it is text. Throws for text with half of a surrogate pair, which UTF-8 can't hold.
+ * Without `isStrict` such a half becomes U+FFFD.
  */
 export function bytesOf(key: Key, where: string, isStrict = true): Uint8Array {
-  if (key instanceof Uint8Array) return key;
   if (typeof key !== 'string') {
     // A Uint8Array from another realm, as in Jest, fails `instanceof`.
-    if (isUint8Array(key)) return key;
+    if (key instanceof Uint8Array || isUint8Array(key)) return Buffer.from(key);
     throw new TypeError(`${where}: expected a string or a Uint8Array, found ${found(key)}`);
   }
   if (!key.isWellFormed()) reportIllFormed(key, where, isStrict);
@@ -60,8 +60,13 @@ function reportIllFormed(key: string, where: string, isStrict: boolean): void {
   warnOnce('CAIRN_ILL_FORMED_KEY', () => `${problem}; half of a surrogate pair is replaced by U+FFFD`);
 }
 
-/** The bytes of a value that is binary, else null. */
+/** A copy of the bytes of a value that is binary, else null. */
 export function binaryOf(value: unknown): Uint8Array | null {
+  const view = viewOf(value);
+  return view && Buffer.from(view);
+}
+
+function viewOf(value: unknown): Uint8Array | null {
   if (value instanceof Uint8Array) return value;
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
   // The first test saves ordinary values a call into C++.
@@ -127,8 +132,8 @@ export function expiryFields({
 
 export type BatchFields = NonNullable<NonNullable<RequestFields['batch']>['operations']>[number];
 
-/** `where` names the operation in errors. */
-export function batchFields(given: BatchOperation, where: string, isStrict = true): BatchFields {
+/** `where` names the operation in errors. `ownsBytes`: the member `bytes` is already a copy that nobody changes. */
+export function batchFields(given: BatchOperation, where: string, isStrict = true, ownsBytes = false): BatchFields {
   if (typeof given !== 'object' || given === null) {
     throw new TypeError(`${where}: expected { put, value } or { delete }, found ${found(given)}`);
   }
@@ -142,7 +147,7 @@ export function batchFields(given: BatchOperation, where: string, isStrict = tru
   const expiry = expiryFields(operation);
   // The spread comes last, because V8 takes 1 us for each property after a spread.
   if ('bytes' in operation) {
-    const value = givenBytes(operation.bytes, `${where}.bytes`);
+    const value = ownsBytes ? operation.bytes : givenBytes(operation.bytes, `${where}.bytes`);
     return { put: { key, value, contentType: wireType(operation.contentType ?? BYTES_TYPE), ...expiry } };
   }
   const bytes = binaryOf(operation.value);

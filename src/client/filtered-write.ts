@@ -13,8 +13,8 @@ import {
 } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
-import { CALL_OPTIONS } from './check-options.js';
-import { asUncertain, ClientError, unavailable } from './errors.js';
+import { CALL_OPTIONS, copyOptions } from './check-options.js';
+import { asPartial, ClientError, unavailable } from './errors.js';
 import { NO_BYTES, patchFields, wanted } from './fields.js';
 import { filterText } from './filter-text.js';
 import { parseJson } from './json-value.js';
@@ -59,7 +59,7 @@ class FilteredWriteRun {
     this.#calls = calls;
     this.#message = message;
     this.#members = [...members, ...givenMembers({ dryRun, ifUnchangedSince })];
-    this.#options = options;
+    this.#options = copyOptions(options, CALL_OPTIONS[message]);
   }
 
   async run(): Promise<FilteredWriteResult> {
@@ -81,7 +81,7 @@ class FilteredWriteRun {
         this.#total = withInterruptedStep(this.#total, isUnknown ? error.extra : {});
         onProgress?.(this.#total);
       }
-      throw this.#total.changed > 0 || this.#total.mayHaveChangedMore ? asUncertain(error) : error;
+      throw this.#total.changed > 0 || this.#total.mayHaveChangedMore ? asPartial(error) : error;
     }
   }
 

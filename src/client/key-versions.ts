@@ -1,5 +1,7 @@
-import type { ResponseFields } from '../encoding/codec/client-protocol.js';
-import { parsed, rawEntry } from './fields.js';
+import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
+import type { Calls } from './calls.js';
+import { parsed, rawEntry, wanted } from './fields.js';
+import type { VersionsOptions } from './options.js';
 import type { KeyVersion, RawKeyVersion } from './results.js';
 
 type Page = NonNullable<ResponseFields['versions']>;
@@ -7,17 +9,20 @@ type Page = NonNullable<ResponseFields['versions']>;
 /** The limit that the protocol has room for. */
 const MAX_LIMIT = 0xffff_ffff;
 
-/**
- * Yields versions page by page, at most `limit` in all. Returns the revision at which the history
- * begins. `ask`: gets a page; its arguments are those of Versions in proto/client.proto.
- */
+/** Yields the versions of a key page by page. Returns the revision at which the history begins. */
 export async function* pagedVersions(
-  ask: (before: number, limit: number) => Promise<Page>,
-  limit: number,
+  calls: Calls,
+  key: Uint8Array,
+  options: VersionsOptions,
 ): AsyncGenerator<RawKeyVersion, number, undefined> {
   let before = 0;
-  for (let left = limit; ;) {
-    const { versions, done, minRevision } = await ask(before, Math.min(left, MAX_LIMIT));
+  for (let left = options.limit ?? Number.POSITIVE_INFINITY; ;) {
+    const request = { key, before, limit: Math.min(left, MAX_LIMIT) };
+    const { versions, done, minRevision } = await calls.unary<Page>(options, calls.routeTo(key), {
+      isRead: true,
+      encode: (id) => encodeRequestFrame({ id, versions: request }),
+      decode: (response) => wanted(response.versions, response),
+    });
     for (const version of versions ?? []) yield rawVersion(version);
     left -= versions?.length ?? 0;
     before = versions?.at(-1)?.revision ?? 0;

@@ -9,7 +9,7 @@ import { JsonScanner } from '../encoding/codec/json-scan.js';
 import { timeWarningOfText } from '../encoding/json/filter/time-warnings.js';
 import type { Calls } from './calls.js';
 import type { Channel } from './channel.js';
-import { checkMembers, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } from './check-options.js';
+import { checkMembers, copyOptions, MAX_DELAY_MS, CALL_OPTIONS, type RuleSet } from './check-options.js';
 import { ClientError } from './errors.js';
 import { bytesOf, namedItem, NO_BYTES, wanted, JSON_TYPE } from './fields.js';
 import { keyedResult } from './keyed-result.js';
@@ -36,8 +36,16 @@ interface QueryAnswer {
 /** The members of a request as JSON text. */
 type Members = readonly string[];
 
-export async function* queryItems(calls: Calls, options: QueryOptions): AsyncGenerator<RawRangeItem, void, undefined> {
-  const members = queryMembers(options);
+/** Reads the options at once, and may throw. */
+export function queryItems(calls: Calls, options: QueryOptions): AsyncGenerator<RawRangeItem, void, undefined> {
+  return requestItems(calls, queryMembers(options), copyOptions(options, CALL_OPTIONS.query));
+}
+
+async function* requestItems(
+  calls: Calls,
+  members: Members,
+  options: QueryOptions,
+): AsyncGenerator<RawRangeItem, void, undefined> {
   let left = options.limit ?? Number.POSITIVE_INFINITY;
   let cursor: string | null = null;
   while (left > 0) {
@@ -52,8 +60,12 @@ export async function* queryItems(calls: Calls, options: QueryOptions): AsyncGen
   }
 }
 
-export function parsedMatch<T>(item: RawRangeItem, { keysOnly }: QueryOptions): RangeItem<T> | KeyItem {
-  if (keysOnly !== true) return namedItem<T>(item);
+/** Returns the function that converts each match of a query with these options. */
+export function matchParser<T>(options: QueryOptions): (item: RawRangeItem) => RangeItem<T> | KeyItem {
+  return options?.keysOnly === true ? keyItem : namedItem<T>;
+}
+
+function keyItem(item: RawRangeItem): KeyItem {
   const { bytes: _bytes, contentType: _type, ...rest } = item;
   return keyedResult({ key: Buffer.from(item.keyBytes).toString(), ...rest });
 }
@@ -126,7 +138,8 @@ export async function ask(
   check = requireQueries,
 ): Promise<QueryAnswer> {
   const text = `{${members.join()}}`;
-  if (options.onWarning === undefined) hintOfTimes(calls, text);
+  const { onWarning } = options;
+  if (onWarning === undefined) hintOfTimes(calls, text);
   const json = Buffer.from(text, 'utf8');
   const query = { kind: wire.QueryKind[kind], json, ...calls.consistency.fieldsOf(options) };
   const scan = calls.routeOfScan(prefixRange(options.prefix), query);
@@ -142,7 +155,6 @@ export async function ask(
   });
   const result = await scan.waitFor(answered);
   calls.refreshMap();
-  const { onWarning } = options;
   if (onWarning !== undefined) for (const warning of warningsOf(result.json)) onWarning(warning);
   return result;
 }

@@ -1,7 +1,7 @@
 import { immediateSuccessor, successorOfPrefix, without, type KeyRange } from '../base/key-ranges.js';
 import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import type { Calls } from './calls.js';
-import { ClientError, ConflictError, invalid } from './errors.js';
+import { asPartial, ClientError, ConflictError, invalid } from './errors.js';
 import { bytesOf, NO_BYTES, wanted, type WireItem } from './fields.js';
 import type { CallOptions, DeleteRangeOptions, RangeOptions, WriteOptions } from './options.js';
 import { pagesOf } from './range.js';
@@ -24,22 +24,28 @@ export async function deleteRange(
 ): Promise<{ deleted: number; revision: number }> {
   const range = rangeOf(options);
   const deletion = new RangeDeletion(calls, options, deleteKey);
-  let page = await deletion.readPage(range);
-  if (page.length > 0) await deletion.deleteForbidden(range);
-  for (;;) {
-    const rest = page.length < PAGE_KEYS ? null : { ...range, startKey: immediateSuccessor(keyOf(page.at(-1)!)) };
-    // The next page is read while this one is on its way to the disk.
-    const [deleted, next] = await Promise.allSettled([deletion.deletePage(page), rest && deletion.readPage(rest)]);
-    options.onProgress?.(deletion.deleted);
-    if (deleted.status === 'rejected') throw deleted.reason;
-    if (next.status === 'rejected') throw next.reason;
-    if (next.value === null) return { deleted: deletion.deleted, revision: deletion.upTo };
-    page = next.value;
+  try {
+    let page = await deletion.readPage(range);
+    if (page.length > 0) await deletion.deleteForbidden(range);
+    for (;;) {
+      const rest = page.length < PAGE_KEYS ? null : { ...range, startKey: immediateSuccessor(keyOf(page.at(-1)!)) };
+      // The next page is read while this one is on its way to the disk.
+      const [deleted, next] = await Promise.allSettled([deletion.deletePage(page), rest && deletion.readPage(rest)]);
+      options.onProgress?.(deletion.deleted);
+      if (deleted.status === 'rejected') throw deleted.reason;
+      if (next.status === 'rejected') throw next.reason;
+      if (next.value === null) return { deleted: deletion.deleted, revision: deletion.upTo };
+      page = next.value;
+    }
+  } catch (error) {
+    throw deletion.deleted > 0 || deletion.mayHaveDeletedMore ? asPartial(error) : error;
   }
 }
 
 class RangeDeletion {
   deleted = 0;
+  /** A failed request may have deleted keys that `deleted` does not count. */
+  mayHaveDeletedMore = false;
   /** Keys written above this revision stay. It is 0 until the first page, unless it was given. */
   upTo: number;
   readonly #calls: Calls;
@@ -102,12 +108,18 @@ class RangeDeletion {
       const deleted = await this.#calls.unary(this.#call, this.#calls.pool, {
         isRead: false,
         encode: (id, session) => encodeRequestFrame({ id, deleteUnchanged, session }),
-        decode: (response) => wanted(response.deleteUnchanged, response).deleted ?? 0,
+        // A request that fails in one partition may have deleted keys in other partitions.
+        onError: ({ extra }) => void (this.mayHaveDeletedMore ||= Number(extra['deleted']) > 0),
+        decode: (response, isUncertain) => {
+          this.mayHaveDeletedMore ||= isUncertain;
+          return wanted(response.deleteUnchanged, response).deleted ?? 0;
+        },
       });
       this.deleted += deleted;
       return true;
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
+      this.mayHaveDeletedMore ||= error.outcome === 'unknown';
       if (error.code === 'not_implemented') return false;
       this.deleted += Number(error.extra['deleted'] ?? 0);
       throw error;
@@ -120,6 +132,7 @@ class RangeDeletion {
       const { deleted } = await this.#deleteKey(keyOf(item), { ...this.#call, ifRevision: item.revision ?? 0 });
       if (deleted) this.deleted++;
     } catch (error) {
+      this.mayHaveDeletedMore ||= error instanceof ClientError && error.outcome === 'unknown';
       if (!(error instanceof ConflictError)) throw error;
     }
   }

@@ -3,9 +3,10 @@ import { immediateSuccessor, swappedBoundsHint, withinPrefix, type KeyRange } fr
 import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
-import type { ConsistencyFields } from './consistency.js';
+import type { ConsistencyFields, GivenConsistency } from './consistency.js';
 import { DeadlineError, UnavailableError, isWorthFailover, retryAfterMs, atCaller } from './errors.js';
 import { NO_BYTES, bytesOf, rangeItem, type WireItem } from './fields.js';
+import { iterate } from './iteration.js';
 import { keyedResult } from './keyed-result.js';
 import type { CountOptions, ListOptions, RangeOptions } from './options.js';
 import type { ListEntry, RawRangeItem } from './results.js';
@@ -48,7 +49,7 @@ export interface RangePart {
 }
 
 /** Turns the options of a range into its request, and yields the items of its pages. */
-export async function* rangeItems(
+export function rangeItems(
   calls: Calls,
   options: RangeOptions,
   keysOnly: boolean,
@@ -56,21 +57,36 @@ export async function* rangeItems(
   // By default further reads of a transaction follow at this read timestamp.
   everywhere = onTimestamp !== null,
 ): AsyncGenerator<RawRangeItem, void, undefined> {
-  options = calls.tolerated(options, TOLERANCES.range);
-  if (options.limit === 0) return;
-  for await (const { revision, items, stalenessMs } of pagesOf(calls, options, { keysOnly, everywhere })) {
+  return iterate(() => {
+    const range = calls.tolerated(options, TOLERANCES.range);
+    return itemsOf(range.limit === 0 ? [] : pagesOf(calls, range, { keysOnly, everywhere }), onTimestamp);
+  });
+}
+
+async function* itemsOf(
+  pages: AsyncIterable<RangePart> | readonly RangePart[],
+  onTimestamp: ((revision: number) => void) | null,
+): AsyncGenerator<RawRangeItem, void, undefined> {
+  for await (const { revision, items, stalenessMs } of pages) {
     onTimestamp?.(revision);
     for (const item of items) yield stalenessMs === 0 ? rangeItem(item) : { stalenessMs, ...rangeItem(item) };
   }
 }
 
-export async function* listEntries(calls: Calls, options: ListOptions): AsyncGenerator<ListEntry, void, undefined> {
+export function listEntries(calls: Calls, options: ListOptions): AsyncGenerator<ListEntry, void, undefined> {
   const { delimiter = '/', limit = Number.POSITIVE_INFINITY, ...range } = options;
   const from = bytesOf(options.prefix ?? '', 'options.prefix').length;
   const groups = { from, delimiter: bytesOf(delimiter, 'options.delimiter') };
-  const grouped = new GroupedKeys(groups);
+  return entriesOf(pagesOf(calls, range, { keysOnly: true, groups }), new GroupedKeys(groups), limit);
+}
+
+async function* entriesOf(
+  pages: AsyncIterable<RangePart>,
+  grouped: GroupedKeys,
+  limit: number,
+): AsyncGenerator<ListEntry, void, undefined> {
   let left = limit;
-  for await (const { items, stalenessMs } of pagesOf(calls, range, { keysOnly: true, groups })) {
+  for await (const { items, stalenessMs } of pages) {
     const age = stalenessMs > 0 && { stalenessMs };
     for (const item of items) {
       const { keyBytes, revision } = rangeItem(item);
@@ -98,12 +114,12 @@ export function boundsOf(calls: Calls, options: CountOptions): KeyRange {
   return { startKey, endKey };
 }
 
-export async function* pagesOf(
+/** Reads the options at once, and may throw. */
+export function pagesOf(
   calls: Calls,
   options: RangeOptions,
   fields: Partial<Pick<RangeRequest, 'keysOnly' | 'countOnly' | 'lines' | 'groups' | 'everywhere'>>,
 ): AsyncGenerator<RangePart, void, undefined> {
-  if (calls.isClosed) throw closedError();
   const { startKey, endKey } = boundsOf(calls, options);
   const request = {
     startKey,
@@ -112,13 +128,24 @@ export async function* pagesOf(
     keysOnly: false,
     everywhere: false,
     at: options.at ?? 0,
-    ...calls.consistency.fieldsOf(options),
     limit: options.limit ?? 0,
     pageItems: options.pageItems ?? 0,
     ...fields,
   };
+  const { consistency, minRevision } = options;
+  return requestPages(calls, request, { consistency, minRevision }, calls.limitsOf(options));
+}
+
+/** A stale range includes the client's own writes up to the start of its loop. */
+async function* requestPages(
+  calls: Calls,
+  request: Omit<RangeRequest, keyof ConsistencyFields>,
+  consistency: GivenConsistency,
+  limits: CallLimits,
+): AsyncGenerator<RangePart, void, undefined> {
+  if (calls.isClosed) throw closedError();
   try {
-    yield* rangePages(request, calls.limitsOf(options), calls);
+    yield* rangePages(Object.assign(request, calls.consistency.fieldsOf(consistency)), limits, calls);
   } catch (error) {
     throw atCaller(error);
   }

@@ -6,7 +6,7 @@ import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../base/txn-lengths.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import { updatedEntry, type Update } from './buffered-updates.js';
-import { CALL_OPTIONS, checkMembers } from './check-options.js';
+import { CALL_OPTIONS, checkedCopy, checkMembers } from './check-options.js';
 import { counterPointer } from './counters.js';
 import { clientError, ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';
 import {
@@ -211,12 +211,11 @@ export class TransactionAttempt implements Transaction {
     return found.map((raw) => (raw === null ? null : parsed<T>(raw)));
   }
 
-  range<T>(options: TransactionRangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
+  range<T>(given: TransactionRangeOptions = NO_OPTIONS): AsyncGenerator<RangeItem<T>, void, undefined> {
     this.#checkOpen();
-    if (Object.hasOwn(options ?? {}, 'filter')) throw noQueries('a filter');
-    checkMembers(options, CALL_OPTIONS.transactionRange, 'options');
-    const { startKey, endKey } = this.#calls.boundsOf(options);
-    const bounds = { startKey: copyBytes(startKey), endKey: endKey && copyBytes(endKey) };
+    if (Object.hasOwn(given ?? {}, 'filter')) throw noQueries('a filter');
+    const options = checkedCopy(given, CALL_OPTIONS.transactionRange);
+    const bounds = this.#calls.boundsOf(options);
     const writes = this.#writesIn(bounds).map(asOfNow);
     const range = new TransactionRange(bounds, writes, options.reverse === true, options.limit ?? Infinity);
     this.#ranges.push(range);
@@ -244,27 +243,27 @@ export class TransactionAttempt implements Transaction {
   put(key: Key, value: unknown, options: TransactionPutOptions = NO_OPTIONS): void {
     checkMembers(options, CALL_OPTIONS.transactionPut, 'options');
     const binary = binaryOf(value);
-    // Copied, as the caller may change its bytes before the transaction ends.
-    const bytes = binary === null ? jsonBytes(value, 'value') : copyBytes(binary);
+    const bytes = binary ?? jsonBytes(value, 'value');
     this.#put(key, { bytes, contentType: binary === null ? JSON_TYPE : BYTES_TYPE }, options);
   }
 
   putRaw(key: Key, bytes: Uint8Array, options: TransactionPutRawOptions = NO_OPTIONS): void {
     checkMembers(options, CALL_OPTIONS.transactionPutRaw, 'options');
     const { contentType = BYTES_TYPE, ...expiry } = options;
-    this.#put(key, { bytes: copyBytes(givenBytes(bytes, 'bytes')), contentType }, expiry);
+    this.#put(key, { bytes: givenBytes(bytes, 'bytes'), contentType }, expiry);
   }
 
   #put(key: Key, content: Pick<RawEntry, 'bytes' | 'contentType'>, options: TransactionPutOptions): void {
     const { expiresAt } = options;
     const put = this.#writableKey(key);
-    const entry = { ...content, revision: 0, ...(expiresAt === undefined ? {} : { expiresAt }) };
-    this.#replace(put, { operation: { put, ...content, ...options }, entry });
+    const expiry = expiresAt && { expiresAt: new Date(expiresAt) };
+    const entry = { ...content, revision: 0, ...expiry };
+    this.#replace(put, { operation: { put, ...content, ...options, ...expiry }, entry });
   }
 
   patch(key: Key, patch: object, options: TransactionPatchOptions = NO_OPTIONS): void {
     checkMembers(options, CALL_OPTIONS.transactionPatch, 'options');
-    const changes = copyBytes(patchFields(patch, undefined, 'patch').patch!);
+    const changes = patchFields(patch, undefined, 'patch').patch!;
     const own = this.#writableKey(key);
     this.#update(own, { patch: own, changes, ...options });
   }
@@ -288,7 +287,7 @@ export class TransactionAttempt implements Transaction {
 
   #writableKey(key: Key): Uint8Array {
     this.#checkOpen();
-    return copyBytes(bytesOf(key, 'key'));
+    return bytesOf(key, 'key');
   }
 
   #writesIn(range: KeyRange): Write[] {
@@ -322,7 +321,7 @@ export class TransactionAttempt implements Transaction {
     });
     const unread = new Map<string, Uint8Array>();
     for (const { name, key, replacement } of wanted) {
-      if (!replacement && !this.#reads.has(name)) unread.set(name, copyBytes(key));
+      if (!replacement && !this.#reads.has(name)) unread.set(name, key);
     }
     if (unread.size > 0) await this.#read([...unread.values()]);
     return wanted.map(({ name, replacement, updates }) =>
@@ -427,10 +426,11 @@ function revisionOf(entry: RawEntry | null | undefined): number {
   return entry?.revision ?? 0;
 }
 
-/** Returns a copy, as the caller may change the bytes that it gets. */
+/** Returns a copy, as the caller may change the bytes and the date that it gets. */
 function entryAfter(before: RawEntry | null, updates: readonly Update[]): RawEntry | null {
   const entry = updates.reduce<RawEntry | null>(updatedEntry, before);
-  return entry === null ? null : { ...entry, bytes: copyBytes(entry.bytes) };
+  if (entry === null) return null;
+  return { ...entry, bytes: copyBytes(entry.bytes), ...(entry.expiresAt && { expiresAt: new Date(entry.expiresAt) }) };
 }
 
 /** Leaves out the updates that the function makes later. */

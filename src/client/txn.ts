@@ -70,12 +70,13 @@ export function sendTxn(
   return calls.unary(options, calls.routeTo(firstKeyOf(txn)), request, runsWhileClosing);
 }
 
-export function txnRequestFields(request: TxnRequest): TxnFields {
+/** `ownsBytes`: as in `batchFields`, for the operations of `success`. */
+export function txnRequestFields(request: TxnRequest, ownsBytes = false): TxnFields {
   checkMembers(request, CALL_OPTIONS.txnRequest, 'request');
   const { compare = [], success = [], failure = [] } = request;
   return {
     compare: listOf(compare, 'compare').map((each, i) => compareFields(each, `compare[${i}]`)),
-    success: listOf(success, 'success').map((operation, i) => operationFields(operation, `success[${i}]`)),
+    success: listOf(success, 'success').map((operation, i) => operationFields(operation, `success[${i}]`, ownsBytes)),
     failure: listOf(failure, 'failure').map((operation, i) => operationFields(operation, `failure[${i}]`)),
   };
 }
@@ -109,7 +110,7 @@ function selectedRange({ prefix, startKey, endKey }: TxnRangeCompare, where: str
   return { startKey: bounds[0], endKey: bounds[1] };
 }
 
-function operationFields(operation: TxnOperation, where: string): OperationFields {
+function operationFields(operation: TxnOperation, where: string, ownsBytes = false): OperationFields {
   if (typeof operation === 'object' && operation !== null) {
     if (!KINDS.some((kind) => kind in operation)) {
       throw new TypeError(
@@ -145,7 +146,7 @@ function operationFields(operation: TxnOperation, where: string): OperationField
       return ttlSeconds === undefined ? { increment: fields } : { expiringIncrement: { ...fields, ttlSeconds } };
     }
   }
-  return batchFields(operation, where);
+  return batchFields(operation, where, true, ownsBytes);
 }
 
 /** The key whose leader takes the transaction. */

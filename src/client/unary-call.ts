@@ -43,6 +43,8 @@ export interface UnaryRequest<T> {
   readonly isUnrepeatable?: boolean;
   /** Throws a ClientError if this node can't take the request. After an UnavailableError, other nodes are tried. */
   readonly check?: (channel: Channel) => void;
+  /** Gets the error response to each attempt, also if the call is retried. */
+  readonly onError?: (error: ClientError) => void;
 }
 
 /** An attempt that a call has left on a silent connection. */
@@ -142,6 +144,7 @@ export class UnaryCall<T> implements Call, Expiring {
     this.#channel = null;
     if (response.error) {
       const error = clientError(errorFromWire(response.error));
+      this.#request.onError?.(error);
       if (channel?.isOutdated(error, this.#startedMs) === true) this.#resend(error);
       else if (error.outcome === 'not_executed') this.#refused(error, channel);
       else if (this.#wasSentWithSlot && mayHelpToRepeat(error)) this.#repeat(error);

@@ -5,12 +5,15 @@ import { wire, encodeRequestFrame, type ResponseFields } from '../encoding/codec
 import { onAbort } from './abort-listeners.js';
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
+import { CALL_OPTIONS, checkMembers } from './check-options.js';
 import type { ConsistencyFields } from './consistency.js';
-import { DeadlineError, isWorthFailover, retryAfterMs, UnavailableError, invalid } from './errors.js';
+import { atCaller, DeadlineError, isWorthFailover, retryAfterMs, UnavailableError, invalid } from './errors.js';
 import { NO_BYTES, parsed, rangeItem, rawEntry, bytesOf } from './fields.js';
+import { filterText } from './filter-text.js';
 import { keyedResult } from './keyed-result.js';
 import type { WatchOptions } from './options.js';
-import { requireQueries } from './query.js';
+import type { FilteredWatchOptions } from './query-types.js';
+import { hintOfTimes, requireQueries } from './query.js';
 import { rangePages } from './range.js';
 import type { RawFilteredWatchEvent, FilteredWatchEvent } from './results.js';
 import { PageLimit, PageStream, type PagedRequest } from './stream.js';
@@ -20,7 +23,7 @@ import { WatchOutage } from './watch-outage.js';
 type Part = NonNullable<ResponseFields['watch']>;
 type EventFields = NonNullable<Part['events']>[number];
 
-export interface WatchRequest {
+interface WatchRequest {
   readonly ranges: readonly KeyRange[];
   /** 0: now. */
   readonly since: number;
@@ -53,8 +56,53 @@ const PARTS_AHEAD = 8;
 const SILENCE_MS = 5000;
 const TYPES: readonly RawFilteredWatchEvent['type'][] = ['put', 'delete', 'expire', 'leave', 'state'];
 
+/** Reads the options at once, and may throw. */
+export function watchOf(
+  calls: Calls,
+  options: Partial<FilteredWatchOptions>,
+  consistency: ConsistencyFields,
+): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
+  checkMembers(options, CALL_OPTIONS.watch, 'options');
+  const { since = 0, initial = false, previous = false, keysOnly = false, progress = false } = options;
+  if (since > 0 && initial)
+    throw new TypeError(
+      'options: since and initial cannot be combined; ' +
+        'a watch begins either after a revision or with the current values',
+    );
+  if (previous && keysOnly)
+    throw new TypeError('options: previous and keysOnly cannot be combined, because keysOnly omits all values');
+  const filter = options.filter === undefined ? null : filterText(options.filter);
+  if (filter !== null) hintOfTimes(calls, filter);
+  const request = {
+    ranges: watchedRanges(options),
+    since,
+    initial,
+    filter,
+    previous,
+    keysOnly,
+    progress,
+    progressSeconds: options.progressSeconds ?? 1,
+    consistency,
+    onOutage: options.onOutage,
+  };
+  return requestEvents(request, calls.limitsOf(options), calls);
+}
+
+async function* requestEvents(
+  request: WatchRequest,
+  limits: CallLimits,
+  calls: Calls,
+): AsyncGenerator<RawFilteredWatchEvent, void, undefined> {
+  if (calls.isClosed) throw closedError();
+  try {
+    yield* watchEvents(request, limits, calls);
+  } catch (error) {
+    throw atCaller(error);
+  }
+}
+
 /** Yields each change of the watched keys once and in order, across lost connections and failed nodes. */
-export async function* watchEvents(
+async function* watchEvents(
   request: WatchRequest,
   limits: CallLimits,
   calls: Calls,
@@ -299,7 +347,7 @@ export function parsedEvent<T>({
 const MAX_KEY_BYTES = 4096;
 
 /** The keys that the options name. Throws a TypeError unless they name them in one way. */
-export function watchedRanges({ key, prefix, startKey, endKey }: WatchOptions): KeyRange[] {
+function watchedRanges({ key, prefix, startKey, endKey }: WatchOptions): KeyRange[] {
   const hasRange = startKey !== undefined || endKey !== undefined;
   const ways = [key !== undefined, prefix !== undefined, hasRange].filter(Boolean).length;
   if (ways !== 1) {

@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ClientError } from '../../src/client/errors.js';
+import type { ResponseFields } from '../../src/encoding/codec/client-protocol.js';
+import { errorResponse, jsonResponse, ScriptedCluster } from './scripted-cluster.js';
+
+const FULL_PAGE = Array.from({ length: 1000 }, (_, i) => ({ key: Buffer.from(`k${1000 + i}`), revision: 5 }));
+
+/** The outcome of a `deleteRange` of endless pages. The requests of each kind get these responses in turn. */
+async function outcomeOf(script: Record<string, (ResponseFields | undefined)[]>, closes = false): Promise<string> {
+  const cluster = new ScriptedCluster({ maxAttempts: 2 });
+  const { client, scheduler } = cluster;
+  cluster.respond = ({ body, range }) =>
+    script[body!]?.shift() ?? (range ? { rangePage: { revision: 7, done: true, items: FULL_PAGE } } : undefined);
+  const deletion = client.deleteRange({ prefix: 'k', onProgress: () => void (closes && client.close()) });
+  const error = await scheduler.run(deletion.catch((caught: unknown) => caught));
+  return (error as ClientError).outcome;
+}
+
+test('deleteRange reports the outcome unknown when it fails after it has deleted keys', async () => {
+  const [overloaded, invalid] = [errorResponse('overloaded'), errorResponse('invalid_request')];
+  assert.equal(await outcomeOf({}, true), 'unknown');
+  assert.equal(await outcomeOf({ range: [undefined, errorResponse('forbidden')] }), 'unknown');
+  assert.equal(await outcomeOf({ deleteUnchanged: [undefined, overloaded, overloaded] }), 'unknown');
+  assert.equal(await outcomeOf({ deleteUnchanged: [undefined, invalid] }), 'unknown');
+});
+
+test('deleteRange reports the outcome unknown when its first page has been deleted in part', async () => {
+  const overloaded = errorResponse('overloaded');
+  assert.equal(await outcomeOf({ deleteUnchanged: [errorResponse('disk_full', { deleted: 3 })] }), 'unknown');
+  assert.equal(
+    await outcomeOf({ deleteUnchanged: [errorResponse('overloaded', { deleted: 3 }), overloaded] }),
+    'unknown',
+  );
+  const keyByKey = [errorResponse('forbidden'), ...FULL_PAGE.map(() => errorResponse('internal'))];
+  assert.equal(await outcomeOf({ deleteUnchanged: [errorResponse('not_implemented')], delete: keyByKey }), 'unknown');
+});
+
+test('deleteRange keeps the outcome of its error while it has deleted nothing', async () => {
+  const overloaded = errorResponse('overloaded');
+  assert.equal(await outcomeOf({ deleteUnchanged: [overloaded, overloaded] }), 'not_executed');
+  assert.equal(await outcomeOf({ deleteUnchanged: [errorResponse('forbidden')] }), 'refused');
+});
+
+test('a write by a filter reports the outcome unknown when a step is rejected after another has changed keys', async () => {
+  for (const changed of [0, 1]) {
+    const cluster = new ScriptedCluster();
+    const responses = [jsonResponse({ changed, cursor: 'next' }), errorResponse('too_large')];
+    cluster.respond = () => responses.shift();
+    const run = cluster.scheduler.run(cluster.client.deleteMany({ prefix: 'k', filter: {} }));
+    await assert.rejects(run, { code: 'too_large', outcome: changed === 0 ? 'refused' : 'unknown' });
+  }
+});
