@@ -1,3 +1,4 @@
+import { revisionAtMs } from '../../../../base/times.js';
 import type { Line } from '../operation-sender.js';
 import type { Decimal } from '../table/column-type.js';
 
@@ -43,6 +44,8 @@ export interface Source {
   readonly again: (() => AsyncIterable<Buffer>) | null;
   /** Tells the user of what is lost or doubtful. Only the first text of each `kind` is shown. */
   readonly warn: (kind: string, text: string) => void;
+  /** Tells the user how the content was recognized. */
+  readonly sayReadAs?: (title: string) => void;
 }
 
 export interface Format {
@@ -58,6 +61,16 @@ export interface Format {
    * its line. Items that are at hand together may come as an array, which saves a promise for each.
    */
   readonly read: (source: Source, options: ReadOptions) => AsyncIterable<Item | Item[]>;
+}
+
+/** Revisions are timestamps. Cairn assigned none below this number, which excludes dates such as 20270102093000. */
+const MIN_REVISION = 1e14;
+/** A cluster's clock may have been ahead. Unix times in microseconds are further ahead than this. */
+const MAX_CLOCK_LEAD_MS = 2 * 365 * 86_400_000;
+
+/** Whether Cairn can have assigned the revision. Other programs have members and columns of that name too. */
+export function isCairnRevision(revision: number): boolean {
+  return revision >= MIN_REVISION && revision <= revisionAtMs(Date.now() + MAX_CLOCK_LEAD_MS);
 }
 
 /** "line 7", or "line 1, item 5031". */

@@ -14,7 +14,7 @@ import { CairnError } from '../../../../base/errors.js';
 import { jsonProblem } from '../../../../encoding/codec/json-scan.js';
 import { UsageError } from '../../../exit-code.js';
 import { oncePerKind, parseLooseLine } from '../loose-line.js';
-import { positionText, type Item, type ReadOptions, type Source } from './format.js';
+import { isCairnRevision, positionText, type Item, type ReadOptions, type Source } from './format.js';
 import { membersOf } from './json-members.js';
 import { mistakeIn, withoutLayout, type Piece } from './json-stream.js';
 import { recordKeys, type KeyOfRecord } from './record-key.js';
@@ -29,8 +29,6 @@ export type ParseItem = (piece: RecordPiece) => OperationLine | ExportEnd;
 const OTHER_MEMBERS =
   ". To store each object whole, name its key: --key 'user:{id}'. For an object of keys, use --format object";
 const AS_EXPORT = '. The file is read as an export, because its first record is a line of one';
-/** Revisions are timestamps that passed this number in January 2025. Smaller ones come from other programs. */
-const MIN_EXPORTED_REVISION = 1e13;
 const WATCH_EVENT = /^\{"type":"(?:put|delete|expire)","key(?:Base64)?":/;
 const CONVERT_EVENTS =
   '. For the output of `cairn watch`, run: ' +
@@ -39,7 +37,7 @@ const CONVERT_EVENTS =
 /** The parser throws a UsageError that names the line. */
 export function itemParser(source: Source, { key, partial, fromLine }: ReadOptions): ParseItem {
   const parseItem: ParseItem = partial === true ? looseParser(source) : ({ text }) => parseLine(text);
-  const parse = key === undefined ? parseItem : keyedParser(recordKeys(key, source), parseItem, fromLine > 1);
+  const parse = key === undefined ? parseItem : keyedParser(recordKeys(key, source), parseItem, fromLine > 1, source);
   return (piece) => {
     try {
       return parse(piece);
@@ -72,12 +70,17 @@ function looseParser({ warn }: Source): ParseItem {
 }
 
 /** A plain record is stored whole, whereas an item of an export only gets a new key. The first record tells which. */
-function keyedParser(keyOf: KeyOfRecord, parseItem: ParseItem, isResumed: boolean): ParseItem {
+function keyedParser(keyOf: KeyOfRecord, parseItem: ParseItem, isResumed: boolean, source: Source): ParseItem {
   let records = 0;
   let isExport = false;
   return (piece) => {
     const { text, outerId } = piece;
-    if (records === 0) isExport = beginsExport(text, isResumed);
+    if (records === 0) {
+      const wasExport = isExport;
+      isExport = beginsExport(text, isResumed, source);
+      if (isExport && !wasExport)
+        source.sayReadAs?.('an export: each "value" gets a new key, and "revision" is not stored');
+    }
     const item = isExport ? parseItem(piece) : null;
     if (item !== null && 'count' in item) return item;
     const old = item?.operation;
@@ -90,15 +93,17 @@ function keyedParser(keyOf: KeyOfRecord, parseItem: ParseItem, isResumed: boolea
 }
 
 /** The members decide, so that an exported item with a mistake is rejected instead of being stored whole. */
-function beginsExport(text: Buffer, isResumed: boolean): boolean {
+function beginsExport(text: Buffer, isResumed: boolean, { warn }: Source): boolean {
   const members = membersOf(text);
   const hasOnly = (known: readonly string[]): boolean => [...members.keys()].every((name) => known.includes(name));
   const json = (name: string): string => members.get(name)?.toString() ?? '';
   if (hasOnly(END_MEMBERS) && json('done') === 'true') return json('count') === '0' || isResumed;
   const hasKey = json('key').startsWith('"') || members.has('keyBase64');
   const hasValue = members.has('value') || members.has('valueBase64');
-  const revision = Number(json('revision').replaceAll('"', ''));
-  return hasOnly(ETCD_PUT_MEMBERS) && hasKey && hasValue && revision >= MIN_EXPORTED_REVISION;
+  if (!hasOnly(ETCD_PUT_MEMBERS) || !hasKey || !hasValue || !members.has('revision')) return false;
+  if (isCairnRevision(Number(json('revision').replaceAll('"', '')))) return true;
+  warn('export', 'whole records are stored as values, since their revision does not come from `cairn export`');
+  return false;
 }
 
 export function jsonPut(key: string | Uint8Array, bytes: Uint8Array): LinePut {

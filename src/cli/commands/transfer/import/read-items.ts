@@ -46,7 +46,8 @@ export async function* readItems(
     refuseOtherOptions(format, options);
     // JSON lines and arrays say themselves what their keys are.
     const isGuess = options.format === undefined && formatName !== 'lines' && formatName !== 'array';
-    if (isGuess && !isQuiet) say(terminal, `reading ${name} as ${format.title} (--format ${formatName})`);
+    const sayReadAs = (title: string): void => void (isQuiet || say(terminal, `reading ${name} as ${title}`));
+    if (isGuess) sayReadAs(`${format.title} (--format ${formatName})`);
     const warned = new Set<string>();
     const isFile = file !== '-' && (await stat(file)).isFile();
     const source: Source = {
@@ -54,6 +55,7 @@ export async function* readItems(
       // lines.
       chunks: formatName === 'lines' && options.fromLine > 1 ? chunks : utf8Chunks(chunks, name),
       again: isFile ? () => utf8Chunks(unpacked(file, terminal), name) : null,
+      sayReadAs,
       warn(kind, message) {
         if (isQuiet || warned.has(kind)) return;
         warned.add(kind);

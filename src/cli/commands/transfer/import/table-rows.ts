@@ -80,7 +80,7 @@ export function keyValueReader(names: Cells): RowReader {
   };
 }
 
-/** Only `cairn export` writes revisions beside keys and values. */
+/** `cairn export` writes revisions beside keys and values. */
 export function isExport(names: Cells): boolean {
   const hasValues = names.some((name) => ['value', 'valueBase64'].includes(name) || name.startsWith(MEMBER_PREFIX));
   return hasValues && names.includes('key') && names.includes('revision');

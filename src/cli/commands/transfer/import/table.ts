@@ -8,7 +8,7 @@ import { asJson, asText, ColumnType, numberOf, type ToJson } from '../table/colu
 import { columnOf, findLayout, LAYOUT_BYTES, nameList, type Layout, type LayoutOptions } from '../table/layout.js';
 import { QUOTES_REMEDY, readRows, type Row } from '../table/rows.js';
 import { unwrappedCell } from './extended-json.js';
-import type { Item, ReadOptions, Source } from './format.js';
+import { isCairnRevision, type Item, type ReadOptions, type Source } from './format.js';
 import { KeyTemplate, ROW_NUMBER, rowNumberHint } from './key-template.js';
 import {
   exportReader,
@@ -44,6 +44,8 @@ export async function* readTable(source: Source, options: ReadOptions): AsyncGen
     if (layout === null) return await refuseUnlessEmpty(text, options);
     if (search.isByShape && options.columns === undefined) warnOfDataInHeader(layout, source);
     const reader = await readerOf(text, layout, template, source, options);
+    if (reader.typed.length === 0)
+      source.sayReadAs?.('an export: its cells tell their types, and "revision" is not stored');
     const putOf = reader.with(await checkRows(text, layout, reader, source, options));
     // The cells of Cairn's own export tell their types, so an unwrapped id of digits would become a number.
     const unwrap = (cell: string): string => (reader.typed.length === 0 ? cell : unwrappedCell(cell, options, source));
@@ -133,9 +135,23 @@ async function readerOf(
 async function exportProblem(text: Text, layout: Layout, reader: RowReader, source: Source): Promise<string | null> {
   const others = reader.unused.map((column) => layout.header[column]!).filter((name) => name !== '');
   if (others.length > 0) return `it has the columns ${nameList(others)}`;
+  const column = layout.names.indexOf('revision');
+  // Only an export has columns such as value.name. Without them, a revision must prove the export.
+  let isProven = layout.names.some((name) => /^value\.|Base64$/.test(name));
+  let hasRevisions = false;
   try {
-    for await (const rows of dataRows(text(), layout, source)) for (const row of rows) inRow(row, reader.check);
-    return null;
+    for await (const rows of dataRows(text(), layout, source)) {
+      for (const row of rows) {
+        inRow(row, reader.check);
+        const cell = row.cells[column]!.trim();
+        hasRevisions ||= cell !== '';
+        // A spreadsheet may have rounded the number to 2,54921E+14, or grouped its digits.
+        isProven ||= isCairnRevision(
+          Number(/e/i.test(cell) ? cell.replace(',', '.') : cell.replaceAll(/\.0+$|\D/g, '')),
+        );
+      }
+    }
+    return isProven || !hasRevisions ? null : 'its revisions come from another program';
   } catch (error) {
     if (error instanceof UsageError) return error.message;
     throw error;

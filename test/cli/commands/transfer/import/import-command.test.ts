@@ -199,6 +199,7 @@ test('--key gives the items of an export new keys, and keeps their values, types
     const { code, out, err } = await dryRun(file, '--key', 'v2:{key}');
     assert.deepEqual([code, out], [0, RENAMED], err);
     assert.doesNotMatch(err, /warning/);
+    assert.match(err, /reading .* as an export/);
   }
   assert.match((await dryRun(EXPORTED[0]!, '--key', 'id:{value.id}')).out, /^\{"key":"id:1.10","value":\{"id":1.10\},/);
   for (const [fromLine, count] of [
@@ -234,6 +235,21 @@ test('with --key, a record that only resembles a line of an export is stored who
     '{"done":true,"count":2}',
   ])
     assert.equal((await dryRun(record, '--key', 'r:{#row}')).out, `{"key":"r:1","value":${record}}\n`);
+});
+
+test("with --key, records and rows with another program's revision are stored whole, with a warning", async () => {
+  for (const revision of ['7', '20270102093000', '1798882200000000', '20270102093000123']) {
+    const record = `{"key":"a","value":"dark","revision":${revision}}`;
+    for (const file of [record, `[${record}]`, `key,value,revision\na,dark,${revision}\n`]) {
+      const { out, err } = await dryRun(file, '--key', 'r:{key}');
+      assert.match(out, new RegExp(`^{"key":"r:a","value":{"key":"a","value":"dark","revision":"?${revision}"?}}\n$`));
+      assert.match(err, /whole (records|rows) are stored/);
+    }
+  }
+  for (const cell of ['244478433906708', '2.44478E+14', '"2,44478E+14"', '"244,478,433,906,708"', '']) {
+    const { out } = await dryRun(`key,value,revision\na,dark,${cell}\n`, '--key', 'r:{key}');
+    assert.equal(out, '{"key":"r:a","value":"dark"}\n');
+  }
 });
 
 test('import --partial and batch name each member that they ignore, once', async (t) => {
