@@ -33,3 +33,27 @@ test('the cluster page lists etcd leases in pages, and shows their keys as text'
   await dialog.getByRole('link', { name: '{etcd}/<b>a</b>\\n' }).click();
   await page.getByText('"held"').waitFor();
 });
+
+test(
+  'an import overwrites keys that are named like locks, unless a lease holds them',
+  { skip: NO_BROWSER },
+  async (t) => {
+    const { api, cairn, client, list } = await keyspaceNode(t);
+    await cairn('etcd', 'enable');
+    await writeEtcd(client, { grant: { ID: 7n, TTL: 7200 } });
+    await writeEtcd(client, changes({ '/db/leader': '1', '/job/7': '1' }, 7n));
+    await writeEtcd(client, changes({ '/orders/7': '1', '/team/leader': '1' }));
+    const lines = Object.keys(await list()).map((name) => `{"key":"{etcd}${name}","value":2}\n`);
+
+    const { page } = await openConsoleAt(t, new URL(api).origin, { view: '#/data' });
+    await page.getByRole('button', { name: 'Import keys' }).click();
+    const file = { name: 'keys.ndjson', mimeType: 'application/json', buffer: Buffer.from(lines.join('')) };
+    await page.locator('input[type=file]').setInputFiles(file);
+    await page.getByRole('button', { name: 'Import 2 keys' }).click();
+    await page.getByText('Imported 2 keys').waitFor();
+    assert.deepEqual(
+      Object.values(await list()).map(({ value }) => value),
+      ['1', '1', '2', '2'],
+    );
+  },
+);

@@ -100,15 +100,17 @@ test('an import leaves locks alone, and names them', { skip: NO_BROWSER }, async
   await cluster.call('n1', 'POST', '/api/v1/kv/batch', `{"lock:{held}":${holder}}`);
   await page.getByRole('button', { name: 'Import keys' }).click();
   const lines = [
-    ['leases{etcd}00000000000000ab', '{"ttl":5}'],
+    ['leases{etcd}0000000000000007', '{"ttl":5}'],
+    ['leases{etcd}694d77aa9e38260f', '{"ttl":5}'],
     ['lock:{door}', '1'],
     ['lock:{held}', '1'],
     ['lock:{other}', holder],
-    ['{etcd}job/ab', '1'],
+    ['{etcd}job/694d77aa9e38260f', '1'],
     ['{etcd}orders/7', '1'],
   ];
   await choose(page, lines.map(([key, value]) => `{"key":"${key}","value":${value}}\n`).join(''));
-  await page.getByText(/Left out: 3 keys of locks.*lock:\{held\}, lock:\{other\}, \{etcd\}job\/ab/).waitFor();
+  await page.getByText(/Left out: 3 keys of locks.*lock:\{held\}, lock:\{other\}, \{etcd\}job\/694d/).waitFor();
+  await page.getByText(/Written without a lease: 1 key .*\{etcd\}orders\/7/).waitFor();
   await page.getByRole('button', { name: 'Import 2 keys' }).click();
   await page.getByText('Imported 2 keys').waitFor();
   assert.deepEqual((await contents(cluster)).split('\n').slice(0, -2), [

@@ -152,7 +152,7 @@ function Progress({ text, share }: { readonly text: string; readonly share: numb
 }
 
 function Preview({ plan, prefix }: { readonly plan: ImportPlan; readonly prefix: string }): JSX.Element {
-  const { keys, outside, expired, reserved, locks, firstLocks, wrapped, first } = plan;
+  const { keys, outside, expired, reserved, locks, firstLocks, doubtful, firstDoubtful, wrapped, first } = plan;
   return (
     <>
       <p role="status">
@@ -179,6 +179,13 @@ function Preview({ plan, prefix }: { readonly plan: ImportPlan; readonly prefix:
           Left out: {count(locks, 'key')} of locks or elections, which belong to running programs:{' '}
           <code>{firstLocks.map((key) => visible(key)).join(', ')}</code>
           {locks > firstLocks.length && ', …'}
+        </p>
+      )}
+      {doubtful > 0 && (
+        <p class="warning">
+          Written without a lease: {count(doubtful, 'key')} named like locks. Delete them if they are locks, because
+          they never expire: <code>{firstDoubtful.map((key) => visible(key)).join(', ')}</code>
+          {doubtful > firstDoubtful.length && ', …'}
         </p>
       )}
       {wrapped > 0 && (

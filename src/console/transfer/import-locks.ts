@@ -1,28 +1,53 @@
 // An import skips each line whose key is a lock in the file, or in the cluster (rule imports-leave-locks).
 
-import { FileLocks, LEASE_PREFIX, Leases, lockKindOf, namesHolder } from '../../encoding/import/lock-names.js';
+import type { EtcdLeaseKeysJson } from '../../base/etcd-json.js';
+import { listEtcdLeaseKeys } from '../../client/management/calls.js';
+import {
+  FileLocks,
+  isClientLock,
+  LEASE_PREFIX,
+  Leases,
+  lockKindOf,
+  type Verdict,
+} from '../../encoding/import/lock-names.js';
 import { readKey, readRange } from '../api/keys.js';
-import { ApiError } from '../api/request.js';
+import { ApiError, send } from '../api/request.js';
 import type { Entry } from './entry.js';
 import type { Locks } from './import-plan.js';
 
 export class ConsoleLocks implements Locks {
   readonly #file = new FileLocks();
+  readonly #keysOfLeases = new Map<bigint, EtcdLeaseKeysJson | null>();
   #leases: Leases | null = null;
 
-  async skips(found: Entry, target: Entry | null): Promise<boolean> {
+  async verdictOf(found: Entry, target: Entry | null): Promise<Verdict> {
     const { key, value } = target ?? found;
-    if (this.#file.isLock(key, value) || target === null) return true;
-    const kind = lockKindOf(key);
+    const verdict = this.#file.verdictOf(key, value);
+    if (verdict === 'lock' || target === null) return verdict;
     try {
-      if (kind !== 'etcd') return kind === 'lock' && namesHolder((await readKey(key))?.text);
-      // The HTTP API does not show the lease of a key, so an existing key stays if any lease may hold it.
-      return (await this.#readLeases()).mayHold(key) && (await readKey(key)) !== null;
+      return (await this.#isHeld(key)) ? 'lock' : verdict;
     } catch (error) {
       // An import needs only the right to write.
-      if (error instanceof ApiError && error.code === 'forbidden') return false;
+      if (error instanceof ApiError && error.code === 'forbidden') return verdict;
       throw error;
     }
+  }
+
+  async #isHeld(key: string): Promise<boolean> {
+    const kind = lockKindOf(key);
+    if (kind !== 'etcd') return kind !== null && isClientLock(key, (await readKey(key))?.text);
+    const leases = await this.#readLeases();
+    const ids = leases.possibleHolders(key);
+    if (ids.length === 0 || (await readKey(key)) === null) return false;
+    // The HTTP API does not show the lease of a key, but it lists the keys of a lease.
+    for (const id of ids) {
+      if (!this.#keysOfLeases.has(id))
+        this.#keysOfLeases.set(id, await send(listEtcdLeaseKeys(id.toString(16))).catch(nullIfRefused));
+      const keys = this.#keysOfLeases.get(id);
+      if (keys?.items.some((item) => item.key === key) === true) return true;
+      if ((!keys || keys.items.length < keys.count) && leases.verdictOf(key, null) === 'lock') return true;
+    }
+    return false;
   }
 
   async #readLeases(): Promise<Leases> {
@@ -35,4 +60,10 @@ export class ConsoleLocks implements Locks {
       cursor = page.cursor;
     }
   }
+}
+
+/** The keyspace is not enabled, the user may not list keys, or the lease has ended or has too many keys. */
+function nullIfRefused(error: unknown): null {
+  if (error instanceof ApiError && [400, 403, 404, 413].includes(error.status)) return null;
+  throw error;
 }

@@ -1,6 +1,7 @@
 // An import reads its file twice. The first pass checks all of it and tells what would be written,
 // so a file with a mistake writes nothing. The second one writes. Neither keeps the file in memory.
 
+import type { Verdict } from '../../encoding/import/lock-names.js';
 import { reservedKind } from '../../encoding/import/reserved-keys.js';
 import { hasExtendedJson, onlyByCommand, type Entry } from './entry.js';
 import { fileEntries } from './file-entries.js';
@@ -16,7 +17,7 @@ export interface Destination {
 /** Serves one pass over a file, and must see each of its lines. */
 export interface Locks {
   /** `target` is `found` with the key that is written. If it is null, the line may still tell of a lease. */
-  skips(found: Entry, target: Entry | null): Promise<boolean>;
+  verdictOf(found: Entry, target: Entry | null): Promise<Verdict>;
 }
 
 export interface ImportPlan {
@@ -30,6 +31,9 @@ export interface ImportPlan {
   /** Left out, as they belong to locks or elections. */
   readonly locks: number;
   readonly firstLocks: readonly string[];
+  /** Written, although they were locks if they had a lease. */
+  readonly doubtful: number;
+  readonly firstDoubtful: readonly string[];
   /** The number of written values that contain MongoDB's Extended JSON. */
   readonly wrapped: number;
   readonly first: readonly { readonly key: string; readonly preview: string }[];
@@ -50,24 +54,26 @@ export async function planImport(
   onRead: (share: number) => void,
   signal: AbortSignal,
 ): Promise<ImportPlan> {
-  const plan = { keys: 0, outside: 0, expired: 0, reserved: 0, locks: 0, wrapped: 0 };
+  const plan = { keys: 0, outside: 0, expired: 0, reserved: 0, locks: 0, doubtful: 0, wrapped: 0 };
   const first: ImportPlan['first'][number][] = [];
   const firstLocks: string[] = [];
+  const firstDoubtful: string[] = [];
   for await (const found of fileEntries(fileText(file, onRead))) {
     signal.throwIfAborted();
     const entry = withTargetKey(found, destination);
-    const isLock = await locks.skips(found, entry);
+    const verdict = await locks.verdictOf(found, entry);
     if (entry === null) plan.outside++;
-    else if (isLock) {
+    else if (verdict === 'lock') {
       if (plan.locks++ < SHOWN_LOCKS) firstLocks.push(entry.key);
     } else if (reservedKind(entry.key, entry.value) !== null) plan.reserved++;
     else if (isExpiredEntry(entry, nowMs)) plan.expired++;
     else {
+      if (verdict === 'doubtful' && plan.doubtful++ < SHOWN_LOCKS) firstDoubtful.push(entry.key);
       if (hasExtendedJson(entry.value)) plan.wrapped++;
       if (plan.keys++ < SHOWN_KEYS) first.push({ key: entry.key, preview: previewOf(entry) });
     }
   }
-  return { ...plan, first, firstLocks };
+  return { ...plan, first, firstLocks, firstDoubtful };
 }
 
 /** The entry with the key that is written; null if it is left out. Throws a FileError. */

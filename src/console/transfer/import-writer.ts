@@ -42,7 +42,11 @@ export class ImportWriter {
     let length = 0;
     for await (const found of fileEntries(fileText(file, () => {}))) {
       const entry = withTargetKey(found, destination);
-      if ((await locks.skips(found, entry)) || entry === null || reservedKind(entry.key, entry.value) !== null)
+      if (
+        (await locks.verdictOf(found, entry)) === 'lock' ||
+        entry === null ||
+        reservedKind(entry.key, entry.value) !== null
+      )
         continue;
       // The keys of a chunk are written in any order. A repeated key starts a new chunk, so that its last line wins.
       if (chunk.has(entry.key) || chunk.size === CHUNK_KEYS || length + entry.value.length > CHUNK_LENGTH) {

@@ -5,34 +5,37 @@
 // `{etcd}/orders/7`, so the value or the lease decides.
 
 /** The keys of client/locks/lock-keys.ts. */
-const LOCK_KEY = /^lock:\{[^}]+\}$/;
-const RENEWAL_OR_QUEUE_KEY = /^lock:\{[^}]+\}:renewed$|^lock-queue:\{[^}]+\}:\d{16}-/;
+const LOCK_OR_RENEWAL_KEY = /^lock:\{[^}]+\}(?::renewed)?$/;
+const QUEUE_KEY = /^lock-queue:\{[^}]+\}:\d{16}-[\da-f]{16}$/;
 /** The locks of python-etcd3 and etcd3gw, and the leader key of Patroni. */
 const NAMED_ETCD_LOCK = /^\{etcd\}(?:\/locks\/|.*\/leader$)/s;
 /** The services Lock and Election, Go's `concurrency` and npm's elections end a key with the id of its lease. */
 const ID_AT_END = /^\{etcd\}.*\/(-?[\da-f]{1,20})$/s;
+/** etcd and Cairn draw ids of 63 bits. A shorter id, such as 1000 or a date, may equal the end of a key by chance. */
+const MIN_DRAWN_ID = 1n << 48n;
 export const LEASE_PREFIX = 'leases{etcd}';
 
+type Value = string | Uint8Array | null | undefined;
+/** A doubtful key is written, and reported. */
+export type Verdict = 'lock' | 'doubtful' | 'data';
+
 /** Returns null for a key that no lock can have. */
-export function lockKindOf(key: string): 'lock' | 'renewal-or-queue' | 'etcd' | null {
-  if (LOCK_KEY.test(key)) return 'lock';
-  if (RENEWAL_OR_QUEUE_KEY.test(key)) return 'renewal-or-queue';
-  return isNamedEtcdLock(key) || ID_AT_END.test(key) ? 'etcd' : null;
+export function lockKindOf(key: string): 'client' | 'etcd' | null {
+  if (LOCK_OR_RENEWAL_KEY.test(key) || QUEUE_KEY.test(key)) return 'client';
+  return NAMED_ETCD_LOCK.test(key) || ID_AT_END.test(key) ? 'etcd' : null;
 }
 
-export function isNamedEtcdLock(key: string): boolean {
-  return NAMED_ETCD_LOCK.test(key);
-}
-
-/** Whether the value is a StoredHolder. */
-export function namesHolder(value: string | Uint8Array | null | undefined): boolean {
+/** A lock of Cairn's client has a StoredHolder. Its renewal has the id of the holder, or the empty string. */
+export function isClientLock(key: string, value: Value): boolean {
+  if (!LOCK_OR_RENEWAL_KEY.test(key)) return QUEUE_KEY.test(key);
   const text = typeof value === 'string' ? value : new TextDecoder().decode(value ?? undefined);
+  if (key.endsWith(':renewed')) return /^"(?:[\da-f]{16})?"$/.test(text);
   return text.includes('"holder":') && text.includes('"ttlSeconds":');
 }
 
 /** `lease` is 0 for a key without a lease. */
 export function isEtcdLock(key: string, lease: bigint): boolean {
-  return lease !== 0n && (isNamedEtcdLock(key) || spellingsOf(lease).some((id) => key.endsWith(`/${id}`)));
+  return lease !== 0n && (NAMED_ETCD_LOCK.test(key) || spellingsOf(lease).some((id) => key.endsWith(`/${id}`)));
 }
 
 function spellingsOf(lease: bigint): string[] {
@@ -42,22 +45,34 @@ function spellingsOf(lease: bigint): string[] {
 
 /** The leases of a keyspace, for a reader that cannot see which keys they are attached to. */
 export class Leases {
-  readonly #ids = new Set<string>();
+  readonly #ids: bigint[] = [];
+  readonly #bySpelling = new Map<string, bigint[]>();
 
   /** Ignores a key that is no lease. */
   add(leaseKey: string): void {
     const name = /^leases\{etcd\}([\da-f]{16})$/.exec(leaseKey)?.[1];
-    if (name !== undefined) for (const id of spellingsOf(BigInt(`0x${name}`))) this.#ids.add(id);
+    if (name === undefined) return;
+    const id = BigInt(`0x${name}`);
+    this.#ids.push(id);
+    for (const text of spellingsOf(id)) this.#bySpelling.set(text, [...(this.#bySpelling.get(text) ?? []), id]);
   }
 
-  /** Whether the key ends with the id of one of the leases. */
-  areNamedBy(key: string): boolean {
-    return this.#ids.has(ID_AT_END.exec(key)?.[1] ?? '');
+  /** The leases of which the key may be a lock. */
+  possibleHolders(key: string): readonly bigint[] {
+    return NAMED_ETCD_LOCK.test(key) ? this.#ids : this.#namedBy(key);
   }
 
-  /** False if the key cannot be a lock of any of the leases. */
-  mayHold(key: string): boolean {
-    return this.areNamedBy(key) || (this.#ids.size > 0 && isNamedEtcdLock(key));
+  /** Judges a key that can be a lock, if its own lease is unknown. */
+  verdictOf(key: string, value: Value): Verdict {
+    const ids = this.#namedBy(key);
+    // etcd's Lock service stores no value, and spells the id in hexadecimal.
+    const isLikeMutex = value?.length === 0 && /[a-f]\d*$/.test(key);
+    if (ids.some((id) => id >= MIN_DRAWN_ID || isLikeMutex)) return 'lock';
+    return value !== null && (ids.length > 0 || NAMED_ETCD_LOCK.test(key)) ? 'doubtful' : 'data';
+  }
+
+  #namedBy(key: string): readonly bigint[] {
+    return this.#bySpelling.get(ID_AT_END.exec(key)?.[1] ?? '') ?? [];
   }
 }
 
@@ -66,10 +81,10 @@ export class FileLocks {
   readonly #leases = new Leases();
 
   /** Takes the lines in their order. `value` is null for a delete, and only backups and feeds record `lease`. */
-  isLock(key: string, value: string | Uint8Array | null, lease?: bigint): boolean {
+  verdictOf(key: string, value: Value, lease?: bigint): Verdict {
     this.#leases.add(key);
-    const kind = lockKindOf(key);
-    if (kind === 'etcd') return lease === undefined ? this.#leases.areNamedBy(key) : isEtcdLock(key, lease);
-    return kind === 'lock' ? namesHolder(value) : kind !== null;
+    if (lockKindOf(key) !== 'etcd') return isClientLock(key, value) ? 'lock' : 'data';
+    if (lease === undefined) return this.#leases.verdictOf(key, value);
+    return isEtcdLock(key, lease) ? 'lock' : 'data';
   }
 }

@@ -20,7 +20,7 @@ function plan(content: string | Buffer, prefix = '', isPrepended = false): Promi
   return planImport(
     new Blob([content]),
     { prefix, isPrepended },
-    { skips: () => Promise.resolve(false) },
+    { verdictOf: () => Promise.resolve('data') },
     Date.UTC(2026, 0),
     () => {},
     new AbortController().signal,
@@ -126,6 +126,8 @@ test('a plan leaves out what has expired or lacks the prefix, unless the prefix 
     reserved: 0,
     locks: 0,
     firstLocks: [],
+    doubtful: 0,
+    firstDoubtful: [],
     wrapped: 0,
     first: [{ key: 'p/b', preview: '[1, 2]' }],
   });

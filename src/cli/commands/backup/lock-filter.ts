@@ -2,17 +2,22 @@
 // restores-leave-locks). encoding/import/lock-names.ts says why, and which keys are locks.
 
 import { ClientError } from '../../../client/errors.js';
-import type { CairnClient } from '../../../client/index.js';
+import type { CairnClient, RawEntry } from '../../../client/index.js';
 import { etcdKeyOf, NO_LEASE } from '../../../database/commands/etcd/layout.js';
 import type { LeaseId } from '../../../encoding/codec/etcd-messages.js';
-import { isEtcdLock, LEASE_PREFIX, Leases, lockKindOf, namesHolder } from '../../../encoding/import/lock-names.js';
+import { isClientLock, isEtcdLock, LEASE_PREFIX, Leases, lockKindOf } from '../../../encoding/import/lock-names.js';
 import type { Difference } from '../../../streams/backup/restore/differences.js';
 import { keyspaceState, readEtcd, throwUnless, type KeyspaceState } from '../etcd/keyspace-calls.js';
 import { KeyCount } from './conditional-writes.js';
 
+/** A rate limit charges this many keys as one request, and an etcd Txn takes at most 128. */
+export const KEYS_PER_READ = 100;
+
 export class LockFilter {
   /** The keys of locks that differ from the restored state. */
   readonly skipped = new KeyCount();
+  /** These keys are restored, although they were locks if they had a lease. */
+  readonly doubtful = new KeyCount();
   /** The leases that the skipped keys had in the backup. */
   readonly pastLeases = new Set<LeaseId>();
   readonly #client: CairnClient;
@@ -28,8 +33,9 @@ export class LockFilter {
 
   async withoutLocks(page: readonly Difference[]): Promise<readonly Difference[]> {
     const candidates = page.filter(({ past, nowRevision }) => past.revision !== nowRevision && mayBeLock(past.key));
-    const verdicts = await Promise.all(candidates.map((difference) => this.isLock(difference)));
-    const locks = new Set(candidates.filter((_, i) => verdicts[i]));
+    const locks = new Set<Difference>();
+    for (let at = 0; at < candidates.length; at += KEYS_PER_READ)
+      for (const lock of await this.locksAmong(candidates.slice(at, at + KEYS_PER_READ))) locks.add(lock);
     for (const { past } of locks) {
       this.skipped.add(past.key);
       if (past.value?.etcd !== undefined) this.pastLeases.add(past.value.etcd.lease);
@@ -37,38 +43,62 @@ export class LockFilter {
     return locks.size === 0 ? page : page.filter((difference) => !locks.has(difference));
   }
 
-  async isLock({ past: { key, value }, nowRevision }: Difference): Promise<boolean> {
-    const name = key.toString('latin1');
-    const kind = lockKindOf(name);
-    if (kind === null || kind === 'renewal-or-queue') return kind !== null;
-    if (kind === 'lock' ? namesHolder(value?.bytes) : isEtcdLock(name, value?.etcd?.lease ?? NO_LEASE)) return true;
-    if ((kind === 'lock' || nowRevision !== 0) && (await this.isHeld(key))) return true;
-    if (kind === 'lock' || value === null || this.#historyAt === null) return false;
+  /** Takes at most KEYS_PER_READ keys. */
+  async locksAmong(differences: readonly Difference[]): Promise<Difference[]> {
+    const held = await this.heldAmong(differences.map(({ past }) => past.key).filter(mayBeLock));
+    const others = differences.filter(({ past }) => !held.includes(past.key) && !wasLock(past));
+    const unknown = others.filter(({ past }) => past.value !== null && isEtcdName(past.key));
+    const inHistory = await this.#locksInHistory(unknown);
+    return differences.filter((difference) => !others.includes(difference) || inHistory.includes(difference));
+  }
+
+  /** The keys that are locks now. Takes at most KEYS_PER_READ keys, whose names must be those of locks. */
+  async heldAmong(keys: readonly Buffer[]): Promise<Buffer[]> {
+    const clientKeys = keys.filter((key) => !isEtcdName(key));
+    const entries = clientKeys.length === 0 ? [] : await this.#entriesOf(clientKeys);
+    const held = clientKeys.filter((key, i) => isClientLock(key.toString('latin1'), entries[i]?.bytes));
+    return [...held, ...(await this.#etcdLocksAt(keys.filter(isEtcdName), 0))];
+  }
+
+  async #locksInHistory(differences: readonly Difference[]): Promise<Difference[]> {
+    if (this.#historyAt === null) return [];
     try {
-      return isEtcdLock(name, await this.#leaseOf(key, this.#historyAt));
+      const locks = await this.#etcdLocksAt(
+        differences.map(({ past }) => past.key),
+        this.#historyAt,
+      );
+      return differences.filter(({ past }) => locks.includes(past.key));
     } catch (error) {
-      // The keyspace has not changed since that revision, so the key was what it is now.
-      if (error instanceof ClientError && error.extra['etcd'] === 'future_revision') return false;
+      // The keyspace has not changed since that revision, so the keys were what they are now.
+      if (error instanceof ClientError && error.extra['etcd'] === 'future_revision') return [];
       throwUnless('compacted', error);
       // Below a compaction, a leader up to release 0.7.0 shows only which leases existed.
       const leases = await (this.#leasesInHistory ??= readLeases(this.#client, this.#historyAt));
-      return nowRevision === 0 && leases.mayHold(name);
+      return differences.filter(({ past: { key, value }, nowRevision }) => {
+        const name = key.toString('latin1');
+        if (nowRevision !== 0 || leases.possibleHolders(name).length === 0) return false;
+        if (leases.verdictOf(name, value?.bytes) === 'lock') return true;
+        this.doubtful.add(key);
+        return false;
+      });
     }
   }
 
-  /** Whether the key is a lock now. Its name must be of the kind `lock` or `etcd`. */
-  async isHeld(key: Buffer): Promise<boolean> {
-    const name = key.toString('latin1');
-    if (lockKindOf(name) === 'etcd') return isEtcdLock(name, await this.#leaseOf(key, 0));
-    return namesHolder((await this.#client.getRaw(key))?.bytes);
+  async #entriesOf(keys: readonly Buffer[]): Promise<(RawEntry | null)[]> {
+    return this.#client.getManyRaw(keys).catch((error: unknown) => {
+      if (!(error instanceof ClientError) || error.code !== 'too_large') throw error;
+      return Promise.all(keys.map((key) => this.#client.getRaw(key)));
+    });
   }
 
   /** The revision 0 means now. */
-  async #leaseOf(key: Buffer, revision: number): Promise<LeaseId> {
-    if ((await (this.#keyspaceState ??= keyspaceState(this.#client))) !== 'open') return NO_LEASE;
-    const requestRange = { key: etcdKeyOf(key), revision, keysOnly: true };
-    const { txn } = await readEtcd(this.#client, { success: [{ requestRange }] });
-    return txn!.responses[0]!.responseRange!.kvs[0]?.lease ?? NO_LEASE;
+  async #etcdLocksAt(keys: readonly Buffer[], revision: number): Promise<Buffer[]> {
+    if (keys.length === 0 || (await (this.#keyspaceState ??= keyspaceState(this.#client))) !== 'open') return [];
+    const success = keys.map((key) => ({ requestRange: { key: etcdKeyOf(key), revision, keysOnly: true } }));
+    const { responses } = (await readEtcd(this.#client, { success })).txn!;
+    return keys.filter((key, i) =>
+      isEtcdLock(key.toString('latin1'), responses[i]!.responseRange!.kvs[0]?.lease ?? NO_LEASE),
+    );
   }
 }
 
@@ -77,6 +107,15 @@ export async function readLeases(client: CairnClient, at?: number): Promise<Leas
   for await (const { key } of client.rangeKeys({ prefix: LEASE_PREFIX, ...(at !== undefined && { at }) }))
     leases.add(key);
   return leases;
+}
+
+function wasLock({ key, value }: Difference['past']): boolean {
+  const name = key.toString('latin1');
+  return isClientLock(name, value?.bytes) || isEtcdLock(name, value?.etcd?.lease ?? NO_LEASE);
+}
+
+function isEtcdName(key: Buffer): boolean {
+  return lockKindOf(key.toString('latin1')) === 'etcd';
 }
 
 function mayBeLock(key: Buffer): boolean {

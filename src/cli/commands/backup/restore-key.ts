@@ -6,6 +6,7 @@ import { keyArgument, type PrintedKeyOptions } from '../../input/key-argument.js
 import { say, timeOf, writeRecord, type Terminal } from '../../terminal/output.js';
 import { isSameValue } from './conditional-writes.js';
 import { LockFilter } from './lock-filter.js';
+import { sayLocks } from './restore-report.js';
 
 export type RestoreKeyOptions = PrintedKeyOptions & {
   readonly at: Moment;
@@ -24,12 +25,14 @@ export async function runRestoreKey(terminal: Terminal, text: string, options: R
       past: { key: Buffer.from(key), revision: old?.revision ?? 0, value: old },
       nowRevision: current?.revision ?? 0,
     };
-    if ((old ?? current) !== null && (await new LockFilter(client, at).isLock(difference))) {
+    const locks = new LockFilter(client, at);
+    if ((old ?? current) !== null && (await locks.locksAmong([difference])).length > 0) {
       return {
         revision: difference.nowRevision,
         message: 'is left alone, because it belongs to a lock or an election',
       };
     }
+    sayLocks(terminal, locks, 'the history');
     return old === null ? remove(client, key, current, options) : putAgain(client, key, old, current, options);
   });
   say(terminal, `${name} ${message}`);

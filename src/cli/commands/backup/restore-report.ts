@@ -19,7 +19,7 @@ export async function report(
   const locks = result.locks?.skipped;
   if (isDry) sayChanges(terminal, 'would', result);
   sayKeys(terminal, 'skipped, because other clients changed them:', changed);
-  if (locks) sayKeys(terminal, 'left alone, because they belong to locks or elections:', locks);
+  if (result.locks) sayLocks(terminal, result.locks, 'the history');
   const counts = { written: written.count, deleted: deleted.count, same: same.count, changed: changed.count, failed };
   const lockCount = locks?.count && { locks: locks.count };
   await write(terminal, `${JSON.stringify({ ...(isDry && { dryRun: true }), ...counts, ...lockCount, revision })}\n`);
@@ -47,6 +47,14 @@ export function sayIfNoKeys(
 export function sayChanges(terminal: Terminal, verb: 'would' | 'will', { written, deleted }: Written): void {
   sayKeys(terminal, `${verb} write`, written);
   sayKeys(terminal, `${verb} delete`, deleted);
+}
+
+/** `source` names where the values come from. */
+export function sayLocks(terminal: Terminal, locks: Record<'skipped' | 'doubtful', KeyCount>, source: string): void {
+  sayKeys(terminal, 'left alone, because they belong to locks or elections:', locks.skipped);
+  if (locks.doubtful.count === 0) return;
+  sayKeys(terminal, `named like locks, but ${source} does not record whether they had a lease:`, locks.doubtful);
+  say(terminal, 'these keys are written without a lease and never expire, so delete them if they are locks');
 }
 
 export function sayKeys(terminal: Terminal, what: string, { count, first }: KeyCount): void {

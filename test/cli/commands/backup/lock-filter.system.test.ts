@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { LockFilter } from '../../../../src/cli/commands/backup/lock-filter.js';
 import { keyspaceRevision, writeEtcd } from '../../../../src/cli/commands/etcd/keyspace-calls.js';
-import type { CairnClient } from '../../../../src/client/index.js';
+import type { Item } from '../../../../src/cli/commands/transfer/import/format.js';
+import { ImportLocks } from '../../../../src/cli/commands/transfer/import/import-locks.js';
+import { CALLS_OF } from '../../../../src/client/calls.js';
+import { AuthError, ClientError, type CairnClient } from '../../../../src/client/index.js';
 import { until } from '../../../integration/data-directory.js';
 import { folderOf, MemoryBackup, put } from '../../../streams/backup/backup-fixture.js';
 import { changes, keyspaceNode, LEASE } from '../etcd/keyspace-node.js';
@@ -128,6 +132,24 @@ test('after a compaction, the lease of the past version decides, whatever the ke
   }
 });
 
+test('if a leader cannot show past leases, a restore writes and names the keys that may be data', async (t) => {
+  const { client, cairn } = await keyspaceNode(t);
+  await cairn('etcd', 'enable');
+  for (const ID of [7n, ENDED_LEASE]) await writeEtcd(client, { grant: { ID, TTL: 3600 } });
+  const at = (await client.put('mark', 1)).revision;
+  const names = [`/job/${ENDED_LEASE.toString(16)}`, '/orders/7', '/orders/8', '/team/leader'].map(
+    (name) => `{etcd}${name}`,
+  );
+  const value = { bytes: Buffer.from('1'), contentType: 'application/json' };
+  const page = names.map((name) => ({ past: { key: Buffer.from(name), revision: at, value }, nowRevision: 0 }));
+  const compacted = new ClientError('invalid_request', 'compacted', 'refused', { extra: { etcd: 'compacted' } });
+  // The filter reads the state of the keyspace, the present keys, and then the past keys.
+  t.mock.method(CALLS_OF.get(client)!, 'unary').mock.mockImplementationOnce(() => Promise.reject(compacted), 2);
+  const locks = new LockFilter(client, at);
+  assert.deepEqual(await locks.withoutLocks(page), page.slice(1));
+  assert.deepEqual(locks.doubtful.first.map(String), [names[1], names[3]]);
+});
+
 test('Rule imports-leave-locks: no import writes a lock, or changes a held lock or its queue', async (t) => {
   const { client, cairn, run } = await keyspaceNode(t);
   await client.put('lock:{door}', 'open');
@@ -152,6 +174,53 @@ test('Rule imports-leave-locks: no import writes a lock, or changes a held lock 
   assert.match(err, /: 2 keys: lock:\{both\}, lock:\{both\}:renewed\n/);
   assert.deepEqual(await locks(), before);
   await release();
+});
+
+test('an import and a restore write data that is only named like a renewal or a queue entry', async (t) => {
+  const { client, cairn, run } = await keyspaceNode(t);
+  const keys = ['lock-queue:{door}:2027010209300000-ann', 'lock:{door}:renewed'];
+  const file = keys.map((key) => `{"key":"${key}","value":"monday"}\n`).join('');
+  assert.equal((await run(['import'], file)).out, '{"written":2,"failed":0}\n');
+  const at = (await client.put('mark', 1)).revision;
+  for (const key of keys) await client.delete(key);
+  await cairn('restore', '--prefix', 'lock', '--at', String(at));
+  for (const key of keys) assert.equal((await client.get(key))?.value, 'monday');
+});
+
+test('an import writes and names the keys that end with a short lease id, except a mutex', async (t) => {
+  const { client, cairn, run, list } = await keyspaceNode(t);
+  await cairn('etcd', 'enable');
+  for (const ID of [7n, 1000n, 20_270_102_093_000n]) await writeEtcd(client, { grant: { ID, TTL: 3600 } });
+  await writeEtcd(client, changes({ '/job/3e8': '' }, 1000n));
+  await writeEtcd(client, changes({ '/orders/1000': '1', '/orders/20270102093000': '1', '/tags/7': '' }));
+  const file = (await cairn('export')).out;
+  for (const name of Object.keys(await list())) await writeEtcd(client, changes({ [name]: null }));
+  const { out, err } = await run(['import'], file);
+  assert.equal(out, '{"written":3,"failed":0,"locks":1}\n');
+  assert.match(err, /whether they had a lease: 3 keys: \{etcd\}\/orders\/1000, /);
+  assert.deepEqual(Object.keys(await list()), ['/orders/1000', '/orders/20270102093000', '/tags/7']);
+});
+
+test('a user who may not list the leases finds a lock among many keys with few reads', async (t) => {
+  const { client, cairn } = await keyspaceNode(t);
+  await cairn('etcd', 'enable');
+  await writeEtcd(client, { grant: { ID: 7n, TTL: 3600 } });
+  await writeEtcd(client, changes({ '/orders/7': '' }, 7n));
+  t.mock.method(client, 'rangeKeys', () => {
+    throw new AuthError('forbidden', 'no right', 'refused');
+  });
+  const unary = t.mock.method(CALLS_OF.get(client)!, 'unary');
+  async function* pages(): AsyncGenerator<Item[]> {
+    const itemOf = (_: unknown, number: number): Item => ({
+      number,
+      bytes: 9,
+      operation: { put: `{etcd}/orders/${number}`, value: 1 },
+    });
+    yield await Promise.resolve(Array.from({ length: 500 }, itemOf));
+  }
+  const locks = new ImportLocks(client);
+  for await (const items of locks.without(pages())) assert.equal(items.length, 499);
+  assert.deepEqual([locks.skipped.first.map(String), unary.mock.callCount()], [['{etcd}/orders/7'], 1 + 5]);
 });
 
 test('an import leaves the locks of etcd clients alone, by the leases of the file and of the cluster', async (t) => {

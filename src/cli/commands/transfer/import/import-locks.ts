@@ -2,11 +2,11 @@
 
 import { equalRanges } from '../../../../base/bytes.js';
 import { AuthError, type CairnClient } from '../../../../client/index.js';
-import { FileLocks, isNamedEtcdLock, lockKindOf, type Leases } from '../../../../encoding/import/lock-names.js';
-import { say, type Terminal } from '../../../terminal/output.js';
+import { FileLocks, lockKindOf, type Leases } from '../../../../encoding/import/lock-names.js';
+import type { Terminal } from '../../../terminal/output.js';
 import { KeyCount } from '../../backup/conditional-writes.js';
-import { LockFilter, readLeases } from '../../backup/lock-filter.js';
-import { sayKeys } from '../../backup/restore-report.js';
+import { KEYS_PER_READ, LockFilter, readLeases } from '../../backup/lock-filter.js';
+import { sayLocks } from '../../backup/restore-report.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { PlainLine } from '../plain-line.js';
 import type { Item } from './format.js';
@@ -49,27 +49,32 @@ export class ImportLocks {
         yield items;
         continue;
       }
-      const verdicts = await Promise.all(candidates.map((item) => this.#skips(item)));
-      const locks = new Set(candidates.filter((_, i) => verdicts[i]));
+      const locks = await this.#locksAmong(candidates);
       yield items.filter((item) => !locks.has(item));
     }
   }
 
-  async #skips({ operation, lease }: Item): Promise<boolean> {
-    const key = Buffer.from(keyBytesOf(operation));
-    const name = key.toString('latin1');
-    const value = 'bytes' in operation ? operation.bytes : null;
-    const isLock = this.#file.isLock(name, value, lease) || (await this.#cluster?.isHeld(key)) === true;
-    if (isLock) this.skipped.add(key);
-    else if (value !== null && lease === undefined && isNamedEtcdLock(name)) this.#doubtful.add(key);
-    return isLock;
+  async #locksAmong(items: readonly Item[]): Promise<Set<Item>> {
+    const lines = items.map((item) => {
+      const key = Buffer.from(keyBytesOf(item.operation));
+      const value = 'bytes' in item.operation ? item.operation.bytes : null;
+      return { item, key, verdict: this.#file.verdictOf(key.toString('latin1'), value, item.lease) };
+    });
+    const held = await this.#cluster?.heldAmong(
+      lines.filter(({ verdict }) => verdict !== 'lock').map(({ key }) => key),
+    );
+    const locks = new Set<Item>();
+    for (const { item, key, verdict } of lines) {
+      if (verdict === 'lock' || held?.has(key) === true) {
+        locks.add(item);
+        this.skipped.add(key);
+      } else if (verdict === 'doubtful') this.#doubtful.add(key);
+    }
+    return locks;
   }
 
   report(terminal: Terminal): void {
-    sayKeys(terminal, 'left alone, because they belong to locks or elections:', this.skipped);
-    if (this.#doubtful.count === 0) return;
-    sayKeys(terminal, 'named like locks, but the file does not record whether they had a lease:', this.#doubtful);
-    say(terminal, 'an imported key has no lease and never expires, so delete those keys if they are locks');
+    sayLocks(terminal, { skipped: this.skipped, doubtful: this.#doubtful }, 'the file');
   }
 }
 
@@ -109,14 +114,38 @@ class ClusterLocks {
     this.#filter = new LockFilter(client);
   }
 
-  async isHeld(key: Buffer): Promise<boolean> {
-    const name = key.toString('latin1');
+  async heldAmong(keys: readonly Buffer[]): Promise<Set<Buffer>> {
+    const possible: Buffer[] = [];
+    for (const key of keys) if (await this.#mayBeHeld(key.toString('latin1'))) possible.push(key);
+    possible.sort((a, b) => a.compare(b));
+    const held: Buffer[] = [];
+    while (possible.length > 0) held.push(...(await this.#heldAmongReadable(possible.splice(0, KEYS_PER_READ))));
+    return new Set(held);
+  }
+
+  /** Many etcd keys end with a number. The list of leases saves their reads, if the user may read that list. */
+  async #mayBeHeld(name: string): Promise<boolean> {
     const kind = lockKindOf(name);
-    if (kind === null) return false;
-    // Many etcd keys end with a number. The list of leases saves a read for each of them.
-    const leases = kind === 'etcd' ? await (this.#leases ??= readLeases(this.#client).catch(nullIfForbidden)) : null;
-    if (leases?.mayHold(name) === false) return false;
-    return (await this.#filter.isHeld(key).catch(nullIfForbidden)) === true;
+    if (kind !== 'etcd') return kind !== null;
+    const leases = await (this.#leases ??= readLeases(this.#client).catch(nullIfForbidden));
+    return leases?.possibleHolders(name).length !== 0;
+  }
+
+  /**
+   * One forbidden key fails a whole read, so the sorted keys are bisected. Rights cover ranges: the keys between two
+   * forbidden keys count as forbidden, which spares a user who may only write a request for each key.
+   */
+  async #heldAmongReadable(keys: readonly Buffer[]): Promise<Buffer[]> {
+    const read = (some: readonly Buffer[]): Promise<Buffer[] | null> =>
+      this.#filter.heldAmong(some).catch(nullIfForbidden);
+    const held = await read(keys);
+    if (held !== null || keys.length === 1) return held ?? [];
+    if ((await read(keys.slice(0, 1))) === null && (await read(keys.slice(-1))) === null) return [];
+    const half = keys.length >> 1;
+    return [
+      ...(await this.#heldAmongReadable(keys.slice(0, half))),
+      ...(await this.#heldAmongReadable(keys.slice(half))),
+    ];
   }
 }
 
