@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CairnClient } from '../../src/client/index.js';
+import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
 import { LogLines } from '../server/api/log-lines.js';
+import { Cluster, NODES } from './cluster-processes.js';
 import { afterwards, SMALL, temporaryDirectory, until } from './data-directory.js';
 import { refusal, startInProcess } from './node-in-process.js';
+import { keyOfEachPartition } from './partition-keys.js';
 import { startServer } from './server-process.js';
 
 const PASSWORD = 'correct horse battery';
@@ -59,6 +63,94 @@ test('the audit log has every request without its secrets, and goes on in a new 
   const all = before + after + server.lines.join('\n');
   for (const secret of [token, PASSWORD, 'hidden value']) assert.ok(!all.includes(secret), secret);
   assert.doesNotMatch(server.lines.join('\n'), /access changed/);
+});
+
+test('each node logs the revisions and keys of every kind of write, whichever node leads their partitions', async (t) => {
+  const directory = temporaryDirectory(t);
+  const cluster = await Cluster.start(directory, { started: [], partitions: 4 });
+  afterwards(t, () => cluster.stopAll());
+  const fileOf = (name: string): string => join(directory, `${name}.log`);
+  await Promise.all(
+    NODES.map((name) => cluster.startNode(name, { CAIRN_AUDIT_LOG: fileOf(name), CAIRN_ETCD_PORT: '0' })),
+  );
+  await cluster.whole();
+  await enableKeyspace(`http://${cluster.host}:${cluster.servers.get('n1')!.managementPort}`);
+
+  const checkNode = async (name: string): Promise<void> => {
+    const client = new CairnClient({ endpoints: [cluster.endpoint(name)], routing: false, deadlineMs: 60_000 });
+    afterwards(t, () => client.close());
+    const etcdPort = /"etcdPort":(\d+)/.exec(cluster.servers.get(name)!.lines.join())![1]!;
+    const etcd = await connect(t, `http://${cluster.host}:${etcdPort}`);
+    const http = async (method: string, path: string, body?: object): Promise<void> => {
+      const response = await cluster.call(name, method, `/api/v1/${path}`, body && JSON.stringify(body));
+      assert.equal(response.status, 200, response.body);
+    };
+    const prefix = `${name}:`;
+    const keys = keyOfEachPartition(prefix, cluster.partitions);
+    const each = (write: (key: string) => Promise<unknown>) => () => Promise.all(keys.map(write));
+    const values = Object.fromEntries(keys.map((key) => [key, 2]));
+    const puts = keys.map((key) => ({ put: key, value: { n: 1 } }));
+    const namingKeys = {
+      put: each((key) => client.put(key, 2)),
+      patch: each((key) => client.patch(key, { n: 2 })),
+      delete: each((key) => client.delete(key)),
+      batch: () => client.batch(puts),
+      'batch of one partition': each((key) => client.batch([{ put: key, value: 2 }])),
+      'batch of puts and deletes': () => client.batch(puts.map((put, i) => (i % 2 === 0 ? put : { delete: put.put }))),
+      transaction: () => client.transaction((tx) => keys.forEach((key) => tx.increment(key, { path: 'n' }))),
+      'failure branch': () => client.txn({ compare: [{ key: keys[0]!, exists: false }], failure: puts }),
+      patchMany: () => client.patchMany({ prefix, filter: {}, patch: { n: 3 } }),
+      'HTTP put': each((key) => http('PUT', `kv/${key}`, { value: 2 })),
+      'HTTP delete': each((key) => http('DELETE', `kv/${key}`)),
+      'HTTP batch': () => http('POST', 'kv/batch', values),
+      'HTTP atomic batch': () => http('POST', 'kv/batch?atomic=true', values),
+      'HTTP batch delete': () => http('POST', 'kv/batch/delete', { keys }),
+      'HTTP txn': () => http('POST', 'kv/txn', { success: keys.map((key) => ({ op: 'put', key, value: 2 })) }),
+      'HTTP patch by filter': () => http('POST', 'query/patch', { prefix, filter: { n: 1 }, patch: { n: 2 } }),
+    };
+    const namingRanges = {
+      deleteRange: () => client.deleteRange({ prefix }),
+      'HTTP delete by filter': () => http('POST', 'query/delete', { prefix, filter: { n: 1 } }),
+      'HTTP range delete': () => http('POST', 'kv/range/delete', { prefix }),
+    };
+    const etcdKey = Buffer.from(name);
+    const etcdWrites = {
+      'etcd Put': () => etcd.call('Put', { key: etcdKey }),
+      'etcd Txn': () => etcd.call('Txn', { success: [{ requestPut: { key: etcdKey } }] }),
+      'etcd DeleteRange': () => etcd.call('DeleteRange', { key: etcdKey }),
+    };
+
+    // A get of a marker stands before and after the lines of each write.
+    const made: { kind: string; marker: string; written: string[]; revisions: number[] }[] = [];
+    for (const [kind, write] of Object.entries({ ...namingKeys, ...namingRanges, ...etcdWrites })) {
+      const [marker, written] = [randomUUID(), kind in etcdWrites ? [`{etcd}${name}`] : keys];
+      await client.batch(puts);
+      await client.get(marker);
+      await write();
+      await client.get(marker);
+      const revisions = await Promise.all(
+        written.map(async (key) => (await client.versions(key).next()).value!.revision),
+      );
+      made.push({ kind, marker, written, revisions });
+    }
+    const partsOf = (marker: string): string[] => readFileSync(fileOf(name), 'utf8').split(marker);
+    await until('the audit log', () => partsOf(made.at(-1)!.marker).length === 3);
+    for (const { kind, marker, written, revisions } of made) {
+      const lines = partsOf(marker)[1]!
+        .split('\n')
+        .slice(1, -1)
+        .map((line) => JSON.parse(line) as Record<string, unknown>);
+      const changes = lines.filter((line) => line['changed'] === true);
+      assert.deepEqual(new Set(changes.flatMap((line) => line['revisions'])), new Set(revisions), `${kind} at ${name}`);
+      if (kind in namingRanges) continue;
+      assert.deepEqual(
+        new Set(changes.flatMap((line) => line['keys'] ?? line['key'])),
+        new Set(written),
+        `${kind} at ${name}`,
+      );
+    }
+  };
+  await Promise.all(NODES.map(checkNode));
 });
 
 test('without an audit log, changes of rights are in the log of the node', async (t) => {

@@ -87,7 +87,8 @@ export const BATCH_SPEC: CommandSpec<Batch> = {
   encodeAnswer: ({ results = [] }, id) => ({ id, batch: { results: results.map(resultFields) } }),
   decodeAnswer({ operations }, { batch }) {
     const results = batch?.results ?? [];
-    return results.length === operations.length ? batchAnswer(results.map(resultOf)) : null;
+    if (results.length !== operations.length) return null;
+    return batchAnswer(operations.map((operation, i) => resultOf(operation, results[i]!)));
   },
   plainAnswer: ({ operations }, revision) => ({
     revision,
@@ -162,6 +163,8 @@ function resultFields(outcome: Outcome): ResultFields {
   return { revision: outcome.revision, deleted: outcome.deleted ?? false };
 }
 
-function resultOf({ error, revision, deleted }: ResultFields): Outcome {
-  return error ? errorFromWire(error) : { revision: revision ?? 0, deleted: deleted ?? false };
+/** The message has `deleted: false` for a put too, which in an `Answer` would mean that nothing has changed. */
+function resultOf({ kind }: BatchOperation, { error, revision, deleted }: ResultFields): Outcome {
+  if (error) return errorFromWire(error);
+  return kind === 'put' ? { revision: revision ?? 0 } : { revision: revision ?? 0, deleted: deleted ?? false };
 }
