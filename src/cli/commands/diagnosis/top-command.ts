@@ -1,9 +1,11 @@
 import type { Command } from 'commander';
 import {
   LOAD_LISTS,
+  LOAD_MEASURES,
   MAX_LOAD_ENTRIES,
   MAX_LOAD_SECONDS,
   type LoadCounts,
+  type LoadEntry,
   type LoadJson,
 } from '../../../base/diagnosis-json.js';
 import { sizeText } from '../../../client/management/size-text.js';
@@ -19,11 +21,14 @@ import { requireRelease, unreachableLines, warnOfUnreachable } from './node-answ
 
 type Options = ManagementOptions & { readonly duration?: number; readonly limit?: number; readonly once?: true };
 
+interface Screen {
+  readonly rows?: number;
+  readonly columns?: number;
+}
+
 const REPORT = { seconds: 5, limit: 5 };
 const REFRESH_SECONDS = 2;
 const CLEAR_SCREEN = '\x1b[H\x1b[2J';
-/** The lines of the screen beside the entries: the summary, and a header for each list. */
-const FIXED_LINES = 3 + 2 * LOAD_LISTS.length;
 const MEASURES = ['REQUESTS/S', 'SHARE', 'BYTES/S', 'CONFLICTS/S'];
 
 export function defineTop(top: Command, terminal: Terminal): void {
@@ -43,8 +48,8 @@ export function defineTop(top: Command, terminal: Terminal): void {
       'after',
       `
 Observes the requests on all ports of all nodes. At a terminal, the report refreshes until Ctrl-C.
-The counts are estimates: a busy node samples its requests. Bytes include requests and responses.
-A conflict is a failed comparison of a transaction, or a failed condition of a write.
+The counts are estimates: a busy node samples its requests. Bytes include requests, responses and the events
+of watches. A conflict is a failed comparison of a transaction, or a failed condition of a write.
 
 The command needs the right "metrics". It shows only the keys and prefixes that you may read.
 Administrators see all keys and user names.
@@ -81,32 +86,39 @@ async function runTop(terminal: Terminal, options: Options): Promise<void> {
 /** After the first report, an outage does not end the command: that is when an operator needs it. */
 async function refresh(terminal: Terminal, options: Options): Promise<never> {
   const { duration: seconds = REFRESH_SECONDS } = options;
-  const screen = terminal.stdout as { readonly rows?: number; readonly columns?: number };
+  const screen = terminal.stdout as Screen;
   say(terminal, `observing the cluster for ${seconds} s; Ctrl-C ends`);
   for (let isFirst = true; ; isFirst = false) {
-    const fitting = Math.floor(((screen.rows || Infinity) - FIXED_LINES) / LOAD_LISTS.length);
     let text: string;
     try {
-      const load = await observe(options, seconds, options.limit ?? Math.max(1, Math.min(REPORT.limit, fitting)));
-      text =
-        reportOf(load) +
-        unreachableLines(load)
-          .map((line) => `${line}\n`)
-          .join('');
+      text = screenOf(await observe(options, seconds, options.limit ?? REPORT.limit), screen, options.limit);
     } catch (error) {
       if (isFirst || !(error instanceof NotServingError)) throw error;
       text = `${printable(error.message)}; trying again\n`;
       await after(1000 * seconds);
     }
-    await write(terminal, ownSequence(terminal.stdout, CLEAR_SCREEN) + clipped(text, screen));
+    await write(terminal, ownSequence(terminal.stdout, CLEAR_SCREEN) + text);
   }
 }
 
-/** Lines that wrap or scroll would push the summary off the screen. The cursor needs the last row. */
-function clipped(text: string, { rows, columns }: { readonly rows?: number; readonly columns?: number }): string {
-  const lines = text.trimEnd().split('\n');
-  const shown = lines.slice(0, Math.max(1, (rows || Infinity) - 1));
-  return shown.map((line) => `${clipToWidth(line, columns || Infinity)}\n`).join('');
+/**
+ * Fits the report to the screen, because lines that wrap or scroll would push its beginning out of sight. The blank
+ * lines give way first, and then the last names of each list, unless the user has chosen a `limit`.
+ */
+export function screenOf(load: LoadJson, { rows, columns }: Screen, limit?: number): string {
+  // The cursor needs the last row.
+  const [height, width] = [(rows || Infinity) - 1, columns || Infinity];
+  const linesOf = (count: number): string[] => [
+    ...unreachableLines(load),
+    ...reportOf(load, count).trimEnd().split('\n'),
+  ];
+  let lines = linesOf(Infinity);
+  for (let count = limit ?? REPORT.limit; lines.length > height && count >= (limit ?? 1); count--)
+    lines = linesOf(count).filter((line) => line !== '');
+  const last = lines.length > height ? `${lines.length - height} more lines: enlarge the terminal, or use --once` : '';
+  const clipped = (line: string): string =>
+    clipToWidth(line, width) === line ? line : `${clipToWidth(line, width - 1)}\u2026`;
+  return [...lines.slice(0, height), last].map(clipped).join('\n');
 }
 
 function observe(options: Options, seconds: number, limit: number): Promise<LoadJson> {
@@ -114,12 +126,13 @@ function observe(options: Options, seconds: number, limit: number): Promise<Load
   return requireRelease(options, 'top', callManagement({ ...options, timeoutMs }, observeLoad(seconds, limit)));
 }
 
-function reportOf(load: LoadJson): string {
+/** Each list has its first `limit` names by each measure. */
+function reportOf(load: LoadJson, limit = Infinity): string {
   const { seconds, total, nodes } = load;
-  if (total.requests === 0) return `no requests in ${seconds} s\n`;
+  if (total.requests === 0 && total.bytes === 0) return `no requests in ${seconds} s\n`;
   const cellsOf = ({ requests, bytes, conflicts }: LoadCounts): string[] => [
     rateText(requests, seconds),
-    `${Math.round((100 * requests) / total.requests)}%`,
+    `${Math.round((100 * requests) / Math.max(1, total.requests))}%`,
     sizeText(bytes / seconds),
     rateText(conflicts, seconds),
   ];
@@ -129,7 +142,7 @@ function reportOf(load: LoadJson): string {
   const rows = lists.flatMap((list) => [
     [],
     [...MEASURES, LOAD_TITLES[list].toUpperCase()],
-    ...load[list].map((entry) => [...cellsOf(entry), loadName(list, entry)]),
+    ...firstOf(load[list], limit).map((entry) => [...cellsOf(entry), loadName(list, entry)]),
   ]);
   const [, header = [], ...rest] = rows;
   const hasHidden = rows.some((row) => row.at(-1) === HIDDEN);
@@ -137,4 +150,14 @@ function reportOf(load: LoadJson): string {
     `Estimates over ${seconds} s: ${requests} requests/s, ${bytes}/s, ${conflicts} conflicts/s\n${cell(`Nodes: ${byNode}`)}\n\n` +
     `${table(header, rest)}${hasHidden ? `\n${HIDDEN_NOTE}\n` : ''}`
   );
+}
+
+function firstOf(entries: readonly LoadEntry[], limit: number): LoadEntry[] {
+  const first = LOAD_MEASURES.flatMap((measure) =>
+    entries
+      .filter((entry) => entry[measure] > 0)
+      .sort((a, b) => b[measure] - a[measure])
+      .slice(0, limit),
+  );
+  return entries.filter((entry) => first.includes(entry));
 }
