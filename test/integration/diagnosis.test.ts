@@ -186,6 +186,70 @@ test('names are shown only to those who may see them', async (t) => {
   );
 });
 
+test('top charges the bytes of values to their keys, and those of watches to their prefixes', async (t) => {
+  const node = await startInProcess(temporaryDirectory(t), [...SMALL, '--partitions', '4', '--etcd-port', '0']);
+  afterwards(t, () => node.stop());
+  const origin = `http://127.0.0.1:${node.managementPort}`;
+  await enableKeyspace(origin);
+  const client = clientOf(t, `127.0.0.1:${node.clientPort}`);
+  const etcd = await connect(t, `http://127.0.0.1:${node.etcdPort}`);
+  const value = 'x'.repeat(20_000);
+  const post = (path: string, body: object) =>
+    fetch(`${origin}/api/v1/${path}`, { method: 'POST', headers: JSON_TYPE, body: JSON.stringify(body) }).then(
+      (response) => response.text(),
+    );
+  await client.batch(['many', 'http-many', 'txn-get'].map((key) => ({ put: key, value })));
+
+  await client.batch(Array.from({ length: 100 }, (_, i) => ({ put: `paused:${i}`, value: i })));
+  const paused = client.range({ prefix: 'paused:', pageItems: 1 });
+  await paused.next();
+
+  await client.put('tcp:1', 0);
+  const tcpEvents = client.watch({ prefix: 'tcp:', initial: true });
+  await tcpEvents.next();
+  const httpEvents = (await fetch(`${origin}/api/v1/watch?prefix=http:a:&prefix=http:b:`)).body!;
+  const cancel = new AbortController();
+  const reading = httpEvents.pipeTo(new WritableStream(), { signal: cancel.signal }).catch(() => undefined);
+  const etcdEvents = etcd.stream('Watch');
+  etcdEvents.send({ createRequest: { key: Buffer.from('w/'), rangeEnd: Buffer.from('w0') } });
+  await etcdEvents.next();
+
+  const load = await during(report<LoadJson>(origin, ['top', '--duration', '1', '--limit', '50']), async () => {
+    await Promise.all([
+      client.getMany(['small', 'many']),
+      post('kv/batch/get', { keys: ['small', 'http-many'] }),
+      client.batch([
+        { put: 'small', value: 1 },
+        { put: 'tcp:1', value },
+        { put: 'http:b:1', value },
+      ]),
+      client.txn({
+        compare: [{ key: 'absent', exists: false }],
+        success: [{ get: 'txn-get' }, { put: 'txn-put', value }],
+        failure: [{ get: 'small' }],
+      }),
+      etcd.call('Put', { key: Buffer.from('w/1'), value: Buffer.from(value) }),
+    ]);
+    await Promise.all([tcpEvents.next(), etcdEvents.next()]);
+  });
+  cancel.abort();
+  await Promise.all([reading, tcpEvents.return(), paused.return()]);
+
+  const entryOf = (list: LoadJson['keys'], wanted: string) => list.find(({ name }) => name === wanted)!;
+  // The beginning and the end of the observation may each cut a round.
+  const assertValues = (list: LoadJson['keys'], name: string, count: number): void => {
+    const found = entryOf(list, name).bytes / value.length;
+    assert.ok(Math.abs(found - count) <= 4 + 0.1 * count, `${name}: expected ${count} values, found ${found}`);
+  };
+  const rounds = entryOf(load.calls, 'tcp batch').requests;
+  for (const key of ['many', 'http-many', 'txn-get', 'txn-put', 'tcp:1']) assertValues(load.keys, key, rounds);
+  assertValues(load.keys, 'small', 0.02 * rounds);
+  for (const port of ['tcp', 'http', 'etcd']) assertValues(load.calls, `${port} watch`, rounds);
+  for (const prefix of ['tcp:', 'http:', '{etcd}w/']) assertValues(load.prefixes, prefix, 2 * rounds);
+  assert.deepEqual(entryOf(load.prefixes, 'paused:'), { name: 'paused:', requests: 1, bytes: 0, conflicts: 0 });
+  assert.equal(entryOf(load.prefixes, 'http:a:'), undefined);
+});
+
 test('the audit log and the metrics say what became of each request', async (t) => {
   const file = join(temporaryDirectory(t), 'audit.log');
   const flags = [...SMALL, '--partitions', '4', '--audit-log', file, '--etcd-port', '0', '--slow-request-ms', '1'];

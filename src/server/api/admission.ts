@@ -113,13 +113,8 @@ export class Admission {
     return this.#slowRequests.thresholdMs;
   }
 
-  /** Must be called once when a request begins. See `RequestDetails.weight`. */
-  sample(series: RequestSeries): number | null {
-    return this.isProfiling ? this.#profiler!.sample(series) : null;
-  }
-
-  newDetails(weight: number | null): RequestDetails {
-    return new RequestDetails(weight, this.#audit !== null);
+  newDetails(): RequestDetails {
+    return new RequestDetails(this.isProfiling, this.#audit !== null);
   }
 
   needsUser({ right, isAboutAccess }: Demand): boolean {
@@ -198,7 +193,12 @@ export class Admission {
   /** Passes a request that has ended to the audit log and to `cairn top`. */
   observe(request: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
     if (this.#audit !== null) this.record(request, outcome, durationMs);
-    if (this.isProfiling && request.details.weight !== 0) this.#profiler!.add(request);
+    if (this.isProfiling) this.#profiler!.add(request);
+  }
+
+  /** Passes the size of a page or an event to `cairn top`, which counts the bytes of a stream when they are sent. */
+  streamed(request: AdmittedRequest, bytes: number): void {
+    if (this.isProfiling) this.#profiler!.addPart(request, bytes);
   }
 
   /** Writes the line of the audit log. Call it only if `isAudited`. */

@@ -1,22 +1,29 @@
 // `cairn top` asks who and what causes the load. Counting every key of every request would cost as much as a get, and
 // memory for each key. So a node counts only while somebody looks, samples its requests, and keeps the heavy hitters.
 //
-// Each kind of request is sampled at its own rate, so that a few queries are not lost among many gets. A sampled request
-// has the *weight* of the requests that it stands for. Below about 500 requests a second, every request counts.
+// A request is sampled when it ends, because only then is its size known. Requests of one kind, a similar size and the
+// same outcome form a *stratum*, and each stratum is sampled at its own rate. So a few queries, large values or
+// conflicts are not lost among many small gets. A request is taken with a probability of 1 / *weight*, and then counts
+// `weight` times, so no sum has a bias. Below about 500 requests a second in a stratum, every request counts.
+//
+// A stream may last for days, so each of its parts is sampled in the same way when it is sent.
 
+import { cached } from '../../base/cached.js';
 import type { LoadCounts, LoadList } from '../../base/diagnosis-json.js';
 import { CairnError } from '../../base/errors.js';
 import type { HeavyHitter } from '../../base/heavy-hitters.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Random } from '../../ports/random.js';
-import { byList, heaviest, LoadTables, type ProfiledRequest } from './load-tables.js';
+import { byList, heaviest, LoadTables, type Amounts, type ProfiledRequest } from './load-tables.js';
 import type { RequestSeries } from './request-metrics.js';
 
 /** Each observation has its own tables, and so adds to the cost of a sample. */
 export const MAX_OBSERVATIONS = 8;
 const SAMPLES_PER_SECOND = 500;
-/** The rate of a kind is adapted after this many samples. */
-const SAMPLES_PER_ROUND = 25;
+/** The rate of a stratum is averaged over about this time. */
+const RATE_WINDOW_MS = 200;
+/** All keys of a sample are counted, and this many keys cost as much as a further sample. */
+const KEYS_PER_SAMPLE = 64;
 /** A request that has run for this long counts in each observation until it ends. */
 const LONG_RUNNING_MS = 500;
 
@@ -30,12 +37,10 @@ export interface NodeLoad extends Record<LoadList, readonly HeavyHitter[]> {
   readonly total: LoadCounts;
 }
 
-interface Sampler {
-  /** The mean number of requests for each sample. */
-  stride: number;
-  requestsLeft: number;
-  roundSamples: number;
-  roundBeganMs: number;
+interface Stratum {
+  /** What counting all recent requests would have cost, in samples. It decays exponentially. */
+  cost: number;
+  updatedMs: number;
 }
 
 interface Observation {
@@ -48,7 +53,7 @@ export class LoadProfiler {
   isActive = false;
   readonly #clock: Clock;
   readonly #random: Pick<Random, 'uint32'>;
-  readonly #samplers = new Map<RequestSeries, Sampler>();
+  readonly #strata = new Map<RequestSeries, Stratum[]>();
   readonly #observations = new Set<Observation>();
   readonly #ports: (() => readonly RunningRequest[])[] = [];
 
@@ -69,7 +74,6 @@ export class LoadProfiler {
         timer.cancel();
         this.#observations.delete(observation);
         this.isActive = this.#observations.size > 0;
-        if (!this.isActive) this.#samplers.clear();
         if (error === null) resolve();
         else reject(error);
       };
@@ -87,20 +91,15 @@ export class LoadProfiler {
     for (const { end } of this.#observations) end(new CairnError('shutting_down', 'the node is shutting down'));
   }
 
-  /** Returns the weight of a request that begins, or 0. Call it only while `isActive`. */
-  sample(series: RequestSeries): number {
-    const sampler = this.#samplers.get(series) ?? this.#addSampler(series);
-    if (--sampler.requestsLeft > 0) return 0;
-    const weight = sampler.stride;
-    if (++sampler.roundSamples === SAMPLES_PER_ROUND) this.#adapt(sampler);
-    // A fixed distance could always miss a key that a program requests periodically.
-    sampler.requestsLeft = 1 + (this.#random.uint32() % (2 * sampler.stride - 1));
-    return weight;
+  /** Counts a request that has ended. Call it only while `isActive`. */
+  add(request: ProfiledRequest): void {
+    const { bytes, hasFailedComparison } = request.details;
+    this.#sample(request, 1, bytes, hasFailedComparison ? 1 : 0);
   }
 
-  /** Counts a request that has ended. A request that began before anybody looked stands for itself. */
-  add(request: ProfiledRequest): void {
-    for (const { tables } of this.#observations) tables.add(request, request.details.weight ?? 1);
+  /** Counts a part of a stream, such as a page or an event. Call it only while `isActive`. */
+  addPart(request: ProfiledRequest, bytes: number): void {
+    this.#sample(request, 0, bytes, 0);
   }
 
   /** Lets observations count the requests that a port has not answered yet. */
@@ -112,23 +111,21 @@ export class LoadProfiler {
   #addRunning(tables: LoadTables): void {
     const beganBeforeMs = this.#clock.monotonicMs() - LONG_RUNNING_MS;
     for (const request of this.#ports.flatMap((listRunning) => listRunning())) {
-      if (request.startedMs <= beganBeforeMs && !request.details.isLongByDesign) tables.add(request, 1);
+      if (request.startedMs <= beganBeforeMs && !request.details.isLongByDesign) tables.add(request, [1, 0, 0]);
     }
   }
 
-  #addSampler(series: RequestSeries): Sampler {
-    const sampler = { stride: 1, requestsLeft: 1, roundSamples: 0, roundBeganMs: this.#clock.monotonicMs() };
-    this.#samplers.set(series, sampler);
-    return sampler;
-  }
-
-  /** A burst arrives within one loop turn, so the stride at most doubles in each round. */
-  #adapt(sampler: Sampler): void {
+  #sample(request: ProfiledRequest, requests: 0 | 1, bytes: number, conflicts: 0 | 1): void {
     const nowMs = this.#clock.monotonicMs();
-    const wantedMs = (1000 * SAMPLES_PER_ROUND) / SAMPLES_PER_SECOND;
-    const factor = Math.min(2, wantedMs / (nowMs - sampler.roundBeganMs));
-    sampler.stride = Math.max(1, Math.round(sampler.stride * factor));
-    sampler.roundSamples = 0;
-    sampler.roundBeganMs = nowMs;
+    // The sizes in a stratum differ by less than a factor of 4.
+    const index = 3 * (Math.clz32(bytes) >> 1) + requests + conflicts;
+    const stratum = (cached(this.#strata, request.series, () => [])[index] ??= { cost: 0, updatedMs: nowMs });
+    const earlierCost = stratum.cost * Math.exp((stratum.updatedMs - nowMs) / RATE_WINDOW_MS);
+    stratum.cost = earlierCost + Math.max(1, request.details.keyCount / KEYS_PER_SAMPLE);
+    stratum.updatedMs = nowMs;
+    const weight = 1 + Math.floor((1000 * earlierCost) / RATE_WINDOW_MS / SAMPLES_PER_SECOND);
+    if (this.#random.uint32() % weight !== 0) return;
+    const amounts: Amounts = [weight * requests, weight * bytes, weight * conflicts];
+    for (const { tables } of this.#observations) tables.add(request, amounts);
   }
 }

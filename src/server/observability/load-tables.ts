@@ -4,7 +4,7 @@ import { HeavyHitters, type HeavyHitter } from '../../base/heavy-hitters.js';
 import { bytesOfName, type KeyName, type RequestDetails } from './request-details.js';
 import type { RequestSeries } from './request-metrics.js';
 
-/** With 16 sampled keys in each request, a key with 5 % of the requests still has more than 1 / 512 of all counts. */
+/** A name always stays if it has more than 1 / 512 of a measure in its list. */
 const KEPT_NAMES = 512;
 /** A key counts toward its prefixes up to this many delimiters. */
 const PREFIX_LEVELS = 3;
@@ -18,53 +18,50 @@ export interface ProfiledRequest {
   readonly details: RequestDetails;
 }
 
-type Amounts = readonly [requests: number, bytes: number, conflicts: number];
+export type Amounts = readonly [requests: number, bytes: number, conflicts: number];
 
 /** The heavy hitters of one observation, in fixed memory. */
 export class LoadTables {
   readonly total = { requests: 0, bytes: 0, conflicts: 0 };
   readonly lists = byList(() => new HeavyHitters(KEPT_NAMES));
 
-  /** The request stands for `weight` requests. */
-  add({ series, user, address, details }: ProfiledRequest, weight: number): void {
-    const amounts: Amounts = [weight, weight * details.bytes, details.hasFailedComparison ? weight : 0];
+  add({ series, user, address, details }: ProfiledRequest, amounts: Amounts): void {
     this.total.requests += amounts[0];
     this.total.bytes += amounts[1];
     this.total.conflicts += amounts[2];
     this.lists.users.add(latin1Of(user ?? ''), amounts);
     this.lists.calls.add(`${series.protocol} ${series.label}`, amounts);
     if (address !== '') this.lists.addresses.add(address, amounts);
-    this.#countKeys(details, amounts);
+    const { key, prefix } = details;
+    if (key !== null) this.#countKeys(key, details, amounts);
+    else if (prefix !== null) this.#countPrefix(latin1Of(prefix), amounts);
   }
 
-  /** A key or a prefix counts once for each request. The keys share the bytes, and one of them gets the conflict. */
-  #countKeys({ sampledKeys, key, prefix, conflictKey, keyCount }: RequestDetails, amounts: Amounts): void {
-    const [weight, bytes, conflicts] = amounts;
-    if (sampledKeys === null) {
-      const name = key ?? prefix;
-      // Only a sampled request knows which of its keys has conflicted.
-      if (name !== null) this.#countName(latin1Of(name), key !== null, keyCount === 1 ? amounts : [weight, bytes, 0]);
-      return;
-    }
-    const keys = new Set((conflictKey === null ? sampledKeys : [conflictKey, ...sampledKeys]).map(latin1Of));
-    const conflicting = conflictKey === null && keys.size > 1 ? undefined : [...keys][0];
-    const prefixes = new Map<string, Amounts>();
-    for (const name of keys) {
-      const ownConflicts = name === conflicting ? conflicts : 0;
-      this.lists.keys.add(name, [weight, bytes / (keyCount > sampledKeys.length ? keyCount : keys.size), ownConflicts]);
-      for (const each of prefixesOf(name)) {
-        const [, earlierBytes, earlierConflicts] = prefixes.get(each) ?? [0, 0, 0];
-        prefixes.set(each, [weight, earlierBytes + bytes / keys.size, earlierConflicts + ownConflicts]);
-      }
+  /** A key or a prefix counts once for each request. A key has the bytes of its value, and a part of the rest. */
+  #countKeys(key: KeyName, details: RequestDetails, [requests, bytes, conflicts]: Amounts): void {
+    const { conflictKey, keyCount } = details;
+    const noted = details.keys ?? [{ name: key, valueBytes: 0 }];
+    const valueBytes = noted.reduce((sum, each) => sum + each.valueBytes, 0);
+    // The values exceed the bytes of a request whose response was not sent.
+    const scale = bytes / Math.max(1, details.bytes, valueBytes);
+    const restBytes = Math.max(0, bytes - scale * valueBytes) / keyCount;
+    const [keys, prefixes] = [new Map<string, Amounts>(), new Map<string, Amounts>()];
+    const add = (sums: Map<string, Amounts>, name: string, ownBytes: number, ownConflicts: number): void => {
+      const earlier = sums.get(name);
+      sums.set(name, [requests, ownBytes + (earlier?.[1] ?? 0), ownConflicts + (earlier?.[2] ?? 0)]);
+    };
+    for (const each of noted) add(keys, latin1Of(each.name), restBytes + scale * each.valueBytes, 0);
+    const conflicting = conflictKey ?? (keys.size === 1 && noted.length === keyCount ? key : null);
+    if (conflicts > 0 && conflicting !== null) add(keys, latin1Of(conflicting), 0, conflicts);
+    for (const [name, sums] of keys) {
+      this.lists.keys.add(name, sums);
+      for (const each of prefixesOf(name)) add(prefixes, each, sums[1], sums[2]);
     }
     for (const [name, sums] of prefixes) this.lists.prefixes.add(name, sums);
   }
 
-  #countName(name: string, isKey: boolean, amounts: Amounts): void {
-    const prefixes = prefixesOf(name);
-    if (isKey) this.lists.keys.add(name, amounts);
-    else if (prefixes.at(-1) !== name) prefixes.push(name);
-    for (const prefix of prefixes) this.lists.prefixes.add(prefix, amounts);
+  #countPrefix(name: string, amounts: Amounts): void {
+    for (const prefix of new Set([...prefixesOf(name), name])) this.lists.prefixes.add(prefix, amounts);
   }
 }
 

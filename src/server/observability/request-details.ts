@@ -2,7 +2,7 @@
 // tell that to one object for each request.
 //
 // Any request may turn out to be slow, so each request notes its first key or its prefix, which costs one short copy.
-// Everything else is noted only if the request is sampled or audited.
+// Everything else is noted only while somebody runs `cairn top`, or if the request is audited.
 
 import { copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
@@ -10,49 +10,50 @@ import { enclosingPrefix, type KeyRange } from '../../base/key-ranges.js';
 import { PayloadSlabs } from '../../base/payload-slabs.js';
 import type { PlanJson } from '../../base/query-json.js';
 import { specOf } from '../../database/commands/command-table.js';
-import { hasOneKey, type Command, type Compare, type Done, type Outcome } from '../../database/commands/command.js';
+import {
+  hasOneKey,
+  type Answer,
+  type Command,
+  type Compare,
+  type Done,
+  type Outcome,
+} from '../../database/commands/command.js';
 import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
 import { AuditedWrites } from './audited-writes.js';
 
 /** A key or a prefix. Text stands for its UTF-8 bytes. */
 export type KeyName = string | Uint8Array;
 
-/** A sampled request with more keys notes this many, evenly spaced. */
-const MAX_SAMPLED_KEYS = 16;
 const keySlabs = new PayloadSlabs(8 << 10);
 const NO_NAMES: readonly KeyName[] = [];
 
 export class RequestDetails {
-  /** For how many requests this request stands in `cairn top`. Null if nobody was looking when it began. */
-  readonly weight: number | null;
+  /** True if somebody ran `cairn top` when the request began. */
+  readonly isProfiled: boolean;
   /** Null without an audit log. */
   readonly writes: AuditedWrites | null;
   /** With `#keyStart` from 0, this is a slab, and the key is a part of it. */
   #key: KeyName | null = null;
   #keyStart = -1;
   #keyLength = 0;
-  /** Only for a sampled request with several keys. */
-  sampledKeys: KeyName[] | null = null;
+  /** Only for a profiled request with several keys. */
+  keys: { readonly name: KeyName; valueBytes: number }[] | null = null;
   keyCount = 1;
   prefix: KeyName | null = null;
   /** The running or finished read of a query. */
   read: { readonly json: PlanJson } | null = null;
-  /** The size of the request and of its response. */
+  /** The size of the request and of its response, without the parts of a stream. */
   bytes = 0;
   /** True if a condition of a write, or a comparison of a transaction, did not hold. */
   hasFailedComparison = false;
-  /** The key of the failed comparison, if a sampled request has several keys. */
+  /** The key of the failed comparison, if a profiled request has several keys. */
   conflictKey: KeyName | null = null;
   /** True for the calls of `cairn top` and `cairn du`, which must not displace the slow requests that the operator seeks. */
   isLongByDesign = false;
 
-  constructor(weight: number | null, isAudited: boolean) {
-    this.weight = weight;
+  constructor(isProfiled: boolean, isAudited: boolean) {
+    this.isProfiled = isProfiled;
     this.writes = isAudited ? new AuditedWrites() : null;
-  }
-
-  get isSampled(): boolean {
-    return this.weight !== null && this.weight > 0;
   }
 
   /** The key, or the first of several keys. The setter makes no copy. */
@@ -80,14 +81,23 @@ export class RequestDetails {
     if (typeof first === 'string') this.key = first;
     else this.noteKey(first);
     this.keyCount = items.length;
-    if (items.length === 1 || !this.isSampled) return;
-    const length = Math.min(items.length, MAX_SAMPLED_KEYS);
-    const step = items.length / length;
-    this.sampledKeys = Array.from({ length }, (_, i) => ownName(keyOf(items[Math.floor(i * step)]!)));
+    if (items.length > 1 && this.isProfiled)
+      this.keys = items.map((item) => ({ name: ownName(keyOf(item)), valueBytes: 0 }));
   }
 
+  /** Notes the size of a value that is written or read. `position` is that of its key in `noteKeys`. */
+  noteValue(position: number, bytes = 0): void {
+    const key = this.keys?.[position];
+    if (key !== undefined) key.valueBytes = bytes;
+  }
+
+  /** After several calls, `prefix` encloses all their ranges. */
   noteRange(range: KeyRange): void {
-    this.prefix = ownName(enclosingPrefix(range));
+    const own = enclosingPrefix(range);
+    const earlier = this.prefix ?? own;
+    let length = 0;
+    while (length < own.length && own[length] === earlier[length]) length++;
+    this.prefix = ownName(own.subarray(0, length));
   }
 
   /** Notes the keys of the request's only command. Returns the callback to use instead of `done`. */
@@ -97,14 +107,27 @@ export class RequestDetails {
       if (this.#key === null) this.noteKey(command.key.bytes);
       if (command.condition === null) return audited;
     } else this.noteKeys(specOf(command).keys(command), ({ bytes }) => bytes);
-    const compared = command.kind === 'txn' && this.isSampled ? command.compares.map(comparedName) : NO_NAMES;
+    const compared = command.kind === 'txn' && this.isProfiled ? command.compares.map(comparedName) : NO_NAMES;
+    const failureCount = command.kind === 'txn' ? command.failure.length : 0;
+    if (this.keys !== null) this.#noteWrittenValues(command);
     return (outcome) => {
-      this.#noteOutcome(outcome, compared);
+      this.#noteOutcome(outcome, compared, failureCount);
       audited(outcome);
     };
   }
 
-  #noteOutcome(outcome: Outcome, compared: readonly KeyName[]): void {
+  /** The keys of a command end with those of its operations. */
+  #noteWrittenValues(command: Command): void {
+    if (command.kind !== 'batch' && command.kind !== 'txn') return;
+    const operations = command.kind === 'batch' ? command.operations : [...command.success, ...command.failure];
+    const first = this.keyCount - operations.length;
+    for (const [i, each] of operations.entries()) {
+      if (each.kind === 'put') this.noteValue(first + i, each.value.length);
+      else if (each.kind === 'patch') this.noteValue(first + i, each.patch.length);
+    }
+  }
+
+  #noteOutcome(outcome: Outcome, compared: readonly KeyName[], failureCount: number): void {
     if (outcome instanceof CairnError) {
       // Other errors have this code too, such as a write to an etcd keyspace that is not enabled.
       this.hasFailedComparison =
@@ -113,6 +136,10 @@ export class RequestDetails {
     }
     this.hasFailedComparison = (outcome.txn ?? outcome).succeeded === false;
     if (outcome.failedCompare !== undefined) this.conflictKey = compared[outcome.failedCompare] ?? null;
+    if (this.keys === null || outcome.succeeded === undefined) return;
+    const results = (outcome.results ?? []) as readonly Answer[];
+    const first = this.keyCount - results.length - (outcome.succeeded ? failureCount : 0);
+    for (const [i, { found }] of results.entries()) if (found) this.noteValue(first + i, found.value.length);
   }
 }
 

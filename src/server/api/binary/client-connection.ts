@@ -119,7 +119,7 @@ export class ClientConnection implements Session {
     this.#splitter = new FrameSplitter(MAX_HELLO_BYTES, this.#share);
     this.service = host.admission.serviceFor(null, host.service);
     this.requests = host.requests;
-    this.#underWay = new RequestsUnderWay(host, stream.peer);
+    this.#underWay = new RequestsUnderWay(host, stream.peer, (id) => this.#streams.get(id)?.countedCall);
     this.#network = networkOf(this.#underWay.address);
     this.#output = new ConnectionOutput(stream, host, this.#underWay);
     this.#streams = new ConnectionStreams(host.limits);
@@ -367,14 +367,16 @@ export class ClientConnection implements Session {
     const problem = keyLengthProblem(keyLength);
     if (problem !== null) return this.answerError(id, problem);
     const underWay = this.#underWay;
-    if (underWay.isSampled) underWay.details.noteKey(bytes, keyStart, keyLength);
     const { service, host } = this;
     const tried = service.tryGet(bytes, keyStart, keyLength, options, underWay.readMs);
     const outcome = withinBudget(tried, service, host.memory);
     if (typeof outcome === 'object') {
       this.#heldGets.add(underWay.hold(outcome.group.partition), bytes, keyStart, keyLength, outcome);
     } else if (outcome !== 'blocked') {
-      if (underWay.isSampled && outcome === 'found') underWay.details.bytes += service.found.length;
+      if (host.admission.isProfiling) {
+        underWay.details.noteKey(bytes, keyStart, keyLength);
+        if (outcome === 'found') underWay.details.bytes += service.found.length;
+      }
       underWay.memoryGet();
       const stalenessMs = options.consistency === 'stale' ? stalenessField(service.stalenessMs) : 0;
       this.#output.addGet(id, outcome === 'found' ? service.found : null, stalenessMs);
@@ -395,7 +397,8 @@ export class ClientConnection implements Session {
       return false;
     }
     if (outcome !== 'blocked') {
-      if (this.#underWay.readMs - call.startedMs >= host.admission.slowMs) this.#heldGets.noteKey(get);
+      const { isProfiling, slowMs } = host.admission;
+      if (isProfiling || this.#underWay.readMs - call.startedMs >= slowMs) this.#heldGets.noteKey(get);
       this.#underWay.confirmedGet(call, outcome === 'found' ? service.found.length : 0);
       this.#output.addGet(call.id, outcome === 'found' ? service.found : null, 0);
       if (host.writer.at >= this.#output.maxBytes) this.#output.flush();
@@ -455,7 +458,7 @@ export class ClientConnection implements Session {
 
   watchBegan(id: number): void {
     const stream = this.#streams.get(id);
-    if (stream !== undefined) stream.countedIn = this.#underWay.seriesOf(id);
+    if (stream !== undefined) stream.countedCall = this.#underWay.waitingCall(id);
     this.#underWay.answered(id, OK);
   }
 
@@ -483,15 +486,14 @@ export class ClientConnection implements Session {
     if (this.#state === 'closed') return;
     const { limits } = this.host;
     if (page.maxBytes > limits.maxFrameBytes) this.answerError(id, answerTooLarge(limits.maxFrameBytes));
-    else this.#output.addPage(page);
-    this.#underWay.sent(id, page.maxBytes);
+    else this.#output.addPage(id, page);
     // The stream reads on in the same turn, so `acceptsPages` must already count this page.
     this.#output.flush();
     if (share !== undefined && share.bytes > 0) this.#output.unsent.absorb(share);
   }
 
   streamEnded(id: number, error: CairnError | null): void {
-    if (error !== null) countPartialFailure(this.#streams.get(id)?.countedIn, [error]);
+    if (error !== null) countPartialFailure(this.#streams.get(id)?.countedCall?.series, [error]);
     this.#streams.remove(id);
     if (error !== null) this.answerError(id, error);
     else this.#underWay.answered(id, OK);

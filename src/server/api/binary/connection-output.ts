@@ -106,10 +106,12 @@ export class ConnectionOutput {
   }
 
   /** Call `flush` next. */
-  addPage({ maxBytes, write }: PageFrame): void {
+  addPage(id: number, { maxBytes, write }: PageFrame): void {
     const { writer } = this.#host;
     writer.reserve(maxBytes);
-    writer.at = write(writer.bytes, writer.at);
+    const { at } = writer;
+    writer.at = write(writer.bytes, at);
+    this.#underWay.streamed(id, writer.at - at);
   }
 
   /** Queues the response, or an error instead if it is too large. */
@@ -124,7 +126,8 @@ export class ConnectionOutput {
         : messageBytes > SMALL_MESSAGE_BYTES && !isReserved
           ? this.#noRoomFor(response, messageBytes)
           : null;
-    this.#underWay.sent(id, messageBytes);
+    if (response.watch) this.#underWay.streamed(id, messageBytes);
+    else this.#underWay.sent(id, messageBytes);
     this.#underWay.answered(id, error?.code ?? response.error?.code ?? OK);
     if (error !== null) {
       this.#frames.push(encodeResponseFrame({ id, error: errorToWire(error) }));

@@ -92,7 +92,7 @@ export class HeldGets implements ConfirmationWaiter {
     return this.#gets.splice(0).map(({ call }) => call);
   }
 
-  /** Only a get that turns out to be slow needs a copy of its key. */
+  /** Only a get that turns out to be slow or profiled needs a copy of its key. */
   noteKey({ call, keyStart, keyLength }: HeldGet): void {
     call.details.noteKey(this.keys, keyStart, keyLength);
   }

@@ -1,5 +1,5 @@
 import { CairnError } from '../../../base/errors.js';
-import type { RequestSeries } from '../../observability/request-metrics.js';
+import type { AdmittedRequest } from '../admission.js';
 import type { WriterPool } from '../writer-pool.js';
 
 /** A page that writes its frame into memory of the connection. */
@@ -35,8 +35,8 @@ export interface StreamScheduler {
 /** A request with a paged response and credit-based flow control. Each page needs a credit and `acceptsPages`. */
 export abstract class ServerPageStream<Owner extends StreamOwner = StreamOwner> {
   readonly id: number;
-  /** The series in which the stream was counted when it began. Undefined for a stream that is counted at its end. */
-  countedIn: RequestSeries | undefined;
+  /** The call of a stream that was counted when it began. Undefined for a stream that is counted at its end. */
+  countedCall: AdmittedRequest | undefined;
   protected readonly owner: Owner;
   protected isStopped = false;
   #scheduler: StreamScheduler | null = null;

@@ -68,6 +68,8 @@ export class BinaryCall implements AdmittedRequest {
 export class RequestsUnderWay {
   readonly #observers: RequestObservers;
   readonly #peer: string;
+  /** Finds the call of an open watch, which was counted when it began. */
+  readonly #watchOf: (id: number) => AdmittedRequest | undefined;
   readonly #waiting = new IdMap<BinaryCall>();
   /** When the requests arrived that are being read. */
   readMs = 0;
@@ -77,7 +79,6 @@ export class RequestsUnderWay {
   #series: RequestSeries | null = null;
   #id = 0;
   #names: Names = null;
-  #weight: number | null = null;
   #requestBytes = 0;
   /** A Get that memory answers usually needs none. */
   #details: RequestDetails | null = null;
@@ -88,7 +89,8 @@ export class RequestsUnderWay {
   /** The client's address without its port. */
   readonly address: string;
 
-  constructor(observers: RequestObservers, peer: string) {
+  constructor(observers: RequestObservers, peer: string, watchOf: (id: number) => AdmittedRequest | undefined) {
+    this.#watchOf = watchOf;
     this.#observers = observers;
     this.#peer = peer;
     this.address = addressOfPeer(peer);
@@ -100,7 +102,6 @@ export class RequestsUnderWay {
   }
 
   begin(id: number, series: RequestSeries, names: Names, requestBytes: number): void {
-    this.#weight = this.#observers.admission.sample(series);
     this.#requestBytes = requestBytes;
     this.#details = null;
     this.#id = id;
@@ -109,15 +110,10 @@ export class RequestsUnderWay {
     this.#names = names;
   }
 
-  /** Whether `cairn top` counts the current request. */
-  get isSampled(): boolean {
-    return this.#weight !== null && this.#weight > 0;
-  }
-
   /** The details of the current request. */
   get details(): RequestDetails {
     if (this.#details !== null) return this.#details;
-    this.#details = this.#observers.admission.newDetails(this.#weight);
+    this.#details = this.#observers.admission.newDetails();
     this.#details.bytes = this.#requestBytes;
     return this.#details;
   }
@@ -127,10 +123,21 @@ export class RequestsUnderWay {
     return this.#series !== null && id === this.#id ? this.details : this.#waiting.get(id)?.details;
   }
 
-  /** Adds the size of a response, or of a page, before the request is counted. */
+  /** Adds the size of a response before the request is counted. */
   sent(id: number, bytes: number): void {
     const details = this.#observers.admission.isProfiling ? this.detailsOf(id) : undefined;
     if (details !== undefined) details.bytes += bytes;
+  }
+
+  /** Reports the size of a page of a range, or of a part of a watch. */
+  streamed(id: number, bytes: number): void {
+    const { admission } = this.#observers;
+    const call = admission.isProfiling ? (this.waitingCall(id) ?? this.#watchOf(id)) : undefined;
+    if (call !== undefined) admission.streamed(call, bytes);
+  }
+
+  waitingCall(id: number): BinaryCall | undefined {
+    return this.#waiting.get(id);
   }
 
   get running(): readonly BinaryCall[] {
@@ -170,7 +177,8 @@ export class RequestsUnderWay {
   memoryGet(): void {
     this.#memoryGets++;
     const { admission, clock } = this.#observers;
-    if (admission.isAudited || this.isSampled) admission.observe(this.hold(-1), OK, clock.monotonicMs() - this.readMs);
+    if (admission.isAudited || admission.isProfiling)
+      admission.observe(this.hold(-1), OK, clock.monotonicMs() - this.readMs);
     this.#series = null;
   }
 

@@ -57,7 +57,7 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   protected readonly call: GrpcCall;
   protected readonly method: Kind;
   protected names: AuditedCall['names'] | null = null;
-  /** The request of a unary call. Its keys are named only if the call turns out to be slow or sampled. */
+  /** The request of a unary call. Its keys are named only if the call turns out to be slow or profiled. */
   protected request: object | null = null;
   readonly #connection: EtcdConnection;
   readonly #startedMs: number;
@@ -67,7 +67,7 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   constructor(connection: EtcdConnection<Host>, call: GrpcCall, method: Kind, series: RequestSeries) {
     this.series = series;
     this.host = connection.host;
-    this.details = this.host.admission.newDetails(this.host.admission.sample(series));
+    this.details = this.host.admission.newDetails();
     this.call = call;
     this.method = method;
     this.#connection = connection;
@@ -191,9 +191,15 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   protected respond(response: Response): boolean {
     const header = this.host.members.header(response.header?.revision ?? 0);
     const message = encodeEtcdView(this.method.response, { ...response, header });
-    this.details.bytes += message.length;
-    if (response.encoded) for (const { length } of response.encoded.chunks) this.details.bytes += length;
+    let bytes = message.length;
+    if (response.encoded) for (const { length } of response.encoded.chunks) bytes += length;
+    this.countBytes(bytes);
     return this.isUnary ? this.call.sendLast(message, response.encoded) : this.call.send(message, response.encoded);
+  }
+
+  protected countBytes(bytes: number): void {
+    if (this.#isCounted) this.host.admission.streamed(this, bytes);
+    else this.details.bytes += bytes;
   }
 
   fail(error: CairnError): void {
@@ -225,7 +231,7 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
     this.#isCounted = true;
     const { admission, clock } = this.host;
     const durationMs = this.#openingMs ?? clock.monotonicMs() - this.#startedMs;
-    if (this.request !== null && (this.details.isSampled || durationMs >= admission.slowMs))
+    if (this.request !== null && (admission.isProfiling || durationMs >= admission.slowMs))
       noteRequest(this.details, this.method, this.request);
     admission.ended(this, outcome, durationMs);
   }

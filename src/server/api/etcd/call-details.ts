@@ -16,9 +16,18 @@ export function noteRequest(details: RequestDetails, method: Method, request: ob
   if (compare.length === 1) details.conflictKey = userKeyOf(compare[0]!.key);
   if (keys.length > 0) details.noteKeys(keys, (each) => each.key);
   else if (key !== undefined) details.key = key;
-  else if (startKey !== undefined) {
-    details.noteRange({ startKey: Buffer.from(startKey), endKey: endKey === undefined ? null : Buffer.from(endKey) });
-  }
+  else if (startKey !== undefined) noteSpan(details, startKey, endKey);
+}
+
+/** The watches of a stream share one call, so its prefix encloses all their keys. */
+export function noteStreamRequest(details: RequestDetails, method: Method, request: object): void {
+  const { key, startKey, endKey } = method.audited?.(request) ?? {};
+  if (key !== undefined) noteSpan(details, key, `${key}\0`);
+  else if (startKey !== undefined) noteSpan(details, startKey, endKey);
+}
+
+function noteSpan(details: RequestDetails, startKey: string, endKey: string | undefined): void {
+  details.noteRange({ startKey: Buffer.from(startKey), endKey: endKey === undefined ? null : Buffer.from(endKey) });
 }
 
 /** Resolves with the response of `writing`. */

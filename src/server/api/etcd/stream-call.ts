@@ -9,6 +9,7 @@ import { OK } from '../../observability/request-metrics.js';
 import { countPartialFailure } from '../partial-failures.js';
 import { throwIf } from '../problem.js';
 import { AdmittedCall, type CallHost } from './admitted-call.js';
+import { noteStreamRequest } from './call-details.js';
 import type { StreamMethod } from './method.js';
 
 export interface StreamHost extends CallHost {
@@ -75,6 +76,7 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
   }
 
   receive(message: Uint8Array): void {
+    this.countBytes(message.length);
     try {
       // A watch keeps the keys of its request, which must not keep a whole chunk of the connection in memory.
       const waiting = this.#pass(decodeEtcd(this.method.request, copyBytes(message)));
@@ -97,6 +99,7 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
       return sleep(clock, RATE_LIMIT_PAUSE_MS).then(() => this.#pass(request) ?? undefined);
     }
     if (this.isWaiter) this.request ??= request;
+    else noteStreamRequest(this.details, this.method, request);
     if (admission.isAudited) this.names = this.method.audited?.(request) ?? null;
     if (this.names !== null) admission.record(this, 'received', 0);
     return this.#handler!.receive(request);

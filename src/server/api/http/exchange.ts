@@ -196,6 +196,13 @@ export class Exchange implements AnswerTarget {
     this.response.onHalfClosed?.(() => this.endStream(HALF_CLOSED));
   }
 
+  sendsPart(bytes: number): void {
+    const { admission } = this.context;
+    // The stream may have begun while nothing needed its address.
+    if (admission.isProfiling) this.readAddress();
+    admission.streamed(this, bytes);
+  }
+
   /** Ends the exchange of a streamed answer. The caller ends the response itself. */
   streamed(status: number): void {
     if (!this.#isOpen) return;

@@ -196,7 +196,7 @@ export class Routes<Calls extends DataCalls> {
     }
     const { identity } = target;
     if (!proxies.isEmpty) target.address = proxies.clientOf(ipAddressText(response.getRemoteAddress()), request);
-    else if (checks.isAboutAccess || admission.needsAddress(identity) || target.details.isSampled)
+    else if (checks.isAboutAccess || admission.needsAddress(identity) || target.details.isProfiled)
       target.address = ipAddressText(response.getRemoteAddress());
     if (refusal === null && !checks.isUnlimited) {
       const { address } = target;
@@ -305,7 +305,7 @@ class HandledRequest implements AnswerTarget {
     this.startedMs = context.clock.monotonicMs();
     this.id = context.requestIds.idOf(context.headers.requestId);
     this.service = context.serviceFor(null);
-    this.details = context.admission.newDetails(context.admission.sample(route.series));
+    this.details = context.admission.newDetails();
   }
 
   get user(): string | undefined {

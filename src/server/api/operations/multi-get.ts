@@ -140,6 +140,7 @@ async function read(
     if (version === null) {
       writer.ascii('null');
     } else {
+      exchange.details.noteValue(index, version.value.length);
       writer.ascii('{');
       writeVersionMembers(writer, viewOf(version));
       writer.ascii('}');
@@ -174,6 +175,7 @@ async function sendMany(
   let revision = options.at;
   let stalenessMs = 0;
   let valueBytes = 0;
+  const details = session.detailsOf(id);
   const versions: NonNullable<ResponseFields['get']>[] = [];
   do {
     const result = await readChunk(service, keys, versions.length, options, revision, memory);
@@ -181,6 +183,7 @@ async function sendMany(
     revision = result.revision;
     for (const version of result.versions) {
       valueBytes += version?.value.length ?? 0;
+      details?.noteValue(versions.length, version?.value.length);
       versions.push(versionFields(version));
     }
     if (valueBytes > maxFrameBytes) throw answerTooLarge(maxFrameBytes);

@@ -10,6 +10,7 @@ import type { HttpRequest } from '../../../ports/http.js';
 import { SMALL_MESSAGE_BYTES } from '../../../ports/memory-budget.js';
 import type { Change } from '../../../database/watch/change.js';
 import { RESERVED_PART_BYTES, type Watch, type WatchEvent } from '../../../database/watch/watch.js';
+import { NO_BYTES } from '../binary/requests.js';
 import { WatchStream } from '../binary/watch-stream.js';
 import { answerLater, type Exchange } from '../http/exchange.js';
 import type { Query } from '../http/request/query.js';
@@ -94,8 +95,8 @@ export const WATCH: Operation<'watch'> = {
     audited: ({ ranges }) => (ranges?.length === 1 ? rangeNames(ranges[0]!) : {}),
     isForwarded: false,
     handle(session, { id }, fields) {
-      const [first] = fields.ranges ?? [];
-      if (first?.startKey) session.detailsOf(id)?.noteRange({ startKey: first.startKey, endKey: first.endKey ?? null });
+      for (const { startKey, endKey } of fields.ranges ?? [])
+        session.detailsOf(id)?.noteRange({ startKey: startKey ?? NO_BYTES, endKey: endKey ?? null });
       const stream = new WatchStream(id, fields, session);
       if (session.addStream(stream)) stream.start(session.service, fields);
     },
@@ -119,7 +120,7 @@ function progressBytes(revision: number): Uint8Array {
 
 function handleWatch(target: AnswerTarget, request: HttpRequest, query: Query): void {
   const options = readWatchQuery(query, request.getQuery(), request.getHeader('last-event-id'), target.context);
-  if (options.ranges.length > 0) target.details.noteRange(options.ranges[0]!);
+  for (const range of options.ranges) target.details.noteRange(range);
   answerLater(target, async (exchange) => {
     if (target.headOnly) return exchange.answer(200, EVENT_STREAM, '');
     const watch = await exchange.service.openWatch(options);

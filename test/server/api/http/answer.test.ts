@@ -79,7 +79,7 @@ test('what a slow reader gets is its own answer, although the buffer has been us
     address: '',
     audited: null,
     user: undefined,
-    details: context.admission.newDetails(null),
+    details: context.admission.newDetails(),
     isLast: false,
     bodyState: 'complete' as const,
   };
@@ -117,7 +117,7 @@ test('a client that leaves just before the last answer of its connection is coun
     address: '',
     audited: null,
     user: undefined,
-    details: context.admission.newDetails(null),
+    details: context.admission.newDetails(),
     isLast: true,
     bodyState: 'complete' as const,
   });

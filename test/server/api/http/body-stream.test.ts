@@ -74,7 +74,7 @@ test('wherever the socket gets full, little is buffered, and the last bytes leav
     const response = new StrictResponse();
     const deferred: (() => void)[] = [];
     const context = { clock: { defer: (callback: () => void) => deferred.push(callback), setTimer() {} } };
-    const exchange = { isOpen: true, response, context, details: { bytes: 0 } } as unknown as Exchange;
+    const exchange = { isOpen: true, response, context, sendsPart() {} } as unknown as Exchange;
     const sent = new BodyStream(exchange, { begin: () => HEADERS, filler: Buffer.from('\n') }).send(body);
     response.isInHandler = false;
     for (const callback of deferred) callback();
@@ -102,7 +102,7 @@ test("only a limited number of stalled streams outlast the server's timeout", ()
   const body = Buffer.alloc(MAX_CORKED_BYTES);
   const streams = Array.from({ length: MAX_SLOW_STREAMS + 2 }, () => {
     const response = Object.assign(new StrictResponse(), { isInHandler: false });
-    const exchange = { isOpen: true, response, context, details: { bytes: 0 } } as unknown as Exchange;
+    const exchange = { isOpen: true, response, context, sendsPart() {} } as unknown as Exchange;
     void new BodyStream(exchange, { begin: () => HEADERS }).send(body);
     return { response, exchange };
   });

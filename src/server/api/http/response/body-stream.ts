@@ -81,7 +81,7 @@ export class BodyStream {
   send(bytes: Uint8Array): Promise<void> {
     if (!this.#exchange.isOpen) return SENT;
     if (!this.hasBegun) this.#begin();
-    this.#exchange.details.bytes += bytes.length;
+    this.#exchange.sendsPart(bytes.length);
     this.#rest = bytes;
     this.#writePieces();
     return this.#rest.length === 0 ? SENT : new Promise((resolve) => (this.#onSent = resolve));
