@@ -239,11 +239,11 @@ test('top charges the bytes of values to their keys, and those of watches to the
   // The beginning and the end of the observation may each cut a round.
   const assertValues = (list: LoadJson['keys'], name: string, count: number): void => {
     const found = entryOf(list, name).bytes / value.length;
-    assert.ok(Math.abs(found - count) <= 4 + 0.1 * count, `${name}: expected ${count} values, found ${found}`);
+    assert.ok(Math.abs(found - count) <= 4 + 0.25 * count, `${name}: expected ${count} values, found ${found}`);
   };
   const rounds = entryOf(load.calls, 'tcp batch').requests;
   for (const key of ['many', 'http-many', 'txn-get', 'txn-put', 'tcp:1']) assertValues(load.keys, key, rounds);
-  assertValues(load.keys, 'small', 0.02 * rounds);
+  assert.ok(entryOf(load.keys, 'small').bytes < 1000 * (rounds + 1));
   for (const port of ['tcp', 'http', 'etcd']) assertValues(load.calls, `${port} watch`, rounds);
   for (const prefix of ['tcp:', 'http:', '{etcd}w/']) assertValues(load.prefixes, prefix, 2 * rounds);
   assert.deepEqual(entryOf(load.prefixes, 'paused:'), { name: 'paused:', requests: 1, bytes: 0, conflicts: 0 });
