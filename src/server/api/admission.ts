@@ -113,6 +113,11 @@ export class Admission {
     return this.#slowRequests.thresholdMs;
   }
 
+  /** Returns the weight of a request in `cairn top`, or 0. Pass it on to `observe`. */
+  sample(series: RequestSeries, bytes: number, nowMs: number): number {
+    return this.isProfiling ? this.#profiler!.sample(series, bytes, nowMs) : 0;
+  }
+
   newDetails(): RequestDetails {
     return new RequestDetails(this.isProfiling, this.#audit !== null);
   }
@@ -191,9 +196,9 @@ export class Admission {
   }
 
   /** Passes a request that has ended to the audit log and to `cairn top`. */
-  observe(request: AdmittedRequest, outcome: RequestOutcome, durationMs: number): void {
+  observe(request: AdmittedRequest, outcome: RequestOutcome, durationMs: number, weight?: number): void {
     if (this.#audit !== null) this.record(request, outcome, durationMs);
-    if (this.isProfiling) this.#profiler!.add(request);
+    if (this.isProfiling) this.#profiler!.add(request, weight);
   }
 
   /** Passes the size of a page or an event to `cairn top`, which counts the bytes of a stream when they are sent. */

@@ -24,6 +24,8 @@ const SAMPLES_PER_SECOND = 500;
 const RATE_WINDOW_MS = 200;
 /** All keys of a sample are counted, and this many keys cost as much as a further sample. */
 const KEYS_PER_SAMPLE = 64;
+/** The outcomes that have separate strata. */
+const [ENDED, CONFLICT, PART] = [0, 1, 2];
 /** A request that has run for this long counts in each observation until it ends. */
 const LONG_RUNNING_MS = 500;
 
@@ -92,14 +94,31 @@ export class LoadProfiler {
   }
 
   /** Counts a request that has ended. Call it only while `isActive`. */
-  add(request: ProfiledRequest): void {
-    const { bytes, hasFailedComparison } = request.details;
-    this.#sample(request, 1, bytes, hasFailedComparison ? 1 : 0);
+  add(request: ProfiledRequest, sampledWeight?: number): void {
+    const { bytes, keyCount, hasFailedComparison } = request.details;
+    const outcome = hasFailedComparison ? CONFLICT : ENDED;
+    const weight = sampledWeight ?? this.sample(request.series, bytes, this.#clock.monotonicMs(), outcome, keyCount);
+    if (weight > 0) this.#count(request, [weight, weight * bytes, hasFailedComparison ? weight : 0]);
   }
 
   /** Counts a part of a stream, such as a page or an event. Call it only while `isActive`. */
   addPart(request: ProfiledRequest, bytes: number): void {
-    this.#sample(request, 0, bytes, 0);
+    const weight = this.sample(request.series, bytes, this.#clock.monotonicMs(), PART);
+    if (weight > 0) this.#count(request, [0, weight * bytes, 0]);
+  }
+
+  /** Returns the weight of a request, or 0. A hot path calls this before `add`, to build only the sampled requests. */
+  sample(series: RequestSeries, bytes: number, nowMs: number, outcome: number = ENDED, keyCount = 1): number {
+    // The sizes in a stratum differ by less than a factor of 4.
+    const index = 3 * (Math.clz32(bytes) >> 1) + outcome;
+    const stratum = (cached(this.#strata, series, Array<Stratum>)[index] ??= { cost: 0, updatedMs: nowMs });
+    if (nowMs > stratum.updatedMs) {
+      stratum.cost *= Math.exp((stratum.updatedMs - nowMs) / RATE_WINDOW_MS);
+      stratum.updatedMs = nowMs;
+    }
+    const weight = 1 + Math.floor((1000 * stratum.cost) / RATE_WINDOW_MS / SAMPLES_PER_SECOND);
+    stratum.cost += Math.max(1, keyCount / KEYS_PER_SAMPLE);
+    return this.#random.uint32() % weight === 0 ? weight : 0;
   }
 
   /** Lets observations count the requests that a port has not answered yet. */
@@ -115,17 +134,7 @@ export class LoadProfiler {
     }
   }
 
-  #sample(request: ProfiledRequest, requests: 0 | 1, bytes: number, conflicts: 0 | 1): void {
-    const nowMs = this.#clock.monotonicMs();
-    // The sizes in a stratum differ by less than a factor of 4.
-    const index = 3 * (Math.clz32(bytes) >> 1) + requests + conflicts;
-    const stratum = (cached(this.#strata, request.series, () => [])[index] ??= { cost: 0, updatedMs: nowMs });
-    const earlierCost = stratum.cost * Math.exp((stratum.updatedMs - nowMs) / RATE_WINDOW_MS);
-    stratum.cost = earlierCost + Math.max(1, request.details.keyCount / KEYS_PER_SAMPLE);
-    stratum.updatedMs = nowMs;
-    const weight = 1 + Math.floor((1000 * earlierCost) / RATE_WINDOW_MS / SAMPLES_PER_SECOND);
-    if (this.#random.uint32() % weight !== 0) return;
-    const amounts: Amounts = [weight * requests, weight * bytes, weight * conflicts];
+  #count(request: ProfiledRequest, amounts: Amounts): void {
     for (const { tables } of this.#observations) tables.add(request, amounts);
   }
 }

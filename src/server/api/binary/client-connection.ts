@@ -373,11 +373,7 @@ export class ClientConnection implements Session {
     if (typeof outcome === 'object') {
       this.#heldGets.add(underWay.hold(outcome.group.partition), bytes, keyStart, keyLength, outcome);
     } else if (outcome !== 'blocked') {
-      if (host.admission.isProfiling) {
-        underWay.details.noteKey(bytes, keyStart, keyLength);
-        if (outcome === 'found') underWay.details.bytes += service.found.length;
-      }
-      underWay.memoryGet();
+      underWay.memoryGet(bytes, keyStart, keyLength, outcome === 'found' ? service.found.length : 0);
       const stalenessMs = options.consistency === 'stale' ? stalenessField(service.stalenessMs) : 0;
       this.#output.addGet(id, outcome === 'found' ? service.found : null, stalenessMs);
     } else this.requests.get(this, id, bytes.subarray(keyStart, keyStart + keyLength), options);

@@ -174,11 +174,15 @@ export class RequestsUnderWay {
   }
 
   /** Memory has answered the current Get. `written` adds it to the metrics. */
-  memoryGet(): void {
+  memoryGet(bytes: Uint8Array, keyStart: number, keyLength: number, valueBytes: number): void {
     this.#memoryGets++;
-    const { admission, clock } = this.#observers;
-    if (admission.isAudited || admission.isProfiling)
-      admission.observe(this.hold(-1), OK, clock.monotonicMs() - this.readMs);
+    const { admission, clock, getSeries } = this.#observers;
+    const weight = admission.sample(getSeries, this.#requestBytes + valueBytes, this.readMs);
+    if (weight > 0 || admission.isAudited) {
+      if (weight > 0) this.details.noteKey(bytes, keyStart, keyLength);
+      this.details.bytes += valueBytes;
+      admission.observe(this.hold(-1), OK, clock.monotonicMs() - this.readMs, weight);
+    }
     this.#series = null;
   }
 
