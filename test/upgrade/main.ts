@@ -49,7 +49,7 @@ describe('releases', { concurrency: 4 }, () => {
   }
   for (const old of built) test(`three nodes of ${old.name}`, ON_REQUEST, (t) => upgradeThree(t, old));
   for (const old of withSplits) {
-    test(`one node of ${old.name} that has split`, (t) => upgradeOne(t, old, { splits: true }));
+    test(`one node of ${old.name} that has split`, slowTestOptions(old), (t) => upgradeOne(t, old, { splits: true }));
   }
   for (const old of built) test(`one node of ${old.name}`, (t) => upgradeOne(t, old));
   for (const old of built.filter((build) => build.version !== null)) {
@@ -66,7 +66,9 @@ describe('releases', { concurrency: 4 }, () => {
   }
   // Run ids came with the release of version 18.
   for (const old of built.filter((build) => (build.version ?? 0) >= 18)) {
-    test(`a run id of ${old.name} patches each key once`, (t) => continueRunAcrossUpgrade(t, old));
+    test(`a run id of ${old.name} patches each key once`, slowTestOptions(old), (t) =>
+      continueRunAcrossUpgrade(t, old),
+    );
   }
   for (const release of releases.filter((_, i) => builds[i] === null)) {
     for (const name of fixturesOf(release)) {
@@ -75,7 +77,7 @@ describe('releases', { concurrency: 4 }, () => {
   }
 });
 
-/** Rolling upgrades of clusters and of mirrors take most of the time, so by default only the newest release has them. */
+/** By default only the newest release gets these tests, so each earlier release adds only one node to the run. */
 function slowTestOptions({ name }: Build): TestOptions {
   return name === RELEASES.at(-1)!.name ? {} : ON_REQUEST;
 }
