@@ -66,10 +66,12 @@ interface State {
   closed: Revision;
   triedMs: number;
   round: Promise<Confirmed> | null;
+  /** True from a failed request to the leader until the next round succeeds. */
+  hasFailed: boolean;
 }
 
 function newState(generation: number): State {
-  return { generation, confirmed: null, closed: 0, triedMs: -Infinity, round: null };
+  return { generation, confirmed: null, closed: 0, triedMs: -Infinity, round: null, hasFailed: false };
 }
 
 /**
@@ -129,12 +131,26 @@ export class Freshness<G extends Replica> {
     const state = this.#stateOf(group);
     const { confirmed, round } = state;
     if (confirmed === null && group.appliedRevision === 0) return round ?? this.#round(group);
-    const leftMs = state.triedMs + TIMEOUT_MS + 2 * this.#roundTrips.longestMs - nowMs;
+    const leftMs = this.#roundDueMs(state) - nowMs;
     if (round !== null && leftMs > 0) {
       await succeedsWithin(this.#clock, round, leftMs);
       if (state !== this.#stateOf(group)) return this.last(group);
     }
     return state.confirmed ?? this.byWallClock(group.appliedRevision, this.#startedMs);
+  }
+
+  #roundDueMs({ triedMs }: State): number {
+    return triedMs + TIMEOUT_MS + 2 * this.#roundTrips.longestMs;
+  }
+
+  /** Whether the group seems to have lost its quorum: a request has failed, or the round in progress is overdue. */
+  isStalled(group: G): boolean {
+    const state = this.#stateOf(group);
+    return state.hasFailed || (state.round !== null && this.#clock.monotonicMs() >= this.#roundDueMs(state));
+  }
+
+  noteFailure(group: G): void {
+    this.#stateOf(group).hasFailed = true;
   }
 
   /**
@@ -187,7 +203,10 @@ export class Freshness<G extends Replica> {
     state.triedMs = nowMs;
     state.round = this.#round(group);
     const over = (): void => void (state.round = null);
-    state.round.then(over, over);
+    state.round.then(over, () => {
+      state.hasFailed = true;
+      over();
+    });
   }
 
   /** Passes the ReadIndex round of a linearizable read. */
@@ -216,6 +235,7 @@ export class Freshness<G extends Replica> {
     const asOfMs = bugPlanted('server-stale-bound-late') ? this.#clock.monotonicMs() : beganMs;
     // The replica that was confirmed is gone.
     if (state !== this.#stateOf(group)) return { asOfMs, timestamp };
+    state.hasFailed = false;
     const known = state.confirmed;
     if (known === null || asOfMs >= known.asOfMs) {
       // Rounds of two leaders may end in any order, and what has expired must stay expired.

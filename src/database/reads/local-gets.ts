@@ -80,6 +80,8 @@ export class LocalGets {
   readonly #groups: readonly Group[];
   readonly #transactions: Transactions;
   readonly #freshness: Freshness<Group>;
+  /** The intents and the Close requests for which a stale get has waited in vain. */
+  readonly #overdue = new WeakSet<object>();
 
   constructor(options: LocalGetsOptions) {
     this.#options = options;
@@ -260,8 +262,9 @@ export class LocalGets {
     const isInDoubt = ({ version, timestamp }: Newest): boolean =>
       expiryOf(version) > timestamp && expiryOf(version) <= now;
     let read = await this.#readClosed(key, group, now);
-    if (isInDoubt(read) && read.intent === null) {
-      await succeedsWithin(clock, timestamps.complete(group.partition, expiryOf(read.version), now), this.#staleWaitMs);
+    if (isInDoubt(read) && read.intent === null && this.#mayWait(group)) {
+      const closing = timestamps.complete(group.partition, expiryOf(read.version), now);
+      if (!this.#overdue.has(closing)) await this.#waitBriefly(group, closing);
       read = await this.#readClosed(key, group, now);
     }
     onStaleness?.(
@@ -290,6 +293,19 @@ export class LocalGets {
     return STALE_WAIT_MS + 3 * this.#options.roundTrips.longestMs;
   }
 
+  /** Waiting gets fill their connection's limit, and so delay the gets of other keys (rule stale-gets-wait-once). */
+  #mayWait(group: Group): boolean {
+    return this.#host.readsAlone(group) || !this.#freshness.isStalled(group);
+  }
+
+  /** Resolves with whether `work` has succeeded in time. If not, `subject` is overdue from then on. */
+  async #waitBriefly(group: Group, work: Promise<void>, subject: object = work): Promise<boolean> {
+    if (await succeedsWithin(this.#options.clock, work, this.#staleWaitMs)) return true;
+    this.#overdue.add(subject);
+    this.#freshness.noteFailure(group);
+    return false;
+  }
+
   /**
    * Returns the intent on the key of a stale read, if the outcome of its transaction is not known
    * in time. The transaction may have committed.
@@ -297,10 +313,11 @@ export class LocalGets {
   async #undecidedIntent(group: Group, key: Uint8Array, now: Revision): Promise<Since | null> {
     const { records, gate } = this.#transactions;
     const { partition } = group;
+    const intent = records.isRead(partition) ? records.holderOf(partition, key) : null;
+    if (intent !== null && (this.#overdue.has(intent) || !this.#mayWait(group))) return intent;
     const isKey = (locked: Uint8Array): boolean => compareBytes(locked, key) === 0;
-    const timeoutMs = this.#staleWaitMs;
-    const passing = gate.pass([group], now, isKey, LATEST, timeoutMs);
-    if (passing === null || (await succeedsWithin(this.#options.clock, passing, timeoutMs))) return null;
+    const passing = gate.pass([group], now, isKey, LATEST, this.#staleWaitMs);
+    if (passing === null || (await this.#waitBriefly(group, passing, intent ?? passing))) return null;
     return records.isRead(partition) ? records.holderOf(partition, key) : OLDEST_INTENT;
   }
 

@@ -4,7 +4,7 @@ import { checkHistory } from '../../../sim/cluster/check-history.js';
 import { ClientHistory } from '../../../sim/cluster/client-history.js';
 import type { Host } from '../../../sim/cluster/host.js';
 import { portGet } from '../../../sim/cluster/port-get.js';
-import { StagedCluster } from '../../../sim/cluster/staged-cluster.js';
+import { ROOMY, StagedCluster } from '../../../sim/cluster/staged-cluster.js';
 import type { WorkloadShape } from '../../../sim/cluster/swarm.js';
 import { Workload } from '../../../sim/cluster/workload.js';
 import { Prng } from '../../../sim/prng.js';
@@ -28,7 +28,9 @@ interface Staged {
 }
 
 async function settled(t: TestContext, nodes: number): Promise<StagedCluster> {
-  const world = new StagedCluster(1, { nodes, replicationFactor: nodes, groups: PARTITIONS });
+  // A key that expired below the history floor is absent in any case.
+  const limits = { ...ROOMY, historyWindowMs: 600_000 };
+  const world = new StagedCluster(1, { nodes, replicationFactor: nodes, groups: PARTITIONS, limits });
   t.after(() => world.cluster.stopAll());
   await world.start();
   await world.scheduler.runFor(2000);
@@ -83,8 +85,8 @@ for (const nodes of [1, 3]) {
   });
 }
 
-test(`${RULE}: a key is not absent while a committed transaction that renewed it is unresolved`, async (t) => {
-  const { world, leader, key, expiredForMs } = await staged(t, 3);
+/** Commits a transaction that renews the key, and leaves its intent on the key. */
+async function lockKey({ world, leader, key }: Staged): Promise<void> {
   const { service, records, writer } = leader.running!.node;
   const isLocked = (): boolean => records.holderOf(1, Buffer.from(key)) !== null;
   // The intent stays, because its leader takes no resolve.
@@ -93,6 +95,12 @@ test(`${RULE}: a key is not absent while a committed transaction that renewed it
   const success = [world.keysOf(0, 1)[0]!, key].map((name) => ({ ...putOf(PARTITIONS, name, '2'), condition: null }));
   void write(service, { kind: 'txn', compares: [], success, failure: [] });
   await world.until('the key is locked', isLocked);
+}
+
+test(`${RULE}: a key is not absent while a committed transaction that renewed it is unresolved`, async (t) => {
+  const stage = await staged(t, 3);
+  const { world, key, expiredForMs } = stage;
+  await lockKey(stage);
   await world.scheduler.runFor(TTL_MS + 6000);
   for (const host of world.cluster.hosts) {
     const { isFound, stalenessMs } = await world.run(staleGet(host, key));
@@ -130,6 +138,66 @@ test(`${RULE}: without a quorum, a key that may have been renewed is found, as o
   const { isFound, stalenessMs } = await world.run(staleGet(leader, key));
   assert.ok(isFound);
   assert.ok(stalenessMs >= expiredForMs() && stalenessMs < 3000, `at most ${stalenessMs} ms old`);
+});
+
+/** Sends stale gets one after the other for longer than a request may take. Returns how many of them have waited. */
+async function countWaits({ world, key, expiredForMs }: Staged, reader: Host): Promise<number> {
+  const { scheduler } = world;
+  let waits = 0;
+  for (let i = 0; i < 120; i++) {
+    const [beganMs, leastStalenessMs] = [scheduler.nowMs, expiredForMs()];
+    const { isFound, stalenessMs } = await world.run(staleGet(reader, key));
+    assert.ok(isFound && stalenessMs >= leastStalenessMs, `${isFound}, at most ${stalenessMs} ms old`);
+    if (scheduler.nowMs - beganMs > 10) waits++;
+    await scheduler.runFor(100);
+  }
+  return waits;
+}
+
+/** Returns a node whose last ReadIndex round is after the key's expiry, and whose closed timestamp is before it. */
+async function readerInDoubt({ world, leader }: Staged, role: 'leader' | 'follower'): Promise<Host> {
+  const reader = role === 'leader' ? leader : world.cluster.hosts.find((host) => host !== leader)!;
+  await world.scheduler.runFor(TTL_MS + 2000);
+  await world.run(staleGet(reader, world.keysOf(1, 2)[1]!));
+  return reader;
+}
+
+for (const role of ['leader', 'follower'] as const) {
+  test(`Rule stale-gets-wait-once: at a ${role} whose peers have exited, at most one get of an expired key waits`, async (t) => {
+    const stage = await staged(t, 3);
+    const reader = await readerInDoubt(stage, role);
+    killOthers(stage.world, reader);
+    assert.ok((await countWaits(stage, reader)) <= 1);
+  });
+
+  test(`Rule stale-gets-wait-once: at a ${role} whose peers hang, one get waits, and the key is absent once they resume`, async (t) => {
+    const stage = await staged(t, 3);
+    const { world, key } = stage;
+    const reader = await readerInDoubt(stage, role);
+    const others = world.cluster.hosts.filter((host) => host !== reader);
+    for (const { machine } of others) machine.events.pause();
+    assert.equal(await countWaits(stage, reader), 1);
+    for (const { machine } of others) machine.events.resume(false);
+    await world.scheduler.runFor(5000);
+    await world.run(put(reader.running!.node.service, key, '3', { ttlSeconds: TTL_MS / 1000 }));
+    await world.scheduler.runFor(TTL_MS + 2000);
+    assert.equal((await world.run(staleGet(reader, key))).isFound, false);
+  });
+
+  test(`Rule stale-gets-wait-once: at a ${role} that has noticed the loss of its quorum, no get of a locked key waits`, async (t) => {
+    const stage = await staged(t, 3);
+    await lockKey(stage);
+    const reader = await readerInDoubt(stage, role);
+    killOthers(stage.world, reader);
+    await stage.world.scheduler.runFor(5000);
+    assert.equal(await countWaits(stage, reader), 0);
+  });
+}
+
+test(`Rule stale-gets-wait-once: in a partition with a quorum, only the first get waits for an intent that stays`, async (t) => {
+  const stage = await staged(t, 3);
+  await lockKey(stage);
+  assert.equal(await countWaits(stage, await readerInDoubt(stage, 'follower')), 1);
 });
 
 test(`${RULE}: clients that renew keys just in time over slow disks pass the checkers`, async (t) => {
