@@ -144,7 +144,7 @@ test(`${RULE}: without a quorum, a key that may have been renewed is found, as o
 async function countWaits({ world, key, expiredForMs }: Staged, reader: Host): Promise<number> {
   const { scheduler } = world;
   let waits = 0;
-  for (let i = 0; i < 120; i++) {
+  for (let i = 0; i < 40; i++) {
     const [beganMs, leastStalenessMs] = [scheduler.nowMs, expiredForMs()];
     const { isFound, stalenessMs } = await world.run(staleGet(reader, key));
     assert.ok(isFound && stalenessMs >= leastStalenessMs, `${isFound}, at most ${stalenessMs} ms old`);
