@@ -16,6 +16,8 @@ export interface IndexMorselInput {
   readonly definition: IndexDefinition;
   /** The output ends with the value that passes this size. */
   readonly maxBytes: number;
+  /** The buffer for reading ahead stays allocated until the worker ends. */
+  readonly readsAhead: boolean;
 }
 
 export interface IndexMorselOutput {
@@ -28,7 +30,8 @@ export type IndexJobs = { indexMorsel: { input: IndexMorselInput; output: IndexM
 
 export const EXPIRY_BYTES = 8;
 
-export function indexMorsel(disk: SyncDisk, { scan, definition, maxBytes }: IndexMorselInput): IndexMorselOutput {
+export function indexMorsel(disk: SyncDisk, input: IndexMorselInput): IndexMorselOutput {
+  const { scan, definition, maxBytes, readsAhead } = input;
   const [index, rows, output] = [new Index(definition), new IndexRows(), new ByteWriter(maxBytes)];
   const take = (cursor: Cursor): void => {
     for (; cursor.valid && output.length < maxBytes; cursor.next()) {
@@ -43,7 +46,7 @@ export function indexMorsel(disk: SyncDisk, { scan, definition, maxBytes }: Inde
       for (let i = 0; i < rows.count; i++) writeSized(output, rows.bytes, rows.start(i), rows.end(i) - rows.start(i));
     }
   };
-  const { left } = reduceMorsel(disk, scan, { needsOrder: true, take, finish: () => [] });
+  const { left } = reduceMorsel(disk, scan, { needsOrder: true, take, finish: () => [] }, readsAhead);
   return { bytes: copyBytes(output.view()), next: left ?? scan.range.endKey };
 }
 

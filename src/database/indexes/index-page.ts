@@ -20,6 +20,8 @@ import { EXPIRY_BYTES, type IndexJobs, type IndexMorselOutput } from './index-jo
 
 export interface IndexPageOptions extends Pick<ClusterContext, 'engine' | 'host'> {
   readonly executor: Executor<IndexJobs>;
+  /** True: the build shares the thread of compactions, because the scan pool would start a further thread. */
+  readonly hasLittleMemory: boolean;
   /** The most keys or rows of one step. */
   readonly stepKeys: number;
 }
@@ -65,7 +67,7 @@ export class IndexPage implements TrackedRange {
 
   /** Reads the first morsel of the range. A value that has expired by now is absent for all later entries. */
   static async read(options: IndexPageOptions, group: Group, index: Index, range: KeyRange): Promise<IndexPage> {
-    const { engine, host, executor, stepKeys } = options;
+    const { engine, host, executor, hasLittleMemory, stepKeys } = options;
     const spaces = [spaceOf(group.replicaId, USER_DATA)];
     const wanted = { ...range, spaces, at: LATEST, expiryAt: group.appliedRevision };
     const { scan, release } = engine.shareMorsel(wanted, stepKeys * MORSEL_BYTES);
@@ -74,11 +76,11 @@ export class IndexPage implements TrackedRange {
     try {
       // Most indexes are created before their first value, and need not wait for a thread to start.
       const isEmpty = scan.memtables.length === 0 && scan.tables.every((level) => level.length === 0);
-      const input = { scan, definition: index.definition, maxBytes: stepKeys * OUTPUT_BYTES };
-      page.#fill(
-        isEmpty ? { bytes: page.#bytes, next: scan.range.endKey } : await executor.run('indexMorsel', input, 'scan'),
-        range,
-      );
+      const maxBytes = stepKeys * OUTPUT_BYTES;
+      const input = { scan, definition: index.definition, maxBytes, readsAhead: !hasLittleMemory };
+      const empty = { bytes: page.#bytes, next: scan.range.endKey };
+      const priority = hasLittleMemory ? 'background' : 'scan';
+      page.#fill(isEmpty ? empty : await executor.run('indexMorsel', input, priority), range);
       return page;
     } catch (error) {
       page.close();

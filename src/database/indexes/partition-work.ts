@@ -49,7 +49,7 @@ export interface WorkCounts {
   buildsResumed: number;
 }
 
-export interface PartitionWorkOptions extends ClusterContext, Pick<IndexPageOptions, 'executor' | 'stepKeys'> {
+export interface PartitionWorkOptions extends ClusterContext, Omit<IndexPageOptions, keyof ClusterContext> {
   readonly known: Pick<SchemaCache, 'epoch' | 'indexes'>;
   readonly writer: Pick<Writer, 'execute'>;
   readonly records: Pick<OpenRecords, 'of' | 'isRead'>;

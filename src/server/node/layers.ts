@@ -58,6 +58,7 @@ export interface NodeContext
   readonly calls: LeaderCalls;
   readonly mirrorView: MirrorView;
   readonly memory: MemoryBudget;
+  readonly hasLittleMemory: boolean;
 }
 
 export interface Foundation {

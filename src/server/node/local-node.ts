@@ -83,6 +83,10 @@ const NOTHING_RECORDED = { index: 0, configuration: NO_CONFIGURATION };
 /** A batch's part for one partition: an HTTP body of 16 MiB and what the operations add. */
 export const MAX_ENTRY_BYTES: number = 17 << 20;
 
+export function hasLittleMemory({ memoryShare = 1 }: Pick<LocalNodeOptions, 'memoryShare'>): boolean {
+  return memoryShare < LITTLE_MEMORY_SHARE;
+}
+
 export interface LocalNodeOptions {
   /** The identity of the data directory, which no other process may use. */
   readonly identity: NodeIdentity;
@@ -307,7 +311,7 @@ function openEngine(options: LocalNodeOptions, parts: Parts, space: DiskSpace): 
     pageThreads: options.pageThreads,
     tableMetas: options.tableMetas,
     compactionThreads: options.compactionThreads ?? 1,
-    hasLittleMemory: (options.memoryShare ?? 1) < LITTLE_MEMORY_SHARE,
+    hasLittleMemory: hasLittleMemory(options),
     concurrentReads: options.concurrentReads,
     historyWindowMs: options.historyWindowMs,
     ...(options.keepFrom === undefined ? {} : { keepFrom: options.keepFrom }),

@@ -21,7 +21,7 @@ import { isOfFormat1, upgradeFormat1 } from './format-1/upgrade.js';
 import { enterFirstKey } from './keys-in-use.js';
 import { openClusterLayer, openServiceLayer, openStreamLayer, openWriteLayer } from './layers.js';
 import type { ClusterLayer, NodeContext, ServiceLayer, StreamLayer, WriteLayer } from './layers.js';
-import { openLocalNode, type LocalNode } from './local-node.js';
+import { hasLittleMemory, openLocalNode, type LocalNode } from './local-node.js';
 import { listenForFormerPeers, refuseNotedLoss, watchForFormerPeers } from './lost-disk.js';
 import type { NodeOptions } from './node-options.js';
 import { listen, openPeerLinks, ownAddress, type PeerLinks } from './peer-links.js';
@@ -100,6 +100,7 @@ function contextOf(options: NodeOptions, local: LocalNode, links: PeerLinks): No
     roundTrips: peers.roundTrips,
     serve: peers.serve.bind(peers),
     queuePool: options.queuePool ?? new QueuePool(),
+    hasLittleMemory: hasLittleMemory(options),
   };
   const map = partitionMap(options.nodeId, host, directory, peers);
   return {

@@ -1,4 +1,4 @@
-import { copyBytes } from '../../../base/bytes.js';
+import { copyBytes, NO_BYTES } from '../../../base/bytes.js';
 import { SyncBlockSource } from '../../../storage/engine/jobs/sync-block-source.js';
 import { attachSharedScan, type SharedScan } from '../../../storage/engine/shared-scan.js';
 import type { SyncDisk } from '../../../ports/disk.js';
@@ -28,8 +28,9 @@ export function reduceScan(disk: SyncDisk, { scan, reduction, output }: ReduceSc
   return reduceMorsel(disk, scan, reducerOf(reduction, output, scan.clockSteps));
 }
 
-export function reduceMorsel(disk: SyncDisk, scan: SharedScan, reducer: Reducer): ReduceScanOutput {
-  const source = new SyncBlockSource(disk, scan.keys, (room ??= new Uint8Array(READ_AHEAD_BYTES)));
+export function reduceMorsel(disk: SyncDisk, scan: SharedScan, reducer: Reducer, readsAhead = true): ReduceScanOutput {
+  const ahead = readsAhead ? (room ??= new Uint8Array(READ_AHEAD_BYTES)) : NO_BYTES;
+  const source = new SyncBlockSource(disk, scan.keys, ahead);
   try {
     const open = attachSharedScan(source, scan);
     const { spaces } = scan.range;
