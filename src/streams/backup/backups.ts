@@ -24,7 +24,7 @@ import { BackupRun, type BackupProgress, type BackupRunOptions } from './write/b
 import { LeasedTarget, refuseCopy } from './write/leased-target.js';
 import { DEFAULT_KEEP, parseKeep } from './write/retention.js';
 import { TargetReach, type TargetReachOptions } from './write/target-reach.js';
-import { DEFAULT_TUNING, type BackupTuning } from './write/tuning.js';
+import { DEFAULT_TUNING, LITTLE_MEMORY_TUNING, type BackupTuning } from './write/tuning.js';
 import { BACKUP_WRITERS, isOurs, nextLease, type BackupWriters, type Lease } from './write/writers.js';
 
 export interface BackupsOptions
@@ -35,6 +35,7 @@ export interface BackupsOptions
     Pick<BackupRunOptions, 'clusterId' | 'service' | 'executor' | 'workers' | 'compressor'> {
   readonly settings: Settings;
   readonly consumers: Consumers;
+  readonly hasLittleMemory: boolean;
   readonly tuning?: { readonly backups?: Partial<BackupTuning> };
 }
 
@@ -84,7 +85,7 @@ export class Backups {
 
   private constructor(options: BackupsOptions, plan: Setting<BackupPlan>, writers: Setting<BackupWriters>) {
     this.#options = options;
-    this.#tuning = { ...DEFAULT_TUNING, ...options.tuning?.backups };
+    this.#tuning = { ...(options.hasLittleMemory ? LITTLE_MEMORY_TUNING : DEFAULT_TUNING), ...options.tuning?.backups };
     this.#plan = plan;
     this.#writers = writers;
     this.#rpc = new RpcEndpoint(options, BACKUP_RPC, CALL_TIMEOUT_MS, (request, from) => this.handle(request, from));

@@ -12,8 +12,8 @@ import { LineWriter } from '../format/line-writer.js';
 import { earlierName, partName, completeName, type FullBackupRevisions } from '../format/names.js';
 
 const PAGE_BYTES = 256 << 10;
-/** The size of the buffer in which a part is read, compressed and uploaded. Most parts fit into it. */
-const BUFFER_BYTES = 9 << 20;
+/** A part is read, compressed and uploaded in one buffer. Its last line may pass `partBytes`, usually by less than this. */
+const LAST_LINE_BYTES = 1 << 20;
 /** After each page the main thread pauses for this multiple of the read time, to serve clients. */
 const SCAN_PAUSE_FACTOR = 2;
 /** A throttled copy pauses for this multiple of its working time, so that it delays few requests. */
@@ -93,12 +93,12 @@ export class FullBackupCopier {
   }
 
   async #copyParts(throttleUntilMs: number): Promise<void> {
-    const { clock, workers = 1 } = this.#options;
+    const { clock, tuning, workers = 1 } = this.#options;
     let next: Uint8Array | null =
       this.#interruption === null ? new Uint8Array(0) : keyAfter(this.#interruption.lastKey);
     while (next !== null && !this.#isStopped) {
       const startedMs = clock.monotonicMs();
-      const room = this.#spareBuffers.pop() ?? new SharedArrayBuffer(BUFFER_BYTES);
+      const room = this.#spareBuffers.pop() ?? new SharedArrayBuffer(tuning.partBytes + LAST_LINE_BYTES);
       const part: CopyKeysOutput = (await this.#copyPart(next, room)) ?? (await this.#scanPart(next));
       const isThrottled = startedMs < throttleUntilMs;
       const packing = part.count === 0 ? null : this.#pack(part.lines, room, isThrottled);

@@ -56,3 +56,11 @@ export const DEFAULT_TUNING: BackupTuning = {
   leaseRenewalMs: 2000,
   leaseTimeoutMs: 5000,
 };
+
+/** A file is in memory several times: as table blocks or changes, as lines, and compressed. */
+export const LITTLE_MEMORY_TUNING: BackupTuning = {
+  ...DEFAULT_TUNING,
+  fileBytes: 4 << 20,
+  partBytes: 2 << 20,
+  mergedBytes: 512 << 10,
+};
