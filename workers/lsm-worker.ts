@@ -3,9 +3,10 @@ import { setImmediate } from 'node:timers/promises';
 import { workerData } from 'node:worker_threads';
 import { createBackupJobs, type BackupJobs } from '../src/streams/backup/write/copy-job.js';
 import { createEngineJobs, engineJobSteps, type EngineJobs } from '../src/storage/engine/jobs/jobs.js';
+import { largeBlocks } from '../src/storage/engine/jobs/sync-block-source.js';
 import { garbageCollector } from '../src/platform/process/garbage-collector.js';
 import { machineLimits } from '../src/platform/process/machine-limits.js';
-import { isAtLimit, isNearLimit } from '../src/platform/process/pressure-collection.js';
+import { isAtLimit, isNearLimit, isSmallLimit, workerCollector } from '../src/platform/process/pressure-collection.js';
 import { gzipNow } from '../src/platform/backup/compressor.js';
 import { jobAnswerOf, type JobAnswer } from '../src/platform/threads/job-errors.js';
 import { NodeSyncDisk } from '../src/platform/disk/node-disk.js';
@@ -30,6 +31,7 @@ if (process.platform === 'linux' && niceness > getPriority()) setPriority(nicene
 
 const collectGarbage = garbageCollector();
 const { memoryBytes } = machineLimits();
+const collectBuffers = workerCollector(memoryBytes, collectGarbage);
 
 /** A worker that has written no table and no part of a backup for this long is idle. */
 const IDLE_MS = 1000;
@@ -38,6 +40,18 @@ const STEPS_PER_CHECK = 2;
 let stepCount = 0;
 let uncollectedJobs = 0;
 let idleTimer: NodeJS.Timeout | undefined;
+
+/** One job may read dozens of large blocks, so a small node also collects within a job, after this many bytes. */
+const BLOCK_BYTES_PER_COLLECTION = memoryBytes / 256;
+let uncollectedBlockBytes = 0;
+if (isSmallLimit(memoryBytes)) {
+  largeBlocks.onRead = (bytes) => {
+    uncollectedBlockBytes += bytes;
+    if (uncollectedBlockBytes < BLOCK_BYTES_PER_COLLECTION) return;
+    uncollectedBlockBytes = 0;
+    collectBuffers();
+  };
+}
 
 /**
  * V8 does not count the blocks that LZ4 allocates, because they lie outside of its heap. So it sees no reason to
@@ -75,7 +89,7 @@ async function answerOfSteps(steps: Generator<void, unknown>): Promise<JobAnswer
     if (done === true) return collected({ ok: true, output: value });
     // A merge holds a block of each input for many steps, and only a full collection frees such blocks.
     if (++stepCount % STEPS_PER_CHECK === 0 && isAtLimit(memoryBytes)) collectAll();
-    else collectGarbage({ type: 'minor' });
+    else collectBuffers();
     await setImmediate();
   }
 }
@@ -108,10 +122,10 @@ export function sampleGarbage({ input }: Task<'sampleGarbage'>): JobAnswer {
 
 const backupJobs = createBackupJobs(disk, gzipNow);
 
-/** No full collection: code that was just compiled would go with it, and each part would take twice as long. */
+/** A full collection after each part would discard the code that was just compiled, and double the time of a part. */
 function answerOfPart(work: () => unknown): JobAnswer {
   const answer = jobAnswerOf(work);
-  collectGarbage({ type: 'minor' });
+  collectBuffers();
   return answer;
 }
 

@@ -5,8 +5,11 @@
 //
 // V8 reports a collection only in the next turn of the event loop, but one turn can handle several messages of 16 MiB,
 // and copies each of them a few times. So the check also runs within a turn, as large work draws on the memory budget.
+//
+// Each worker has its own heap, which the main thread cannot collect. A worker calls `workerCollector` for that.
 
 import { PerformanceObserver } from 'node:perf_hooks';
+import { getHeapStatistics } from 'node:v8';
 import type { MemoryBudget } from '../../ports/memory-budget.js';
 import { garbageCollector, type CollectGarbage } from './garbage-collector.js';
 
@@ -24,6 +27,12 @@ const MIN_GROWTH_SHARE = 1 / 32;
 const FURTHER_CHECKS = 25;
 const CHECK_INTERVAL_MS = 20;
 const BUDGET_BYTES_PER_CHECK = 4 << 20;
+/** The dead buffers of one worker may take this share of the limit. V8 itself lets them grow by 64 MiB. */
+const WORKER_GARBAGE_SHARE = 1 / 64;
+
+export function isSmallLimit(limitBytes: number): boolean {
+  return limitBytes <= MAX_LIMIT_BYTES;
+}
 
 export function isNearLimit(limitBytes: number, rss: number = memoryUsage().rss): boolean {
   return rss >= PRESSURE_SHARE * limitBytes;
@@ -57,7 +66,7 @@ export class MemoryPressure {
 
 /** Returns a function that ends the checks. */
 export function collectUnderPressure(limitBytes: number, budget: MemoryBudget): () => void {
-  if (limitBytes > MAX_LIMIT_BYTES) return () => undefined;
+  if (!isSmallLimit(limitBytes)) return () => undefined;
   const pressure = new MemoryPressure(limitBytes);
   let collect: CollectGarbage | null = null;
   let timer: NodeJS.Timeout | undefined;
@@ -90,6 +99,29 @@ export function collectUnderPressure(limitBytes: number, budget: MemoryBudget): 
     budget.onLargeGrowth = null;
     observer.disconnect();
     clearTimeout(timer);
+  };
+}
+
+/**
+ * Returns the function that a worker calls after each piece of work. It runs a minor collection. Under a small limit,
+ * a full collection follows if many buffers have survived, such as the blocks that a merge holds of each input. That
+ * collection does not wait until the process is near its limit, because glibc keeps the peak of each thread.
+ */
+export function workerCollector(limitBytes: number, collect: CollectGarbage): () => void {
+  if (!isSmallLimit(limitBytes)) return () => collect({ type: 'minor' });
+  let lowestBytes = getHeapStatistics().external_memory;
+  const hasGrownAfterMinor = (): boolean => {
+    collect({ type: 'minor' });
+    const bufferBytes = getHeapStatistics().external_memory;
+    lowestBytes = Math.min(lowestBytes, bufferBytes);
+    return bufferBytes - lowestBytes >= WORKER_GARBAGE_SHARE * limitBytes;
+  };
+  return () => {
+    // V8 counts the buffers that a collection frees until the next collection begins.
+    if (!hasGrownAfterMinor() || !hasGrownAfterMinor()) return;
+    collect();
+    lowestBytes = Infinity;
+    hasGrownAfterMinor();
   };
 }
 

@@ -45,6 +45,9 @@ const MAX_DECODED_BYTES = 12 * 1024;
 /** All sources of a thread share one decoder. */
 let decoder: Lz4Decoder | undefined;
 
+/** A block with memory of its own hardly fills V8's heap, so it causes no collection. A worker sets this to collect. */
+export const largeBlocks: { onRead: (bytes: number) => void } = { onRead: () => undefined };
+
 /** Reports an unreadable sector as corruption. As a fatal disk error, it would crash the process on every start. */
 function read(file: SyncFile, target: Uint8Array, offset: number): void {
   for (let attempt = 1; ; attempt++) {
@@ -171,6 +174,7 @@ export class SyncBlockSource implements BlockSource {
     // Cursors keep views of blocks, but the next read overwrites `#scratch` and the decoder's buffer.
     const isScratch = contents.length <= (compressed === null ? SCRATCH_BYTES : MAX_DECODED_BYTES);
     const kept = isScratch ? this.#copyToSlab(contents) : contents;
+    if (!isScratch) largeBlocks.onRead(kept.length);
     if (compressed !== null) this.compressedForms?.remember(fileNumber, kept, compressed);
     return new Block(kept, file.path);
   }
