@@ -1,4 +1,5 @@
 // Runs each load against a node under a real memory limit, and fails if the node dies. The node may reject requests.
+// The scenario `background-work` has a small node of its own.
 // The last scenario, `busy-cluster`, has no memory limit, and fails if busy clients starve anybody.
 
 import fs from 'node:fs';
@@ -11,6 +12,7 @@ import { localPort } from '../../bench/runner/loopback.js';
 import { errorMessage } from '../../src/base/error-message.js';
 import { loadedAllocator } from '../../src/platform/process/allocator.js';
 import { allocatorVariables } from '../deploy/image-allocator.js';
+import { runBackgroundWork, SMALL_NODE_BYTES } from './background-work.js';
 import { runBusyCluster } from './busy-cluster.js';
 import { Clients, portsFrom } from './clients.js';
 import { fill, LOADS } from './loads.js';
@@ -34,12 +36,21 @@ const { values: flags } = parseArgs({
 const limitBytes = Number(flags['memory-mb']) * 2 ** 20;
 const isWanted = (name: string): boolean => new RegExp(flags.only).test(name);
 const names = Object.keys(LOADS).filter(isWanted);
-const group = flags.systemd || names.length === 0 ? null : new MemoryGroup(limitBytes);
+const groups: MemoryGroup[] = [];
+const launcher = names.length === 0 ? [] : launcherWith(limitBytes);
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'cairn-overload-'));
 const [certificate, key] = [path.join(folder, 'cert.pem'), path.join(folder, 'key.pem')];
 const ports = portsFrom(await localPort(5));
 
 let isStopping = false;
+
+/** The words that run a command under a memory limit. */
+function launcherWith(bytes: number): string[] {
+  if (flags.systemd) return systemdLauncher(bytes);
+  const group = new MemoryGroup(bytes, `-${groups.length}`);
+  groups.push(group);
+  return group.launcher;
+}
 
 async function createCertificate(): Promise<Buffer> {
   const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost'.split(' ');
@@ -49,7 +60,7 @@ async function createCertificate(): Promise<Buffer> {
 
 async function startNode(): Promise<Child> {
   const [command, ...words] = [
-    ...(group?.launcher ?? systemdLauncher(limitBytes)),
+    ...launcher,
     process.execPath,
     path.join(root, 'dist/src/cli/cairn.js'),
     'serve',
@@ -109,7 +120,7 @@ async function run(name: string, node: Child, clients: Clients): Promise<boolean
 async function cleanUp(): Promise<void> {
   isStopping = true;
   await stopAll();
-  group?.remove();
+  for (const group of groups) group.remove();
   fs.rmSync(folder, { recursive: true });
 }
 
@@ -137,6 +148,8 @@ async function runLoads(): Promise<void> {
 
 async function runAll(): Promise<void> {
   if (names.length > 0) await runLoads();
+  if (isWanted('background-work') && !(await runBackgroundWork(folder, launcherWith(SMALL_NODE_BYTES))))
+    process.exitCode = 1;
   if (isWanted('busy-cluster') && !(await runBusyCluster(folder, flags.tls))) process.exitCode = 1;
 }
 

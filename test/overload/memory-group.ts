@@ -5,11 +5,12 @@ import path from 'node:path';
 export class MemoryGroup {
   readonly #folder: string;
 
-  constructor(limitBytes: number) {
+  /** Several groups of one process need different suffixes. */
+  constructor(limitBytes: number, suffix = '') {
     const groups = fs.readFileSync('/proc/self/cgroup', 'utf8');
     const own = /^\d+:memory:(.*)$/m.exec(groups)?.[1];
     if (own === undefined) throw new Error('this machine has no memory controller of cgroup v1; pass --systemd');
-    this.#folder = path.join('/sys/fs/cgroup/memory', own, `cairn-overload-${process.pid}`);
+    this.#folder = path.join('/sys/fs/cgroup/memory', own, `cairn-overload-${process.pid}${suffix}`);
     fs.mkdirSync(this.#folder);
     fs.writeFileSync(path.join(this.#folder, 'memory.limit_in_bytes'), String(limitBytes));
     fs.writeFileSync(path.join(this.#folder, 'memory.swappiness'), '0');
