@@ -41,6 +41,10 @@ export class HeavyHitters {
     return [...this.#entries.values()];
   }
 
+  has(name: string): boolean {
+    return this.#entries.has(nameKey(name));
+  }
+
   /** All calls must pass the same number of measures. */
   add(name: string, amounts: readonly number[]): void {
     const key = nameKey(name);

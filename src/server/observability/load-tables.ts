@@ -53,15 +53,26 @@ export class LoadTables {
     for (const each of noted) add(keys, latin1Of(each.name), restBytes + scale * each.valueBytes, 0);
     const conflicting = conflictKey ?? (keys.size === 1 && noted.length === keyCount ? key : null);
     if (conflicts > 0 && conflicting !== null) add(keys, latin1Of(conflicting), 0, conflicts);
-    for (const [name, sums] of keys) {
-      this.lists.keys.add(name, sums);
-      for (const each of prefixesOf(name)) add(prefixes, each, sums[1], sums[2]);
-    }
-    for (const [name, sums] of prefixes) this.lists.prefixes.add(name, sums);
+    for (const [name, sums] of keys) for (const each of prefixesOf(name)) add(prefixes, each, sums[1], sums[2]);
+    addNames(this.lists.keys, keys, bytes);
+    addNames(this.lists.prefixes, prefixes, bytes);
   }
 
   #countPrefix(name: string, amounts: Amounts): void {
     for (const prefix of new Set([...prefixesOf(name), name])) this.lists.prefixes.add(prefix, amounts);
+  }
+}
+
+/**
+ * The list would soon drop most names of a request that has more than KEPT_NAMES, and adding them would block the main
+ * thread. So it gets only its known names, the heavy names, and evenly spaced others. The rest is within its error.
+ */
+function addNames(list: HeavyHitters, names: ReadonlyMap<string, Amounts>, totalBytes: number): void {
+  const stride = Math.ceil(names.size / KEPT_NAMES);
+  let position = 0;
+  for (const [name, sums] of names) {
+    const isHeavy = sums[1] * KEPT_NAMES > totalBytes || sums[2] > 0;
+    if (position++ % stride === 0 || isHeavy || list.has(name)) list.add(name, sums);
   }
 }
 

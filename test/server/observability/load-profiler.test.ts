@@ -113,6 +113,20 @@ test('the position of a key in a large request does not matter', async () => {
   assertNear(countsOf(prefixes, 'row:')[1], 48_500_000, 0.1);
 });
 
+test('among thousands of keys in a request, a large value, a hot key and the prefixes still count in full', async () => {
+  const { keys, prefixes } = await observe(1000, (i, profiler) => {
+    if (i % 100 !== 0) return void profiler.add(requestOf(GET, { keys: ['hot'] }));
+    const names = Array.from({ length: 3000 }, (_, k) => `row:${i}-${k}`);
+    [names[7], names[8]] = ['large', i === 0 ? 'cold' : 'hot'];
+    const request = requestOf(GET, { keys: names, bytes: 130_000 });
+    request.details.noteValue(7, 100_000);
+    profiler.add(request);
+  });
+  assert.deepEqual(countsOf(keys, 'large').slice(0, 2), [10, 10 * 100_010]);
+  assert.equal(countsOf(keys, 'hot')[0], 990 + 9);
+  assert.deepEqual(countsOf(prefixes, 'row:').slice(0, 2), [10, 10 * 29_980]);
+});
+
 test('requests after a burst are counted exactly again', async () => {
   const { keys } = await observe(1000, (i, profiler) => {
     if (i === 0) for (let k = 0; k < 20_000; k++) profiler.add(requestOf(GET, { keys: ['burst'] }));
