@@ -9,8 +9,8 @@ export interface ConsistencyFlags {
 
 export function addConsistencyOptions(command: Command): Command {
   const consistency =
-    'read consistency; "stale" allows outdated results: the node answers from its own data, ' +
-    "without asking a leader or a mirror's source";
+    'read consistency; "stale" allows outdated results: a mirror answers from its own data, ' +
+    'and a cluster answers a get of one key even without a majority';
   const minRevision = 'allow an outdated (stale) result, provided that it includes all changes up to this revision';
   return command
     .addOption(new Option('--consistency <level>', consistency).choices(['linearizable', 'stale']))
