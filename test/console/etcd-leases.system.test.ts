@@ -55,5 +55,12 @@ test(
       Object.values(await list()).map(({ value }) => value),
       ['1', '1', '2', '2'],
     );
+
+    // With many leases, the console lists none of them, and keeps every key that any lease may hold.
+    for (let ID = 100n; ID < 120n; ID++) await writeEtcd(client, { grant: { ID, TTL: 7200 } });
+    await page.reload();
+    await page.getByRole('button', { name: 'Import keys' }).click();
+    await page.locator('input[type=file]').setInputFiles(file);
+    await page.getByRole('button', { name: 'Import 1 key' }).waitFor();
   },
 );

@@ -5,6 +5,7 @@ import { listEtcdLeaseKeys } from '../../client/management/calls.js';
 import {
   FileLocks,
   isClientLock,
+  isNamedEtcdLock,
   LEASE_PREFIX,
   Leases,
   lockKindOf,
@@ -14,6 +15,9 @@ import { readKey, readRange } from '../api/keys.js';
 import { ApiError, send } from '../api/request.js';
 import type { Entry } from './entry.js';
 import type { Locks } from './import-plan.js';
+
+/** Any lease may hold a key such as `/locks/a`, and each lease costs a request. */
+const MAX_LISTED_LEASES = 16;
 
 export class ConsoleLocks implements Locks {
   readonly #file = new FileLocks();
@@ -39,13 +43,16 @@ export class ConsoleLocks implements Locks {
     const leases = await this.#readLeases();
     const ids = leases.possibleHolders(key);
     if (ids.length === 0 || (await readKey(key)) === null) return false;
-    // The HTTP API does not show the lease of a key, but it lists the keys of a lease.
+    // The HTTP API does not show the lease of a key, but it lists the keys of a lease. Without these lists, an
+    // existing key that looks like a lock stays, because writing it would take a live lock from its lease.
+    if (ids.length > MAX_LISTED_LEASES) return true;
+    const looksLikeLock = isNamedEtcdLock(key) || leases.verdictOf(key, null) === 'lock';
     for (const id of ids) {
       if (!this.#keysOfLeases.has(id))
         this.#keysOfLeases.set(id, await send(listEtcdLeaseKeys(id.toString(16))).catch(nullIfRefused));
       const keys = this.#keysOfLeases.get(id);
       if (keys?.items.some((item) => item.key === key) === true) return true;
-      if ((!keys || keys.items.length < keys.count) && leases.verdictOf(key, null) === 'lock') return true;
+      if ((!keys || keys.items.length < keys.count) && looksLikeLock) return true;
     }
     return false;
   }

@@ -25,6 +25,10 @@ export function lockKindOf(key: string): 'client' | 'etcd' | null {
   return NAMED_ETCD_LOCK.test(key) || ID_AT_END.test(key) ? 'etcd' : null;
 }
 
+export function isNamedEtcdLock(key: string): boolean {
+  return NAMED_ETCD_LOCK.test(key);
+}
+
 /** A lock of Cairn's client has a StoredHolder. Its renewal has the id of the holder, or the empty string. */
 export function isClientLock(key: string, value: Value): boolean {
   if (!LOCK_OR_RENEWAL_KEY.test(key)) return QUEUE_KEY.test(key);

@@ -223,6 +223,35 @@ test('a user who may not list the leases finds a lock among many keys with few r
   assert.deepEqual([locks.skipped.first.map(String), unary.mock.callCount()], [['{etcd}/orders/7'], 1 + 5]);
 });
 
+test('an import finds a readable lock between forbidden keys, and names the keys that it could not check', async (t) => {
+  const { client } = await keyspaceNode(t);
+  await client.put('lock:{m}', { holder: 'ann', ttlSeconds: 15 });
+  const getManyRaw = client.getManyRaw.bind(client);
+  const reads = t.mock.method(client, 'getManyRaw', (keys: readonly Buffer[]) =>
+    keys.every((key) => String(key) === 'lock:{m}')
+      ? getManyRaw(keys)
+      : Promise.reject(new AuthError('forbidden', 'no right', 'refused')),
+  );
+  const importOf = async (names: readonly string[]): Promise<{ skipped: string[]; said: string }> => {
+    async function* pages(): AsyncGenerator<Item[]> {
+      yield await Promise.resolve(
+        names.map((name, number) => ({ number, bytes: 9, operation: { put: `lock:{${name}}`, value: 1 } })),
+      );
+    }
+    const locks = new ImportLocks(client);
+    for await (const items of locks.without(pages())) assert.ok(items.length > 0);
+    let said = '';
+    locks.report({ stderr: { write: (text: string) => (said += text) } } as never);
+    return { skipped: locks.skipped.first.map(String), said };
+  };
+  assert.deepEqual((await importOf(['a', 'm', 'z'])).skipped, ['lock:{m}']);
+  assert.match(
+    (await importOf(Array.from({ length: 2000 }, (_, i) => String(i)))).said,
+    /without a check for held locks/,
+  );
+  assert.ok(reads.mock.callCount() < 200, `${reads.mock.callCount()} reads`);
+});
+
 test('an import leaves the locks of etcd clients alone, by the leases of the file and of the cluster', async (t) => {
   const { client, cairn, run, list } = await keyspaceNode(t);
   await cairn('etcd', 'enable');

@@ -6,7 +6,7 @@ import { FileLocks, lockKindOf, type Leases } from '../../../../encoding/import/
 import type { Terminal } from '../../../terminal/output.js';
 import { KeyCount } from '../../backup/conditional-writes.js';
 import { KEYS_PER_READ, LockFilter, readLeases } from '../../backup/lock-filter.js';
-import { sayLocks } from '../../backup/restore-report.js';
+import { sayKeys, sayLocks } from '../../backup/restore-report.js';
 import { keyBytesOf } from '../operation-sender.js';
 import { PlainLine } from '../plain-line.js';
 import type { Item } from './format.js';
@@ -17,6 +17,8 @@ const KEY_STARTS = ['lock:{', 'lock-queue:{', 'leases{etcd}', '{etcd}'].map((tex
 /** The limits of a group of items whose locks are read at the same time. */
 const MAX_GROUP_ITEMS = 500;
 const MAX_GROUP_BYTES = 1 << 20;
+/** An import bisects this many forbidden reads down to single keys. */
+const MAX_EXACT_BISECTIONS = 8;
 
 /** A file may have several lines for one key. */
 class DistinctKeyCount extends KeyCount {
@@ -75,6 +77,8 @@ export class ImportLocks {
 
   report(terminal: Terminal): void {
     sayLocks(terminal, { skipped: this.skipped, doubtful: this.#doubtful }, 'the file');
+    if (this.#cluster === null) return;
+    sayKeys(terminal, 'written without a check for held locks, because reads were forbidden:', this.#cluster.unchecked);
   }
 }
 
@@ -105,9 +109,11 @@ async function* grouped(pages: AsyncIterable<readonly Item[]>, maxItems: number)
 }
 
 class ClusterLocks {
+  readonly unchecked = new KeyCount();
   readonly #client: CairnClient;
   readonly #filter: LockFilter;
   #leases: Promise<Leases | null> | null = null;
+  #bisections = 0;
 
   constructor(client: CairnClient) {
     this.#client = client;
@@ -132,15 +138,19 @@ class ClusterLocks {
   }
 
   /**
-   * One forbidden key fails a whole read, so the sorted keys are bisected. Rights cover ranges: the keys between two
-   * forbidden keys count as forbidden, which spares a user who may only write a request for each key.
+   * One forbidden key fails a whole read, so the sorted keys are bisected. A user who may only write would need a
+   * request for each key. So after some bisections, the keys between two forbidden keys are reported instead of read.
    */
   async #heldAmongReadable(keys: readonly Buffer[]): Promise<Buffer[]> {
     const read = (some: readonly Buffer[]): Promise<Buffer[] | null> =>
       this.#filter.heldAmong(some).catch(nullIfForbidden);
     const held = await read(keys);
     if (held !== null || keys.length === 1) return held ?? [];
-    if ((await read(keys.slice(0, 1))) === null && (await read(keys.slice(-1))) === null) return [];
+    const maySkip = this.#bisections++ >= MAX_EXACT_BISECTIONS;
+    if (maySkip && (await read(keys.slice(0, 1))) === null && (await read(keys.slice(-1))) === null) {
+      for (const key of keys) this.unchecked.add(key);
+      return [];
+    }
     const half = keys.length >> 1;
     return [
       ...(await this.#heldAmongReadable(keys.slice(0, half))),

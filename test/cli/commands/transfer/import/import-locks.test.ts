@@ -33,7 +33,7 @@ test('a forbidden key hides no readable lock, and a user who may only write send
     yield await Promise.resolve(names.map((put, number) => ({ number, bytes: 10, operation: { put, value: 1 } })));
   }
   for (const [readable, mostReads] of [
-    [0, 3],
+    [0, 45],
     [37, 30],
   ] as const) {
     let reads = 0;
