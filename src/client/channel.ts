@@ -17,9 +17,12 @@ import { FRAME_HEADER_BYTES, FrameSplitter } from '../encoding/codec/frame.js';
 import type { Connection, Network } from '../ports/network.js';
 import { AuthError, invalid } from './errors.js';
 import { SilenceWatch, type SilenceOptions } from './silence-watch.js';
+import { WriteWindow } from './write-window.js';
 
 /** Gets the responses to one request. */
 export interface Receiver {
+  /** The request is a write that may wait for the earlier writes (write-window.ts). */
+  readonly isQueuedWrite?: boolean;
   /**
    * Called several times for a streamed answer, until `forget`. Byte fields are views that stay
    * valid.
@@ -97,6 +100,7 @@ export class Channel {
   /** The server has said that it executed only the requests that it answered. */
   #drained = false;
   readonly #silence: SilenceWatch;
+  readonly #writes: WriteWindow;
 
   private constructor(
     stream: Connection,
@@ -104,8 +108,10 @@ export class Channel {
     endpoint: string,
     server: ServerHello,
     options: ChannelOptions,
+    greetedMs: number,
   ) {
     this.openedMs = options.clock.monotonicMs();
+    this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this.openedMs - greetedMs);
     this.#silence = new SilenceWatch(options, {
       hasCalls: () => this.#calls.size > this.#quietCalls.size,
       ping: () => this.#ping(),
@@ -167,6 +173,7 @@ export class Channel {
           return;
         }
         stream = connected;
+        const greetedMs = clock.monotonicMs();
         const splitter = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
         const closed = (): CairnError =>
           new CairnError('unavailable', `the connection closed during the handshake; ${ASK_FOR_PORT}`);
@@ -179,7 +186,7 @@ export class Channel {
             const maxFrameBytes = Math.max(DEFAULT_MAX_FRAME_BYTES, server.maxFrameBytes ?? 0);
             splitter.maxFrameBytes = maxWatchFrameBytes(maxFrameBytes, server.maxValueBytes ?? 0);
             timer.cancel();
-            resolve(new Channel(connected, splitter, endpoint, server, options));
+            resolve(new Channel(connected, splitter, endpoint, server, options, greetedMs));
           } catch (error) {
             fail(error as Error);
           }
@@ -228,7 +235,8 @@ export class Channel {
     }
     if (++this.#sendsSinceRenewal > Math.max(MIN_SENDS_PER_RENEWAL, 4 * this.#calls.size)) this.#renewCalls();
     this.#calls.set(id, call);
-    this.#stream.write(frame);
+    if (call.isQueuedWrite === true) this.#writes.send(id, frame);
+    else this.#stream.write(frame);
     this.#silence.sent();
     return id;
   }
@@ -279,6 +287,7 @@ export class Channel {
 
   /** Ends a call on this channel: ignores an answer that is still to come. */
   forget(id: number): void {
+    if (this.#calls.get(id)?.isQueuedWrite === true) this.#writes.ended(id);
     this.#calls.delete(id);
     if (this.#quietCalls.size > 0) this.#quietCalls.delete(id);
     if (this.#ending && this.#calls.size === 0) this.#stream.destroy();
@@ -291,6 +300,7 @@ export class Channel {
   end(): void {
     this.usable = false;
     this.#ending = true;
+    this.#writes.flush();
     if (this.#calls.size === 0) this.#stream.destroy();
   }
 

@@ -44,16 +44,18 @@ const OPERATORS = {
 
 const KINDS = ['put', 'delete', 'get', 'patch', 'touch', 'increment'] as const;
 
+/** The transactions of a lock run while the client closes. Only its release waits behind the client's other writes. */
 export function sendTxn(
   calls: Calls,
   txn: TxnFields,
   options: CallOptions,
-  runsWhileClosing = false,
+  isOfLock = false,
 ): Promise<TxnAnswer<RawTxnResult>> {
   const operations = [...(txn.success ?? []), ...(txn.failure ?? [])];
   for (const { patch } of operations) if (patch) calls.hint('CAIRN_UPDATE_SYNTAX', () => mergePatchHint(patch.patch!));
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
     isRead: operations.every(({ get }) => get),
+    isUrgent: isOfLock && operations.some(({ put }) => put),
     check: (channel) => {
       if (operations.some(({ expiringIncrement }) => expiringIncrement)) {
         requireProtocol(channel, MINOR_WITH_EXPIRING_INCREMENTS, 'an increment with a ttl in a transaction');
@@ -67,7 +69,7 @@ export function sendTxn(
     encode: (id, session) => encodeRequestFrame({ id, txn, session }),
     decode: (response) => txnAnswer(txn, wanted(response.txn, response)),
   };
-  return calls.unary(options, calls.routeTo(firstKeyOf(txn)), request, runsWhileClosing);
+  return calls.unary(options, calls.routeTo(firstKeyOf(txn)), request, isOfLock);
 }
 
 /** `ownsBytes`: as in `batchFields`, for the operations of `success`. */

@@ -37,6 +37,8 @@ export interface UnaryRequest<T> {
   /** May throw a ClientError. `isUncertain`: an earlier attempt may have been executed. */
   decode(response: ResponseFields, isUncertain: boolean): T;
   readonly isRead: boolean;
+  /** This write must not wait behind the client's other writes. */
+  readonly isUrgent?: boolean;
   /** The request may run for a long time, so the client cancels it on the node when the caller stops waiting. */
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
@@ -64,6 +66,7 @@ const MAX_SMALL_FRAME_BYTES = 64 << 10;
  */
 export class UnaryCall<T> implements Call, Expiring {
   readonly promise: Promise<T>;
+  readonly isQueuedWrite: boolean;
   readonly #request: UnaryRequest<T>;
   readonly #limits: CallLimits;
   readonly #pool: Channels;
@@ -109,6 +112,7 @@ export class UnaryCall<T> implements Call, Expiring {
     deadlines = new DeadlineQueue(ports.clock),
   ) {
     this.#request = request;
+    this.isQueuedWrite = !request.isRead && request.isUrgent !== true;
     this.#slots = slots;
     this.#slot = request.isRead || request.isUnrepeatable ? null : (slots?.take() ?? null);
     this.#limits = limits;

@@ -191,7 +191,9 @@ export class ClientConnection implements Session {
     const { gate, limits } = this.host;
     if (this.#flow.isQueued || this.#share.isWaiting || (gate.isHolding && this.#state === 'open')) return true;
     const held = this.#heldGets;
-    if (this.#inFlight + held.length >= limits.maxInFlight || held.keyBytes >= limits.maxHeldKeyBytes) return true;
+    // Reads have limits of their own, so that they go on beside nearly as many writes as a client may send.
+    if (this.#inFlight - this.#waitingReads >= limits.maxInFlight) return true;
+    if (held.length >= limits.maxInFlight || held.keyBytes >= limits.maxHeldKeyBytes) return true;
     return this.#waitingReads >= limits.maxWaitingReads || this.#output.isFull;
   }
 

@@ -6,7 +6,7 @@ export const DEFAULT_TCP_LIMITS = {
   maxConnections: 10_000,
   maxFrameBytes: DEFAULT_MAX_FRAME_BYTES,
   maxValueBytes: 1 << 20,
-  /** The limit for requests in flight on one connection. At the limit the server stops reading requests. */
+  /** The limit for the writes in flight on one connection, and for its held gets. At a limit, reading stops. */
   maxInFlight: 1024,
   /** Reads of one connection that wait for the disk or other nodes. Each may hold a whole value. */
   maxWaitingReads: 64,
