@@ -34,11 +34,10 @@ const { memoryBytes } = machineLimits();
 const collectBuffers = workerCollector(memoryBytes, collectGarbage);
 
 /** A worker that has written no table and no part of a backup for this long is idle. */
-const IDLE_MS = 1000;
-const MAX_UNCOLLECTED_JOBS = 16;
+const IDLE_MS = 10_000;
 const STEPS_PER_CHECK = 2;
 let stepCount = 0;
-let uncollectedJobs = 0;
+let hasGarbageOfJob = false;
 let idleTimer: NodeJS.Timeout | undefined;
 
 /** One job may read dozens of large blocks, so a small node also collects within a job, after this many bytes. */
@@ -54,14 +53,18 @@ if (isSmallLimit(memoryBytes)) {
 }
 
 /**
- * V8 does not count the blocks that LZ4 allocates, because they lie outside of its heap. So it sees no reason to
- * collect the small objects that hold them, and the worker has to. A full collection between two jobs also discards
- * their optimized code, so a busy worker collects rarely. Near the memory limit it collects after each job, because
- * its garbage also keeps flushed memtables in memory. The collection follows the answer, because the pool holds the
- * job's input until then.
+ * Near the memory limit, a worker collects the garbage of each job, which also keeps flushed memtables in memory. A
+ * forced collection between two jobs finds no cursor or builder alive. It frees their hidden classes, and V8 discards all
+ * code that it has optimized for them. So the collection waits for a step of the next job.
  */
+function isCollectionDue(): boolean {
+  return hasGarbageOfJob && isNearLimit(memoryBytes);
+}
+
+/** A short job has no step. The collection then follows its answer, because the pool holds the job's input until then. */
 function collected(answer: JobAnswer): JobAnswer {
-  if (++uncollectedJobs >= MAX_UNCOLLECTED_JOBS || isNearLimit(memoryBytes)) void setImmediate().then(collectAll);
+  if (isCollectionDue()) void setImmediate().then(collectAll);
+  hasGarbageOfJob = true;
   collectWhenIdle();
   return answer;
 }
@@ -72,7 +75,7 @@ function collectWhenIdle(): void {
 }
 
 function collectAll(): void {
-  uncollectedJobs = 0;
+  hasGarbageOfJob = false;
   collectGarbage();
 }
 
@@ -88,7 +91,7 @@ async function answerOfSteps(steps: Generator<void, unknown>): Promise<JobAnswer
     const { done, value } = step.output as IteratorResult<void, unknown>;
     if (done === true) return collected({ ok: true, output: value });
     // A merge holds a block of each input for many steps, and only a full collection frees such blocks.
-    if (++stepCount % STEPS_PER_CHECK === 0 && isAtLimit(memoryBytes)) collectAll();
+    if (isCollectionDue() || (++stepCount % STEPS_PER_CHECK === 0 && isAtLimit(memoryBytes))) collectAll();
     else collectBuffers();
     await setImmediate();
   }
