@@ -220,6 +220,10 @@ const VERSIONS = {
      */
     'schema-versions',
   ],
+  20: [
+    /** Blocks of tables in which large values are compressed one by one. An earlier release would take them for damage. */
+    'compressed-values',
+  ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 
 export type Feature = (typeof VERSIONS)[keyof typeof VERSIONS][number];

@@ -181,6 +181,7 @@ async function writeValues(client: CairnClient, prefix: string): Promise<void> {
     () => client.putRaw(`${prefix}image`, allBytes, { contentType: 'image/png', ...LONG_TTL }),
     () => client.putRaw(`${prefix}empty`, new Uint8Array(0)),
     () => client.put(`${prefix}large`, valueOf(prefix, 0, 1000).repeat(200)),
+    () => client.put(`${prefix}document`, valueOf(prefix, 1, 500).repeat(10), LONG_TTL),
     () => client.put(`${prefix}session`, { user: 'ann' }, LONG_TTL),
     () => client.put(`${prefix}{tag}:schlüssel/鍵`, 1),
     () => client.put(`${prefix}${'long'.repeat(250)}`, 2),

@@ -163,7 +163,7 @@ export class PartitionWork implements StepOwner {
     const { engine, pacer } = this.#options;
     while (this.#tasks.length > 0) {
       this.#checkCurrent();
-      const hasRoom = engine.pressure === 'none' && engine.backlogExcess === 0;
+      const hasRoom = engine.pressure === 'none' && !engine.hasLargeBacklog;
       const task = hasRoom ? this.#tasks.find((each) => this.#mayContinue(each)) : undefined;
       if (task === undefined) await pacer.sleep(POLL_MS);
       else if (task.index === null) await this.#remove(task);

@@ -1,3 +1,4 @@
+import { readUint32 } from '../../base/bytes.js';
 import { LZ4_PREFIX_BYTES } from './lz4.js';
 
 const MIN_MATCH_BYTES = 4;
@@ -13,6 +14,8 @@ const STEP_BYTES = 8;
  * result, which costs more than decompressing a block of a table.
  */
 export class Lz4Decoder {
+  /** Results are views of this array. */
+  readonly output: Uint8Array;
   readonly #maxBytes: number;
   /** The output, then a copy of the input. Copies within one array need no views. */
   readonly #bytes: Uint8Array;
@@ -22,23 +25,30 @@ export class Lz4Decoder {
     this.#maxBytes = maxBytes;
     this.#bytes = new Uint8Array(2 * (maxBytes + STEP_BYTES));
     this.#view = new DataView(this.#bytes.buffer);
+    this.output = this.#bytes.subarray(0, maxBytes);
   }
 
   /** The result is valid until the next call. Null if the input is malformed, or a size exceeds `maxBytes`. */
   decompress(input: Uint8Array): Uint8Array | null {
-    if (input.length <= LZ4_PREFIX_BYTES || input.length > this.#maxBytes) return null;
-    const start = this.#maxBytes + STEP_BYTES;
-    this.#bytes.set(input, start);
-    const length = this.#view.getUint32(start, true);
-    if (length > this.#maxBytes || !this.#decode(start + LZ4_PREFIX_BYTES, start + input.length, length)) return null;
-    return this.#bytes.subarray(0, length);
+    return this.decompressAt(input, 0) ? this.#bytes.subarray(0, readUint32(input, 0)) : null;
   }
 
-  /** Returns whether the sequences in [start, end) produce exactly `length` bytes. */
-  #decode(start: number, end: number, length: number): boolean {
+  /** Decompresses to this offset of `output`, and keeps only the bytes before it. False where `decompress` gives null. */
+  decompressAt(input: Uint8Array, offset: number): boolean {
+    if (input.length <= LZ4_PREFIX_BYTES || input.length > this.#maxBytes) return false;
+    const start = this.#maxBytes + STEP_BYTES;
+    this.#bytes.set(input, start);
+    const outputEnd = offset + this.#view.getUint32(start, true);
+    return (
+      outputEnd <= this.#maxBytes && this.#decode(start + LZ4_PREFIX_BYTES, start + input.length, offset, outputEnd)
+    );
+  }
+
+  /** Returns whether the sequences in [start, end) produce exactly the bytes [outputStart, outputEnd). */
+  #decode(start: number, end: number, outputStart: number, outputEnd: number): boolean {
     const bytes = this.#bytes;
     let from = start;
-    let to = 0;
+    let to = outputStart;
     while (from < end) {
       const token = bytes[from++]!;
       let literals = token >>> 4;
@@ -46,13 +56,13 @@ export class Lz4Decoder {
         do literals += bytes[from]!;
         while (bytes[from++] === 0xff && from < end);
       }
-      if (from + literals > end || to + literals > length) return false;
+      if (from + literals > end || to + literals > outputEnd) return false;
       if (literals >= NATIVE_COPY_BYTES) bytes.copyWithin(to, from, from + literals);
       else this.#copyWords(to, from, literals);
       from += literals;
       to += literals;
       // The last sequence has no match.
-      if (from === end) return to === length;
+      if (from === end) return to === outputEnd;
       const distance = bytes[from]! | (bytes[from + 1]! << 8);
       from += 2;
       let matched = token & LONG_LENGTH;
@@ -61,7 +71,7 @@ export class Lz4Decoder {
         while (bytes[from++] === 0xff && from < end);
       }
       matched += MIN_MATCH_BYTES;
-      if (distance === 0 || distance > to || to + matched > length) return false;
+      if (distance === 0 || distance > to - outputStart || to + matched > outputEnd) return false;
       if (distance >= 4) this.#copyWords(to, to - distance, matched);
       else if (distance === 1 && matched >= NATIVE_COPY_BYTES) bytes.fill(bytes[to - 1]!, to, to + matched);
       else for (let i = to; i < to + matched; i++) bytes[i] = bytes[i - distance]!;

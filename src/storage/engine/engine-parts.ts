@@ -19,6 +19,7 @@ import type { Hit } from './point-read.js';
 import { Retry } from './retry.js';
 import { ReplicaTransfers } from './snapshot/replica-transfers.js';
 import { ReplicaSplits } from './split/replica-splits.js';
+import { CompactionPace } from './tree/compaction-pace.js';
 import { Compactor } from './tree/compactor.js';
 import type { TreeContext } from './tree/tree-context.js';
 import { History } from './tree/history.js';
@@ -43,6 +44,7 @@ export class EngineParts {
   readonly memtables: MemtableSet;
   readonly pages: PagePool | null;
   readonly damage: TableDamage;
+  readonly pace: CompactionPace;
   readonly compactor: Compactor;
   readonly purge: Purge;
   readonly splits: ReplicaSplits;
@@ -75,8 +77,10 @@ export class EngineParts {
     const context = { ...this.#treeContext(), logger, flushesWaiting: new SharedArrayBuffer(4) };
     this.damage = new TableDamage(context);
     this.damage.onChange(() => this.compactor.wake());
+    this.pace = new CompactionPace(clock, this.level0);
     const compacting = {
       ...context,
+      pace: this.pace,
       damage: this.damage,
       urgentLevel0Tables: this.level0.slowTables,
       flushSpaceBytes: this.maxFrozenMemtables * options.memtableSizeBytes,
@@ -137,7 +141,7 @@ export class EngineParts {
       },
       targetTableBytes:
         options.targetTableSizeBytes ?? Math.min(MAX_TARGET_TABLE_SIZE_BYTES, options.memtableSizeBytes),
-      table: tableOptionsOf(options),
+      tableOptions: () => tableOptionsOf(options),
       closing: this.#closing,
       onError: (error) => this.#fail(error),
     };

@@ -232,9 +232,26 @@ export class Engine {
     return this.#parts.compactor.isBlocked;
   }
 
-  /** How far the backlog of compactions is beyond the size at which writes slow down, in tables. */
-  get backlogExcess(): number {
-    return Math.max(0, this.#parts.compactor.backlogTables - this.#parts.level0.slowTables + 1);
+  get hasLargeBacklog(): boolean {
+    return this.#parts.compactor.hasLargeBacklog;
+  }
+
+  /** True from a large backlog of compactions on, until they have caught up. */
+  get isPacing(): boolean {
+    return this.#parts.compactor.isPacing;
+  }
+
+  /** How fast `filledBytes` may rise while `isPacing`. */
+  get pacedBytesPerMs(): number {
+    const { pace, compactor } = this.#parts;
+    const level0Tables = this.#versions.current.version.levels[0]!.length;
+    return this.#memtables.sizeBytes * pace.memtablesPerMs(compactor.backlogTables, level0Tables);
+  }
+
+  /** The room that writes have taken in memtables since the start. */
+  get filledBytes(): number {
+    const { sizeBytes, rotationCount, fill } = this.#memtables;
+    return sizeBytes * (rotationCount + fill);
   }
 
   /** The cause of `pressure`; null when there is none. */

@@ -6,7 +6,7 @@ import { after, test } from 'node:test';
 import { PLAIN } from '../../../src/base/key-id.js';
 import { BlockReader, type ReadTable } from '../../../src/storage/engine/block-reader/block-reader.js';
 import { BlockArena } from '../../../src/storage/engine/cache/block-arena.js';
-import type { BlockHandle } from '../../../src/storage/lsm/table/format.js';
+import { COMPRESSION_LZ4, type BlockHandle } from '../../../src/storage/lsm/table/format.js';
 import { BlockEncoder } from '../../../src/storage/lsm/table/block-codec.js';
 import { NodeBlockReaderThread } from '../../../src/platform/threads/block-reader-thread.js';
 import { NodeRandom } from '../../../src/platform/node-random.js';
@@ -45,7 +45,7 @@ test('a thread reads and decodes blocks, says so when one is damaged, and ends w
   const table = { fileNumber: 7, keyId: PLAIN };
   let offset = 0;
   for (const raw of contents) {
-    const stored = new BlockEncoder(7, null).encode(offset, raw, true);
+    const stored = new BlockEncoder(7, null).encode(offset, raw, COMPRESSION_LZ4);
     handles.push({ offset, sizeBytes: stored.length });
     pieces.push(stored);
     offset += stored.length;
@@ -71,7 +71,7 @@ test('a thread reads and decodes blocks, says so when one is damaged, and ends w
 test('a thread gives back the memory of the blocks that it decrypts and decompresses', async () => {
   const raw = new Uint8Array(60_000);
   for (let i = 0; i < raw.length; i++) raw[i] = ((i * i) >> 3) & 63;
-  const stored = new BlockEncoder(9, encryption).encode(0, blockOf(raw), true);
+  const stored = new BlockEncoder(9, encryption).encode(0, blockOf(raw), COMPRESSION_LZ4);
   writeFileSync(join(directory, '000009.sst'), stored);
   const reader = new BlockReader(new NodeBlockReaderThread(), job, setImmediate);
   const handle = { offset: 0, sizeBytes: stored.length };

@@ -145,7 +145,7 @@ async function workOf(
     settled: () => Promise.resolve(),
     hasGarbageAt: () => Promise.resolve(hasGarbage()),
     collectGarbage: () =>
-      Promise.resolve(hasGarbage() && ++work.compactions > 0 ? { readBytes: 0, writtenBytes } : null),
+      Promise.resolve(hasGarbage() && ++work.compactions > 0 ? { readBytes: 0, writtenBytes, drainedTables: 0 } : null),
     trimScanCaches: () => undefined,
   };
   const rounds = new GarbageRounds({

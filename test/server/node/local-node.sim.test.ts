@@ -101,7 +101,9 @@ test('Rule write-stalls-end: while compactions are behind, large writes are answ
     await node.run(node.put('b', `${tables}`));
     await node.run(node.node.engine.flush());
   }
-  // Six tables too many: 51 us for each byte.
+  // No compaction ends, so the rate falls with time.
+  await msFor(100);
+  await machine.scheduler.runFor(60_000);
   assert.ok((await msFor(10_000)) > usualMs + 300);
   assert.ok((await msFor(100)) < usualMs + 20);
   await node.run(node.node.close());

@@ -8,6 +8,7 @@ import type { ClusterHealth } from '../health/cluster-health.js';
 import { RowWriter } from '../rows.js';
 import type { EntryMemory } from './entry-memory.js';
 import type { TurnLoop, TurnLoopOptions } from './turn-loop.js';
+import { WritePacer } from './write-pacer.js';
 
 export interface ProposingOptions extends Pick<TurnLoopOptions, 'engine' | 'log' | 'clock'> {
   readonly loop: TurnLoop;
@@ -16,12 +17,6 @@ export interface ProposingOptions extends Pick<TurnLoopOptions, 'engine' | 'log'
 }
 
 const RECENT_MS = 1_000;
-/**
- * The delay for each byte of a write, while the backlog of compactions has one table too many. Four times as long with
- * each further table.
- */
-const DELAY_MS_PER_BYTE = 0.000_05;
-const MAX_DELAY_MS = 500;
 
 /** Appends writes to the groups that this node leads, or says why it can't. */
 export class Proposing {
@@ -35,10 +30,11 @@ export class Proposing {
   /** When a write last found no space in the log. */
   #fullMs = -Infinity;
   #closed = false;
-  readonly #delayed = new Set<() => void>();
+  readonly #pacer: WritePacer;
 
   constructor(options: ProposingOptions) {
     this.#options = options;
+    this.#pacer = new WritePacer(options.engine, options.clock);
   }
 
   get isClosed(): boolean {
@@ -47,6 +43,7 @@ export class Proposing {
 
   close(): void {
     this.#closed = true;
+    this.#pacer.close();
   }
 
   /** Returns the writer for the rows of the group's next entry. Valid until the next call. */
@@ -79,7 +76,7 @@ export class Proposing {
     this.#proposedBytes += length;
     turns.schedule(group);
     if (bugPlanted('cluster-answer-before-commit')) this.#options.clock.defer(done.bind(null, answer));
-    const slowed = mayWait && engine.backlogExcess > 0 ? this.#slowedDown(done, length) : done;
+    const slowed = mayWait && engine.isPacing ? this.#pacer.paced(done, length, turns.startedMs) : done;
     group.appended({ entry, keyHash, appendedAtMs: turns.startedMs, answer, done: slowed });
     bounds.gave(revision);
     return null;
@@ -93,30 +90,9 @@ export class Proposing {
     this.#options.loop.collectOne(group);
   }
 
-  /**
-   * Applies backpressure: while compactions are behind, responses are delayed in proportion to the size of the write.
-   * Otherwise one heavy writer would soon force the node to reject all writes.
-   */
-  #slowedDown<Answer>(done: EntryDone<Answer>, bytes: number): EntryDone<Answer> {
-    const { engine, clock } = this.#options;
-    const delayMs = Math.min(MAX_DELAY_MS, bytes * DELAY_MS_PER_BYTE * 4 ** (engine.backlogExcess - 1));
-    if (delayMs < 1) return done;
-    return (outcome) => {
-      if (outcome instanceof CairnError || this.#closed) {
-        done(outcome);
-        return;
-      }
-      const answer = (): void => {
-        if (this.#delayed.delete(answer)) done(outcome);
-      };
-      this.#delayed.add(answer);
-      clock.setTimer(delayMs, answer);
-    };
-  }
-
   /** Sends all responses that backpressure has delayed. */
   answerAll(): void {
-    for (const answer of this.#delayed) answer();
+    this.#pacer.answerAll();
   }
 
   /** Resets the counters of proposed entries, which `Persisting` has collected by now. */

@@ -11,11 +11,11 @@ import { OlderTables, type RowRange } from '../../lsm/compaction/older-rows.js';
 import { OutsideVersions } from '../../lsm/compaction/outside-versions.js';
 import { LATEST } from '../../lsm/row-key.js';
 import type { TableBuilder, TableOptions } from '../../lsm/table/table-builder.js';
-import type { TableReader } from '../../lsm/table/table-reader.js';
+import { TableReader, type BlockSource } from '../../lsm/table/table-reader.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
 import type { SyncDisk } from '../../../ports/disk.js';
 import type { Random } from '../../../ports/random.js';
-import { CompressedForms } from './compressed-forms.js';
+import { RunSource } from './run-source.js';
 import { STEP_BYTES } from './steps.js';
 import { SyncBlockSource, type SharedTable } from './sync-block-source.js';
 import { TableWriter } from './table-writer.js';
@@ -79,12 +79,11 @@ export function* compactionSliceSteps(
 ): Generator<void, CompactionSliceOutput> {
   let writer: TableWriter | null = null;
   const encryption = { keys: input.keys, random };
-  const compressedForms = new CompressedForms();
-  const table = { ...input.table, knownCompression: compressedForms.take };
   const open = (): TableBuilder =>
-    (writer ??= new TableWriter(disk, input.path, input.fileNumber, table, encryption, input.isPreallocated)).builder;
+    (writer ??= new TableWriter(disk, input.path, input.fileNumber, input.table, encryption, input.isPreallocated))
+      .builder;
   try {
-    const resumeAfter = yield* mergeSliceSteps(disk, input, open, compressedForms);
+    const resumeAfter = yield* mergeSliceSteps(disk, input, open, false);
     return { table: (writer as TableWriter | null)?.finish() ?? null, resumeAfter };
   } finally {
     (writer as TableWriter | null)?.close();
@@ -93,21 +92,23 @@ export function* compactionSliceSteps(
 
 type MergeInput = Omit<CompactionSliceInput, 'fileNumber' | 'path'>;
 
-/** Adds the versions of one slice to a target. Returns the slice's last row, or null at the end of the input. */
+/**
+ * Adds the versions of one slice to a target. Returns the slice's last row, or null at the end of the input. Without
+ * `expandsValues`, the target gets compressed records as they are.
+ */
 export function* mergeSliceSteps(
   disk: SyncDisk,
   input: MergeInput,
   openTarget: () => MergeTarget,
-  compressedForms: CompressedForms | null = null,
+  expandsValues = true,
 ): Generator<void, Uint8Array | null> {
   const stopFlags = input.stopFlags.map((buffer) => new Int32Array(buffer));
   const isTold = (): boolean => detour('engine-slice-ended') || stopFlags.some((flag) => Atomics.load(flag, 0) > 0);
   const source = new SyncBlockSource(disk, input.keys);
-  source.compressedForms = compressedForms;
   const liveReplicas = new Set(input.liveReplicas);
   const olderRows = new OlderTables(input.olderRows);
   try {
-    const cursor = openInputs(source, input);
+    const cursor = openInputs(source, input, () => new RunSource(source, expandsValues));
     if (input.resumeAfter === null) cursor.seekToFirst();
     else cursor.seek(immediateSuccessor(input.resumeAfter), LATEST);
     const { floor, targetBytes, lastRow } = input;
@@ -128,11 +129,21 @@ export function* mergeSliceSteps(
   }
 }
 
-export function openInputs(source: SyncBlockSource, input: MergedTables): Cursor {
-  const open = (table: InputTable): TableReader =>
-    'index' in table ? source.attach(table) : source.open(table.path, table.fileNumber);
+/** `sourceOfRun` is called for each table of level 0, and for each other level. */
+export function openInputs(
+  files: SyncBlockSource,
+  input: MergedTables,
+  sourceOfRun = (): BlockSource => files,
+): Cursor {
+  const openRun = (tables: readonly InputTable[]): TableReader[] => {
+    const source = sourceOfRun();
+    return tables.map((table) => {
+      const { meta } = 'index' in table ? files.attach(table) : files.open(table.path, table.fileNumber);
+      return new TableReader(meta, source);
+    });
+  };
   return new MergingCursor([
-    ...input.overlapping.map((table) => new TableCursor(open(table))),
-    ...input.sorted.map((level) => new LevelCursor(level.map(open))),
+    ...input.overlapping.map((table) => new TableCursor(openRun([table])[0]!)),
+    ...input.sorted.map((level) => new LevelCursor(openRun(level))),
   ]);
 }

@@ -22,7 +22,6 @@ import {
   writeDamageNote,
   type DamageNote,
 } from '../damage/read-errors.js';
-import type { CompressedForms } from './compressed-forms.js';
 
 /** An open table of the main thread. */
 export interface SharedTable {
@@ -40,7 +39,7 @@ export interface SharedTable {
 const SCRATCH_BYTES = 64 * 1024;
 const SLAB_BYTES = 64 * 1024;
 /** The native library decompresses larger blocks. It allocates their memory, but is three times as fast. */
-const MAX_DECODED_BYTES = 12 * 1024;
+export const MAX_DECODED_BYTES: number = 12 * 1024;
 
 /** All sources of a thread share one decoder. */
 let decoder: Lz4Decoder | undefined;
@@ -60,10 +59,8 @@ function read(file: SyncFile, target: Uint8Array, offset: number): void {
   }
 }
 
-/** Reads tables for a merge in a worker. It keeps no blocks: a merge reads each one once. */
+/** Reads tables in a worker. It caches no blocks, and each block stays valid for as long as a cursor needs it. */
 export class SyncBlockSource implements BlockSource {
-  /** A compaction sets this, to get the compressed form of each block. */
-  compressedForms: CompressedForms | null = null;
   readonly #disk: SyncDisk;
   readonly #keyring: Keyring;
   readonly #files = new Map<number, SyncFile>();
@@ -152,11 +149,23 @@ export class SyncBlockSource implements BlockSource {
     try {
       return this.#readBlock(reader, index);
     } catch (error) {
-      const table = this.#attached.get(reader.fileNumber);
-      if (table === undefined || !(error instanceof CorruptionError)) throw error;
-      writeDamageNote(table.note, reader.fileNumber, index, damageOf(error).cause);
-      throw error.in(table.path);
+      throw this.noteDamage(error, reader, index);
     }
+  }
+
+  /** Tells the main thread if reading this block has failed because of damage. Returns the error to throw. */
+  noteDamage(error: unknown, { fileNumber }: TableReader, index: number): unknown {
+    const table = this.#attached.get(fileNumber);
+    if (table === undefined || !(error instanceof CorruptionError)) return error;
+    writeDamageNote(table.note, fileNumber, index, damageOf(error).cause);
+    return error.in(table.path);
+  }
+
+  /** Fills `target` from the file of an open or attached table, and returns the file's path. */
+  readAt(fileNumber: number, target: Uint8Array, offset: number): string {
+    const file = this.#fileOf(fileNumber);
+    read(file, target, offset);
+    return file.path;
   }
 
   #readBlock({ fileNumber, meta }: TableReader, index: number): Block {
@@ -167,16 +176,12 @@ export class SyncBlockSource implements BlockSource {
       stored = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);
       read(file, stored, offset);
     }
-    let compressed = null as Uint8Array | null;
-    const contents = decodeBlock(meta, offset, stored, {
-      decompress: (input) => (decoder ??= new Lz4Decoder(MAX_DECODED_BYTES)).decompress((compressed = input)),
-    });
-    // Cursors keep views of blocks, but the next read overwrites `#scratch` and the decoder's buffer.
-    const isScratch = contents.length <= (compressed === null ? SCRATCH_BYTES : MAX_DECODED_BYTES);
-    const kept = isScratch ? this.#copyToSlab(contents) : contents;
-    if (!isScratch) largeBlocks.onRead(kept.length);
-    if (compressed !== null) this.compressedForms?.remember(fileNumber, kept, compressed);
-    return new Block(kept, file.path);
+    const contents = decodeBlock(meta, offset, stored, (decoder ??= new Lz4Decoder(MAX_DECODED_BYTES)));
+    // Cursors keep views of blocks, but the next read overwrites `#scratch` and the decoder's output.
+    const isScratch =
+      contents.length <= MAX_DECODED_BYTES || (contents.buffer === stored.buffer && sizeBytes <= SCRATCH_BYTES);
+    if (!isScratch) largeBlocks.onRead(contents.length);
+    return new Block(isScratch ? this.#copyToSlab(contents) : contents, file.path);
   }
 
   /** An ArrayBuffer costs more than decoding a block, so consecutive blocks share a slab. Slabs are never reused. */

@@ -29,7 +29,7 @@ export interface FlushContext {
    * An Int32: above 0 while a flush waits for its worker. Urgent compaction slices then end early.
    */
   readonly flushesWaiting: SharedArrayBuffer;
-  readonly table: Partial<TableOptions>;
+  readonly tableOptions: () => Partial<TableOptions>;
   readonly onInstalled: (captured: CapturedState, added: OpenTable | null) => void;
   readonly onError: (error: unknown) => void;
 }
@@ -114,7 +114,7 @@ export class FlushPipeline {
   }
 
   #writeTable(held: HeldMemtable): Promise<TableFile | null> {
-    const { versions, store, executor, retry, table } = this.#context;
+    const { versions, store, executor, retry, tableOptions } = this.#context;
     return retry.run('flush', async () => {
       // A new number for each attempt: the worker of an earlier one may have left a file.
       const fileNumber = await versions.allocateFileNumber();
@@ -123,7 +123,7 @@ export class FlushPipeline {
         buffer: held.memtable.buffer,
         fileNumber,
         path: store.path(fileNumber),
-        table,
+        table: tableOptions(),
         keys: store.keys,
         floor: version.historyFloor,
         liveReplicas: [...version.liveReplicas],

@@ -205,7 +205,8 @@ export class ReplicaImporter {
   }
 
   async #buildTable(buffer: SharedArrayBuffer, byteLength: number): Promise<void> {
-    const { executor, store, table } = this.#context;
+    const { executor, store } = this.#context;
+    const table = this.#context.tableOptions();
     const built = await this.#runJob('snapshot table', ({ fileNumber, path }) => {
       const input = { buffer, byteLength, replicaId: this.replicaId, fileNumber, path, table, keys: store.keys };
       // The group lacks a replica until the import ends, so this job must not queue behind compactions.
@@ -299,13 +300,13 @@ export class ReplicaImporter {
 
   async #mergeRun(run: readonly TableFile[]): Promise<TableFile[]> {
     if (run.length === 1) return [...run];
-    const { executor, store, table, targetTableBytes, closing } = this.#context;
+    const { executor, store, tableOptions, targetTableBytes, closing } = this.#context;
     const base: Omit<CompactionSliceInput, 'resumeAfter' | 'fileNumber' | 'path'> = {
       overlapping: [],
       lastRow: null,
       sorted: [run.map(({ fileNumber }) => ({ fileNumber, path: store.path(fileNumber) }))],
       targetBytes: targetTableBytes,
-      table,
+      table: tableOptions(),
       keys: store.keys,
       // Nothing is dropped.
       floor: 0,

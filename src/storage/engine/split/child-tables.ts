@@ -128,7 +128,7 @@ export class ChildTables {
   }
 
   async #runSlice(parent: ParentReplica, firstId: number, after: Uint8Array): Promise<SplitSliceOutput> {
-    const { versions, store, damage, table, closing } = this.#context;
+    const { versions, store, damage, tableOptions, closing } = this.#context;
     const outputs: SplitOutput[] = [];
     for (let i = 0; i < parent.childCount; i++) {
       const fileNumber = await versions.allocateFileNumber();
@@ -147,7 +147,7 @@ export class ChildTables {
         resumeAfter: after,
         lastRow: replicaStart(parent.replicaId + 1),
         targetBytes: this.#sliceBytes(parent),
-        table,
+        table: tableOptions(),
         keys: store.keys,
         floor: view.version.historyFloor,
         liveReplicas: [parent.replicaId],

@@ -1,5 +1,5 @@
 import { canRun } from '../../lsm/compaction/detours.js';
-import { mostOutputBytes, type Compaction } from '../../lsm/compaction/picker.js';
+import { backlogTables, mostOutputBytes, type Compaction } from '../../lsm/compaction/picker.js';
 import { rowRangesOf } from '../../lsm/compaction/older-rows.js';
 import { splitCompaction, type Subcompaction } from '../../lsm/compaction/subcompactions.js';
 import { compareBytes } from '../../../base/bytes.js';
@@ -25,6 +25,8 @@ export class CompactionDeferred extends Error {}
 export interface CompactionWork {
   readonly readBytes: number;
   readonly writtenBytes: number;
+  /** By how much it has reduced the backlog. */
+  readonly drainedTables: number;
 }
 
 /** Tables that take the place of a damaged table's holes. They are not part of the tree, and are in row order. */
@@ -79,8 +81,7 @@ export class CompactionRunner {
     }
     this.compactions++;
     if (compaction.trivialMove) {
-      await this.#install(compaction, compaction.inputs, []);
-      return { readBytes: 0, writtenBytes: 0 };
+      return { readBytes: 0, writtenBytes: 0, drainedTables: await this.#install(compaction, compaction.inputs, []) };
     }
     const { history, retry, versions } = this.#context;
     await history.advance();
@@ -96,11 +97,12 @@ export class CompactionRunner {
     this.readBytes += readBytes;
     this.writtenBytes += writtenBytes;
     // A new table in level 0 would count as the newest one. So a purge that has found rows to keep there is undone.
-    if (compaction.outputLevel === 0 && written.length > 0) await this.#discard(written, opened);
-    else await this.#install(compaction, written, opened);
+    const isUndone = compaction.outputLevel === 0 && written.length > 0;
+    if (isUndone) await this.#discard(written, opened);
+    const drainedTables = isUndone ? 0 : await this.#install(compaction, written, opened);
     // The next step of a purge needs the space of these inputs.
     if (compaction.isPurge) await versions.whenRemoved();
-    return { readBytes, writtenBytes };
+    return { readBytes, writtenBytes, drainedTables };
   }
 
   async #writeOutputs(compaction: Compaction, options: RunOptions): Promise<Outputs> {
@@ -167,7 +169,7 @@ export class CompactionRunner {
   }
 
   #sliceBase(view: TreeView, compaction: Subcompaction, note: DamageNote, offered: TablePatch | undefined): SliceBase {
-    const { store, damage, table, targetTableBytes } = this.#context;
+    const { store, damage, tableOptions, targetTableBytes } = this.#context;
     const { version } = view;
     const inputs = [...compaction.inputs, ...compaction.outputInputs];
     const smallest = inputs.map((table) => table.smallestRow).reduce((a, b) => (compareBytes(a, b) <= 0 ? a : b));
@@ -202,7 +204,7 @@ export class CompactionRunner {
       sorted: levels.map((tables) => tables.filter(isWhole).map(share)).filter((tables) => tables.length > 0),
       lastRow: compaction.lastRow,
       targetBytes: compaction.targetBytes ?? targetTableBytes,
-      table,
+      table: tableOptions(),
       keys: store.keys,
       floor: version.historyFloor,
       liveReplicas: [...version.liveReplicas],
@@ -217,12 +219,19 @@ export class CompactionRunner {
     for (const { fileNumber } of written) await store.remove(fileNumber).catch(() => {});
   }
 
-  async #install(compaction: Compaction, tables: readonly TableFile[], opened: readonly OpenTable[]): Promise<void> {
+  /** Resolves with the number of tables by which the backlog has fallen. */
+  async #install(compaction: Compaction, tables: readonly TableFile[], opened: readonly OpenTable[]): Promise<number> {
+    const { versions, limits } = this.#context;
+    const overflowTables = (): number => {
+      const { version } = versions.current;
+      return backlogTables(version, limits) - version.levels[0]!.length;
+    };
+    const overflowBefore = overflowTables();
     const { level, outputLevel, inputs, outputInputs, piece } = compaction;
     const merged = piece === undefined || piece.lastRow === null ? inputs : [];
     const largest = inputs.map((table) => table.largestRow).reduce((a, b) => (compareBytes(a, b) >= 0 ? a : b));
     failpoint('engine-tables-compacted');
-    await this.#context.versions.commit(
+    await versions.commit(
       () => ({
         removed: [
           ...merged.map(({ fileNumber }) => ({ level, fileNumber })),
@@ -233,6 +242,8 @@ export class CompactionRunner {
       }),
       opened,
     );
+    // A flush may have added to level 0 meanwhile.
+    return (level === 0 ? merged.length : 0) + overflowBefore - overflowTables();
   }
 }
 

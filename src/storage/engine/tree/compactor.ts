@@ -54,7 +54,7 @@ export class Compactor {
 
   constructor(context: CompactorContext) {
     this.#context = context;
-    this.runner = new CompactionRunner(context, this.#withoutPlanLock.bind(this), () => this.#isUrgent);
+    this.runner = new CompactionRunner(context, this.#withoutPlanLock.bind(this), () => this.isPacing);
   }
 
   /** The error that stopped compaction, or null. */
@@ -84,7 +84,12 @@ export class Compactor {
     return this.#backlog.tables;
   }
 
-  get #isUrgent(): boolean {
+  /** True from a large backlog on, until compactions have caught up. */
+  get isPacing(): boolean {
+    return this.#context.pace.isPacing(this.backlogTables);
+  }
+
+  get hasLargeBacklog(): boolean {
     return this.backlogTables >= this.#context.urgentLevel0Tables;
   }
 
@@ -110,7 +115,7 @@ export class Compactor {
 
   get #isDeferred(): boolean {
     const { space, retry } = this.#context;
-    return this.#deferrals > 0 && !this.#isUrgent && !space.isInReserve && !retry.needsSpace;
+    return this.#deferrals > 0 && !this.hasLargeBacklog && !space.isInReserve && !retry.needsSpace;
   }
 
   /** No compaction begins or commits until `work` has settled. A merge that has begun continues. */
@@ -259,12 +264,14 @@ export class Compactor {
   }
 
   async #compactWhereNeeded(): Promise<void> {
-    const { retry, space, logger } = this.#context;
+    const { retry, space, logger, pace } = this.#context;
     while (!retry.closing && this.#compactAllWaiters.length === 0) {
       await this.#yieldToOthers();
       if (this.#isDeferred) return this.#wakeLater();
       await this.#dropDeadTables();
       const needed = await this.#pick();
+      if (needed === null) pace.paused(this.backlogTables);
+      else pace.began();
       const compaction = needed ?? this.#pickGarbage();
       if (compaction === null) {
         this.#hasMetCorruption = false;
@@ -273,6 +280,7 @@ export class Compactor {
       try {
         const work = await this.runner.run(compaction, { isDeferred: () => this.#isDeferred });
         if (needed === null) this.#garbageWork = work;
+        else pace.drained(work.drainedTables);
         this.#tooFewBytesForGarbage = -1;
         this.#hasMetCorruption = false;
       } catch (error) {

@@ -6,6 +6,7 @@ import type { Executor } from '../../../ports/executor.js';
 import type { TableDamage } from '../damage/table-damage.js';
 import type { EngineJobs } from '../jobs/jobs.js';
 import type { Retry } from '../retry.js';
+import type { CompactionPace } from './compaction-pace.js';
 import type { History } from './history.js';
 import type { TableStore } from './table-store.js';
 import type { VersionSet } from './version-set.js';
@@ -23,7 +24,8 @@ export interface TreeContext {
   readonly tablesDirectory: string;
   readonly limits: CompactionLimits;
   readonly targetTableBytes: number;
-  readonly table: Partial<TableOptions>;
+  /** The options of a new table. They change with the cluster version. */
+  readonly tableOptions: () => Partial<TableOptions>;
   /** An Int32: above 0 when the engine closes. */
   readonly closing: SharedArrayBuffer;
   /** Called for a failure that must end the node. */
@@ -31,7 +33,7 @@ export interface TreeContext {
 }
 
 export interface CompactorContext extends TreeContext {
-  /** With a backlog of this many tables, writes are slowed down, and compaction is urgent. */
+  /** A backlog of this many tables is large: compactions are no longer deferred, and splits wait for them. */
   readonly urgentLevel0Tables: number;
   /** Disk space that compactions leave to flushes, so that they never make the node refuse writes. */
   readonly flushSpaceBytes: number;
@@ -43,6 +45,7 @@ export interface CompactorContext extends TreeContext {
   readonly hasLittleMemory: boolean;
   /** False: only `compactAll` compacts. */
   readonly automatic: boolean;
+  readonly pace: CompactionPace;
   readonly damage: TableDamage;
   readonly logger: Logger;
 }

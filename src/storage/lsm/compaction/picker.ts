@@ -12,7 +12,7 @@ const MAX_COUNTED_OVERFLOW = 4;
  * then rewritten only once, and the compaction is large enough for several workers.
  */
 const BATCH_SCORE = 2;
-const BATCH_TABLES = 4;
+const MAX_BATCH_TABLES = 12;
 /** Limits the time for which a batch keeps level 0 waiting, in tables of the output level. */
 const MAX_BATCH_OVERLAP = 48;
 
@@ -195,6 +195,9 @@ function planNext(version: Version, level: number, score: number, spaceBytes: nu
   const first = Math.max(0, tables.findIndex(isNext));
   const single = planLevel(version, level, [tables[first]!]);
   if (score < BATCH_SCORE || single.trivialMove) return single;
-  const batch = planLevel(version, level, tables.slice(first, first + BATCH_TABLES));
-  return batch.outputInputs.length <= MAX_BATCH_OVERLAP && mostOutputBytes(batch) <= spaceBytes ? batch : single;
+  for (let count = Math.min(MAX_BATCH_TABLES, tables.length >>> 1); count > 1; count--) {
+    const batch = planLevel(version, level, tables.slice(first, first + count));
+    if (batch.outputInputs.length <= MAX_BATCH_OVERLAP && mostOutputBytes(batch) <= spaceBytes) return batch;
+  }
+  return single;
 }

@@ -12,13 +12,17 @@ import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js'
 import { lz4Compress, lz4Decompress } from '../../../encoding/codec/lz4.js';
 import type { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
 import type { Random } from '../../../ports/random.js';
+import { expandValues } from './compressed-values.js';
+import { isWorthCompressing } from './compression-backoff.js';
 import {
   BLOCK_ENCRYPTED,
   BLOCK_TRAILER_BYTES,
   blockName,
   COMPRESSION_LZ4,
   COMPRESSION_NONE,
+  COMPRESSION_VALUES,
   MAX_BLOCK_BYTES,
+  type Compression,
 } from './format.js';
 
 /** What a writer needs to encrypt new tables. They stay plain if `keys` says so. */
@@ -50,17 +54,12 @@ export function locationChecksum(fileNumber: number, offset: number, bytes: Uint
   return crc32c(bytes, crc32c(location));
 }
 
-/** Returns the LZ4 form of a block if that is known already, and otherwise null. */
-export type KnownCompression = (raw: Uint8Array) => Uint8Array | null;
-
 /** Encodes the blocks of one new table. */
 export class BlockEncoder {
   readonly #fileNumber: number;
   readonly #encryption: { readonly cipher: FileCipher; readonly random: Random } | null;
-  readonly #knownCompression: KnownCompression | undefined;
 
-  constructor(fileNumber: number, encryption: TableEncryption | null, knownCompression?: KnownCompression) {
-    this.#knownCompression = knownCompression;
+  constructor(fileNumber: number, encryption: TableEncryption | null) {
     this.#fileNumber = fileNumber;
     const cipher = encryption && new Keyring(encryption.keys).forWriting('table', fileNumber);
     this.#encryption = encryption && cipher && { cipher, random: encryption.random };
@@ -78,16 +77,16 @@ export class BlockEncoder {
   /**
    * The stored form of a block that will be at `offset` of its file: a view of `target` if that is large enough. `raw`
    * may be the start of `target`. Blocks above MAX_BLOCK_BYTES are not compressed, because readers refuse larger
-   * declared sizes. The filter or the index of a large table can exceed that size.
+   * declared sizes. The filter or the index of a large table can exceed that size. COMPRESSION_LZ4 is only tried,
+   * whereas COMPRESSION_VALUES describes `raw`.
    */
-  encode(offset: number, raw: Uint8Array, compress: boolean, target?: Uint8Array): Uint8Array {
+  encode(offset: number, raw: Uint8Array, compression: Compression, target?: Uint8Array): Uint8Array {
     assert(raw.length > 0, 'an empty block');
     let payload = raw;
-    let encoding = COMPRESSION_NONE;
-    if (compress && raw.length <= MAX_BLOCK_BYTES) {
-      const packed = this.#knownCompression?.(raw) ?? lz4Compress(raw);
-      // Saving less than an eighth does not pay for decompressing at every read.
-      if (packed.length <= raw.length - (raw.length >>> 3)) {
+    let encoding: number = compression === COMPRESSION_LZ4 ? COMPRESSION_NONE : compression;
+    if (compression === COMPRESSION_LZ4 && raw.length <= MAX_BLOCK_BYTES) {
+      const packed = lz4Compress(raw);
+      if (isWorthCompressing(raw.length, packed.length)) {
         payload = packed;
         encoding = COMPRESSION_LZ4;
       }
@@ -114,13 +113,15 @@ export class BlockEncoder {
 /**
  * The contents of the stored block `bytes`, trailer included. It verifies the checksum first (rule
  * checksum-before-decompressing). Contents that were stored plain and uncompressed are a view of
- * `bytes`. With a `decoder`, compressed contents may be a view of the decoder's buffer.
+ * `bytes`. With a `decoder`, compressed contents may be a view of the decoder's output. Only a merge
+ * passes `expandsValues` as false.
  */
 export function decodeBlock(
   { fileNumber, cipher }: TableIdentity,
   offset: number,
   bytes: Uint8Array,
-  decoder?: Pick<Lz4Decoder, 'decompress'>,
+  decoder?: Lz4Decoder,
+  expandsValues = true,
 ): Uint8Array {
   const where = (): string => blockName(fileNumber, offset);
   const trailerAt = bytes.length - BLOCK_TRAILER_BYTES;
@@ -149,8 +150,10 @@ export function decodeBlock(
       return payload;
     case COMPRESSION_LZ4:
       return decoder?.decompress(payload) ?? lz4Decompress(payload, MAX_BLOCK_BYTES, where());
+    case COMPRESSION_VALUES:
+      return expandsValues ? expandValues(payload, where(), decoder) : payload;
     default:
-      throw new CorruptionError(where(), 'a known compression (0 or 1)', `${compression}`);
+      throw new CorruptionError(where(), 'a known compression (0, 1 or 2)', `${compression}`);
   }
 }
 

@@ -2,6 +2,11 @@
 const MISSES_PER_SKIP = 4;
 const MAX_SKIPPED_BLOCKS = 15;
 
+/** Saving less than an eighth does not pay for decompressing at every read. */
+export function isWorthCompressing(rawBytes: number, compressedBytes: number): boolean {
+  return compressedBytes <= rawBytes - (rawBytes >>> 3);
+}
+
 /**
  * Decides which blocks of a table are worth an attempt at compression. For images, encrypted values
  * and much text, LZ4 takes half of the time of a flush and its result is thrown away. So after a

@@ -10,6 +10,9 @@ export const ENCRYPTED_TABLE_VERSION = 2;
 export const BLOCK_TRAILER_BYTES = 5;
 export const COMPRESSION_NONE = 0;
 export const COMPRESSION_LZ4 = 1;
+/** The block is not compressed as a whole, but has compressed values. */
+export const COMPRESSION_VALUES = 2;
+export type Compression = typeof COMPRESSION_NONE | typeof COMPRESSION_LZ4 | typeof COMPRESSION_VALUES;
 /** A bit of the encoding, beside the compression. */
 export const BLOCK_ENCRYPTED = 0x80;
 

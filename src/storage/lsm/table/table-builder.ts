@@ -16,10 +16,11 @@ import {
   writeRevisionTrailer,
 } from '../row-key.js';
 import { BlockBuilder } from './block-builder.js';
-import { BlockEncoder, type KnownCompression, type TableEncryption } from './block-codec.js';
+import { BlockEncoder, type TableEncryption } from './block-codec.js';
 import { addToBloomFilter, bloomFilterBytes, rowHash } from './bloom-filter.js';
-import { CompressionBackoff } from './compression-backoff.js';
-import { FOOTER_BYTES, type BlockHandle } from './format.js';
+import { expandedLength, isCompressedRecord } from './compressed-values.js';
+import { DataBlockEncoder } from './data-block-encoder.js';
+import { COMPRESSION_LZ4, COMPRESSION_NONE, FOOTER_BYTES, type BlockHandle } from './format.js';
 import { encodeFooter } from './footer.js';
 import { GarbageSample } from './garbage-sample.js';
 import { IndexPrefixes } from './index-prefixes.js';
@@ -36,7 +37,8 @@ export interface TableOptions {
   /** 0: no filter. */
   readonly bloomBitsPerRow: number;
   readonly compress: boolean;
-  readonly knownCompression?: KnownCompression;
+  /** Large values may be compressed one by one. Releases below cluster version 20 cannot read such a table. */
+  readonly compressValues: boolean;
 }
 
 /** Measured with bench/micro/table.ts; FORMAT.md has the reasons. */
@@ -45,10 +47,8 @@ export const DEFAULT_TABLE_OPTIONS: TableOptions = {
   restartInterval: 16,
   bloomBitsPerRow: 10,
   compress: true,
+  compressValues: false,
 };
-
-/** The buffer for stored blocks gets this much room, so that slightly larger values fit too. */
-const GROWTH = 1.25;
 
 export interface FinishedTable extends TableProperties {
   readonly sizeBytes: number;
@@ -64,9 +64,7 @@ export class TableBuilder {
   readonly #sink: (bytes: Uint8Array) => void;
   readonly #encoder: BlockEncoder;
   readonly #block: BlockBuilder;
-  /** Holds a block in its stored form. All data blocks share it, so that they leave no garbage. */
-  #stored: Uint8Array;
-  readonly #backoff: CompressionBackoff;
+  readonly #dataEncoder: DataBlockEncoder;
   readonly #index = new TableIndexBuilder();
   #offset = 0;
   #finished = false;
@@ -102,10 +100,9 @@ export class TableBuilder {
     this.#fileNumber = fileNumber;
     this.#options = { ...DEFAULT_TABLE_OPTIONS, ...options };
     this.#sink = sink;
-    this.#encoder = new BlockEncoder(fileNumber, encryption, options.knownCompression);
+    this.#encoder = new BlockEncoder(fileNumber, encryption);
     this.#block = new BlockBuilder(this.#options.restartInterval, this.#options.blockSizeBytes);
-    this.#backoff = new CompressionBackoff(this.#options.blockSizeBytes);
-    this.#stored = new Uint8Array(2 * this.#options.blockSizeBytes);
+    this.#dataEncoder = new DataBlockEncoder(this.#encoder, this.#options);
   }
 
   get entryCount(): number {
@@ -128,7 +125,7 @@ export class TableBuilder {
     return this.#rowCount + this.#indexPrefixes.hashCount + this.#keyPrefixes.hashCount;
   }
 
-  /** Entries come in cursor order: row key ascending, then revision descending, none twice. */
+  /** Entries come in cursor order: row key ascending, then revision descending, none twice. A record may be compressed. */
   add(
     key: Uint8Array,
     keyStart: number,
@@ -145,11 +142,14 @@ export class TableBuilder {
     const order = compareRanges(this.#lastKey, 0, this.#lastKeyLength, key, keyStart, keyLength);
     const sameRow = order === 0;
     assert(order < 0 || (sameRow && this.#lastRevision > revision), 'entries out of order');
+    // All sizes count the record as its readers see it.
+    const length = isCompressedRecord(record, recordStart) ? expandedLength(record, recordStart) : recordLength;
     // A value that fills a block gets a block of its own. Otherwise reads of the small entries
     // beside it would decode it too.
-    if (this.#block.entryCount > 0 && recordLength >= this.#options.blockSizeBytes) this.#closeBlock();
+    if (this.#block.entryCount > 0 && length >= this.#options.blockSizeBytes) this.#closeBlock();
     if (this.#block.entryCount === 0) this.#openBlock(key, keyStart, keyLength, revision, sameRow);
     this.#block.add(key, keyStart, keyLength, revision, record, recordStart, recordLength);
+    this.#dataEncoder.added(record, recordStart, recordLength, key[keyStart + REPLICA_ID_BYTES] === USER_DATA);
     if (!sameRow) this.#addRow(key, keyStart, keyLength, revision);
     if (key[keyStart + REPLICA_ID_BYTES] === INDEXES && !isTombstone(record, recordStart)) {
       this.#indexPrefixes.add(key, keyStart, keyLength, record, recordStart + recordLength);
@@ -157,10 +157,10 @@ export class TableBuilder {
     const absentFrom = this.#count(revision, record, recordStart);
     const garbageFrom = sameRow && this.#lastRevision < absentFrom ? this.#lastRevision : absentFrom;
     if (garbageFrom < this.#earliestGarbageRevision) this.#earliestGarbageRevision = garbageFrom;
-    this.#garbage.add(keyLength + recordLength, garbageFrom);
+    this.#garbage.add(keyLength + length, garbageFrom);
     this.#lastRevision = revision;
-    this.#rawBytes += keyLength + recordLength;
-    if (this.#block.sizeBytes >= this.#options.blockSizeBytes) this.#closeBlock();
+    this.#rawBytes += keyLength + length;
+    if (this.#block.sizeBytes + this.#dataEncoder.savedBytes >= this.#options.blockSizeBytes) this.#closeBlock();
   }
 
   /** Writes filter, index, properties and footer. There must be at least one entry. */
@@ -171,7 +171,7 @@ export class TableBuilder {
     const dataBytes = this.#offset;
     const filter = this.#writeFilter();
     const encoder = bugPlanted('table-index-plain') ? new BlockEncoder(this.#fileNumber, null) : this.#encoder;
-    const index = this.#write(encoder.encode(this.#offset, this.#index.finish(), true, this.#stored));
+    const index = this.#write(encoder.encode(this.#offset, this.#index.finish(), COMPRESSION_LZ4));
     const properties: TableProperties = {
       entryCount: this.#entryCount,
       rowCount: this.#rowCount,
@@ -189,9 +189,7 @@ export class TableBuilder {
       smallest: this.#smallest,
       largest: internalKey(this.#lastKey, 0, this.#lastKeyLength, this.#lastRevision),
     };
-    const propertiesHandle = this.#write(
-      encoder.encode(this.#offset, encodeProperties(properties), true, this.#stored),
-    );
+    const propertiesHandle = this.#write(encoder.encode(this.#offset, encodeProperties(properties), COMPRESSION_LZ4));
     const footer = { filter, index, properties: propertiesHandle, keyId: this.#encoder.keyId };
     this.#sink(encodeFooter(this.#fileNumber, this.#offset, footer));
     this.#offset += FOOTER_BYTES;
@@ -217,12 +215,7 @@ export class TableBuilder {
   }
 
   #closeBlock(): void {
-    const raw = this.#block.finish();
-    const mostBytes = raw.length + this.#encoder.overheadBytes;
-    if (mostBytes > this.#stored.length) this.#stored = new Uint8Array(Math.ceil(GROWTH * mostBytes));
-    const compress = this.#options.compress && this.#backoff.shouldTry(raw.length);
-    const handle = this.#write(this.#encoder.encode(this.#offset, raw, compress, this.#stored));
-    if (compress) this.#backoff.tried(handle.sizeBytes < mostBytes);
+    const handle = this.#write(this.#dataEncoder.encode(this.#offset, this.#block.finish(), this.#block.entryCount));
     this.#index.add(this.#separator, this.#separatorRevision, handle.sizeBytes);
     this.#block.reset();
   }
@@ -234,7 +227,7 @@ export class TableBuilder {
     const stored = new Uint8Array(filterBytes + this.#encoder.overheadBytes);
     const filter = stored.subarray(0, filterBytes);
     for (const hashes of this.#hashes.pieces()) addToBloomFilter(filter, hashes);
-    return this.#write(this.#encoder.encode(this.#offset, filter, false, stored));
+    return this.#write(this.#encoder.encode(this.#offset, filter, COMPRESSION_NONE, stored));
   }
 
   #write(stored: Uint8Array): BlockHandle {

@@ -23,7 +23,7 @@ export class TableIndexBuilder {
   #bytes = new Uint8Array(4096);
   #size = 0;
   #count = 0;
-  #key = new Uint8Array(0);
+  #key: Uint8Array = new Uint8Array(0);
 
   get sizeBytes(): number {
     return this.#size;
@@ -33,7 +33,7 @@ export class TableIndexBuilder {
     return this.#count;
   }
 
-  /** `separator` is a row key prefix; the block takes `storedBytes` of the file. */
+  /** `separator` is a row key prefix, and must not change afterwards; the block takes `storedBytes` of the file. */
   add(separator: Uint8Array, revision: Revision, storedBytes: number): void {
     let shared = 0;
     const most = Math.min(separator.length, this.#key.length);
@@ -41,11 +41,11 @@ export class TableIndexBuilder {
     this.#reserve(4 * MAX_VARINT_BYTES + separator.length);
     let at = writeVarint(this.#bytes, this.#size, shared);
     at = writeVarint(this.#bytes, at, separator.length - shared);
-    this.#bytes.set(separator.subarray(shared), at);
-    at = writeVarint(this.#bytes, at + separator.length - shared, LATEST - revision);
+    for (let i = shared; i < separator.length; i++) this.#bytes[at++] = separator[i]!;
+    at = writeVarint(this.#bytes, at, LATEST - revision);
     this.#size = writeVarint(this.#bytes, at, storedBytes);
     this.#count++;
-    this.#key = separator.slice();
+    this.#key = separator;
   }
 
   finish(): Uint8Array {

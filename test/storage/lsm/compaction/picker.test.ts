@@ -198,5 +198,5 @@ test('a level at twice its limit moves several tables down at once, if there is 
   const inputs = (count: number, spaceBytes = Infinity): number | undefined =>
     pickCompaction(versionOf([[], adjacentTables(1000, count), adjacentTables(2000, 8)]), LIMITS, spaceBytes)?.inputs
       .length;
-  assert.deepEqual([inputs(7), inputs(8), inputs(8, 1999)], [1, 4, 1]);
+  assert.deepEqual([inputs(7), inputs(8), inputs(8, 1999), inputs(8, 999), inputs(40)], [1, 4, 3, 1, 12]);
 });

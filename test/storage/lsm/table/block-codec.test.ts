@@ -31,7 +31,11 @@ test('what was encoded comes back, for any place beyond 4 GiB too', () => {
       (noise, repeats, compress, fileNumber, offset) => {
         const raw = new Uint8Array(noise.length + repeats).fill(7);
         raw.set(noise);
-        const stored = new BlockEncoder(fileNumber, null).encode(offset, raw, compress);
+        const stored = new BlockEncoder(fileNumber, null).encode(
+          offset,
+          raw,
+          compress ? COMPRESSION_LZ4 : COMPRESSION_NONE,
+        );
         assert.deepEqual(Buffer.from(decodeBlock({ fileNumber, cipher: null }, offset, stored)), Buffer.from(raw));
       },
     ),
@@ -45,13 +49,13 @@ test('a block that LZ4 shrinks by less than an eighth is stored as it is', () =>
     state = (Math.imul(state, 1664525) + 1013904223) | 0;
     noise[i] = state >>> 24;
   }
-  assert.equal(compressionOf(encoder.encode(0, noise, true)), COMPRESSION_NONE);
-  assert.equal(compressionOf(encoder.encode(0, new Uint8Array(2000), true)), COMPRESSION_LZ4);
-  assert.equal(compressionOf(encoder.encode(0, new Uint8Array(2000), false)), COMPRESSION_NONE);
+  assert.equal(compressionOf(encoder.encode(0, noise, COMPRESSION_LZ4)), COMPRESSION_NONE);
+  assert.equal(compressionOf(encoder.encode(0, new Uint8Array(2000), COMPRESSION_LZ4)), COMPRESSION_LZ4);
+  assert.equal(compressionOf(encoder.encode(0, new Uint8Array(2000), COMPRESSION_NONE)), COMPRESSION_NONE);
 });
 
 test('Rule checksum-before-decompressing: a block with a wrong checksum is refused before it is decompressed', () => {
-  const stored = encoder.encode(0, new Uint8Array(2000), true);
+  const stored = encoder.encode(0, new Uint8Array(2000), COMPRESSION_LZ4);
   // A declared size that the decompressor would refuse with another message.
   writeUint32(stored, 0, 0xffff_ffff);
   assert.throws(
@@ -62,7 +66,7 @@ test('Rule checksum-before-decompressing: a block with a wrong checksum is refus
 
 test('Rule checksum-before-decompressing: a declared size above the cap, or not what comes out, is refused', () => {
   for (const declared of [0, 1, 1999, 2001, 2500, 0x7fff_ffff, 0xffff_ffff]) {
-    const stored = encoder.encode(0, new Uint8Array(2000), true);
+    const stored = encoder.encode(0, new Uint8Array(2000), COMPRESSION_LZ4);
     writeUint32(stored, 0, declared);
     seal(stored, 1, 0);
     assert.throws(() => decodeBlock(table, 0, stored), CorruptionError, `declared ${declared}`);
@@ -70,7 +74,7 @@ test('Rule checksum-before-decompressing: a declared size above the cap, or not 
 });
 
 test('an unknown compression is refused', () => {
-  const stored = encoder.encode(0, new Uint8Array(50), false);
+  const stored = encoder.encode(0, new Uint8Array(50), COMPRESSION_NONE);
   stored[50] = 9;
   assert.throws(() => decodeBlock(table, 0, seal(stored, 1, 0)), /known compression/);
 });

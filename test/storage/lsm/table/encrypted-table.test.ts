@@ -17,6 +17,8 @@ import {
 import { parseFooter } from '../../../../src/storage/lsm/table/footer.js';
 import {
   BLOCK_TRAILER_BYTES,
+  COMPRESSION_LZ4,
+  COMPRESSION_NONE,
   FOOTER_BYTES,
   FOOTER_CHECKSUM_AT,
   FOOTER_KEY_ID_AT,
@@ -133,7 +135,7 @@ test('Rule wrong-key-is-not-damage: a flipped bit anywhere is corruption, and ne
 });
 
 test('Rule wrong-key-is-not-damage: a changed byte under a valid checksum is corruption', () => {
-  const stored = encoder.encode(64, TEXT, true);
+  const stored = encoder.encode(64, TEXT, COMPRESSION_LZ4);
   assert.deepEqual(decodeBlock(identity, 64, stored), TEXT);
   for (let at = 0; at < stored.length - 4; at++) {
     const changed = stored.slice();
@@ -154,7 +156,7 @@ test('Rule filters-lose-no-key: a filter with a wrong tag is not used', () => {
 });
 
 test('a block of another offset, table or directory is refused under a valid checksum', () => {
-  const stored = encoder.encode(64, TEXT, false);
+  const stored = encoder.encode(64, TEXT, COMPRESSION_NONE);
   const far = 2 ** 32 + 64;
   assert.throws(() => decodeBlock(identity, far, seal(stored, far)), WRONG_TAG);
   assert.throws(() => decodeBlock(tableIdentity(new Keyring(KEYS), 8, KEY.id), 64, seal(stored, 64, 8)), WRONG_TAG);
@@ -165,7 +167,7 @@ test('a block of another offset, table or directory is refused under a valid che
 test('a table whose footer names a key accepts no plain block', () => {
   const bytes = build(MARKED);
   const { sizeBytes } = open(bytes).meta.index.handle(0);
-  bytes.set(new BlockEncoder(7, null).encode(0, new Uint8Array(sizeBytes - BLOCK_TRAILER_BYTES), false));
+  bytes.set(new BlockEncoder(7, null).encode(0, new Uint8Array(sizeBytes - BLOCK_TRAILER_BYTES), COMPRESSION_NONE));
   const refusal = { code: 'corruption', message: /expected a block under key \w{8}, found an unencrypted block/ };
   assert.throws(() => scan(open(bytes)), refusal);
   assert.throws(() => open(withFooter(buildTable(MARKED).bytes, 2, KEY.id)), refusal);
