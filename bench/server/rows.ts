@@ -25,6 +25,7 @@ import { largeStore } from './large/large-store.js';
 import { replicaMoves } from './large/replica-moves.js';
 import { shortPrefix } from './large/short-prefix.js';
 import { split } from './large/split.js';
+import { lastingLoad } from './lasting-load.js';
 import { longScans } from './long-scans.js';
 import { edgeRows } from './mirrors/edge.js';
 import { standbyRows } from './mirrors/standby.js';
@@ -99,4 +100,5 @@ export const rows: readonly Row[] = [
   largePartition,
   split,
   capacity,
+  lastingLoad,
 ];

@@ -53,7 +53,7 @@ export function sizedFigureName(call: string, kilobytes: number, column: SizedSt
 const below = (count: number): number => Math.floor(Math.random() * count);
 const word = (): string => randomBytes(9).toString('base64url');
 
-function documentOf(bytes: number): Document {
+export function documentOf(bytes: number): Document {
   const lineOf = (id: number): object => ({
     id,
     sku: word(),
