@@ -124,7 +124,8 @@ export function messageOf(error: unknown): string {
     return `${error.code}: ${error.message}\n${MIRROR_HINTS[error.code]}`;
   }
   if (error instanceof ClientError) {
-    const doubt = error.outcome === 'unknown' ? ' (it may or may not have taken place)' : '';
+    const hasUnsaidDoubt = error.outcome === 'unknown' && !error.message.endsWith('may have been executed');
+    const doubt = hasUnsaidDoubt ? ' (it may or may not have taken place)' : '';
     return `${error.code}: ${error.message}${doubt}`;
   }
   if (error instanceof CairnError) return `${error.code}: ${error.message}`;

@@ -80,5 +80,9 @@ test('when a key can no longer be deleted, del says how far it came', async (t) 
   service.writeError = new CairnError('disk_full', 'no room', { extra: { deleted: 1 } });
   const { code, err } = await cairn('del', '--all', '--yes');
   assert.equal(code, 1);
-  assert.match(err, /^1 of 3 keys are deleted\. Run the command again to continue\.\nerror: disk_full: no room\n$/);
+  assert.equal(
+    err,
+    '1 of 3 keys are deleted. Run the command again to continue.\n' +
+      'error: disk_full: no room; a part of the call may have been executed\n',
+  );
 });
