@@ -5,9 +5,9 @@ import { projectRoot, readSourceTree } from '../../tidy/source-tree.js';
 
 const OWN = 'src/plugins/models/';
 const ALLOWED =
-  /^(?:src\/plugins\/runtime\/(?:index|types)\.ts|src\/client\/index\.ts|src\/encoding\/json\/.*|protobufjs|node:(?:crypto|module|worker_threads))$/;
+  /^(?:src\/plugins\/runtime\/(?:index|types)\.ts|src\/client\/index\.ts|src\/encoding\/json\/.*|src\/base\/parse-json\.ts|protobufjs|node:(?:crypto|module|worker_threads))$/;
 
-test('the plugin imports only the interface of plugins, the client, json/, protobufjs and three modules of Node.js', () => {
+test('the plugin imports only the interface of plugins, the client, JSON code, protobufjs and three modules of Node.js', () => {
   // The other files are only targets, and scanning them takes seconds.
   const files = [...readSourceTree(projectRoot())];
   const imports = importsOf(new Map(files.map(([file, source]) => [file, file.startsWith(OWN) ? source : ''])));

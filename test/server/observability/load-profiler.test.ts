@@ -115,7 +115,7 @@ test('the position of a key in a large request does not matter', async () => {
 
 test('among thousands of keys in a request, a large value, a hot key and the prefixes still count in full', async () => {
   const { keys, prefixes } = await observe(1000, (i, profiler) => {
-    if (i % 100 !== 0) return void profiler.add(requestOf(GET, { keys: ['hot'] }));
+    if (i % 100 !== 0) return profiler.add(requestOf(GET, { keys: ['hot'] }));
     const names = Array.from({ length: 3000 }, (_, k) => `row:${i}-${k}`);
     [names[7], names[8]] = ['large', i === 0 ? 'cold' : 'hot'];
     const request = requestOf(GET, { keys: names, bytes: 130_000 });
