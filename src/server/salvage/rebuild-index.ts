@@ -7,7 +7,7 @@ import type { Keyring } from '../../encoding/codec/keyring.js';
 import { LATEST } from '../../storage/lsm/row-key.js';
 import { locationChecksum, tableIdentity, type TableIdentity } from '../../storage/lsm/table/block-codec.js';
 import { BlockCursor } from '../../storage/lsm/table/block-cursor.js';
-import { BLOCK_ENCRYPTED, BLOCK_TRAILER_BYTES, COMPRESSION_LZ4 } from '../../storage/lsm/table/format.js';
+import { BLOCK_ENCRYPTED, BLOCK_TRAILER_BYTES, COMPRESSION_VALUES } from '../../storage/lsm/table/format.js';
 import { TableIndex, TableIndexBuilder } from '../../storage/lsm/table/table-index.js';
 import { readBlock } from '../../storage/lsm/table/table-reader.js';
 import type { TableFile } from '../../storage/lsm/version/table-file.js';
@@ -57,7 +57,7 @@ function storedBlockAt(fileNumber: number, bytes: Uint8Array, offset: number): U
   let checkedEnd = offset;
   for (let trailer = offset + 1; trailer + BLOCK_TRAILER_BYTES <= bytes.length; trailer++) {
     // A trailer begins with a known encoding.
-    if ((bytes[trailer]! & ~BLOCK_ENCRYPTED) > COMPRESSION_LZ4) continue;
+    if ((bytes[trailer]! & ~BLOCK_ENCRYPTED) > COMPRESSION_VALUES) continue;
     checksum = crc32c(bytes.subarray(checkedEnd, trailer + 1), checksum);
     checkedEnd = trailer + 1;
     if (checksum === readUint32(bytes, checkedEnd)) return bytes.subarray(offset, trailer + BLOCK_TRAILER_BYTES);
