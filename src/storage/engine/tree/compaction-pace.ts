@@ -17,7 +17,7 @@ export class CompactionPace {
   /** The tables by which recent compactions have reduced the backlog, and the time that they took. */
   #drainedTables = 0;
   #drainMs = 0;
-  /** The start of the work that `#drainMs` does not include yet. Null while compactions have caught up. */
+  /** The start of the work that `#drainMs` does not include yet. Null while compactions pause. */
   #busySinceMs: number | null = null;
   #isPacing = false;
 
@@ -40,11 +40,10 @@ export class CompactionPace {
     this.#busySinceMs = nowMs;
   }
 
-  /** No compaction is due, or none can run. */
+  /** No compaction is due, or none can run, as on a full disk. That time says nothing about the speed of compactions. */
   paused(backlogTables: number): void {
-    if (backlogTables >= this.#limits.slowTables) return;
     this.#busySinceMs = null;
-    this.#isPacing = false;
+    if (backlogTables < this.#limits.slowTables) this.#isPacing = false;
   }
 
   /** Pacing lasts until compactions have caught up. Otherwise a burst would follow each compaction of level 0. */
@@ -56,7 +55,7 @@ export class CompactionPace {
   memtablesPerMs(backlogTables: number, level0Tables: number): number {
     const { slowTables, stopTables } = this.#limits;
     const nowMs = this.#clock.monotonicMs();
-    const busyMs = this.#drainMs + nowMs - (this.#busySinceMs ??= nowMs);
+    const busyMs = this.#drainMs + nowMs - (this.#busySinceMs ?? nowMs);
     const room = stopTables - slowTables;
     const correction = Math.max(MIN_CORRECTION, 1 + CORRECTION_PER_TABLE * (slowTables + room / 4 - backlogTables));
     // Near the limit of level 0, at which all writes are rejected, each table halves the rate.

@@ -231,6 +231,7 @@ export class Compactor {
           for (const done of waiters) done(refusal);
         }
         if (this.#context.automatic) await this.#compactWhereNeeded();
+        this.#context.pace.paused(this.backlogTables);
       }
     } catch (error) {
       if (!(error instanceof EngineClosing)) this.#fail(error);

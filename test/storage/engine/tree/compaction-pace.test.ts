@@ -56,14 +56,17 @@ test('a burst is not paced, and pacing lasts until compactions have caught up', 
   assert.equal(pace.isPacing(11), false);
 });
 
-test('idle time does not lower the rate, but a compaction that is stuck does', () => {
+test('a pause does not lower the rate, but a compaction that is stuck does', () => {
   const clock = new ManualClock();
   const pace = new CompactionPace(clock, DEFAULT_LEVEL0_LIMITS);
   pace.began();
   clock.advance(4000);
   pace.drained(4);
-  pace.paused(0);
-  clock.advance(1e9, Infinity);
+  for (const backlogTables of [0, 14]) {
+    pace.paused(backlogTables);
+    clock.advance(1e9, Infinity);
+    assert.equal(pace.memtablesPerMs(14, 12), 1 / 1000);
+  }
   pace.began();
   assert.equal(pace.memtablesPerMs(14, 12), 1 / 1000);
   clock.advance(4000);
