@@ -8,7 +8,7 @@ import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
 import { Block, type ReadKind } from '../../lsm/table/block.js';
 import { decodeBlock } from '../../lsm/table/block-codec.js';
 import type { BlockReceiver, BlockSource, TableReader } from '../../lsm/table/table-reader.js';
-import { MAX_DECODED_BYTES, type SyncBlockSource } from './sync-block-source.js';
+import { largeBlocks, MAX_DECODED_BYTES, type SyncBlockSource } from './sync-block-source.js';
 
 const READ_AHEAD_BYTES = 64 * 1024;
 /** The window gets this much room for a large block, so that slightly larger blocks fit too. */
@@ -39,7 +39,9 @@ export class RunSource implements BlockSource {
     try {
       if (table !== this.#table || start < this.#start || end > this.#end) this.#readAhead(table, start, end);
       const stored = this.#window.subarray(start - this.#start, end - this.#start);
-      return new Block(decodeBlock(table.meta, start, stored, this.#decoder, this.#expandsValues), this.#path);
+      const contents = decodeBlock(table.meta, start, stored, this.#decoder, this.#expandsValues);
+      if (contents.length > MAX_DECODED_BYTES && contents.buffer !== stored.buffer) largeBlocks.onRead(contents.length);
+      return new Block(contents, this.#path);
     } catch (error) {
       throw this.#files.noteDamage(error, table, index);
     }
