@@ -136,6 +136,7 @@ class FilteredWriteRun {
     const isDivided = fields.onlySelects === true || session !== null;
     const request: UnaryRequest<Step> = {
       isRead: dryRun === true || fields.onlySelects === true,
+      followsWrites: true,
       isStoppable: true,
       isUnrepeatable: !isDivided,
       check:

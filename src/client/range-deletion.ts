@@ -25,6 +25,7 @@ export async function deleteRange(
   const range = rangeOf(options);
   const deletion = new RangeDeletion(calls, options, deleteKey);
   try {
+    if (calls.pool.ready?.hasWaitingWrites === true) await deletion.followEarlierWrites();
     let page = await deletion.readPage(range);
     if (page.length > 0) await deletion.deleteForbidden(range);
     for (;;) {
@@ -63,6 +64,16 @@ class RangeDeletion {
     this.#call = call;
     this.#deleteKey = deleteKey;
     this.#everywhere = revision !== undefined;
+  }
+
+  /** The first page is a read, which would pass the writes that wait in the client. */
+  async followEarlierWrites(): Promise<void> {
+    await this.#calls.unary(this.#call, this.#calls.pool, {
+      isRead: true,
+      followsWrites: true,
+      encode: (id) => encodeRequestFrame({ id, ping: {} }),
+      decode: () => undefined,
+    });
   }
 
   async readPage(range: KeyRange): Promise<WireItem[]> {

@@ -55,7 +55,7 @@ export function sendTxn(
   for (const { patch } of operations) if (patch) calls.hint('CAIRN_UPDATE_SYNTAX', () => mergePatchHint(patch.patch!));
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
     isRead: operations.every(({ get }) => get),
-    isUrgent: isOfLock && operations.some(({ put }) => put),
+    ...(isOfLock && operations.some(({ put }) => put) && { followsWrites: false }),
     check: (channel) => {
       if (operations.some(({ expiringIncrement }) => expiringIncrement)) {
         requireProtocol(channel, MINOR_WITH_EXPIRING_INCREMENTS, 'an increment with a ttl in a transaction');

@@ -37,8 +37,8 @@ export interface UnaryRequest<T> {
   /** May throw a ClientError. `isUncertain`: an earlier attempt may have been executed. */
   decode(response: ResponseFields, isUncertain: boolean): T;
   readonly isRead: boolean;
-  /** This write must not wait behind the client's other writes. */
-  readonly isUrgent?: boolean;
+  /** Whether the request keeps its place among the client's writes (write-window.ts). Default: true for a write. */
+  readonly followsWrites?: boolean;
   /** The request may run for a long time, so the client cancels it on the node when the caller stops waiting. */
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */
@@ -112,7 +112,7 @@ export class UnaryCall<T> implements Call, Expiring {
     deadlines = new DeadlineQueue(ports.clock),
   ) {
     this.#request = request;
-    this.isQueuedWrite = !request.isRead && request.isUrgent !== true;
+    this.isQueuedWrite = request.followsWrites ?? !request.isRead;
     this.#slots = slots;
     this.#slot = request.isRead || request.isUnrepeatable ? null : (slots?.take() ?? null);
     this.#limits = limits;

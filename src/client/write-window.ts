@@ -32,6 +32,10 @@ export class WriteWindow {
     this.#maxWrites = maxInFlight < MIN_WRITES ? Infinity : maxInFlight - SPARE_WRITES;
   }
 
+  get hasWaiting(): boolean {
+    return this.#waitingFrames.size > 0;
+  }
+
   send(id: number, frame: Uint8Array): void {
     if (this.#waitingFrames.size === 0 && this.#sentCount < this.#maxWrites) return this.#write(frame);
     this.#waitingIds.push(id);
@@ -39,7 +43,7 @@ export class WriteWindow {
     if (this.#sentCount < this.#maxWrites + this.#answeredMs.length) this.#sendWaiting();
   }
 
-  /** Call it once for each write. A write that is still waiting is never sent. */
+  /** Call it once for each write. A write that is still waiting leaves the queue. */
   ended(id: number): void {
     if (this.#waitingFrames.size > 0 && this.#waitingFrames.delete(id)) return this.#skipEnded();
     this.#sentCount--;

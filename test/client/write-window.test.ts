@@ -63,3 +63,13 @@ test("reads and the renewals of locks pass a client's writes that the node delay
   await puts;
   assert.equal((await client.get('last'))?.value, 5 * MAX_IN_FLIGHT - 1);
 });
+
+test('deleteRange does not pass the writes that were called before it', async (t) => {
+  const { server } = await startServer(t, { maxInFlight: MAX_IN_FLIGHT });
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`] });
+  t.after(() => client.close());
+  await client.ping();
+  const puts = upTo(5 * MAX_IN_FLIGHT).map((i) => client.put(`row:${i}`, i));
+  assert.equal((await client.deleteRange({ prefix: 'row:' })).deleted, puts.length);
+  await Promise.all(puts);
+});
