@@ -215,10 +215,12 @@ test('top charges the bytes of values to their keys, and those of watches to the
   await etcdEvents.next();
 
   const load = await during(report<LoadJson>(origin, ['top', '--duration', '1', '--limit', '50']), async () => {
+    // A request that began before the observation knows no sizes of values, and names only its first key.
     await Promise.all([
-      client.getMany(['small', 'many']),
-      post('kv/batch/get', { keys: ['small', 'http-many'] }),
+      client.getMany(['first', 'small', 'many']),
+      post('kv/batch/get', { keys: ['first', 'small', 'http-many'] }),
       client.batch([
+        { put: 'first', value: 1 },
         { put: 'small', value: 1 },
         { put: 'tcp:1', value },
         { put: 'http:b:1', value },
