@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SimExecutor } from '../../../sim/ports/sim-executor.js';
 import { Prng } from '../../../sim/prng.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
 import { SimNode } from './sim-node.js';
@@ -87,9 +88,16 @@ test('Rule one-token-per-read-round: the tokens of a life are not those of the l
   }
 });
 
-test('Rule write-stalls-end: while compactions are behind, large writes are answered later and small ones at once', async () => {
+test('Rule write-stalls-end: while compactions are behind, large writes are answered later and small ones at once', async (t) => {
   const machine = SimMachine.first(new Prng(1));
-  const level0 = { compactionTables: 100, slowTables: 2, stopTables: 100 };
+  const level0 = { compactionTables: 2, slowTables: 2, stopTables: 100 };
+  let resume = (): void => undefined;
+  const resumed = new Promise<void>((resolve) => (resume = resolve));
+  const run = Reflect.get(SimExecutor.prototype, 'run');
+  t.mock.method(SimExecutor.prototype, 'run', async function (this: unknown, ...job: unknown[]): Promise<unknown> {
+    if (job[0] === 'compactionSlice') await resumed;
+    return Reflect.apply(run, this, job) as unknown;
+  });
   const node = await SimNode.start(machine, { tuning: { level0 } });
   const msFor = async (bytes: number): Promise<number> => {
     const beganMs = machine.scheduler.nowMs;
@@ -106,5 +114,8 @@ test('Rule write-stalls-end: while compactions are behind, large writes are answ
   await machine.scheduler.runFor(60_000);
   assert.ok((await msFor(10_000)) > usualMs + 300);
   assert.ok((await msFor(100)) < usualMs + 20);
+  resume();
+  await machine.scheduler.runFor(5000);
+  assert.ok((await msFor(10_000)) < usualMs + 20);
   await node.run(node.node.close());
 });
