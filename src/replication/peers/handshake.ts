@@ -78,7 +78,11 @@ export function helloFields(self: PeerSelf, toNodeId: string, purpose: Purpose):
     hasKeys: self.hasKeys || null,
     partitions: self.partitions ?? null,
     clusterVersion: self.clusterVersion === LOWEST_VERSION ? null : self.clusterVersion,
-    ...(lineage && { runs: [...lineage.runs], acceptedRuns: [...lineage.accepted] }),
+    ...(lineage && {
+      runs: [...lineage.runs],
+      acceptedRuns: [...lineage.accepted],
+      formerAddresses: [...lineage.formerAddresses],
+    }),
   };
 }
 

@@ -18,10 +18,12 @@ export interface Lineage {
   readonly runs: readonly NodeRun[];
   /** The run that the sender last accepted for each other data directory. */
   readonly accepted: readonly (NodeRun & { readonly incarnation: string })[];
+  /** Where the members were before the sender's whole cluster moved. */
+  readonly formerAddresses: readonly { readonly nodeId: string; readonly host: string; readonly port: number }[];
 }
 
 /** Returns undefined if the sender has an older release, or could not store its run. */
-export function lineageOf({ runs, acceptedRuns }: HelloFields): Lineage | undefined {
+export function lineageOf({ runs, acceptedRuns, formerAddresses }: HelloFields): Lineage | undefined {
   if (!runs?.length) return undefined;
   const decode = ({ number, id, logStart }: (typeof runs)[number]): NodeRun => ({
     number: number ?? 0,
@@ -31,6 +33,11 @@ export function lineageOf({ runs, acceptedRuns }: HelloFields): Lineage | undefi
   return {
     runs: runs.map(decode),
     accepted: (acceptedRuns ?? []).map((run) => ({ ...decode(run), incarnation: run.incarnation ?? '' })),
+    formerAddresses: (formerAddresses ?? []).map(({ nodeId, host, port }) => ({
+      nodeId: nodeId ?? '',
+      host: host ?? '',
+      port: port ?? 0,
+    })),
   };
 }
 

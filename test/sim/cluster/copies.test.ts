@@ -153,6 +153,19 @@ test('a node that joins the copies does not call the original', async (t) => {
   );
 });
 
+test('the copy of a node that has missed a join does not call the original of the new member', async (t) => {
+  const { staged, copy, stop, serves, staysApart } = await world(t);
+  stop('n3');
+  await staged.run(staged.cluster.start(staged.cluster.add('n4')));
+  await staged.scheduler.runFor(SETTLE_MS);
+  const copies = ALL.map((name) => copy(name));
+  stop('n1', 'n2');
+  for (const each of copies) each.start({ discover: listWith(...ALL) });
+  await serves(copies[0]!);
+  await staysApart();
+  assert.equal(copies[2]!.node!.copies.mayCall('n4', memberAt('n4')), false);
+});
+
 test('a member moves, whenever its first starts lose power, and its old directory is then rejected', async (t) => {
   const { staged, copy, stop, serves } = await world(t);
   void staged.put(staged.host('n1'), 'unfinished', 'x');

@@ -25,7 +25,7 @@ import type { Log } from '../../../../storage/log/log.js';
 import type { ClusterContext } from '../../context.js';
 import { addressText, type Member } from '../members.js';
 import type { NodeIdentity } from '../node-identity.js';
-import { detectRelocation, includesAddress } from './relocation.js';
+import { addressesForHello, detectRelocation, includesAddress, learnFormerAddresses } from './relocation.js';
 import { RunsFile, type Incumbent, type Location, type RunsState } from './runs-file.js';
 
 const MAX_RUNS = 64;
@@ -92,7 +92,7 @@ export class CopyGuard implements ProcessGuard {
     if (this.#log === null) return undefined;
     const { runs, incumbents } = this.#state;
     const accepted = incumbents.flatMap(({ incarnation, run }) => (run ? [{ ...run, incarnation }] : []));
-    return { runs, accepted };
+    return { runs, accepted, formerAddresses: addressesForHello(this.#state) };
   }
 
   get logPosition(): number {
@@ -144,6 +144,7 @@ export class CopyGuard implements ProcessGuard {
       ];
       state.formerAddresses = state.formerAddresses.filter((former) => !includesAddress([member], former));
     }
+    learnFormerAddresses(state, this.#options.identity.nodeId, lineage?.formerAddresses ?? []);
     state.location = this.#options.location;
     if (peer.purpose === 'raft') this.save();
   }

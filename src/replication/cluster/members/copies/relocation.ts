@@ -7,6 +7,9 @@ import { isSameAddress, type PeerAddress } from '../../../peers/handshake.js';
 import { addressText, type Member } from '../members.js';
 import type { Location, RunsState, Seed } from './runs-file.js';
 
+/** A hello may have 16 KiB, and the runs of a large cluster take half of that. */
+const MAX_HELLO_ADDRESSES_BYTES = 4096;
+
 export interface RelocationOptions {
   readonly nodeId: string;
   readonly location: Location;
@@ -42,6 +45,23 @@ export async function detectRelocation(state: RunsState, options: RelocationOpti
     'this node has a new address, and no longer connects to the previous addresses of its cluster; ' +
       'every node needs the new addresses in --cluster, --join or --discover',
   );
+}
+
+/**
+ * A node that was down when the copy was taken may not know the newest members. It will find their addresses in the
+ * cluster map that it gets from the other copies, so those copies first tell it which addresses are the original's.
+ */
+export function learnFormerAddresses(state: RunsState, nodeId: string, reported: readonly Member[]): void {
+  const known = new Set([nodeId, ...[...state.formerAddresses, ...state.incumbents].map((member) => member.nodeId)]);
+  state.formerAddresses = [...state.formerAddresses, ...reported.filter((member) => !known.has(member.nodeId))];
+}
+
+/** Returns as many former addresses as fit. */
+export function addressesForHello({ formerAddresses }: RunsState): readonly Member[] {
+  let bytes = 0;
+  const fits = (member: Member): boolean =>
+    (bytes += Buffer.byteLength(JSON.stringify(member))) <= MAX_HELLO_ADDRESSES_BYTES;
+  return formerAddresses.filter(fits);
 }
 
 /** An address without a node id matches every node. */
