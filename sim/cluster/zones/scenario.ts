@@ -82,6 +82,8 @@ function drawZoneSwarm(prng: Prng, nodes: number): Swarm {
     limits: {
       ...drawn.limits,
       inFlightBytes: 1 << 20,
+      // A follower that needs entries from the leader's disk gets one append per round trip.
+      entriesPerMessage: Math.max(drawn.limits.entriesPerMessage, 10),
       sendQueueBytes: 1 << 20,
       windowBytes: 1 << 16,
       requestsUnderWay: 16_384,
