@@ -97,6 +97,16 @@ test('both releases restart at each step of a rollout with --warn, with and with
   assert.equal((await cairn('schema get -o raw')).out, `user:\t4\twarn\t${JSON.stringify(SECOND)}\t2\n`);
 });
 
+test('the first schema version of an unchanged schema needs no right admin, and changes nothing', async (t) => {
+  const { root, userOf } = await stage(t);
+  const app = await userOf('app', 'user:');
+  await root.setSchema('user:', FIRST);
+  await app.setSchema('user:', FIRST, { schemaVersion: 1 });
+  await assert.rejects(app.setSchema('user:', FIRST, { schemaVersion: 1, mode: 'warn' }), { code: 'forbidden' });
+  await assert.rejects(app.setSchema('user:', SECOND, { schemaVersion: 1 }), { code: 'forbidden' });
+  assert.deepEqual(await stored(app), [undefined, 'enforce', FIRST]);
+});
+
 test('a schema version belongs to one schema, and ends with that schema', async (t) => {
   const { root } = await stage(t);
   await root.setSchema('user:', SECOND);

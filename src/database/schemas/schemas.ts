@@ -133,7 +133,10 @@ export class Schemas {
     return { ...found, ...(await this.#adoptAll(epoch)) };
   }
 
-  /** Resolves as `set` does if this schema or a higher schema version is set, and otherwise with null. */
+  /**
+   * Resolves as `set` does if this schema or a higher schema version is set, and otherwise with null. It stores nothing,
+   * not even the first schema version of the same schema.
+   */
   async findIdentical(wanted: Omit<PrefixSchema, 'version'>): Promise<SchemaInEffect | null> {
     const set = await this.latest();
     const stored = schemaOf(set, wanted.prefix);
@@ -141,8 +144,8 @@ export class Schemas {
     const { version, mode, schemaVersion } = stored;
     let unchecked: readonly string[] = [];
     if (!isOutdated(wanted, stored)) {
-      if (wanted.schemaVersion === undefined ? wanted.mode !== mode : wanted.schemaVersion !== schemaVersion)
-        return null;
+      const haveVersions = wanted.schemaVersion !== undefined && schemaVersion !== undefined;
+      if (haveVersions ? wanted.schemaVersion !== schemaVersion : wanted.mode !== mode) return null;
       const converted = await this.#options.executor.run('convertSchema', { schema: wanted.schema }, 'background');
       if (!isSameSchema(stored.schema, converted)) return null;
       // Only an administrator may make the workers compile a new schema.
