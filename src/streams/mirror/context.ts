@@ -1,5 +1,4 @@
 import type { Access } from '../../database/access/access.js';
-import type { Membership } from '../../replication/cluster/members/membership.js';
 import type { NodeIdentity } from '../../replication/cluster/members/node-identity.js';
 import type { PartitionMap } from '../../replication/cluster/partition-map.js';
 import type { Timelines } from '../../replication/cluster/timelines.js';
@@ -20,7 +19,6 @@ export interface MirrorOptions extends PartitionsOptions, CopiedSettingsOptions 
   readonly role: Role;
   readonly standbys: StandbyList;
   readonly map: PartitionMap;
-  readonly membership: Pick<Membership, 'map'>;
   readonly identity: Pick<NodeIdentity, 'replicationFactor'>;
   readonly mirrorFrom?: MirrorFrom | undefined;
   readonly dataDir: string;

@@ -21,6 +21,8 @@ import type { Features } from '../../base/versions.js';
 import { PLAIN } from '../../base/key-id.js';
 import { parseJsonText } from '../../base/parse-json.js';
 import { CLOCK_STEPS } from '../../replication/cluster/clock-monitor.js';
+import { versionOf } from '../../replication/cluster/members/cluster-map.js';
+import type { Membership } from '../../replication/cluster/members/membership.js';
 import type { Settings } from '../../replication/cluster/settings.js';
 import { isJsonPath } from '../../encoding/json/filter/path.js';
 import type { KeyList } from '../../encoding/codec/encryption-keys.js';
@@ -39,6 +41,7 @@ export interface CopiedSettingsOptions {
   readonly settings: Pick<Settings, 'copy' | 'current'>;
   readonly clusterId: string;
   readonly features: Features;
+  readonly membership: Pick<Membership, 'map'>;
   readonly encryptionKeys?: KeyList | undefined;
 }
 
@@ -53,7 +56,12 @@ interface Copy {
   readonly clockSteps?: ClockSteps;
   /** The exporting node encrypts its data directory. */
   readonly isEncrypted?: true;
+  /** Absent if the source runs a release before 0.9.0. */
+  readonly clusterVersion?: number | undefined;
 }
+
+/** What a mirror needs for its warnings. */
+export type SourceFacts = Pick<Copy, 'isEncrypted' | 'clusterVersion'>;
 
 /** The part of the source's users and schemas that a mirror may receive. */
 export interface ExportedSettings {
@@ -66,6 +74,7 @@ interface CachedExport extends ExportedSettings {
   readonly config: AuthConfig | null;
   readonly set: SchemaSet | null;
   readonly clockSteps: ClockSteps | undefined;
+  readonly clusterVersion: number | undefined;
 }
 
 const NO_ACCESS: CopiedAccess = { ...EMPTY_CONFIG, trusted: [] };
@@ -83,6 +92,12 @@ export class CopiedSettings {
     return (this.#options.encryptionKeys?.writingId ?? PLAIN) !== PLAIN;
   }
 
+  /** Undefined until this node has a cluster map. */
+  get clusterVersionHere(): number | undefined {
+    const { map } = this.#options.membership;
+    return map === null ? undefined : versionOf(map);
+  }
+
   /** Indexes of array positions begin with the same cluster version, so one new copy of the settings brings both. */
   get storesRangeRules(): boolean {
     return this.#options.features.has('etcd');
@@ -94,17 +109,20 @@ export class CopiedSettings {
     const [config, set] = await Promise.all([access.latest(), schemas.latest()]);
     const clockSteps = settings.current(CLOCK_STEPS)?.steps;
     const cached = this.#exports.get(isStandby);
-    if (cached?.config === config && cached.set === set && cached.clockSteps === clockSteps) return cached;
+    const clusterVersion = this.clusterVersionHere;
+    const isCurrent = cached?.config === config && cached.set === set && cached.clockSteps === clockSteps;
+    if (isCurrent && cached.clusterVersion === clusterVersion) return cached;
     const copy: Copy = {
       access: config && exportAccess(config, clusterId, isStandby),
       ...compatibleSchemas(exportSchemas(set)),
       ...(clockSteps && { clockSteps }),
       ...(this.isEncryptedHere && { isEncrypted: true }),
+      clusterVersion,
     };
     const text = JSON.stringify(copy);
     // Epochs would not do as a tag, because two sources may have different settings at the same epochs.
     const tag = createHash('sha256').update(text).digest('base64url').slice(0, 22);
-    const exported = { config, set, clockSteps, tag, json: () => text };
+    const exported = { config, set, clockSteps, clusterVersion, tag, json: () => text };
     this.#exports.set(isStandby, exported);
     return exported;
   }
@@ -114,7 +132,7 @@ export class CopiedSettings {
    * `isCurrent` returns false. Rejects with `protocol_error` if the text is not an export, or with the errors of
    * `Setting.change`.
    */
-  async adopt(json: string, isStandby: boolean, isCurrent: () => boolean): Promise<Pick<Copy, 'isEncrypted'>> {
+  async adopt(json: string, isStandby: boolean, isCurrent: () => boolean): Promise<SourceFacts> {
     const { access, settings, clusterId } = this.#options;
     const copy = parseCopy(json);
     const newKey = isStandby ? () => access.newKey() : null;

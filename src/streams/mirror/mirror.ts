@@ -133,7 +133,13 @@ export class Mirror {
 
   #warnings(): string[] {
     const plainCopy = this.#isPlainCopy ? PLAIN_COPY : null;
-    const warnings = [this.#sourceCheck.replacement, this.#prefixChanger.warning, plainCopy, this.#growthWarning];
+    const warnings = [
+      this.#sourceCheck.replacement,
+      this.#prefixChanger.warning,
+      plainCopy,
+      this.#growthWarning,
+      this.#versionWarning,
+    ];
     return warnings.filter((text) => text !== null);
   }
 
@@ -145,6 +151,16 @@ export class Mirror {
     return (
       `only ${usable} of the ${active} nodes can store keys, because this mirror has too few partitions and cannot ` +
       'split. To grow, replace it by a new mirror with --partitions 64'
+    );
+  }
+
+  get #versionWarning(): string | null {
+    const { isStandby, sourceVersion = 0 } = this.role.state;
+    const own = this.#context.copied.clusterVersionHere ?? sourceVersion;
+    if (!this.role.isMirror || !isStandby || own >= sourceVersion) return null;
+    return (
+      `this standby has cluster version ${own}, and its source has ${sourceVersion}, so calls that need the higher ` +
+      "version fail after a promotion. Start its nodes with the source's release, then run `cairn cluster upgrade` here"
     );
   }
 

@@ -276,9 +276,10 @@ class Session {
   async #adoptSettings(json: string): Promise<void> {
     const { role, copied } = this.#context;
     const isCurrent = (): boolean => this.#isCurrent(role.state);
-    const { isEncrypted } = await copied.adopt(json, role.state.isStandby, isCurrent);
-    if (isEncrypted === role.state.isSourceEncrypted) return;
-    await role.setting.change((state) => (isCurrent() ? { ...state!, isSourceEncrypted: isEncrypted } : null));
+    const { isEncrypted, clusterVersion } = await copied.adopt(json, role.state.isStandby, isCurrent);
+    if (isEncrypted === role.state.isSourceEncrypted && clusterVersion === role.state.sourceVersion) return;
+    const facts = { isSourceEncrypted: isEncrypted, sourceVersion: clusterVersion };
+    await role.setting.change((state) => (isCurrent() ? { ...state!, ...facts } : null));
   }
 
   /** Records the fenced source's last revision in the promotion. The source's final settings must be stored already. */

@@ -71,6 +71,8 @@ export interface MirrorState extends Versioned {
   readonly prefixChange?: PrefixChange | undefined;
   /** The source node that was followed last encrypts its data directory. */
   readonly isSourceEncrypted?: boolean | undefined;
+  /** The cluster version that the source has last reported. */
+  readonly sourceVersion?: number | undefined;
   /** The members of the source that was followed last. A promoted standby still needs them to fence that source. */
   readonly sourceMembers?: SourceMembers | undefined;
   /** The lineage. Null until a mirror first reaches its source, or until a source gets its first mirror. */

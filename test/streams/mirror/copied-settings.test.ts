@@ -40,6 +40,7 @@ class Cluster {
     this.copied = new CopiedSettings({
       clusterId,
       features: featuresOf(version),
+      membership: { map: null },
       access: { latest: async () => this.config, newKey },
       schemas: { latest: async () => this.set },
       settings: { copy: async (definition, next) => this.#copy(definition, next), current: () => null },

@@ -56,3 +56,24 @@ for (const version of [11, 12]) {
     stage.cluster.stopAll();
   });
 }
+
+test('a standby warns until it has the cluster version of its source', () =>
+  staged(
+    PAIR,
+    async (world) => {
+      const { b } = world;
+      b.moreOptions = { highestVersion: 18 };
+      await world.startMirror();
+      await world.until('the standby warns', () => b.status().warnings !== undefined);
+      assert.match(
+        b.status().warnings!.join(),
+        /has cluster version 18, and its source has \d+.*cairn cluster upgrade/,
+      );
+      b.moreOptions = {};
+      await world.restart(b);
+      await world.pass(3000);
+      await world.run(b.node.upgrade.run());
+      await world.until('the warning ends', () => b.status().warnings === undefined);
+    },
+    { startsMirror: false },
+  ));
