@@ -357,8 +357,8 @@ export class BinaryClient {
     const limits = { ...this.#calls.limitsOf(options), maxAttempts: options.maxAttempts };
     const calls: TransactionCalls = {
       read: (keys, read) => this.#readMany(keys, { ...read, consistency: 'linearizable' }),
-      range: (range, onTimestamp) =>
-        rangeItems(this.#calls, { ...range, consistency: 'linearizable' }, false, onTimestamp),
+      range: (range, { keysOnly, everywhere }, onTimestamp) =>
+        rangeItems(this.#calls, { ...range, consistency: 'linearizable' }, keysOnly, onTimestamp, everywhere),
       boundsOf: (range) => boundsOf(this.#calls, range),
       commit: this.#commit.bind(this),
     };
@@ -744,7 +744,7 @@ export class BinaryClient {
         let revision = 0;
         let key: string | null = null;
         const options = { startKey, endKey, reverse: true, limit: 1, consistency: 'linearizable' } as const;
-        const items = rangeItems(this.#calls, options, true, (at) => (revision = at), false);
+        const items = rangeItems(this.#calls, options, true, (at) => (revision = at));
         for await (const { keyBytes } of items) key = Buffer.from(keyBytes).toString('utf8');
         return { key, revision };
       },

@@ -54,8 +54,7 @@ export function rangeItems(
   options: RangeOptions,
   keysOnly: boolean,
   onTimestamp: ((revision: number) => void) | null = null,
-  // By default further reads of a transaction follow at this read timestamp.
-  everywhere = onTimestamp !== null,
+  everywhere = false,
 ): AsyncGenerator<RawRangeItem, void, undefined> {
   return iterate(() => {
     const range = calls.tolerated(options, TOLERANCES.range);

@@ -8,7 +8,7 @@ import type { Timer } from '../ports/clock.js';
 import type { ClientPorts } from './client-ports.js';
 import { ConflictError, DeadlineError } from './errors.js';
 import type { CallOptions } from './options.js';
-import { TransactionAttempt, type Conflict, type TransactionCalls } from './transaction-attempt.js';
+import { TransactionAttempt, type AttemptPlan, type Conflict, type TransactionCalls } from './transaction-attempt.js';
 import { TransactionTurn, type TransactionQueues } from './transaction-turn.js';
 import type { Transaction } from './transaction.js';
 
@@ -59,7 +59,8 @@ export async function runTransaction<T>(
   try {
     for (;;) {
       const beganMs = ports.clock.monotonicMs();
-      const attempt: TransactionAttempt = new TransactionAttempt(calls, time.callOptions, ports.clock, readsInSteps);
+      const plan: AttemptPlan = { readsInSteps, isLast: time.isLastAttempt };
+      const attempt = new TransactionAttempt(calls, time.callOptions, ports.clock, plan);
       turn.limit(attempt);
       const outcome = await time.waitFor(() => attempt.run(work)).finally(() => attempt.end());
       let attemptMs = ports.clock.monotonicMs() - beganMs;

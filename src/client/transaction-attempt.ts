@@ -2,6 +2,7 @@ import { copyBytes } from '../base/bytes.js';
 import { nameKey } from '../base/chosen-names.js';
 import type { WantedKeys } from '../base/key-latches.js';
 import { contains, disjoint, type KeyRange } from '../base/key-ranges.js';
+import { rangeText } from '../base/key-text.js';
 import { MAX_CHECKED_KEYS, tooManyCheckedKeys } from '../base/txn-lengths.js';
 import { sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
@@ -24,6 +25,7 @@ import { jsonBytes } from './json-value.js';
 import type { BatchOperation, CallOptions, Key, RangeOptions, ReadOptions } from './options.js';
 import type { Entry, RangeItem, RawEntry, RawRangeItem } from './results.js';
 import { TransactionRange, type OwnWrite } from './transaction-range.js';
+import { NO_TAG, tagOfKeys, tagOfRange, TransactionTimestamp, type Tag } from './transaction-timestamp.js';
 import type {
   Transaction,
   TransactionIncrementOptions,
@@ -38,10 +40,24 @@ export interface TransactionCalls {
   /** `everywhere`: as in MultiGet of proto/client.proto. */
   read(keys: readonly Uint8Array[], options: ReadOptions & { everywhere?: boolean }): Promise<ReadEntries>;
   /** `onTimestamp` gets the revision that the range shows, also when it is empty. */
-  range(options: RangeOptions, onTimestamp: (revision: number) => void): AsyncGenerator<RawRangeItem, void, undefined>;
+  range(
+    options: RangeOptions,
+    fields: { readonly keysOnly: boolean; readonly everywhere: boolean },
+    onTimestamp: (revision: number) => void,
+  ): AsyncGenerator<RawRangeItem, void, undefined>;
   boundsOf(options: TransactionRangeOptions): KeyRange;
   /** Resolves with a conflict, and writes nothing, if a key or a range has changed since it was read. */
   commit(changes: TransactionChanges, options: CallOptions): Promise<Conflict | null>;
+}
+
+export interface AttemptPlan {
+  /**
+   * An earlier attempt has needed a read timestamp of all partitions. Then the first read chooses such a timestamp, so
+   * that a transaction that only reads never has to run a third time.
+   */
+  readonly readsInSteps: boolean;
+  /** No further attempt may follow. */
+  readonly isLast: boolean;
 }
 
 /** The key or the range that has changed. A node before 0.8.0 does not say which. */
@@ -99,13 +115,13 @@ const CLOCK_PAUSE_MS = 5;
 export class TransactionAttempt implements Transaction {
   /** A read has followed the first one, so it needed a read timestamp of all partitions. */
   hasReadInSteps = false;
-  /** Set if a key has changed between two reads. */
+  /** Set if a key or a range has changed between two reads. */
   conflict: Conflict | null = null;
   readonly #calls: TransactionCalls;
   readonly #options: CallOptions;
   readonly #clock: Clock;
-  readonly #readsInSteps: boolean;
-  readonly #timestamp = new SharedReadTimestamp();
+  readonly #plan: AttemptPlan;
+  readonly #timestamp = new TransactionTimestamp();
   // By the bytes of the key, so that a key is the same as text and as bytes.
   readonly #reads = new Map<string, Read>();
   readonly #writes = new Map<string, Write>();
@@ -117,12 +133,8 @@ export class TransactionAttempt implements Transaction {
   #mustRepeat = false;
   #hasEnded = false;
 
-  /**
-   * `readsInSteps`: an earlier attempt has read several times. Then the first read chooses a read timestamp of all
-   * partitions, so that a transaction that only reads never has to run a third time.
-   */
-  constructor(calls: TransactionCalls, options: CallOptions, clock: Clock, readsInSteps: boolean) {
-    this.#readsInSteps = readsInSteps;
+  constructor(calls: TransactionCalls, options: CallOptions, clock: Clock, plan: AttemptPlan) {
+    this.#plan = plan;
     this.#calls = calls;
     this.#options = options;
     this.#clock = clock;
@@ -219,7 +231,7 @@ export class TransactionAttempt implements Transaction {
     const writes = this.#writesIn(bounds).map(asOfNow);
     const range = new TransactionRange(bounds, writes, options.reverse === true, options.limit ?? Infinity);
     this.#ranges.push(range);
-    return this.#scan<T>(range, options);
+    return this.#scan<T>(range, options, this.#tagOf(tagOfRange(bounds)));
   }
 
   // The interface lacks these four methods. Without them, a program would be tempted to query beside its transaction.
@@ -333,8 +345,9 @@ export class TransactionAttempt implements Transaction {
   async #read(keys: readonly Uint8Array[]): Promise<void> {
     this.#readsUnderWay++;
     try {
-      const at = await this.#timestamp.take();
-      if (at === 0) await this.#readFirst(keys);
+      const tag = this.#tagOf(tagOfKeys(keys));
+      const at = await this.#timestamp.take(tag);
+      if (at === 0) await this.#readFirst(keys, tag);
       else if (keys.length > 0) this.#keep(keys, (await this.#readAt(keys, at)).entries);
     } catch (error) {
       throw this.#noted(error);
@@ -343,31 +356,57 @@ export class TransactionAttempt implements Transaction {
     }
   }
 
+  /** Leaving a hash tag may need another attempt. */
+  #tagOf(tag: Tag): Tag {
+    return this.#plan.readsInSteps || this.#plan.isLast ? NO_TAG : tag;
+  }
+
+  get #hasRead(): boolean {
+    return this.#reads.size > 0 || this.#timestamp.revision !== 0;
+  }
+
   /**
    * Chooses the read timestamp. An earlier timestamp was valid only for some partitions, and other partitions may have
-   * acknowledged writes above it. So the keys that were already read are read again.
+   * acknowledged writes above it. So the keys and ranges that were already read are read again.
    */
-  async #readFirst(keys: readonly Uint8Array[]): Promise<void> {
+  async #readFirst(keys: readonly Uint8Array[], tag: Tag): Promise<void> {
     const before = [...this.#reads.values()];
-    const everywhere = this.#readsInSteps || before.length > 0;
+    const everywhere = this.#plan.readsInSteps || this.#hasRead;
     this.hasReadInSteps ||= everywhere;
-    let chosen = 0;
+    let choice: { revision: number; tag: Tag } | undefined;
     try {
       const all = [...before.map(({ key }) => key), ...keys];
       const { revision, entries } = await this.#calls.read(all, { ...this.#options, everywhere });
       const changed = before.find(({ entry }, i) => revisionOf(entry) !== revisionOf(entries[i]));
-      if (changed !== undefined) {
-        this.#mustRepeat = true;
-        this.conflict = changed;
-        const key = Buffer.from(changed.key).toString();
-        const problem = `another client changed the key ${JSON.stringify(key)}, which the transaction had read`;
-        throw new ConflictError('precondition_failed', problem, 'refused', { extra: { key } });
-      }
+      if (changed !== undefined) throw this.#changed(changed);
+      for (const range of this.#ranges) await this.#verify(range, revision);
       this.#keep(keys, entries.slice(before.length));
-      if (everywhere) chosen = revision;
+      if (everywhere || tag !== NO_TAG) choice = { revision, tag: everywhere ? NO_TAG : tag };
     } finally {
-      this.#timestamp.fix(chosen);
+      this.#timestamp.endChoice(choice);
     }
+  }
+
+  /** A range is unchanged if it has as many keys as before, and none of them was written since. */
+  async #verify({ fetchedPart, fetchedKeys }: TransactionRange, at: number): Promise<void> {
+    if (fetchedPart === null) return;
+    const { startKey, endKey } = fetchedPart;
+    const request = { ...this.#options, startKey, ...(endKey && { endKey }), limit: fetchedKeys + 1, at };
+    let unchangedKeys = 0;
+    for await (const { revision } of this.#calls.range(request, { keysOnly: true, everywhere: false }, () => {})) {
+      if (revision > this.#timestamp.revision) throw this.#changed({ range: fetchedPart });
+      unchangedKeys++;
+    }
+    if (unchangedKeys !== fetchedKeys) throw this.#changed({ range: fetchedPart });
+  }
+
+  #changed(conflict: Conflict): ConflictError {
+    this.#mustRepeat = true;
+    this.conflict = conflict;
+    const key = conflict.key && Buffer.from(conflict.key).toString();
+    const what = conflict.range ? `the range of ${rangeText(conflict.range)}` : `the key ${JSON.stringify(key)}`;
+    const problem = `another client changed ${what}, which the transaction had read`;
+    return new ConflictError('precondition_failed', problem, 'refused', { extra: key === undefined ? {} : { key } });
   }
 
   #keep(keys: readonly Uint8Array[], entries: ReadEntries['entries']): void {
@@ -388,32 +427,48 @@ export class TransactionAttempt implements Transaction {
     }
   }
 
+  /** The function may leave the hash tag between two items. The rest of the range is then read at the new timestamp. */
   async *#scan<T>(
     range: TransactionRange,
     options: TransactionRangeOptions,
+    tag: Tag,
   ): AsyncGenerator<RangeItem<T>, void, undefined> {
-    if (range.isAtLimit) return;
-    let at = await this.#timestamp.take();
-    // Keys that were read before, also while this call has waited, must be read again at a timestamp of all partitions.
-    while (at === 0 && this.#reads.size > 0) {
-      this.#timestamp.fix(0);
-      await this.#read([]);
-      at = await this.#timestamp.take();
-    }
-    try {
-      const limit = options.limit !== undefined && { limit: range.maxStoredKeys };
-      const request = { ...options, ...this.#options, ...limit, at };
-      for await (const stored of this.#calls.range(request, (revision) => this.#timestamp.fix(revision))) {
-        this.#checkOpen();
-        for (const item of range.upTo(stored)) yield namedItem<T>(item);
-        if (range.isAtLimit) return;
+    while (!range.isAtLimit) {
+      let at = await this.#timestampOfRange(tag);
+      const onTimestamp = (revision: number): void => {
+        if (at === 0) this.#timestamp.endChoice({ revision: (at = revision), tag });
+      };
+      try {
+        const limit = options.limit !== undefined && { limit: range.maxStoredKeys };
+        const request = { ...options, ...range.unfetchedBound, ...this.#options, ...limit, at };
+        const fields = { keysOnly: false, everywhere: tag === NO_TAG };
+        for await (const stored of this.#calls.range(request, fields, onTimestamp)) {
+          this.#checkOpen();
+          if (!this.#timestamp.isCurrent(at)) break;
+          for (const item of range.upTo(stored)) yield namedItem<T>(item);
+          if (range.isAtLimit) return;
+        }
+        if (!this.#timestamp.isCurrent(at)) continue;
+        for (const item of range.upTo(null)) yield namedItem<T>(item);
+        return;
+      } catch (error) {
+        throw this.#noted(error);
+      } finally {
+        if (at === 0) this.#timestamp.endChoice();
       }
-      for (const item of range.upTo(null)) yield namedItem<T>(item);
-    } catch (error) {
-      throw this.#noted(error);
-    } finally {
-      this.#timestamp.fix(0);
     }
+  }
+
+  /** Resolves with 0 if the range is the first read, and chooses the timestamp. */
+  async #timestampOfRange(tag: Tag): Promise<number> {
+    let at = await this.#timestamp.take(tag);
+    // What was read before, also while this call has waited, must be read again at a timestamp of all partitions.
+    while (at === 0 && this.#hasRead) {
+      this.#timestamp.endChoice();
+      await this.#read([]);
+      at = await this.#timestamp.take(tag);
+    }
+    return at;
   }
 
   #noted(error: unknown): unknown {
@@ -457,34 +512,4 @@ function nameOfRange({ startKey, endKey }: KeyRange): string {
 
 function nameOf(key: Uint8Array): string {
   return nameKey(Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1'));
-}
-
-/**
- * The read timestamp that all reads of a transaction share. The first read chooses a timestamp that is valid only for
- * the partitions of its keys, which is cheapest. A second read chooses a timestamp for all partitions. Reads that begin
- * meanwhile wait for that choice.
- */
-class SharedReadTimestamp {
-  /** 0 until a read timestamp of all partitions is chosen. */
-  revision = 0;
-  #choosing: Promise<void> | null = null;
-  #chosen: () => void = () => undefined;
-
-  /**
-   * The revision to read at. 0: the caller chooses the read timestamp, and must call `fix` after
-   * its read.
-   */
-  async take(): Promise<number> {
-    while (this.#choosing !== null) await this.#choosing;
-    if (this.revision === 0) this.#choosing = new Promise((resolve) => (this.#chosen = resolve));
-    return this.revision;
-  }
-
-  /** `revision` is 0 if the read has failed, or if its read timestamp is not valid for all partitions. */
-  fix(revision: number): void {
-    if (this.#choosing === null) return;
-    this.revision = revision;
-    this.#choosing = null;
-    this.#chosen();
-  }
 }

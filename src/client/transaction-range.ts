@@ -15,6 +15,8 @@ export interface OwnWrite {
 export class TransactionRange {
   /** How many stored keys the function has passed. */
   storedKeys = 0;
+  /** How many stored keys have arrived. The function may not have seen the last of them. */
+  fetchedKeys = 0;
   readonly #bounds: KeyRange;
   readonly #direction: 1 | -1;
   /** The next write in the direction of the range is the last element. */
@@ -22,6 +24,8 @@ export class TransactionRange {
   #itemsLeft: number;
   #lastKey: Uint8Array | null = null;
   #isExhausted = false;
+  #lastFetchedKey: Uint8Array | null = null;
+  #isFetched = false;
 
   /** `writes` are those within the bounds. The bytes of the bounds must not change. */
   constructor(bounds: KeyRange, writes: readonly OwnWrite[], isReverse: boolean, limit: number) {
@@ -42,15 +46,34 @@ export class TransactionRange {
 
   /** Null until the function has seen an item, or the end of the range. */
   get readPart(): KeyRange | null {
+    return this.#isExhausted ? this.#bounds : this.#partUpTo(this.#lastKey);
+  }
+
+  /** The part that has the `fetchedKeys`. It encloses `readPart`. */
+  get fetchedPart(): KeyRange | null {
+    return this.#isFetched ? this.#bounds : this.#partUpTo(this.#lastFetchedKey);
+  }
+
+  /** The bound at which a new request continues the range. */
+  get unfetchedBound(): { readonly startKey?: Uint8Array; readonly endKey?: Uint8Array } {
+    const last = this.#lastFetchedKey;
+    if (last === null) return {};
+    return this.#direction === 1 ? { startKey: immediateSuccessor(last) } : { endKey: last };
+  }
+
+  #partUpTo(last: Uint8Array | null): KeyRange | null {
     const { startKey, endKey } = this.#bounds;
-    const last = this.#lastKey;
-    if (this.#isExhausted) return this.#bounds;
     if (last === null) return null;
     return this.#direction === 1 ? { startKey, endKey: immediateSuccessor(last) } : { startKey: last, endKey };
   }
 
   /** Takes the next stored item, or null at the end. Yields the items that the function sees up to there. */
   *upTo(stored: RawRangeItem | null): Generator<RawRangeItem, void, undefined> {
+    if (stored === null) this.#isFetched = true;
+    else {
+      this.fetchedKeys++;
+      this.#lastFetchedKey = copyBytes(stored.keyBytes);
+    }
     for (let order = -1; order < 0 && !this.isAtLimit;) {
       order = this.#orderOfNextWrite(stored);
       if (order >= 0 && stored !== null) this.storedKeys++;

@@ -2,7 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../sim/prng.js';
 import { REVISIONS_PER_MS } from '../../src/base/times.js';
-import { ConflictError, CairnClient, type Transaction, type TransactionRangeOptions } from '../../src/client/index.js';
+import {
+  ConflictError,
+  CairnClient,
+  type BatchOperation,
+  type Transaction,
+  type TransactionRangeOptions,
+} from '../../src/client/index.js';
 import { runCli } from '../cli/run-cli.js';
 import { connect, enableKeyspace } from '../server/api/etcd/etcd-node.js';
 import { GuardedNode } from '../server/node/guarded-node.js';
@@ -131,6 +137,34 @@ test('a get and a range that begin together show one snapshot', async (t) => {
     await writing;
   }
 });
+
+for (const reverse of [false, true]) {
+  test(`a function that leaves its hash tag within a range sees one snapshot (reverse: ${reverse})`, async (t) => {
+    const client = node.client(t);
+    const prefix = `leaving:{${reverse}}:`;
+    const [first, middle, last] = (reverse ? [3, 2, 1] : [1, 2, 3]).map((i) => prefix + i) as [string, string, string];
+    const seenAfter = async (change: BatchOperation, options = {}): Promise<unknown[]> => {
+      await client.deleteRange({ prefix });
+      await client.batch([first, middle, last, 'outside'].map((put) => ({ put, value: 0 })));
+      let runs = 0;
+      const values = await client.transaction(async (tx) => {
+        const seen = [];
+        runs++;
+        for await (const { value } of tx.range({ prefix, reverse })) {
+          if (runs === 1 && seen.length === 0) await client.txn({ success: [change, { put: 'outside', value: 1 }] });
+          seen.push(`${String(value)}${String((await tx.get('outside'))!.value)}`);
+        }
+        return seen;
+      }, options);
+      return [runs, ...values];
+    };
+    assert.deepEqual(await seenAfter({ put: last, value: 1 }), [1, '01', '01', '11']);
+    assert.deepEqual(await seenAfter({ delete: middle }), [1, '01', '01']);
+    assert.deepEqual(await seenAfter({ put: first, value: 1 }), [2, '11', '01', '01']);
+    assert.deepEqual(await seenAfter({ delete: first }), [2, '01', '01']);
+    assert.deepEqual(await seenAfter({ put: first, value: 1 }, { maxAttempts: 1 }), [1, '00', '00', '00']);
+  });
+}
 
 test('a conflict names its range, and a query gets advice that is safe', async (t) => {
   const client = node.client(t);
