@@ -13,7 +13,8 @@ export interface ComparedRange {
 
 /**
  * Checks rule compared-ranges-stay against the users' rows in all committed entries. A comparison must hold exactly if
- * nothing has changed in its range between the read and the commit.
+ * nothing has changed in its range between the read and the commit. The tombstone of a key that was already absent, as
+ * after a put and a delete in one transaction, may count as a change or not.
  */
 export function checkPhantoms(answers: readonly ComparedRange[], rows: readonly Row[]): void {
   const ordered = rows.toSorted((a, b) => a.revision - b.revision);
@@ -29,12 +30,18 @@ export function checkPhantoms(answers: readonly ComparedRange[], rows: readonly 
   }
 }
 
-function firstChange({ startKey, endKey, since, revision }: ComparedRange, ordered: readonly Row[]): string | null {
+function firstChange(
+  { startKey, endKey, since, revision, succeeded }: ComparedRange,
+  ordered: readonly Row[],
+): string | null {
   const seen = new Map<string, Row>();
   for (const row of ordered) {
     if (row.key < startKey || (endKey !== null && row.key >= endKey)) continue;
+    const before = seen.get(row.key);
+    const staysAbsent = row.payload === null && (!before || before.payload === null || before.expiresAt <= since);
     if (row.revision <= since) seen.set(row.key, row);
-    else if (row.revision <= revision) return `${JSON.stringify(row.key)} was written at ${row.revision}`;
+    else if (row.revision <= revision && !(succeeded && staysAbsent))
+      return `${JSON.stringify(row.key)} was written at ${row.revision}`;
   }
   const expired = [...seen.values()].find(({ expiresAt }) => expiresAt > since && expiresAt <= revision);
   return expired === undefined ? null : `${JSON.stringify(expired.key)} has expired at ${expired.expiresAt}`;

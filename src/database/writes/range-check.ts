@@ -1,5 +1,6 @@
 // A transaction may depend on ranges being unchanged since it has read them (rule compared-ranges-stay). The leader
-// looks at the newest version of each key in these ranges, tombstones included, and keeps only one number for each range.
+// looks at the newest version of each key in these ranges, and keeps only one number for each range. It sees the
+// tombstones that are newer than the read, and skips runs of older tombstones.
 //
 // A short scan runs within the evaluation. A longer scan, or a scan that needs the disk, runs in time slices while other
 // writes go on. The check then also looks at the rows that are applied meanwhile, so no range is scanned twice.
@@ -16,7 +17,7 @@ import type { TrackedRange } from '../../replication/groups/tracked-reads.js';
 import { isCorruption } from '../../storage/engine/damage/read-errors.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Cursor } from '../../storage/lsm/cursor.js';
-import { isAbsentAt, recordExpiresAt } from '../../storage/lsm/record.js';
+import { recordExpiresAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { ReadRange } from '../commands/state.js';
 import { keyLocked } from './lock-table.js';
@@ -135,8 +136,8 @@ export class RangeCheck implements TrackedRange {
       return;
     }
     const spaces = [spaceOf(this.#group.replicaId, USER_DATA)];
-    const showsAbsent = !bugPlanted('txn-range-misses-deletes');
-    this.#cursor = this.#engine.scan({ spaces, startKey, endKey, at: LATEST, expiryAt: since, showsAbsent });
+    const showsLaterAbsent = !bugPlanted('txn-range-misses-deletes');
+    this.#cursor = this.#engine.scan({ spaces, startKey, endKey, at: LATEST, expiryAt: since, showsLaterAbsent });
     this.#hasSought = false;
   }
 
@@ -145,13 +146,11 @@ export class RangeCheck implements TrackedRange {
     this.#cursor = null;
   }
 
-  /** Deleted keys do not count toward the limit, because a program cannot see how many there are. */
   #noteScanned({ since }: ReadRange, { revision, value, valueStart }: Cursor): void {
     const position = this.#position;
     this.#ends[position] = Math.min(this.#ends[position]!, endOf(since, revision, value, valueStart));
     if (revision > since) this.#hasChanged = true;
-    else if (!isAbsentAt(value, valueStart, since) && ++this.#keyCount > MAX_CHECKED_KEYS)
-      this.#problem = tooManyCheckedKeys();
+    else if (++this.#keyCount > MAX_CHECKED_KEYS) this.#problem = tooManyCheckedKeys();
   }
 
   /** Returns true if the row changes a range. */

@@ -3,6 +3,7 @@ import { MergingCursor } from '../lsm/cursors/merging-cursor.js';
 import { OverlayCursor } from '../lsm/cursors/overlay-cursor.js';
 import { VisibleCursor, type AbsentRows } from '../lsm/cursors/visible-cursor.js';
 import { KeyOrderCursor } from '../lsm/memtable/key-order-cursor.js';
+import { LATEST } from '../lsm/row-key.js';
 import type { KeyOrders } from './key-order/key-orders.js';
 import type { HeldMemtable, MemtableSet } from './memtables/memtable-set.js';
 import { isUserScan, mergeSpaces, openTables, type RowBounds, type ScanRange } from './range-cursors.js';
@@ -93,10 +94,11 @@ export class ScanCursor extends VisibleCursor {
   readonly #pinned: PinnedSources;
 
   constructor({ memtables, versions, orders }: ScanSources, range: ScanRange, absentRows: AbsentRows | null) {
-    const { at, expiryAt = at, showsAbsent = false } = range;
+    const { at, expiryAt = at, showsLaterAbsent = false } = range;
+    const showsAbsentAbove = showsLaterAbsent ? expiryAt : LATEST;
     const pinned = new PinnedSources(memtables, versions);
     const merge = pinned.openRange(range, orders);
-    super(merge, { atRevision: at, expiryAt, stepsPerTurn: SCAN_STEPS_PER_TURN, absentRows, showsAbsent });
+    super(merge, { atRevision: at, expiryAt, stepsPerTurn: SCAN_STEPS_PER_TURN, absentRows, showsAbsentAbove });
     this.#pinned = pinned;
   }
 

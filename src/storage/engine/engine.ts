@@ -346,6 +346,11 @@ export class Engine {
    */
   scan(range: ScanRange): Cursor {
     if (range.spaces.some(isShortLived)) this.#shortLived.moveToMemtable();
+    if (range.showsLaterAbsent === true) {
+      // This scan skips only the keys that were already absent at `expiryAt`, as a read at that revision does.
+      const read = { ...range, at: range.expiryAt!, showsLaterAbsent: false };
+      return new SkippingScanCursor(this.#scanSources, range, new ScanShortcuts(this.#runScans, read));
+    }
     // A tombstone run uses one timestamp for both deletion and expiry, so it does not support a separate `expiryAt`.
     if (!isUserScan(range)) return new ScanCursor(this.#scanSources, range, null);
     return new SkippingScanCursor(this.#scanSources, range, new ScanShortcuts(this.#runScans, range));

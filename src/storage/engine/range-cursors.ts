@@ -37,8 +37,8 @@ export interface ScanRange {
   readonly firstPage?: PageHint;
   /** The revision at which expiry is evaluated. Default: `at`. */
   readonly expiryAt?: Revision;
-  /** Shows tombstones and expired versions too. It needs `expiryAt`, because caches leave such rows out. */
-  readonly showsAbsent?: boolean;
+  /** Also shows the tombstones and expired versions that were written after `expiryAt`, which must be set. */
+  readonly showsLaterAbsent?: boolean;
   /**
    * Lets a scan of index rows skip spaces. All rows in the range must have this prefix, and it must be one of the
    * prefixes that lsm/table/index-prefixes.ts lists.

@@ -36,7 +36,7 @@ const MAX_SPACE_SETS = 16;
 const MAX_CATCH_UP_ROWS = 512;
 /** If at most this many spaces may have an index prefix, a scan seeks in each of them and builds no batch. */
 const MAX_SPACES_WITHOUT_BATCHES = 16;
-const NEWEST_VERSIONS = { atRevision: LATEST, showsAbsent: true };
+const NEWEST_VERSIONS = { atRevision: LATEST, showsAbsentAbove: 0 };
 
 /** What scans of the same spaces share. */
 interface SpaceSet {

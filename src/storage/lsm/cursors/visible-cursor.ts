@@ -23,8 +23,8 @@ export interface VisibleOptions {
    */
   readonly stepsPerTurn?: number;
   readonly absentRows?: AbsentRows | null;
-  /** Shows tombstones and expired versions too. */
-  readonly showsAbsent?: boolean;
+  /** Shows the tombstones and expired versions above this revision too. */
+  readonly showsAbsentAbove?: Revision;
 }
 
 /**
@@ -78,7 +78,7 @@ export class VisibleCursor implements Cursor {
   readonly #expiryAt: Revision;
   readonly #stepsPerTurn: number;
   readonly #absentRows: AbsentRows | null;
-  readonly #showsAbsent: boolean;
+  readonly #showsAbsentAbove: Revision;
   /** The absent rows that the running call has passed. */
   #absentCount = 0;
   #stepsLeft: number;
@@ -118,7 +118,7 @@ export class VisibleCursor implements Cursor {
     this.#stepsPerTurn = options.stepsPerTurn ?? Infinity;
     this.#stepsLeft = this.#stepsPerTurn;
     this.#absentRows = options.absentRows ?? null;
-    this.#showsAbsent = options.showsAbsent ?? false;
+    this.#showsAbsentAbove = options.showsAbsentAbove ?? LATEST;
   }
 
   seek(rowKey: Uint8Array, revision: Revision): boolean {
@@ -444,7 +444,8 @@ export class VisibleCursor implements Cursor {
   }
 
   #isAbsent(record: Uint8Array, start: number, revision: Revision): boolean {
-    return !this.#showsAbsent && isAbsentAt(record, start, revision > this.#expiryAt ? revision : this.#expiryAt);
+    if (revision > this.#showsAbsentAbove) return false;
+    return isAbsentAt(record, start, revision > this.#expiryAt ? revision : this.#expiryAt);
   }
 
   #arrive(standing: Standing, revision: Revision, value: Uint8Array, start: number, length: number): void {

@@ -69,7 +69,7 @@ test('Rule key-orders-hide-nothing: batch cursors that share a cache show the ne
           return new UserKeyMerge(children, SPACES, startKey, endKey);
         };
         const openNewest = (range: KeyRange, readyOdds: number): Cursor =>
-          new VisibleCursor(open(range, readyOdds), { atRevision: LATEST, showsAbsent: true });
+          new VisibleCursor(open(range, readyOdds), { atRevision: LATEST, showsAbsentAbove: 0 });
         const check = ({ range, script, readyOdds, abandonOdds, threadBatches, ...limits }: (typeof scanList)[0]) => {
           const cursor = new RowBatchCursor({
             ...limits,
@@ -115,7 +115,7 @@ for (const [rows, recordBytes, mostCopied] of [
         range: { spaces: [space], startKey, endKey: null, at: LATEST },
         cache,
         list: new RowBatchList(),
-        openTables: () => new VisibleCursor(tables, { atRevision: LATEST, showsAbsent: true }),
+        openTables: () => new VisibleCursor(tables, { atRevision: LATEST, showsAbsentAbove: 0 }),
         readOnThread: null,
         isBlockCacheFull: false,
       });
