@@ -13,6 +13,7 @@ import type { Scheduler } from '../ports/scheduler.js';
 import type { Prng } from '../prng.js';
 import { deletionOf, write } from '../writing.js';
 import { OperatorCalls } from './operator-calls.js';
+import { RangeRivals } from './range-rivals.js';
 import type { Reached } from './reached.js';
 import type { SimCluster } from './sim-cluster.js';
 
@@ -72,6 +73,11 @@ export class RangeCommits {
       this.#answers,
       entries.flatMap(({ rows }) => rows.filter(({ namespace }) => namespace === USER_DATA)),
     );
+  }
+
+  /** Call it without faults, and after `check`. */
+  checkRivals(): Promise<void> {
+    return new RangeRivals(this.#options).check();
   }
 
   async #run(): Promise<void> {

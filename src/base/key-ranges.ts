@@ -45,6 +45,17 @@ export function contains({ startKey, endKey }: KeyRange, key: Uint8Array): boole
   return compareBytes(key, startKey) >= 0 && (endKey === null || compareBytes(key, endKey) < 0);
 }
 
+/** Whether `outer` has all keys of `inner`. */
+export function encloses(outer: KeyRange, inner: KeyRange): boolean {
+  if (compareBytes(outer.startKey, inner.startKey) > 0) return false;
+  return outer.endKey === null || (inner.endKey !== null && compareBytes(inner.endKey, outer.endKey) <= 0);
+}
+
+/** Neither range may be empty. */
+export function overlap(a: KeyRange, b: KeyRange): boolean {
+  return contains(a, b.startKey) || contains(b, a.startKey);
+}
+
 /** Whether one of the ranges has the key. They are in order and do not overlap. */
 export function covers(ranges: readonly KeyRange[], key: Uint8Array): boolean {
   let [low, high] = [0, ranges.length];

@@ -16,11 +16,19 @@ interface GrowingPart extends TxnPart {
 
 type List = 'success' | 'failure';
 
+const ALL_COMPARES: { readonly skipsRanges?: boolean } = {};
+
 /** Splits a transaction by partition. The first part is that of the primary partition. */
-export function txnPartsOf(whole: Txn, primary: number, partitionCount: number): readonly TxnPart[] {
+export function txnPartsOf(
+  whole: Txn,
+  primary: number,
+  partitionCount: number,
+  { skipsRanges = false } = ALL_COMPARES,
+): readonly TxnPart[] {
   const parts = [emptyPart(primary)];
   for (let i = 0; i < whole.compares.length; i++) {
     const compare = whole.compares[i]!;
+    if (skipsRanges && compare.target === 'range') continue;
     const { partition } = compare.target === 'range' ? compare : compare.key;
     if (partition !== -1) addCompare(partIn(parts, partition), compare, i);
     else {

@@ -18,6 +18,8 @@ import { isInMemory, runAll } from '../commands/evaluate-txn.js';
 import { deleteCommitRecords, type CleanupQueue } from './cleanup-queue.js';
 import { keyLocked } from '../writes/lock-table.js';
 import type { LiveAttempt } from './attempt.js';
+import type { LeaderLocks } from './leader-locks.js';
+import { mayBeOf } from './range-locks.js';
 import type { PreparedPart } from './prepare-step.js';
 import { encodeCommitRecord, recordKey } from './records.js';
 import { typed } from './rpcs.js';
@@ -39,7 +41,10 @@ export interface CommitStepOptions {
   /** The part in the primary partition. */
   readonly primary: TxnPart;
   readonly others: readonly PreparedTxnPart[];
+  /** The position of a comparison that is known to be false, or -1. The parts then lack the ranges. */
+  readonly knownFailure: number;
   readonly maxWaitMs: number;
+  readonly locks: Pick<LeaderLocks, 'keylessIntents'>;
   readonly host: Pick<GroupHost, 'latestTrusted'>;
   readonly features: Features;
   readonly idempotency: Idempotency;
@@ -79,16 +84,30 @@ export class CommitStep extends Step {
     return others.reduce((highest, { prepared }) => Math.max(highest, prepared.revision), live.above);
   }
 
-  override refusal({ raft }: Group, revision: Revision): CairnError | null {
+  override refusal(group: Group, revision: Revision): CairnError | null {
     const { live, others, host } = this.#options;
     const { term } = live.attempt;
-    if (!live.isOpen || (raft.term !== term && !bugPlanted('txn-attempt-outlives-term'))) {
+    if (!live.isOpen || (group.raft.term !== term && !bugPlanted('txn-attempt-outlives-term'))) {
       return new CairnError('not_leader', "the partition's leader changed before the transaction was committed");
     }
     if (this.above > host.latestTrusted) return tooFarAhead();
+    if (this.#hasTwin(group)) return keyLocked('another attempt of the same request may be in progress');
     const hasExpired = others.some(({ prepared }) => prepared.ends <= revision);
     if (!hasExpired || bugPlanted('txn-decided-after-expiry')) return null;
     return keyLocked('a value expired after the transaction had read it');
+  }
+
+  /**
+   * Two attempts of one request normally exclude each other by their keys. Here there is no key, so an attempt with
+   * another primary partition may have prepared, and would never see the record of this commit (rule decided-once).
+   */
+  #hasTwin(group: Group): boolean {
+    const { txn, others, locks } = this.#options;
+    if (this.keys.length > 0 || txn.retry === undefined || bugPlanted('txn-commit-beside-twin')) return false;
+    const primaries = others.filter(({ part }) => keysOf(part.txn).length > 0).map(({ part }) => part.partition);
+    return locks
+      .keylessIntents(group)
+      .some((intent) => primaries.includes(intent.attempt.primary) && mayBeOf(intent, txn, group.partition));
   }
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {
@@ -111,7 +130,7 @@ export class CommitStep extends Step {
   }
 
   #evaluate({ state, limits, revision, rows }: Evaluation): Outcome | NeedsFetch {
-    const { live, primary, others, features } = this.#options;
+    const { live, primary, others, knownFailure, features } = this.#options;
     const forbidden = features.has('etcd-two-phase') ? null : state.etcd?.twoPhaseProblem(this.keys);
     if (forbidden) return forbidden;
     if (!isInMemory(primary.txn, state)) return 'needs-fetch';
@@ -119,7 +138,7 @@ export class CommitStep extends Step {
     const view = TxnView.over(state, limits, effort);
     try {
       const failedHere = view.firstFailed(primary.txn.compares);
-      const succeeded = failedHere === -1 && others.every(({ prepared }) => prepared.holds);
+      const succeeded = knownFailure === -1 && failedHere === -1 && others.every(({ prepared }) => prepared.holds);
       const branch = succeeded ? 'success' : 'failure';
       for (const { part, prepared } of others) {
         const { problem } = prepared[branch];
@@ -138,9 +157,10 @@ export class CommitStep extends Step {
       writeChanges(view.changes, state, revision, rows, limits.maxEntryBytes);
       const partitions = others.map(({ part }) => part.partition);
       const record = encodeCommitRecord({ succeeded, partitions });
-      rows.put(TRANSACTIONS, recordKey('commit-record', primary.partition, live.attempt), record, 0, '');
+      if (others.length > 0)
+        rows.put(TRANSACTIONS, recordKey('commit-record', primary.partition, live.attempt), record, 0, '');
       this.#succeeded = succeeded;
-      return txnAnswer(revision, succeeded, results, succeeded ? -1 : firstFailedOf(primary, failedHere, others));
+      return txnAnswer(revision, succeeded, results, succeeded ? -1 : firstFailedOf(this.#options, failedHere));
     } catch (error) {
       return inWhole(errorOrThrow(error), primary);
     }
@@ -155,8 +175,9 @@ export class CommitStep extends Step {
 }
 
 /** The position of the first false comparison in the whole transaction, or -1 if no part has reported one. */
-function firstFailedOf(primary: TxnPart, failedHere: number, others: readonly PreparedTxnPart[]): number {
+function firstFailedOf({ primary, others, knownFailure }: CommitStepOptions, failedHere: number): number {
   const positions = [
+    knownFailure === -1 ? undefined : knownFailure,
     primary.positions.compares[failedHere],
     ...others.map(({ part, prepared }) => part.positions.compares[prepared.failedCompare]),
   ].filter((position) => position !== undefined);

@@ -10,12 +10,14 @@
 //
 // Any partition of the transaction can be the primary one. Its keys are never locked, so a leader
 // that gets a transaction with a busy key hands it over to that key's leader, where such
-// transactions wait in order (txn-queue.ts). An etcd key must never be locked, so its partition is
-// always the primary one. README.md has the details.
+// transactions wait in order (txn-queue.ts). Rivals for a range meet in the same way
+// (contended-ranges.ts). An etcd key must never be locked, so its partition is always the primary
+// one. README.md has the details.
 
 import { assert } from '../../base/assert.js';
 import { invalidRequest, CairnError, errorOrThrow, isVerdict } from '../../base/errors.js';
 import { etcdKindOf, etcdPartition, reachesEtcdKeys } from '../../base/etcd-keys.js';
+import type { KeyRange } from '../../base/key-ranges.js';
 import { bugPlanted } from '../../base/mutations.js';
 import { failpoint } from '../../base/failpoints.js';
 import type { Revision } from '../../base/times.js';
@@ -30,7 +32,7 @@ import { MAX_READ_BYTES } from '../commands/effort.js';
 import type { Done, Outcome, Retry, Txn } from '../commands/command.js';
 import { commandBytes } from '../commands/command-table.js';
 import { senderRefusal } from '../commands/parts.js';
-import { comparedRanges } from '../commands/range-compare.js';
+import { comparedRanges, NO_RANGES } from '../commands/range-compare.js';
 import { keysOf, TXN_SPEC } from '../commands/txn.js';
 import { txnAnswerFields, txnAnswerOf, txnFields, txnOf, type TxnAnswerFields } from '../commands/txn-codec.js';
 import { recordedOutcome } from '../writes/idempotency/recorded-answer.js';
@@ -39,6 +41,7 @@ import { isSameAttempt, LiveAttempt, type Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import { BusyKeys } from './busy-keys.js';
 import { CommitStep, type PreparedTxnPart } from './commit-step.js';
+import { contendedRanges, RecentChanges, rivalsPartition } from './contended-ranges.js';
 import type { Participants, ParticipantsOptions } from './participants.js';
 import { isUnknown, notAnswered, prepareAll, type NotPrepared } from './prepare-all.js';
 import { recordKey } from './records.js';
@@ -65,12 +68,21 @@ export interface CoordinatorOptions extends ParticipantsOptions {
   readonly queuePool: QueuePool;
 }
 
+/** The partitions that take part in an attempt. */
+interface Parts {
+  readonly primary: TxnPart;
+  readonly others: readonly TxnPart[];
+  /** The position of a comparison that is known to be false, or -1. */
+  readonly knownFailure: number;
+}
+
 /** What the attempts of one transaction have in common. */
 interface CoordinatedTxn {
   readonly group: Group;
   readonly txn: Txn;
-  readonly primary: TxnPart;
-  readonly others: readonly TxnPart[];
+  /** The ranges for which it has rivals at this coordinator. */
+  readonly ranges: readonly KeyRange[];
+  parts: Parts;
   readonly age: Age;
   readonly deadlineMs: number;
   /** The leader of another partition has handed it over, and takes it back if it is too large for an intent. */
@@ -90,12 +102,13 @@ export class Coordinator {
   /** The attempts that are running, by their numbers. */
   readonly #live = new Map<number, LiveAttempt>();
   readonly #busyKeys = new BusyKeys();
+  readonly #recentChanges = new RecentChanges();
   /** Counts the transactions that run or wait. They stay in memory until they are answered. */
   readonly #quota: QueueQuota;
   #lastNumber = 0;
   /** The number of attempts since the node started. */
   attempts = 0;
-  /** The number of transactions that were given to the partition of a busy key or of an etcd key. */
+  /** The number of transactions that were given to the partition of a busy key, an etcd key or a contended range. */
   handovers = 0;
   readonly results = { committed: 0, refused: 0, failed: 0, unknown: 0 };
   /** Called with the duration of each transaction. */
@@ -115,12 +128,13 @@ export class Coordinator {
     const bytes = heldBytes(txn);
     const refusal = this.#admit(bytes);
     if (refusal !== null) return refusal;
-    const { clock, features, requestTimeoutMs } = this.#options;
+    const { clock, features, host, requestTimeoutMs } = this.#options;
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + requestTimeoutMs * TIME_SHARE;
     const counted = features.has('busiest-key-decides') ? keysOf(txn) : [];
     const busiest = this.#busyKeys.began(counted, startedMs) ?? group.partition;
-    const primary = this.#requiredPrimary(txn) ?? busiest;
+    const preferred = contendedRanges(txn).length > 0 ? rivalsPartition(host.groups.length) : busiest;
+    const primary = this.#requiredPrimary(txn) ?? preferred;
     const running =
       primary === group.partition
         ? this.#run(group, txn, deadlineMs, false)
@@ -256,20 +270,24 @@ export class Coordinator {
       if (before !== NOT_ANSWERED) return before;
     }
     const keys = keysOf(txn).filter(({ partition }) => partition !== group.partition);
-    const [primary, ...others] = txnPartsOf(txn, group.partition, host.groups.length);
-    assert(others.length > 0, 'a coordinated transaction has a part outside of its primary partition');
+    const contended = contendedRanges(txn);
+    const isAmongRivals = contended.length > 0 && group.partition === rivalsPartition(host.groups.length);
+    const ranges = isAmongRivals ? contended : NO_RANGES;
+    const parts = this.#partsOf(group, txn, ranges);
+    const { others } = parts;
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
     const early = this.#leaderlessPart(others) && (await this.#awaitLeaders(group, txn, others, deadlineMs));
     if (early) return early;
     const isPipelined = txn.retry?.by === 'session';
-    const release = await this.queue.enter({ keys, timeoutMs: deadlineMs - clock.monotonicMs(), isPipelined });
+    const timeoutMs = deadlineMs - clock.monotonicMs();
+    const release = others.length === 0 ? null : await this.queue.enter({ keys, ranges, timeoutMs, isPipelined });
     if (release instanceof CairnError) return (await this.#earlierAnswer(group, txn)) ?? release;
     const memory = new ResponseMemory(this.#options.memory.share('response'));
     const run: CoordinatedTxn = {
       group,
       txn,
-      primary: primary!,
-      others,
+      ranges,
+      parts,
       age,
       deadlineMs,
       mayGoBack: isHandedOver && this.#requiredPrimary(txn) === null,
@@ -279,8 +297,22 @@ export class Coordinator {
     try {
       return await this.#attemptUntilDeadline(run);
     } finally {
-      release();
+      release?.();
     }
+  }
+
+  #partsOf({ partition }: Group, txn: Txn, ranges: readonly KeyRange[]): Parts {
+    const partitionCount = this.#options.host.groups.length;
+    const knownFailure = ranges.length === 0 ? -1 : this.#recentChanges.failedCompare(txn);
+    if (knownFailure === -1) {
+      const [primary, ...others] = txnPartsOf(txn, partition, partitionCount);
+      assert(others.length > 0, 'a coordinated transaction has a part outside of its primary partition');
+      return { primary: primary!, others, knownFailure };
+    }
+    const [primary, ...others] = txnPartsOf(txn, partition, partitionCount, { skipsRanges: true });
+    // The change may be that of an earlier request, whose record is in the partition of any key.
+    const mayHaveRecord = mayBeRepeated(txn.retry) && !bugPlanted('txn-rival-ignores-record');
+    return { primary: primary!, others: txn.failure.length > 0 || mayHaveRecord ? others : [], knownFailure };
   }
 
   #leaderlessPart(parts: readonly TxnPart[]): TxnPart | undefined {
@@ -315,6 +347,7 @@ export class Coordinator {
     const { clock, random } = this.#options;
     const { group, txn, deadlineMs, memory } = run;
     for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, LAST_PAUSE_MS)) {
+      if (run.ranges.length > 0) this.#dropLostRanges(run);
       let outcome: Outcome;
       try {
         outcome = await this.#attempt(run);
@@ -342,13 +375,22 @@ export class Coordinator {
     }
   }
 
+  /** Another rival may have committed while the transaction has waited. */
+  #dropLostRanges(run: CoordinatedTxn): void {
+    const parts = this.#partsOf(run.group, run.txn, run.ranges);
+    if (parts.knownFailure === -1) return;
+    run.parts = parts;
+    run.contended = null;
+  }
+
   /** After the error `key_locked` nothing was written, and another attempt may succeed. */
   async #attempt(run: CoordinatedTxn): Promise<Outcome> {
     const { host, records, participants } = this.#options;
-    const { group, others, contended } = run;
+    const { group, contended } = run;
+    const { others } = run.parts;
     const refusal = senderRefusal(run.txn) ?? host.refusalFor(group) ?? records.refusal(group.partition);
     if (refusal !== null) return refusal;
-    this.attempts++;
+    if (others.length > 0) this.attempts++;
     if (run.memory.bytes > 0) run.memory = new ResponseMemory(run.memory.share);
     const attempt = { primary: group.partition, term: group.raft.term, number: ++this.#lastNumber };
     const live = new LiveAttempt(attempt, run.age);
@@ -367,6 +409,7 @@ export class Coordinator {
       // key.
       if (!(outcome instanceof CairnError) && live.commitRecord !== null) {
         failpoint('txn-committed');
+        if (run.ranges.length > 0) this.#recentChanges.note(run.txn, run.ranges, outcome);
         const { revision, succeeded = false } = outcome;
         participants.resolveAll(attempt, { revision, succeeded }, others);
       } else if (!(outcome instanceof CairnError && isUnknown(outcome))) {
@@ -386,6 +429,7 @@ export class Coordinator {
     parts: readonly TxnPart[],
     held: readonly PreparedTxnPart[],
   ): Promise<readonly PreparedTxnPart[] | NotPrepared> {
+    if (parts.length === 0) return Promise.resolve(held);
     const { participants, clock } = this.#options;
     // The parts may share one link.
     const bytes = parts.reduce((sum, { txn }) => sum + TXN_SPEC.bytes(txn), 0);
@@ -403,7 +447,7 @@ export class Coordinator {
   ): Promise<readonly PreparedTxnPart[] | NotPrepared> {
     const held = await this.#prepare(run, live, [first], NO_PARTS);
     if ('reason' in held) return held;
-    const rest = run.others.filter((part) => part !== first);
+    const rest = run.parts.others.filter((part) => part !== first);
     return this.#prepare(run, live, rest, held);
   }
 
@@ -414,8 +458,7 @@ export class Coordinator {
     // Only a node of release 0.1.1 refuses a request that may be repeated without an intent. In
     // its cluster nothing is handed over, so this partition alone can have the record.
     const { retry } = txn;
-    const mayBeRepeated = retry?.by === 'key' || retry?.isRepeated === true;
-    return mayBeRepeated && isVerdict(reason.code) ? this.#answerOf(group, txn, retry, reason) : reason;
+    return mayBeRepeated(retry) && isVerdict(reason.code) ? this.#answerOf(group, txn, retry!, reason) : reason;
   }
 
   #answerOf(group: Group, txn: Txn, retry: Retry, refusal: CairnError | null): Promise<Outcome> {
@@ -424,15 +467,27 @@ export class Coordinator {
   }
 
   #commit(
-    { group, txn, primary, deadlineMs }: CoordinatedTxn,
+    { group, txn, parts: { primary, knownFailure }, deadlineMs }: CoordinatedTxn,
     live: LiveAttempt,
     others: readonly PreparedTxnPart[],
   ): Promise<Outcome> {
-    const { writer, clock, host, features, participants } = this.#options;
+    const { writer, clock, host, features, locks, participants } = this.#options;
     const maxWaitMs = Math.max(0, deadlineMs - clock.monotonicMs());
     const { cleanupQueue } = participants;
     const { idempotency } = writer;
-    const options = { txn, live, primary, others, maxWaitMs, host, features, cleanupQueue, idempotency };
+    const options = {
+      txn,
+      live,
+      primary,
+      others,
+      knownFailure,
+      maxWaitMs,
+      locks,
+      host,
+      features,
+      cleanupQueue,
+      idempotency,
+    };
     return writer.execute(group.partition, new CommitStep(options));
   }
 }
@@ -440,6 +495,10 @@ export class Coordinator {
 function partitionsOf(txn: Txn, partitionCount: number): ReadonlySet<number> {
   const named = new Set([...keysOf(txn), ...comparedRanges(txn)].map(({ partition }) => partition));
   return named.has(-1) ? new Set(Array(partitionCount).keys()) : named;
+}
+
+function mayBeRepeated(retry: Retry | undefined): boolean {
+  return retry?.by === 'key' || retry?.isRepeated === true;
 }
 
 function heldBytes(txn: Txn): number {

@@ -122,6 +122,13 @@ export class LeaderLocks implements LockTable {
     return [...applied, ...appended].filter((key) => this.isKeyLocked(group, key));
   }
 
+  /** The intents of the partition that lock no key, and have no resolve in the log yet. */
+  keylessIntents({ partition, raft }: Group): (IntentHeader & { readonly attempt: Attempt })[] {
+    const appended = this.#partitions[partition]?.appended.values.filter(({ term }) => term === raft.term) ?? [];
+    const all = [...this.#options.records.of(partition).intents.values, ...appended];
+    return all.filter((intent) => intent.keys.length === 0 && !isResolving(intent, raft.term));
+  }
+
   /** Since when writes wait in the partition; Infinity if none does. */
   oldestWaitMs(partition: number): number {
     return this.#partitions[partition]?.waiting[0]?.sinceMs ?? Infinity;

@@ -40,6 +40,11 @@ export class OpenIntent {
     return this.#read().keys;
   }
 
+  /** False if the intent only locks ranges. Its resolve then changes nothing, so no reader depends on its outcome. */
+  get mayWrite(): boolean {
+    return this.keys.length > 0;
+  }
+
   get ranges(): IntentHeader['ranges'] {
     return this.#read().ranges;
   }

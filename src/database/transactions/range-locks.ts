@@ -2,7 +2,8 @@
 // the commit (rule compared-ranges-stay). Such a *range lock* is shared: it conflicts with the keys in the range, but not
 // with other ranges.
 
-import { covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
+import { covers, disjoint, encloses, type KeyRange } from '../../base/key-ranges.js';
+import type { Txn } from '../commands/command.js';
 import { NO_RANGES, comparedRanges } from '../commands/range-compare.js';
 import { changesUserKeysAnew, workSpecOf, type Work } from '../writes/step.js';
 
@@ -34,6 +35,13 @@ export function footprintOf(work: Work): Footprint {
 /** Returns a key of one footprint that lies in a range of the other footprint. */
 export function keyInRange(a: Footprint, b: Footprint): Uint8Array | undefined {
   return a.keys.find((key) => covers(b.ranges, key)) ?? b.keys.find((key) => covers(a.ranges, key));
+}
+
+/** Whether a partition may have locked these ranges for the transaction. After a false comparison, it locks no range. */
+export function mayBeOf({ ranges }: Footprint, txn: Txn, partition: number): boolean {
+  const own = disjoint(comparedRanges(txn).filter((range) => range.partition === -1 || range.partition === partition));
+  const isOwn = (range: KeyRange, i: number): boolean => encloses(range, own[i]!) && encloses(own[i]!, range);
+  return ranges.length === 0 || (ranges.length === own.length && ranges.every(isOwn));
 }
 
 function rangesOfWork(work: Work): readonly KeyRange[] {

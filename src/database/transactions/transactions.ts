@@ -37,7 +37,7 @@ export class Transactions {
     return !this.records.isRead(partition) || this.locks.isLocked(partition);
   }
 
-  /** The primary partitions of the intents that these groups have at or below `revision`. */
+  /** The primary partitions of the intents that may write, which these groups have at or below `revision`. */
   primariesOf(groups: readonly Group[], revision: Revision): readonly number[] {
     const refusal = firstProblem(groups, ({ partition }) => this.records.refusal(partition));
     if (refusal !== null) throw refusal;
@@ -45,7 +45,9 @@ export class Transactions {
     const primaries = groups.flatMap(({ partition }) =>
       this.records
         .of(partition)
-        .intents.values.flatMap((intent) => (intent.revision <= revision ? [intent.attempt.primary] : [])),
+        .intents.values.flatMap((intent) =>
+          intent.revision <= revision && intent.mayWrite ? [intent.attempt.primary] : [],
+        ),
     );
     return [...new Set(primaries)];
   }

@@ -2,18 +2,22 @@
 // other attempts from their keys meanwhile. With several hot keys, almost no attempt gets all its locks.
 //
 // All transactions with the same hot keys reach the same coordinator (busy-keys.ts). There they wait in order of arrival
-// until no earlier transaction needs a key that they would lock, and then for one of a limited number of permits. A
+// until no earlier transaction needs a key that they would lock, and then for one of a limited number of permits. Rivals
+// for a range (contended-ranges.ts) wait in the same way. A
 // transaction that would wait too long is rejected at once, so an overloaded node spends its time on transactions that
 // commit (rule transactions-wait-in-order). The coordinator's quota bounds the memory of the waiting transactions. Only
 // speed depends on this queue: intents still isolate the transactions.
 
 import { CairnError } from '../../base/errors.js';
 import { KeyLatches, type LatchRequest, type WantedKeys } from '../../base/key-latches.js';
+import type { KeyRange } from '../../base/key-ranges.js';
+import { rangeText } from '../../base/key-text.js';
 import { Semaphore, type PermitRequest } from '../../base/semaphore.js';
 import { WAIT_SHARE, type QueueStats } from '../../ports/admission-queue.js';
 import type { Clock } from '../../ports/clock.js';
 import type { QueueQuota } from '../../ports/queue-pool.js';
 import { keyName, type Key } from '../commands/key.js';
+import { RangeLatchNames } from './range-latches.js';
 
 /** More running transactions would only take longer, until participants begin to ask for their outcomes. */
 export const MAX_RUNNING_TXNS = 256;
@@ -36,19 +40,28 @@ const MIN_ADMISSIONS = 8;
 /** A burst can fill a lane before its rate is known. Clients must still pause before they retry. */
 const MIN_REPORTED_WAIT_MS = 500;
 
+const NO_RANGE_NAMES: ReadonlyMap<string, KeyRange> = new Map();
+
 /** Lets the next transactions begin. A second call does nothing. */
 export type Release = () => void;
+/** Is called when a transaction neither waits nor holds latches any more. */
+type OnEnd = (() => void) | null;
 type Leave = (outcome: 'admitted' | 'timeout' | 'cancelled') => void;
 
 export interface QueuedTxn {
   /** The keys that its intents will lock. */
   readonly keys: readonly Key[];
+  /** The ranges for which it has rivals. */
+  readonly ranges: readonly KeyRange[];
   readonly timeoutMs: number;
   /** Its client sends many requests on one connection, so it may have waited there before a node read it. */
   readonly isPipelined: boolean;
 }
 
-/** The transactions that wait for the same key, or only for a permit. A lane exists only while transactions wait. */
+/** The key or the range for which a transaction has the longest wait. */
+type Busiest = { readonly name: string } & ({ readonly key: Key } | { readonly range: KeyRange });
+
+/** The transactions that wait for the same key or range, or only for a permit. A lane exists only while transactions wait. */
 class Lane {
   length = 0;
   #admissions = 0;
@@ -92,8 +105,9 @@ export class TxnQueue implements QueueStats {
   readonly #clock: Clock;
   readonly #quota: Pick<QueueQuota, 'refusal'>;
   readonly #latches = new KeyLatches();
+  readonly #rangeNames = new RangeLatchNames();
   readonly #permits = new Semaphore(MAX_RUNNING_TXNS);
-  /** By the name of the busy key, or null. */
+  /** By the name of the busiest key or range, or null. */
   readonly #lanes = new Map<string | null, Lane>();
   /** Each function rejects one waiting transaction. */
   readonly #waiters = new Set<Leave>();
@@ -115,25 +129,37 @@ export class TxnQueue implements QueueStats {
 
   /** Resolves when the transaction may begin, or with the reason why it must not. */
   enter(txn: QueuedTxn): Promise<Release | CairnError> {
+    if (txn.ranges.length === 0) return this.#enter(txn, NO_RANGE_NAMES, null);
+    const { names, leave } = this.#rangeNames.enter(txn.ranges);
+    return this.#enter(txn, names, leave);
+  }
+
+  #enter(txn: QueuedTxn, ranges: ReadonlyMap<string, KeyRange>, onEnd: OnEnd): Promise<Release | CairnError> {
     const names = new Map<string, boolean>();
-    let busyKey: Key | null = null;
+    let busiest: Busiest | null = null;
     let ahead = 0;
     for (const key of txn.keys) {
       const name = keyName(key.bytes);
       names.set(name, true);
       const count = this.#latches.countOf(name);
-      if (count > ahead) [busyKey, ahead] = [key, count];
+      if (count > ahead) [busiest, ahead] = [{ name, key }, count];
     }
-    const lane = this.#lanes.get(busyKey && keyName(busyKey.bytes));
-    if (lane === undefined) return this.#wait(txn, names, busyKey);
+    for (const [name, range] of ranges) {
+      names.set(name, true);
+      const count = this.#latches.countOf(name);
+      if (count > ahead) [busiest, ahead] = [{ name, range }, count];
+    }
+    const lane = this.#lanes.get(busiest?.name ?? null);
+    if (lane === undefined) return this.#wait(txn, names, busiest, onEnd);
     const waitMs = lane.expectedWaitMs;
     const maxWaitMs = txn.timeoutMs * WAIT_SHARE;
-    const fill = busyKey === null ? lane.length / BACKLOG_DEPTH.freeKeys : ahead / BACKLOG_DEPTH.busyKey;
+    const fill = busiest === null ? lane.length / BACKLOG_DEPTH.freeKeys : ahead / BACKLOG_DEPTH.busyKey;
     const backlogMs = lane.backlogMs(fill, this.#clock.monotonicMs());
     const isInTime = waitMs <= maxWaitMs && (!txn.isPipelined || backlogMs + waitMs <= txn.timeoutMs);
-    if (isInTime && this.#quota.refusal(0, LANE_SHARE) === null) return this.#wait(txn, names, busyKey);
+    if (isInTime && this.#quota.refusal(0, LANE_SHARE) === null) return this.#wait(txn, names, busiest, onEnd);
     this.outcomes.full++;
-    return Promise.resolve(tooManyTxns(busyKey, Math.min(Math.max(waitMs, MIN_REPORTED_WAIT_MS), maxWaitMs)));
+    onEnd?.();
+    return Promise.resolve(tooManyTxns(busiest, Math.min(Math.max(waitMs, MIN_REPORTED_WAIT_MS), maxWaitMs)));
   }
 
   /** Rejects the newest transaction first, so that no waiting transaction gets the latches of another. */
@@ -141,16 +167,16 @@ export class TxnQueue implements QueueStats {
     for (const reject of [...this.#waiters].reverse()) reject('cancelled');
   }
 
-  #wait(txn: QueuedTxn, names: WantedKeys, busyKey: Key | null): Promise<Release | CairnError> {
+  #wait(txn: QueuedTxn, names: WantedKeys, busiest: Busiest | null, onEnd: OnEnd): Promise<Release | CairnError> {
     // The transactions of a busy key run in sequence, so each must not also wait for a permit behind all others.
-    const permitQueue = busyKey === null ? 'free keys' : 'busy keys';
+    const permitQueue = busiest === null ? 'free keys' : 'busy keys';
     return new Promise((resolve) => {
       let leave: Leave | null = null;
       let isAdmitted = false;
       const admit = (): void => {
         isAdmitted = true;
         leave?.('admitted');
-        resolve(this.#run(latches));
+        resolve(this.#run(latches, onEnd));
       };
       let permitRequest: PermitRequest = null;
       const onLatched = (): void => {
@@ -160,18 +186,19 @@ export class TxnQueue implements QueueStats {
       if (latches.missingKeys === 0) onLatched();
       if (isAdmitted) return;
 
-      leave = this.#joinLane(busyKey, txn.timeoutMs * TIMEOUT_SHARE, (outcome) => {
+      leave = this.#joinLane(busiest, txn.timeoutMs * TIMEOUT_SHARE, (outcome) => {
         leave!(outcome);
         this.#permits.cancel(permitRequest, permitQueue);
         this.#latches.release(latches);
-        resolve(tooManyTxns(busyKey, outcome === 'timeout' ? txn.timeoutMs * WAIT_SHARE : 0));
+        onEnd?.();
+        resolve(tooManyTxns(busiest, outcome === 'timeout' ? txn.timeoutMs * WAIT_SHARE : 0));
       });
     });
   }
 
   /** Counts a waiting transaction until the returned function is called. */
-  #joinLane(busyKey: Key | null, maxWaitMs: number, reject: Leave): Leave {
-    const name = busyKey && keyName(busyKey.bytes);
+  #joinLane(busiest: Busiest | null, maxWaitMs: number, reject: Leave): Leave {
+    const name = busiest?.name ?? null;
     const lane = this.#lanes.get(name) ?? new Lane(this.#clock.monotonicMs());
     if (lane.length++ === 0) this.#lanes.set(name, lane);
     this.#waiters.add(reject);
@@ -185,7 +212,7 @@ export class TxnQueue implements QueueStats {
     };
   }
 
-  #run(latches: LatchRequest): Release {
+  #run(latches: LatchRequest, onEnd: OnEnd): Release {
     let isReleased = false;
     const release = (): void => {
       if (isReleased) return;
@@ -193,6 +220,7 @@ export class TxnQueue implements QueueStats {
       timer.cancel();
       this.#latches.release(latches);
       this.#permits.release();
+      onEnd?.();
     };
     const timer = this.#clock.setTimer(MAX_BLOCKING_MS, release);
     return release;
@@ -204,14 +232,22 @@ export function isQueueRefusal({ code, extra }: CairnError): boolean {
   return code === 'overloaded' && extra?.['expectedWaitMs'] !== undefined;
 }
 
-function tooManyTxns(busyKey: Key | null, waitMs: number): CairnError {
-  const key = busyKey && Buffer.from(busyKey.bytes).toString();
-  const cause = key === null ? 'at this node' : `for the key ${JSON.stringify(key)}`;
+function tooManyTxns(busiest: Busiest | null, waitMs: number): CairnError {
+  const key = busiest !== null && 'key' in busiest ? Buffer.from(busiest.key.bytes).toString() : null;
+  const range = busiest !== null && 'range' in busiest ? rangeText(busiest.range) : null;
+  let cause = key === null ? 'at this node' : `for the key ${JSON.stringify(key)}`;
+  if (range !== null) cause = `for the range of ${range}`;
   return new CairnError(
     'overloaded',
     `too many transactions across partitions are waiting ${cause}, and this attempt was not executed; retry later ` +
       '(with the same Idempotency-Key, if it had one), or give keys that change together the same hash tag, as in ' +
       '"{shop}count" and "{shop}revenue"',
-    { extra: { expectedWaitMs: Math.max(0, Math.ceil(waitMs)), ...(key !== null && { busyKey: key }) } },
+    {
+      extra: {
+        expectedWaitMs: Math.max(0, Math.ceil(waitMs)),
+        ...(key !== null && { busyKey: key }),
+        ...(range !== null && { isBusyRange: true }),
+      },
+    },
   );
 }

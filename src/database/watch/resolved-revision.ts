@@ -130,7 +130,8 @@ export class Resolver {
     if (bugPlanted('watch-passes-lock')) return LATEST;
     if (!records.isRead(partition)) return 0;
     let lowest = LATEST;
-    for (const { revision } of records.of(partition).intents.values) lowest = Math.min(lowest, revision - 1);
+    for (const intent of records.of(partition).intents.values)
+      if (intent.revision <= lowest && intent.mayWrite) lowest = intent.revision - 1;
     return lowest;
   }
 

@@ -167,7 +167,7 @@ export function observeTransactions(
   );
   metrics.counterOf(
     'cairn_transaction_handovers_total',
-    'Transactions that were handed to the leader of a key that many transactions compete for, to reduce conflicts',
+    'Transactions that were handed to the leader of a key or a range that transactions compete for, to reduce conflicts',
     () => coordinator.handovers,
   );
   metrics.histogram(

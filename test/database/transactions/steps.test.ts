@@ -97,6 +97,8 @@ function decide(locked: Partial<PreparedPart>): { readonly live: LiveAttempt; re
       live,
       primary: primary!,
       others,
+      knownFailure: -1,
+      locks: { keylessIntents: () => [] },
       cleanupQueue: new CleanupQueue(),
     }),
   };

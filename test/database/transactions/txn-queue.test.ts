@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { CairnError } from '../../../src/base/errors.js';
+import { prefixRange } from '../../../src/base/key-ranges.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { RecentRefusals } from '../../../src/database/service/routing/recent-refusals.js';
 import {
@@ -27,7 +28,7 @@ function setUp(timeoutMs = 10_000, isPipelined = false) {
     for (const name of names) {
       const keys = name.split(' ').map((key) => hashKey(Buffer.from(key), PARTITIONS));
       void queue
-        .enter({ keys, timeoutMs, isPipelined })
+        .enter({ keys, ranges: [], timeoutMs, isPipelined })
         .then((result) => (result instanceof CairnError ? refusals.push(result) : running.set(name, result)));
     }
     await setImmediate();
@@ -191,4 +192,24 @@ test('a node sends a few more transactions to a full queue than have come back',
   for (let revision = 1; revision <= 25; revision++) respond({ revision });
   const sent = Array.from({ length: 100 }, () => recent.admit(hot, 0)).filter((refusal) => refusal === null);
   assert.equal(sent.length, 27);
+});
+
+test('Rule rivals-take-turns: only transactions whose ranges overlap wait for each other', async () => {
+  const { queue } = setUp();
+  const running = new Map<string, Release>();
+  for (const prefix of ['job:1', 'seat:', 'job:', 'job:2']) {
+    void queue
+      .enter({ keys: [], ranges: [prefixRange(prefix)], timeoutMs: 1000, isPipelined: false })
+      .then((release) => running.set(prefix, release as Release));
+  }
+  const after = async (...ended: string[]): Promise<string[]> => {
+    for (const prefix of ended) running.get(prefix)!();
+    await setImmediate();
+    return [...running.keys()];
+  };
+  assert.deepEqual(await after(), ['job:1', 'seat:']);
+  assert.deepEqual(await after('job:1'), ['job:1', 'seat:', 'job:']);
+  assert.deepEqual(await after('job:'), ['job:1', 'seat:', 'job:', 'job:2']);
+  await after('seat:', 'job:2');
+  assert.ok(queue.isIdle);
 });

@@ -83,9 +83,11 @@ export class RecentRefusals {
   }
 
   #remember(partition: number, refusal: CairnError): void {
-    const { busyKey, expectedWaitMs } = refusal.extra!;
+    const { busyKey, isBusyRange, expectedWaitMs } = refusal.extra!;
     // A split has emptied the queue.
     if (expectedWaitMs === 0) return;
+    // The rivals for a range must not hold up the other transactions of the partition.
+    if (isBusyRange === true) return;
     const key = typeof busyKey === 'string' ? Buffer.from(busyKey) : null;
     const cause = key === null ? partition : busyKeyId(xxHash32(key, 0, key.length));
     const earlier = this.#queues.get(cause);

@@ -1,0 +1,165 @@
+import assert from 'node:assert/strict';
+import { afterEach, test } from 'node:test';
+import type { Host } from '../../../sim/cluster/host.js';
+import { RangeRivals } from '../../../sim/cluster/range-rivals.js';
+import { Prng } from '../../../sim/prng.js';
+import { write } from '../../../sim/writing.js';
+import { prefixRange } from '../../../src/base/key-ranges.js';
+import { plantMutations } from '../../../src/base/mutations.js';
+import type { Outcome, Txn } from '../../../src/database/commands/command.js';
+import { rangeCompareOf } from '../../../src/database/commands/range-compare.js';
+import { txnFields } from '../../../src/database/commands/txn-codec.js';
+import { rivalsPartition } from '../../../src/database/transactions/contended-ranges.js';
+import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
+import { holdsUnlike } from '../../base/holds-unlike.js';
+import { StagedWatch } from '../../sim/cluster/staged-watch.js';
+import { answered, PARTITIONS, txnOf, TxnWorld, type Wish } from './txn-world.js';
+
+const RIVALS = rivalsPartition(PARTITIONS);
+const OTHER = (RIVALS + 1) % PARTITIONS;
+
+afterEach(() => plantMutations([]));
+
+class RivalWorld extends TxnWorld {
+  static async begun(): Promise<RivalWorld> {
+    const world = new RivalWorld(1);
+    await world.start();
+    await world.scheduler.runFor(2_000);
+    return world;
+  }
+
+  get attempts(): number {
+    return this.nodes.reduce((sum, { running }) => sum + running!.node.transactions.coordinator.attempts, 0);
+  }
+
+  get service(): ReturnType<TxnWorld['serviceOf']> {
+    return this.serviceOf(this.nodes[0]!);
+  }
+
+  /** A transaction that has just read all keys with the prefix. */
+  async afterReading(prefix: string, wish: Wish): Promise<Txn> {
+    const { revision } = await this.run(this.service.multiGet([], { at: 0, everywhere: true }));
+    return { ...txnOf(wish), compares: [rangeCompareOf(prefixRange(prefix), revision, PARTITIONS)] };
+  }
+
+  async commit(txn: Txn): Promise<ReturnType<typeof answered>> {
+    return answered(await this.run(write(this.service, txn)));
+  }
+
+  /** Has the partition coordinate the transaction, as a node of release 0.8.0 would. */
+  coordinateAt(partition: number, txn: Txn): Promise<{ revision?: number | null }> {
+    const { coordinator } = this.cluster.leaderOf(partition)!.running!.node.transactions;
+    return coordinator.takeOver({ partition, txn: txnFields(txn), retry: txn.retry }, 5_000);
+  }
+
+  async end(): Promise<void> {
+    await this.settle();
+    this.cluster.stopAll();
+  }
+}
+
+/** Holds back the next commit step of the partition until the returned function is called. */
+function delayCommit(host: Host, partition: number): () => void {
+  const { writer } = host.running!.node;
+  const { execute } = writer;
+  let commit = (): void => {};
+  writer.execute = (to, work) => {
+    if (to !== partition || work.kind !== 'step' || work.age === null) return execute.call(writer, to, work);
+    writer.execute = execute;
+    return new Promise<Outcome>((resolve) => (commit = () => resolve(execute.call(writer, to, work))));
+  };
+  return () => commit();
+}
+
+test('Rule rivals-take-turns: rivals take all seats with few attempts', () =>
+  holdsUnlike('txn-rival-lost-to-older-change', async () => {
+    const world = await RivalWorld.begun();
+    const { cluster, scheduler } = world;
+    const rivals = new RangeRivals({ cluster, scheduler, prng: new Prng(1) });
+    await world.run(rivals.check()).catch((error: Error) => assert.fail(error.message));
+    await world.end();
+  }));
+
+test('Rule rivals-take-turns: of rivals whose ranges only overlap, one prepares and the others fail', async () => {
+  const world = await RivalWorld.begun();
+  const txns = [];
+  for (let i = 0; i < 12; i++)
+    txns.push(await world.afterReading('job:1'.slice(0, 1 + (i % 5)), { put: { 'job:1': i } }));
+  const outcomes = await world.run(Promise.all(txns.map((txn, i) => write(world.serviceOf(world.nodes[i % 3]!), txn))));
+  const failures = outcomes.map(answered).filter(({ succeeded }) => !succeeded);
+  assert.deepEqual([failures.map(({ failedCompare }) => failedCompare), world.attempts], [Array(11).fill(0), 1]);
+  await world.end();
+});
+
+test('rivals that have lost to a plain put need one attempt together', async () => {
+  const world = await RivalWorld.begun();
+  const txn = await world.afterReading('k', { put: { k1: 1 } });
+  await world.run(world.put(world.nodes[0]!, 'k2', 'x'));
+  for (let i = 0; i < 3; i++) assert.equal((await world.commit(txn)).succeeded, false);
+  assert.equal(world.attempts, 1);
+  await world.end();
+});
+
+test('a rival that has lost runs its failure branch', async () => {
+  const world = await RivalWorld.begun();
+  const key = world.keysOf(OTHER, 1)[0]!;
+  const txn = await world.afterReading('k', { put: { [key]: 7 }, otherwise: [key] });
+  await world.commit(txn);
+  const { succeeded, results } = await world.commit(txn);
+  assert.deepEqual([succeeded, Buffer.from(answered(results![0]!).found!.value).toString()], [false, '7']);
+  await world.end();
+});
+
+test('a commit that has changed nothing makes no rival fail', async () => {
+  const world = await RivalWorld.begun();
+  const txn = await world.afterReading('k', { get: ['k1'], delete: ['k2'] });
+  assert.deepEqual([(await world.commit(txn)).succeeded, (await world.commit(txn)).succeeded], [true, true]);
+  await world.end();
+});
+
+test('Rule decided-once: a retry that seems to have lost finds its record in the partition of its key', () =>
+  holdsUnlike('txn-rival-ignores-record', async () => {
+    const world = await RivalWorld.begun();
+    const [key, next] = world.keysOf(OTHER, 2) as [string, string];
+    const txn = withRetry(await world.afterReading('k', { put: { [key]: 1 } }), 'booking');
+    const { revision } = await world.run(world.coordinateAt(OTHER, txn));
+    await world.commit(await world.afterReading('k', { put: { [next]: 1 } }));
+    const repeated = await world.commit(txn);
+    await world.end();
+    assert.deepEqual([repeated.succeeded, repeated.revision], [true, revision]);
+  }));
+
+test('Rule decided-once: a retry does not commit beside an attempt that has another primary partition', () =>
+  holdsUnlike('txn-commit-beside-twin', async () => {
+    const world = await RivalWorld.begun();
+    const txn = withRetry(await world.afterReading('k', { delete: world.keysOf(OTHER, 1) }), 'cancellation');
+    const commitFirst = delayCommit(world.cluster.leaderOf(OTHER)!, OTHER);
+    const first = world.coordinateAt(OTHER, txn);
+    await world.scheduler.runFor(50);
+    const second = write(world.service, txn);
+    await world.scheduler.runFor(200);
+    commitFirst();
+    const [a, b] = await world.run(Promise.all([first, second]));
+    await world.end();
+    assert.equal(answered(b).revision, a.revision);
+  }));
+
+test('the lock of a range delays no scan and no watch of a partition in which nothing is written', async () => {
+  const world = await RivalWorld.begun();
+  const primary = world.cluster.leaderOf(OTHER)!;
+  const reader = world.nodes.find((host) => host !== primary)!;
+  const txn = await world.afterReading('rule:', { put: { [world.keysOf(OTHER, 1)[0]!]: 1 } });
+  const commit = delayCommit(primary, OTHER);
+  const committing = write(world.service, txn);
+  await world.scheduler.runFor(50);
+  const { transactions, host } = reader.running!.node;
+  assert.equal(transactions.records.intentCount, PARTITIONS - 1);
+  assert.deepEqual(transactions.primariesOf(host.groups, host.now()), []);
+  const watch = await world.run(StagedWatch.open(reader, { ranges: [prefixRange('{t}:')] }));
+  await world.run(world.put(reader, '{t}:1', 'x'));
+  await world.until('the watch has the put', () => watch.events.length === 1, 500);
+  watch.close();
+  commit();
+  assert.equal(answered(await world.run(committing)).succeeded, true);
+  await world.end();
+});
