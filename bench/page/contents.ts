@@ -111,6 +111,11 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['PUT; etcd', 'large-latency-put-etcd'],
     ],
   },
+  'lasting-load': {
+    heading: 'one node',
+    peers: [],
+    lines: ['100-bytes', '2-kb', '100-bytes-disk', '2-kb-disk'].map((name) => [null, `lasting-load-${name}`]),
+  },
   capacity: {
     heading: 'one node',
     peers: [],
