@@ -47,11 +47,11 @@ export async function startLoadBalancer(
   return port;
 }
 
-/** What Debian's nginx.conf has around the files of conf.d, but with its files in `directory`. */
+/** What Debian's nginx.conf has around the files of conf.d, but with its files in `directory`. Many sites compress JSON. */
 function wholeNginxConfig(directory: string, site: string): string {
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => {
     mkdirSync(join(directory, `nginx-${name}`));
     return `${name}_temp_path nginx-${name};`;
   });
-  return `daemon off; pid nginx.pid; worker_processes 2; events {}\nhttp { access_log off; ${temporary.join(' ')}\n${site}}\n`;
+  return `daemon off; pid nginx.pid; worker_processes 2; events {}\nhttp { access_log off; gzip on; gzip_types application/json; ${temporary.join(' ')}\n${site}}\n`;
 }

@@ -17,6 +17,10 @@ export interface Condition {
   readonly orFilter?: string;
 }
 
+const WEAK_ETAG_HINT =
+  'A proxy that compresses responses changes their ETags, for example to W/"7": turn that compression off ' +
+  '(`gzip off` in nginx), or send the revision of the body in double quotes';
+
 type ConditionFields = NonNullable<NonNullable<RequestFields['put']>['condition']>;
 
 /** Returns null if the condition holds. `version` is what `state` has just read. */
@@ -43,7 +47,7 @@ export function failureOf(
   const presence = exists === true ? 'an existing key' : 'an absent key';
   const expected = revisions === undefined ? presence : `revision ${revisions.join(' or ')}`;
   const message = hasNoRevision
-    ? `If-Match must be a revision as a strong ETag, such as "7"; the key has ${found}`
+    ? `If-Match must be a revision as a strong ETag, such as "7"; the key has ${found}. ${WEAK_ETAG_HINT}`
     : `expected ${expected}, found ${found}`;
   return new CairnError('precondition_failed', message, { extra: { currentRevision: current } });
 }

@@ -260,7 +260,9 @@ export class NodeHttpConnection implements ResponseConnection {
   }
 
   #closeWith(status: number, detail: string): void {
-    const headers = `Content-Type: text/plain\r\nContent-Length: ${detail.length + 1}\r\nConnection: close`;
+    const headers =
+      'Content-Type: text/plain; charset=utf-8\r\nCache-Control: no-store\r\n' +
+      `Content-Length: ${detail.length + 1}\r\nConnection: close`;
     this.output.appendLatin1(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${detail}\n`);
     this.#close();
   }

@@ -17,7 +17,11 @@ type GuardedRequest = Pick<HttpRequest, 'getHeader' | 'forEach'>;
 type Client = string | HttpResponse;
 
 const EXPOSED_HEADERS =
-  'ETag, Link, RateLimit, RateLimit-Policy, Retry-After, X-Cairn-Expires-At, X-Cairn-Node, X-Cairn-Partition, X-Cairn-Staleness-Ms, X-Request-Id';
+  'Allow, Content-Disposition, ETag, Link, Preference-Applied, RateLimit, RateLimit-Policy, Retry-After, ' +
+  'WWW-Authenticate, X-Cairn-Expires-At, X-Cairn-Node, X-Cairn-Partition, X-Cairn-Staleness-Ms, X-Request-Id';
+const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
+/** With these headers, a page could choose the address, the host or the scheme that a proxy reports. */
+const PROXY_HEADER = /^(?:x-)?forwarded(?:-|$)|^via$|(?:real|client|connecting)-ip$/i;
 /** What is known about hosts is cleared at this size, so that no client can fill the memory. */
 const MAX_KNOWN_HOSTS = 1000;
 /** Longer values of `Host` are not cached: a name has at most 253 characters. */
@@ -124,6 +128,15 @@ export class BrowserGuard {
     if (host.length <= MAX_HOST_LENGTH) this.#names.set(copy, name);
     return name;
   }
+}
+
+/**
+ * The value of Access-Control-Allow-Headers. Libraries add headers of their own, such as `traceparent`, so a page gets
+ * the headers that it has `requested` too.
+ */
+export function allowedHeaders(usual: string, requested: string): string {
+  const names = requested.split(',').map((name) => name.trim());
+  return [usual, ...names.filter((name) => HEADER_NAME.test(name) && !PROXY_HEADER.test(name))].join(', ');
 }
 
 /**

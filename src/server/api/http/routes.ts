@@ -17,6 +17,7 @@ import type { Parameter } from '../operations/openapi-parts.js';
 import type { Route } from '../operations/operation.js';
 import { throwIf } from '../problem.js';
 import { tokenOf } from './authentication.js';
+import { allowedHeaders } from './browser-guard.js';
 import type { HttpContext } from './context.js';
 import { Exchange } from './exchange.js';
 import { CopiedRequest } from './request/copied-request.js';
@@ -28,6 +29,8 @@ import { commonHeaders, requestEnded, writeLastAnswer, writeProblem, type Answer
 import { REQUEST_WORK } from './turn-limit.js';
 
 const NAMED_IN_QUERY: ReadonlySet<string> = new Set(['key', 'prefix', 'startKey', 'endKey']);
+const USUAL_HEADERS =
+  'Accept, Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, Prefer, X-Request-Id';
 const VARIABLE = /\{(\w+)\}/;
 
 /** GET and HEAD take a faster path through the headers. HEAD is answered without a body. */
@@ -247,7 +250,7 @@ function answerOptions(target: AnswerTarget, request: HttpRequest, allow: string
   if (cors !== '' && request.getHeader('access-control-request-method') !== '') {
     headers +=
       `\r\nAccess-Control-Allow-Methods: ${allow}` +
-      '\r\nAccess-Control-Allow-Headers: Accept, Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, Prefer, X-Request-Id' +
+      `\r\nAccess-Control-Allow-Headers: ${allowedHeaders(USUAL_HEADERS, request.getHeader('access-control-request-headers'))}` +
       '\r\nAccess-Control-Max-Age: 600';
   }
   if (target.isLast) {

@@ -6,7 +6,7 @@ import { hostName, isAllAddresses } from '../../../base/host-name.js';
 import { writeAnswer } from '../http/response/answer.js';
 import type { HttpOperation } from './operation.js';
 
-const HEADERS = 'text/plain; charset=utf-8\r\nCache-Control: no-store';
+const HEADERS = 'text/plain; charset=utf-8';
 
 /** `GET /` of the data port. It is not in the table of operations, because the management port has its own `/`. */
 export function consoleRedirect(dataHost: string, managementHost: string): HttpOperation {

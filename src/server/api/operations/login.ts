@@ -94,5 +94,5 @@ function handleLogin(target: AnswerTarget, request: HttpRequest, _query: Query, 
 }
 
 function headersOf({ context }: AnswerTarget): string {
-  return `application/json${context.dataHeaders(-1)}\r\nCache-Control: no-store`;
+  return `application/json${context.dataHeaders(-1)}`;
 }

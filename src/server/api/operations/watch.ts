@@ -22,7 +22,8 @@ import { rangeNames } from './binary-request.js';
 import { boolean, header, parameter, problem, string } from './openapi-parts.js';
 import type { Operation } from './operation.js';
 
-const EVENT_STREAM = 'text/event-stream';
+/** Without a charset, some libraries decode any text as Latin-1. */
+const EVENT_STREAM = 'text/event-stream; charset=utf-8';
 /** A browser reconnects after this time. */
 const RETRY = Buffer.from('retry: 1000\n\n');
 const STATE_BYTES = 128 << 10;
@@ -263,8 +264,8 @@ class EventStream {
     const exchange = this.#exchange;
     exchange.streamBegins(200);
     return (
-      `${EVENT_STREAM}${exchange.context.dataHeaders(-1)}${commonHeaders(exchange)}` +
-      '\r\nCache-Control: no-store\r\nX-Accel-Buffering: no\r\nX-Content-Type-Options: nosniff'
+      `${EVENT_STREAM}${exchange.context.dataHeaders(-1)}${commonHeaders(exchange, 'stream')}` +
+      '\r\nX-Accel-Buffering: no\r\nX-Content-Type-Options: nosniff'
     );
   }
 

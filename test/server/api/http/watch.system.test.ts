@@ -29,8 +29,8 @@ test('puts, deletes and expiries come in order; the last event of a revision has
   const client = node.client(t);
   const reader = await EventReader.open(t, port, 'prefix=a:');
   assert.equal(reader.status, 200);
-  assert.equal(reader.headers['content-type'], 'text/event-stream');
-  assert.equal(reader.headers['cache-control'], 'no-store');
+  assert.equal(reader.headers['content-type'], 'text/event-stream; charset=utf-8');
+  assert.equal(reader.headers['cache-control'], 'no-store, no-transform');
   const first = (await client.putRaw('a:1', Buffer.from('1.10'), { contentType: 'application/json' })).revision;
   await client.put('b:1', 'another prefix');
   const { revision: both } = await client.txn({
@@ -165,7 +165,10 @@ test('a request that contradicts itself or asks for the future is 400', async (t
 test('HEAD has the headers and ends; other methods are 405', async () => {
   const url = `http://127.0.0.1:${port}/api/v1/watch?key=a`;
   const head = await fetch(url, { method: 'HEAD' });
-  assert.deepEqual([head.status, head.headers.get('content-type'), await head.text()], [200, 'text/event-stream', '']);
+  assert.deepEqual(
+    [head.status, head.headers.get('content-type'), await head.text()],
+    [200, 'text/event-stream; charset=utf-8', ''],
+  );
   assert.equal((await fetch(url, { method: 'POST' })).status, 405);
 });
 

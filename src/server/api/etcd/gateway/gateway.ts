@@ -7,7 +7,8 @@ import type { GrpcClient, GrpcReceiver, GrpcService, JsonCall } from '../../../.
 import type { HttpRequest } from '../../../../ports/http.js';
 import { FOR_KEYS } from '../../admission.js';
 import { addressOfPeer } from '../../client-address.js';
-import { BrowserGuard, type BrowserGuardOptions } from '../../http/browser-guard.js';
+import { CACHING } from '../../http/response/caching.js';
+import { allowedHeaders, BrowserGuard, type BrowserGuardOptions } from '../../http/browser-guard.js';
 import type { CallHost } from '../admitted-call.js';
 import { ETCD_VERSION } from '../members.js';
 import { HealthPage } from './health-page.js';
@@ -18,7 +19,7 @@ const VERSIONS = JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VE
 const DESCRIPTION =
   "This is Cairn's etcd port. It serves etcd's v3 API as gRPC, and as JSON under paths such as /v3/kv/range. " +
   'It has no v2 API. The management port serves /readyz and /metrics.\n';
-const ALLOWED_HEADERS = 'Authorization, Content-Type, Grpc-Metadata-Hasleader, Grpc-Metadata-Token, Grpc-Timeout';
+const USUAL_HEADERS = 'Authorization, Content-Type, Grpc-Metadata-Hasleader, Grpc-Metadata-Token, Grpc-Timeout';
 
 export class Gateway {
   readonly #host: CallHost;
@@ -44,6 +45,8 @@ export class Gateway {
       // A browser presents its user's certificate for any page, as it does with a cookie.
       const receiverOf = origin === '' || this.#guard.trusts(origin) ? withCertificate : withoutCertificate;
       const translated = (): GrpcReceiver => new TranslatedCall(call, route, receiverOf);
+      call.responseHeaders['cache-control'] = route?.isStream ? CACHING.stream : CACHING.never;
+      if (route?.isStream) call.responseHeaders['x-accel-buffering'] = 'no';
       const refusal = this.#browserRefusal(call, address);
       if (refusal !== null) return respondingAtOnce(() => translated().fail(refusal));
       Object.assign(call.responseHeaders, this.#corsHeaders(origin));
@@ -83,12 +86,15 @@ export class Gateway {
 function serveOtherMethod(call: JsonCall, allowed: string): void {
   call.responseHeaders['allow'] = allowed;
   if (call.header(':method') !== 'OPTIONS') return respondWithText(call, 405, 'Method Not Allowed\n');
-  call.responseHeaders['access-control-allow-headers'] = ALLOWED_HEADERS;
+  call.responseHeaders['access-control-allow-headers'] = allowedHeaders(
+    USUAL_HEADERS,
+    call.header('access-control-request-headers'),
+  );
   respondWithText(call, 200, '');
 }
 
 function respondWithText(call: JsonCall, status: number, text: string): void {
-  call.responseHeaders['content-type'] = 'text/plain';
+  call.responseHeaders['content-type'] = 'text/plain; charset=utf-8';
   call.respond(status, text);
 }
 

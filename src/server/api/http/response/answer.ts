@@ -10,6 +10,7 @@ import type { AdmittedRequest, Right } from '../../admission.js';
 import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
 import { discardBody, type IncomingBody } from '../request/discard-body.js';
 import { stalenessHeader } from '../request/query.js';
+import { cachingHeader, type Caching } from './caching.js';
 import { ReaderTimeout } from './reader-timeout.js';
 import { NOT_STALE, type HeadFields } from './revision-head.js';
 
@@ -45,9 +46,15 @@ export interface AnswerTarget extends AdmittedRequest, HeadFields, IncomingBody 
  * Writes a whole answer. `headers` begins with the value of Content-Type; further headers follow
  * after line breaks. Must run inside the route handler or a cork.
  */
-export function writeAnswer(target: AnswerTarget, status: number, headers: string, body: string | Uint8Array): void {
+export function writeAnswer(
+  target: AnswerTarget,
+  status: number,
+  headers: string,
+  body: string | Uint8Array,
+  caching: Caching = 'never',
+): void {
   const { context, response, isLast } = target;
-  let head = headers + commonHeaders(target);
+  let head = headers + commonHeaders(target, caching);
   if (isLast) {
     writeLastAnswer(target, status, 'Content-Type', head, target.headOnly ? '' : body);
     return;
@@ -114,8 +121,12 @@ export function writeLastAnswer(
 }
 
 /** The headers that every answer has. */
-export function commonHeaders({ context, requestId, cors, allowance }: AnswerTarget): string {
-  return `\r\nX-Request-Id: ${requestId}${cors}${allowance === null ? '' : allowance.headers}${context.keepAliveHeader}`;
+export function commonHeaders(
+  { context, requestId, cors, allowance }: AnswerTarget,
+  caching: Caching = 'never',
+): string {
+  const rate = allowance === null ? '' : allowance.headers;
+  return `${cachingHeader(caching)}\r\nX-Request-Id: ${requestId}${cors}${rate}${context.keepAliveHeader}`;
 }
 
 /** Counts and times a request, and reports a slow one. Called exactly once for each request. */

@@ -2,6 +2,7 @@ import type { Revision } from '../../../../base/times.js';
 import type { Allowance } from '../../../../database/access/rate-limits.js';
 import { ByteWriter } from '../../../../encoding/codec/items/byte-writer.js';
 import type { RequestId } from '../request/request-id.js';
+import { cachingHeader } from './caching.js';
 import { ShortViews } from './short-views.js';
 
 const HEAD_BYTES = 1024;
@@ -66,7 +67,7 @@ export class RevisionHead {
   }
 
   #beginningOf(partition: number): Uint8Array {
-    const text = `200 OK${this.#keepAliveHeader}\r\nContent-Type: ${this.#jsonHead(partition)}`;
+    const text = `200 OK${this.#keepAliveHeader}${cachingHeader('never')}\r\nContent-Type: ${this.#jsonHead(partition)}`;
     return (this.#beginnings[partition + 1] = Buffer.from(text));
   }
 

@@ -50,23 +50,26 @@ export function writeVersion(
 ): void {
   const { context, partition } = target;
   const revision = version.revision;
-  if (ifNoneMatch !== '' && namesRevision(ifNoneMatch, revision)) {
-    const staleness = stalenessHeader(stalenessMs !== NOT_STALE, stalenessMs);
-    writeAnswer(target, 304, `${context.jsonHead(partition)}${revision}"${staleness}`, '');
-    return;
-  }
+  const isKnown = ifNoneMatch !== '' && namesRevision(ifNoneMatch, revision);
   const writer = context.writer;
+  // A cache copies the headers of a 304 to its entry, so they are those of the 200.
   if (version.contentType !== '' || isRaw) {
     writer.reset();
     const staleness = stalenessHeader(stalenessMs !== NOT_STALE, stalenessMs);
     const expiry = version.expiresAtMs === 0 ? '' : `\r\nX-Cairn-Expires-At: ${isoTime(version.expiresAtMs)}`;
-    writer.bytes(version.bytes, version.start, version.length);
+    if (!isKnown) writer.bytes(version.bytes, version.start, version.length);
     writeAnswer(
       target,
-      200,
+      isKnown ? 304 : 200,
       `${version.contentType || 'application/json'}${context.dataHeaders(partition)}${HARMLESS}${expiry}${staleness}\r\nETag: "${revision}"`,
       writer.view(),
+      version.contentType === '' ? 'never' : 'revalidated',
     );
+    return;
+  }
+  if (isKnown) {
+    const staleness = stalenessHeader(stalenessMs !== NOT_STALE, stalenessMs);
+    writeAnswer(target, 304, `${context.jsonHead(partition)}${revision}"${staleness}`, '');
     return;
   }
   beginWithKey(writer, key.bytes, key.length);

@@ -8,7 +8,7 @@ import { asCairnError, statusOf } from '../../problem.js';
 import type { AccessCalls } from './calls.js';
 
 export const MAX_ACCESS_BODY_BYTES: number = 64 << 10;
-export const FOR_USERS = { right: 'user', isAboutAccess: true, isPrivate: true } as const;
+export const FOR_USERS = { right: 'user', isAboutAccess: true } as const;
 export const FOR_ADMINS = { ...FOR_USERS, right: 'admin' } as const;
 export const ROLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 export const LOCAL_USER_NAME = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/;

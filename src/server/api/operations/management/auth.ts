@@ -37,7 +37,6 @@ export const AUTH = managementOperation(
   }),
   jsonRoute({
     right: 'user',
-    isPrivate: true,
     method: 'get',
     path: AUTH_PATH,
     operationId: 'accessStatus',
@@ -130,7 +129,7 @@ export const AUTH = managementOperation(
       const { user } = requireUser(target.identity);
       const { guard } = target.context;
       const cookie = tokenCookie(tokenOf(request, guard), LOGIN_MS / 1000, cookieScope(request, guard));
-      const headers = `application/json\r\nCache-Control: no-store\r\nSet-Cookie: ${cookie}`;
+      const headers = `application/json\r\nSet-Cookie: ${cookie}`;
       writeAnswer(target, 200, headers, JSON.stringify({ user }));
     },
   },

@@ -81,9 +81,9 @@ function write(target: AnswerTarget, { name, bytes, gzip, brotli }: ConsoleFile,
         ? ['gzip', gzip]
         : ['', bytes];
   const type = CONTENT_TYPES[name.slice(name.lastIndexOf('.') + 1)] ?? 'application/octet-stream';
-  const caching = name === PAGE ? 'no-cache' : 'public, max-age=31536000, immutable';
-  const headers = `${type}\r\nCache-Control: ${caching}\r\nVary: Accept-Encoding${SECURITY_HEADERS}`;
-  writeAnswer(target, 200, encoding === '' ? headers : `${headers}\r\nContent-Encoding: ${encoding}`, body);
+  const caching = name === PAGE ? 'revalidated' : 'immutable';
+  const headers = `${type}\r\nVary: Accept-Encoding${SECURITY_HEADERS}`;
+  writeAnswer(target, 200, encoding === '' ? headers : `${headers}\r\nContent-Encoding: ${encoding}`, body, caching);
 }
 
 /** Whether `Accept-Encoding` names the encoding, and not with a quality of 0. */

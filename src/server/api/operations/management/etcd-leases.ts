@@ -13,7 +13,7 @@ const ID = { ...string, pattern: ID_PATTERN.source };
 const SECONDS = { ...integer, description: "a lease's time to live, in seconds" };
 const LEASE = object({ id: ID, grantedTtl: SECONDS, remainingTtl: SECONDS });
 const KEY = object({ key: string, keyBase64: string }, []);
-const READ = { right: 'keys', method: 'get', isPrivate: true } as const;
+const READ = { right: 'keys', method: 'get' } as const;
 const PROBLEMS = {
   400: problem('invalid_request: the id or the cursor is invalid, or the keyspace is not enabled'),
   403: problem('forbidden: the user lacks the right to read the whole etcd keyspace (the prefix "{etcd}")'),

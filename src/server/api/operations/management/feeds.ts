@@ -76,7 +76,6 @@ export const FEEDS = managementOperation(
     summary: 'Create or update a feed',
     description: 'Creates a feed. A later PUT may change only sink and maxBytes, and keeps the checkpoint.',
     body: { schema: FEED_DEFINITION, maxBytes: MAX_DEFINITION_BYTES },
-    isPrivate: true,
     responses: {
       200: described('the feed is stored', STORED_FEED),
       400: problem('invalid_request, invalid_json; invalid_query, with the path of the mistake in the filter'),

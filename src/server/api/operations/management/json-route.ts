@@ -26,8 +26,6 @@ export interface JsonCall {
 export interface JsonRoute extends Omit<ManagementRoute, 'handle' | 'requestBody'> {
   /** With `isOptional`, no body and `{}` are both a body without members. */
   readonly body?: { readonly schema: ObjectSchema; readonly maxBytes: number; readonly isOptional?: true };
-  /** Caches must not keep the answer. */
-  readonly isPrivate?: true;
   /** Reads and checks the request before its body is taken. The default is the path's variable. */
   readonly argument?: (request: HttpRequest, target: AnswerTarget, calls: ManagementCalls) => string;
   /** A string is JSON text already. */
@@ -54,8 +52,7 @@ export function managementOperation(...managementRoutes: ManagementRoute[]): Htt
   return { label: 'management', traffic: 'management', routes: [], managementRoutes };
 }
 
-export function jsonRoute({ body, isPrivate, argument: argumentOf, answer, ...route }: JsonRoute): ManagementRoute {
-  const headers = isPrivate ? 'application/json\r\nCache-Control: no-store' : 'application/json';
+export function jsonRoute({ body, argument: argumentOf, answer, ...route }: JsonRoute): ManagementRoute {
   return {
     ...route,
     ...(body && { requestBody: { ...jsonBody(body.schema), required: body.isOptional !== true } }),
@@ -66,7 +63,7 @@ export function jsonRoute({ body, isPrivate, argument: argumentOf, answer, ...ro
         const result = await answer({ exchange, query, argument, members }, calls);
         const isAccepted = result instanceof Accepted;
         const text = typeof result === 'string' ? result : JSON.stringify(isAccepted ? result.body : result);
-        exchange.answer(isAccepted ? 202 : 200, headers, text);
+        exchange.answer(isAccepted ? 202 : 200, 'application/json', text);
       };
       if (body === undefined) return exchange.failOn(run(new JsonMembers()));
       readBody(exchange, body.maxBytes, (bytes) => {
