@@ -37,7 +37,7 @@ export function contendedRanges(txn: Txn): readonly KeyRange[] {
 }
 
 /** What the commits of one partition have shown about contended ranges (rule rivals-take-turns). */
-export class RecentChanges {
+export class KnownChanges {
   /** Oldest first. */
   #changes: readonly Change[] = [];
 

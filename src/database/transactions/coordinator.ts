@@ -41,7 +41,7 @@ import { isSameAttempt, LiveAttempt, type Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import { BusyKeys } from './busy-keys.js';
 import { CommitStep, type PreparedTxnPart } from './commit-step.js';
-import { contendedRanges, RecentChanges, rivalsPartition } from './contended-ranges.js';
+import { contendedRanges, KnownChanges, rivalsPartition } from './contended-ranges.js';
 import type { Participants, ParticipantsOptions } from './participants.js';
 import { isUnknown, notAnswered, prepareAll, type NotPrepared } from './prepare-all.js';
 import { recordKey } from './records.js';
@@ -102,7 +102,7 @@ export class Coordinator {
   /** The attempts that are running, by their numbers. */
   readonly #live = new Map<number, LiveAttempt>();
   readonly #busyKeys = new BusyKeys();
-  readonly #recentChanges = new RecentChanges();
+  readonly #knownChanges = new KnownChanges();
   /** Counts the transactions that run or wait. They stay in memory until they are answered. */
   readonly #quota: QueueQuota;
   #lastNumber = 0;
@@ -303,7 +303,7 @@ export class Coordinator {
 
   #partsOf({ partition }: Group, txn: Txn, ranges: readonly KeyRange[]): Parts {
     const partitionCount = this.#options.host.groups.length;
-    const knownFailure = ranges.length === 0 ? -1 : this.#recentChanges.failedCompare(txn);
+    const knownFailure = ranges.length === 0 ? -1 : this.#knownChanges.failedCompare(txn);
     if (knownFailure === -1) {
       const [primary, ...others] = txnPartsOf(txn, partition, partitionCount);
       assert(others.length > 0, 'a coordinated transaction has a part outside of its primary partition');
@@ -409,7 +409,7 @@ export class Coordinator {
       // key.
       if (!(outcome instanceof CairnError) && live.commitRecord !== null) {
         failpoint('txn-committed');
-        if (run.ranges.length > 0) this.#recentChanges.note(run.txn, run.ranges, outcome);
+        if (run.ranges.length > 0) this.#knownChanges.note(run.txn, run.ranges, outcome);
         const { revision, succeeded = false } = outcome;
         participants.resolveAll(attempt, { revision, succeeded }, others);
       } else if (!(outcome instanceof CairnError && isUnknown(outcome))) {
