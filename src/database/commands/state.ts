@@ -135,7 +135,7 @@ export interface IndexUpkeep {
   worstChange(key: Key, value: ValueToStore | null, revision: Revision): IndexRowsSize | null;
   /**
    * Writes the rows of the key's stored value in one index. If they would grow an entry that has
-   * rows beyond `maxBytes`, it writes nothing and returns false.
+   * rows beyond `maxBytes`, or if the evaluation has parsed enough, it writes nothing and returns false.
    */
   build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean;
   /** Writes one row of the value of `key` at `revision`, or with 0 at the entry's. The row must have no later version. */

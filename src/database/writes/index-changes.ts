@@ -23,6 +23,9 @@ const NO_SIZE: IndexRowsSize = { rowCount: 0, bytes: 0 };
 /** Up to this size a copy of a value costs less than a new DataView of it. */
 const COPIED_VALUE_BYTES = 2048;
 
+/** A step of a build parses the values that have changed since a worker read them. It ends after this many bytes. */
+export const MAX_BUILD_PARSED_BYTES: number = 256 << 10;
+
 /** Adds index rows to the entries of a leader. One object serves one evaluation after the other. */
 export class IndexChanges implements IndexUpkeep {
   rowCount = 0;
@@ -30,6 +33,8 @@ export class IndexChanges implements IndexUpkeep {
   rowsWritten = 0;
   maxRows = MAX_INDEX_ROWS;
   #maxEntryBytes = Infinity;
+  /** The bytes of the stored values that this evaluation has parsed. */
+  #parsedBytes = 0;
   readonly #engine: Engine;
   readonly #before = new StoredRows();
   readonly #value = new Uint8Array(COPIED_VALUE_BYTES);
@@ -49,6 +54,7 @@ export class IndexChanges implements IndexUpkeep {
     this.#set = set;
     this.#epoch = ANY_EPOCH;
     this.#fetched = fetched;
+    this.#parsedBytes = 0;
     this.rowCount = 0;
     if (this.#missing.length > 0) this.#missing = [];
   }
@@ -120,6 +126,7 @@ export class IndexChanges implements IndexUpkeep {
   }
 
   build(rows: RowWriter, index: Index, key: Key, revision: Revision, maxBytes: number): boolean {
+    if (this.#parsedBytes >= MAX_BUILD_PARSED_BYTES) return false;
     this.#after.clear();
     if (!this.#readFromMemory([index], key, revision, 'build')) this.#readFetched([index], key, revision, null);
     const { rows: stored, expiresAt } = this.#before;
@@ -186,6 +193,7 @@ export class IndexChanges implements IndexUpkeep {
     const group = this.#group!;
     if (group.findUnapplied(USER_DATA, key)) {
       this.#before.read(indexes, key, group.foundBytes, group.foundStart, group.foundLength, revision);
+      this.#parsedBytes += group.foundLength;
       return true;
     }
     const engine = this.#engine;
@@ -195,8 +203,12 @@ export class IndexChanges implements IndexUpkeep {
     const isRecent = purpose === 'write' && engine.lookupRecent(space, bytes, hash);
     const code = isRecent ? FOUND : engine.lookup(space, bytes, 0, bytes.length, hash, LATEST);
     if (code === BLOCKED) return false;
-    if (code === ABSENT) this.#before.clear();
-    else this.#before.read(indexes, key, engine.hit.bytes, engine.hit.start, engine.hit.length, revision);
+    if (code === ABSENT) {
+      this.#before.clear();
+      return true;
+    }
+    this.#parsedBytes += engine.hit.length;
+    this.#before.read(indexes, key, engine.hit.bytes, engine.hit.start, engine.hit.length, revision);
     return true;
   }
 

@@ -3,6 +3,9 @@ import { afterEach, mock, test } from 'node:test';
 import { CairnError } from '../../../src/base/errors.js';
 import { IndexPage } from '../../../src/database/indexes/index-page.js';
 import { BuildStep, RemovalStep } from '../../../src/database/indexes/index-steps.js';
+import { MAX_BUILD_PARSED_BYTES } from '../../../src/database/writes/index-changes.js';
+import type { Evaluation } from '../../../src/database/writes/step.js';
+import { StoredRows } from '../../../src/database/writes/stored-rows.js';
 import { deletionOf } from '../../../sim/writing.js';
 import { hold, IndexWorld, PARTITIONS, reset } from './index-world.js';
 import { progressRowCount } from './stored-rows.js';
@@ -24,6 +27,22 @@ async function halfBuilt(world: IndexWorld, name: string): Promise<() => void> {
   await world.scheduler.runFor(200);
   const { length } = await world.rows();
   assert.ok(length > 0 && length < KEYS, `${length} rows`);
+  return release;
+}
+
+/** Creates the index `n`. Its build has read the first pages, and goes on when the returned function is called. */
+async function withPagesRead(world: IndexWorld): Promise<() => void> {
+  const read = IndexPage.read.bind(IndexPage);
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  let pageCount = 0;
+  mock.method(IndexPage, 'read', async (...given: Parameters<typeof read>) => {
+    const page = await read(...given);
+    pageCount++;
+    return released.then(() => page);
+  });
+  await world.create('n', 'n');
+  await world.until('each partition has a page', () => pageCount === PARTITIONS);
   return release;
 }
 
@@ -56,17 +75,7 @@ test('Rule rows-with-their-value: a step redoes the keys that have changed since
   const world = await IndexWorld.started(6);
   const keys = (await world.fill(KEYS)).sort();
   await world.store(keys[4]!, { n: 'expires' }, { ttlSeconds: 2 });
-  const read = IndexPage.read.bind(IndexPage);
-  let release!: () => void;
-  const released = new Promise<void>((resolve) => (release = resolve));
-  let pageCount = 0;
-  mock.method(IndexPage, 'read', async (...given: Parameters<typeof read>) => {
-    const page = await read(...given);
-    pageCount++;
-    return released.then(() => page);
-  });
-  await world.create('n', 'n');
-  await world.until('each partition has a page', () => pageCount === PARTITIONS);
+  const release = await withPagesRead(world);
   await world.store(keys[0]!, { n: 'changed' });
   await world.store(keys[1]!, { n: world.keysOf(0, KEYS).indexOf(keys[1]!) }, { ttlSeconds: 600 });
   await world.written(deletionOf(PARTITIONS, keys[2]!));
@@ -75,6 +84,28 @@ test('Rule rows-with-their-value: a step redoes the keys that have changed since
   release();
   await world.ready('n');
   assert.equal((await world.rows()).length, KEYS - 3);
+  await world.check();
+  world.cluster.stopAll();
+});
+
+test('a step parses a bounded number of bytes, although all its values have changed and grown', async () => {
+  const world = await IndexWorld.started(7);
+  const keys = await world.fill(100);
+  const release = await withPagesRead(world);
+  const text = 'x'.repeat(10_000);
+  for (const key of keys) await world.store(key, { text, n: 1 });
+  const reads = mock.method(StoredRows.prototype, 'read');
+  const { evaluate } = BuildStep.prototype;
+  let mostReads = 0;
+  mock.method(BuildStep.prototype, 'evaluate', function (this: BuildStep, evaluation: Evaluation) {
+    const before = reads.mock.callCount();
+    const outcome = evaluate.call(this, evaluation);
+    mostReads = Math.max(mostReads, reads.mock.callCount() - before);
+    return outcome;
+  });
+  release();
+  await world.ready('n');
+  assert.equal(mostReads, Math.ceil(MAX_BUILD_PARSED_BYTES / text.length));
   await world.check();
   world.cluster.stopAll();
 });
