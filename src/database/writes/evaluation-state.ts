@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.js';
 import { MIN_STEP_MS, type ClockSteps } from '../../base/clock-steps.js';
 import { CairnError } from '../../base/errors.js';
 import { etcdPartition } from '../../base/etcd-keys.js';
@@ -28,6 +29,12 @@ const MAX_RETENTION_DELAY = 30 * 86_400_000 * REVISIONS_PER_MS;
 /** The revision of a write in another partition may be ahead of this leader's clock by so much. */
 const MAX_CLOCK_SKEW = 60_000 * REVISIONS_PER_MS;
 
+interface ComparedRanges {
+  readonly ranges: readonly ReadRange[];
+  /** What `RangeCheck.result` has returned. */
+  readonly ends: readonly Revision[] | CairnError | 'needs-scan';
+}
+
 /**
  * The state of a group that this node leads: what is applied, and the leader's own unapplied writes
  * above it (rule evaluate-and-append-at-once). One object serves one evaluation after the other.
@@ -52,9 +59,8 @@ export class EvaluationState implements State {
   /** Keys that must be read from disk first. */
   #missing: MissingKey[] = [];
   #missingRanges: WantedRange[] = [];
-  #comparedRanges: readonly ReadRange[] = [];
-  /** The result for `#comparedRanges`, or null if they must be scanned first. */
-  #rangeEnds: readonly Revision[] | CairnError | null = [];
+  /** Null unless this evaluation has compared ranges. */
+  #compared: ComparedRanges | null = null;
 
   constructor(
     engine: Engine,
@@ -80,7 +86,7 @@ export class EvaluationState implements State {
     this.#hasExpired = false;
     if (this.#missing.length > 0) this.#missing = [];
     if (this.#missingRanges.length > 0) this.#missingRanges = [];
-    this.#rangeEnds ??= [];
+    this.#compared = null;
     this.etcd = group.partition === this.#etcdPartition ? this.#nativeWrites.open() : null;
     this.#validator.begin(maxCheckSteps, fetched?.checked ?? null);
     this.indexes.open(group, this.#validator.indexes, fetched?.indexRows ?? null);
@@ -106,7 +112,7 @@ export class EvaluationState implements State {
 
   /** The compared ranges that the last evaluation could not check at once, or null. */
   get uncheckedRanges(): readonly ReadRange[] | null {
-    return this.#rangeEnds === null ? this.#comparedRanges : null;
+    return this.#compared?.ends === 'needs-scan' ? this.#compared.ranges : null;
   }
 
   get term(): number {
@@ -166,13 +172,15 @@ export class EvaluationState implements State {
     this.isUnapplied = true;
     const scanned = this.#fetched?.rangeCheck;
     const check = scanned?.isCurrent === true ? scanned : new RangeCheck(this.#group!, this.#engine, ranges);
-    this.#comparedRanges = ranges;
-    this.#rangeEnds = check === scanned || check.tryScan() ? check.result(this.#timestamp) : null;
-    return this.#rangeEnds !== null;
+    const ends = check === scanned || check.tryScan() ? check.result(this.#timestamp) : 'needs-scan';
+    this.#compared = { ranges, ends };
+    return ends !== 'needs-scan';
   }
 
   unchangedUntil(range: ReadRange): Revision | null {
-    if (this.#rangeEnds instanceof CairnError) throw this.#rangeEnds;
+    const compared = this.#compared;
+    assert(compared !== null && compared.ends !== 'needs-scan', 'this evaluation has checked its ranges');
+    if (compared.ends instanceof CairnError) throw compared.ends;
     // A read of the range has raised this clock. Nothing could have changed since a later revision.
     if (range.since > this.#timestamp) {
       const code = range.since > this.#timestamp + MAX_CLOCK_SKEW ? 'invalid_request' : 'unavailable';
@@ -181,7 +189,7 @@ export class EvaluationState implements State {
         `a range is compared with revision ${range.since}, which is in the future; pass the revision of its read`,
       );
     }
-    const ends = this.#rangeEnds![this.#comparedRanges.indexOf(range)]!;
+    const ends = compared.ends[compared.ranges.indexOf(range)]!;
     if (ends > this.#timestamp) return ends;
     if (ends > 0) this.#hasExpired = true;
     return null;
