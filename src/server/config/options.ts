@@ -448,7 +448,7 @@ export const OPTIONS = {
   jwtRolesClaim: optionalText(
     'jwt-roles-claim',
     "name of the JWT claim that lists the user's Cairn roles, in tokens that --jwt-keys verifies; " +
-      'for example "roles" or "realm_access.roles" (default: none)',
+      'for example "roles" or "resource_access.cairn.roles" (default: none)',
     '<claim>',
   ),
   rateLimit: {
