@@ -27,7 +27,7 @@ test('the examples of the languages guide write, patch and find a user', async (
     // A Java runtime without the compiler cannot run a source file.
     await t.test(language, { skip: missing(tool === 'java' ? 'javac' : tool) }, async () => {
       assert.ok(page.includes(`\`${[tool, ...args, file].join(' ')}\``), 'the guide names this command');
-      const source = page.split('```' + language + '\n')[1]!.split('```')[0]!;
+      const source = read(`docs/examples/${file}`);
       assert.ok(source.includes(ORIGIN_IN_GUIDE));
       const directory = temporaryDirectory(t);
       writeFileSync(join(directory, file), source.replace(ORIGIN_IN_GUIDE, origin));

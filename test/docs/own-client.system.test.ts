@@ -52,7 +52,8 @@ const skip =
   missing('protoc') ||
   (!hasPackages && 'packages for Python are not installed (Debian: apt-get install python3-protobuf python3-xxhash)');
 
-const [SAMPLE = '', SECURE_SAMPLE = ''] = [...read(GUIDE).matchAll(/```python\n(.*?)```/gs)].map(([, code]) => code);
+const SAMPLE = read('docs/examples/binary_client.py');
+const SECURE_SAMPLE = /```python\n(.*?)```/s.exec(read(GUIDE))![1]!;
 
 /** Returns a folder with the generated messages. */
 function projectFolder(t: TestContext): string {

@@ -12,7 +12,7 @@ import { startInProcess } from './node-in-process.js';
 
 test('Rule feeds-notice-a-rewind: files and the receiver of the guide stop a feed whose data went back', async (t) => {
   const handled: string[] = [];
-  const [code] = /^const positions.*?^}$/ms.exec(read('docs/guides/feeds.md'))!;
+  const [code] = /^const positions.*?^}$/ms.exec(read('docs/examples/receiver.mjs'))!;
   const log = (type: string, key: string): number => handled.push(`${type} ${key}`);
   const handle = runInNewContext(`${code}; handle`, { console: { log } }) as (batch: unknown) => void;
   const { url, received } = await startReceiver(t, (response) => {

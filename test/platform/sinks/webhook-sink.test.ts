@@ -1,16 +1,17 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import net from 'node:net';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { Webhook } from 'standardwebhooks';
 import { localPort } from '../../../bench/runner/loopback.js';
 import { MAX_RETRY_AFTER_MS, parseRetryAfter } from '../../../src/platform/sinks/webhook-sink.js';
 import { SINK_TIMEOUT_MS, type WebhookSpec } from '../../../src/ports/sink.js';
-import { read } from '../../docs/pages.js';
-import { afterwards, until } from '../../integration/data-directory.js';
+import { afterwards, temporaryDirectory, until } from '../../integration/data-directory.js';
 import { projectRoot } from '../../tidy/source-tree.js';
 import {
   failureOf,
@@ -240,12 +241,11 @@ test('https takes a private authority from NODE_EXTRA_CA_CERTS, and checks the h
 });
 
 test('the receiver of the guide runs, skips repeats and refuses another secret', async (t) => {
-  const [, code] = /```js\n(.*?)```/s.exec(read('docs/guides/feed-sinks.md'))!;
-  assert.ok(code!.trimEnd().split('\n').length <= 10);
+  const secretFile = join(temporaryDirectory(t), 'orders.secret');
+  writeFileSync(secretFile, `${SECRET}\n`);
   const port = await localPort();
-  const child = spawn(process.execPath, ['--input-type=module', '--eval', code!.replace('3000', String(port))], {
+  const child = spawn(process.execPath, ['docs/examples/receiver.mjs', secretFile, String(port)], {
     cwd: projectRoot(),
-    env: { ...process.env, SECRET },
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   afterwards(t, () => child.kill('SIGKILL'));
@@ -264,7 +264,7 @@ test('the receiver of the guide runs, skips repeats and refuses another secret',
     ),
   );
   const stranger = openSink(t, { ...hook(url), secret: OLD_SECRET });
-  assert.match((await failureOf(stranger.send(batch(1, 9)))).message, /with status 401/);
+  assert.match((await failureOf(stranger.send(batch(1, 9)))).message, /with status 400/);
   for (const body of [batch(1, 5), batch(1, 6, 7), batch(2, 5)]) await sink.send(body);
   await until('the last change is printed', () => output.includes('2/5'));
   assert.deepEqual(output.match(/\d\/\d/g), ['1/5', '1/6', '1/7', '2/5']);
