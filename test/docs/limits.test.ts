@@ -67,9 +67,25 @@ import {
 import { tableRows } from './pages.js';
 
 const UNITS: Readonly<Record<string, number>> = { KiB: 1 << 10, MiB: 1 << 20, minutes: 60, hours: 3600, days: 86_400 };
-const etcdRows = tableRows('docs/reference/etcd-differences.md');
-const etcdLimits = etcdRows.slice(etcdRows.findIndex(([name]) => name === 'etcd key'));
-const rows = [...tableRows('docs/reference/limits.md'), ...etcdLimits];
+const etcdLimits = [
+  ...rowsFrom('docs/reference/etcd-differences.md', 'etcd key'),
+  ...rowsFrom('src/server/api/etcd/README.md', 'concurrent writes with ranges'),
+];
+const rows = [
+  ...tableRows('docs/reference/limits.md'),
+  ...tableRows('src/database/service/README.md'),
+  ...tableRows('proto/README.md'),
+  ...etcdLimits,
+];
+
+/** The rows of one table, from the row with this name to the end of the table. */
+function rowsFrom(page: string, first: string): string[][] {
+  const all = tableRows(page);
+  const start = all.findIndex(([name]) => name === first);
+  assert.ok(start >= 0, `${page} has no row "${first}"`);
+  const nextHeader = all.findIndex((_, i) => i > start && all[i + 1]?.[0] === '---');
+  return all.slice(start, nextHeader < 0 ? undefined : nextHeader);
+}
 
 /** The limit in a row of the page. Sizes are bytes, and times are seconds. */
 function documented(what: string): number {
@@ -95,8 +111,8 @@ test('the docs have the limits and defaults of the code', () => {
     'stored values that a transaction reads': MAX_READ_BYTES,
     'stored values that a transaction compares': MAX_COMPARED_BYTES,
     'values that a transaction patches': MAX_PATCH_BYTES,
-    'unsent changes per connection': DEFAULT_TCP_LIMITS.maxDeferredBytes,
-    'running ranges per connection': DEFAULT_TCP_LIMITS.maxRanges,
+    'changes that wait behind unread responses': DEFAULT_TCP_LIMITS.maxDeferredBytes,
+    'running ranges, and running queries': DEFAULT_TCP_LIMITS.maxRanges,
     'body of a query or an aggregate': MAX_QUERY_BYTES,
     'conditions per filter': MAX_CONDITIONS,
     'values of `$in` or `$nin`': MAX_IN_VALUES,
