@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { queuedRequestBytes } from '../../../src/ports/memory-budget.js';
 import { MAX_QUEUED_BYTES, QueuePool } from '../../../src/ports/queue-pool.js';
+import { defaultSizes } from '../../../src/server/config/default-sizes.js';
 import { memoryAccount, type MemoryAccount } from '../../../src/server/node/memory-account.js';
 import { tableRows } from '../../docs/pages.js';
 
@@ -47,14 +48,15 @@ test('on every node, a burst may fill the three queues that can count the same r
   }
 });
 
-test('tune.md has the figures of the account', () => {
-  const rows = tableRows('docs/operate/tune.md');
-  const first = rows.findIndex((row) => row.includes('worst case')) + 2;
-  const mebibytesOf = (cell: string): number =>
-    cell === 'unlimited' ? Infinity : Number.parseInt(cell.replace(',', '')) * (/GiB/.test(cell) ? 1024 : 1);
-  for (const row of rows.slice(first, first + 5)) {
-    const [memoryMb, ...documented] = row.map(mebibytesOf);
-    const { steadyBytes, queuePoolBytes, worstCaseBytes } = accountOf(memoryMb!);
-    assert.deepEqual(documented, [steadyBytes / MIB, queuePoolBytes / MIB, Math.ceil(worstCaseBytes / MIB)]);
+test('the sizing table of tune.md has the default sizes and the worst case', () => {
+  const rows = tableRows('docs/operate/tune.md').filter(([memory]) => /^\d+ [MG]iB$/.test(memory!));
+  const numberOf = (cell: string): number => Number.parseInt(cell.replace(',', '')) * (/GiB/.test(cell) ? 1024 : 1);
+  assert.ok(rows.length >= 5, `expected the sizing table, found ${rows.length} rows`);
+  for (const row of rows) {
+    const [memoryMb, ...documented] = row.map(numberOf);
+    const defaults = defaultSizes({ cores: Infinity, memoryBytes: memoryMb! * MIB });
+    const worstCaseMb = Math.ceil(accountOf(memoryMb!).worstCaseBytes / MIB);
+    const expected = [defaults.memtableSizeBytes / MIB, defaults.blockCacheSizeBytes / MIB, defaults.workers];
+    assert.deepEqual(documented, [...expected, worstCaseMb]);
   }
 });
