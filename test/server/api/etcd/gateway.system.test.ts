@@ -136,6 +136,33 @@ test('the JSON gateway of a node', async (t) => {
     }
   });
 
+  await t.test('lets no cache store a response', async () => {
+    for (const [method, path] of [
+      ['POST', '/v3/lease/leases'],
+      ['POST', '/v3/cluster/member/add'],
+      ['GET', '/health'],
+      ['GET', '/version'],
+      ['GET', '/v2/keys'],
+    ]) {
+      const response = await openJson(url + path, '', { method });
+      assert.equal(response.resume().headers['cache-control'], 'no-store', path);
+    }
+  });
+
+  await t.test('lets no proxy store or transform a stream', async () => {
+    const response = await openJson(`${url}/v3/watch`, { create_request: { key } });
+    response.destroy();
+    assert.deepEqual([response.statusCode, response.headers['cache-control']], [200, 'no-store, no-transform']);
+  });
+
+  await t.test('allows the headers that a preflight requests, except those of proxies', async () => {
+    const headers = { origin: FRIEND, 'access-control-request-headers': 'traceparent,x-forwarded-for' };
+    const response = await openJson(`${url}/v3/kv/range`, '', { method: 'OPTIONS', headers });
+    const allowed = response.resume().headers['access-control-allow-headers']!;
+    assert.match(allowed, /, traceparent\b/);
+    assert.doesNotMatch(allowed, /x-forwarded-for/i);
+  });
+
   await t.test('takes the requests of a stream while it responds, until the node stops', async () => {
     const request = http.request(`${url}/v3/watch`, { method: 'POST' }).on('error', () => {});
     request.write(JSON.stringify({ create_request: { key } }));
