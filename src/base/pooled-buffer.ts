@@ -13,8 +13,9 @@ const MIN_SIZE_BITS = 9;
 /** Larger buffers are rare, and are not kept. */
 const MAX_POOLED_BYTES = 2 << 20;
 const MAX_SIZE_PER_BYTE = 3;
-const POISON = 0xdb;
 const EMPTY = new Uint8Array(0);
+/** With `poisonsBuffers`, released memory is filled with this byte. */
+export const POISON = 0xdb;
 
 class BufferPool {
   /** A node sets this from its memory budget. */

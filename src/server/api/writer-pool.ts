@@ -1,3 +1,4 @@
+import { bufferPool, POISON } from '../../base/pooled-buffer.js';
 import { ByteWriter } from '../../encoding/codec/items/byte-writer.js';
 
 const FIRST_BYTES = 16 << 10;
@@ -28,7 +29,10 @@ export class WriterPool {
     return writer;
   }
 
+  /** The writer serves another client next, so the caller keeps no view of it (rule reused-buffers-stay-private). */
   giveBack(writer: ByteWriter): void {
+    // `reset` may replace the buffer, so the poison comes first.
+    if (bufferPool.poisonsBuffers) writer.room(0).fill(POISON);
     writer.reset();
     const { length } = writer.room(0);
     if (this.#idleBytes + length > MAX_IDLE_BYTES) return;
