@@ -9,7 +9,7 @@ import type { Clock } from '../ports/clock.js';
 import { updatedEntry, type Update } from './buffered-updates.js';
 import { CALL_OPTIONS, checkedCopy, checkMembers } from './check-options.js';
 import { counterPointer } from './counters.js';
-import { clientError, ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';
+import { ClientError, clientError, ConflictError, HistoryGoneError, InvalidRequestError } from './errors.js';
 import {
   BYTES_TYPE,
   JSON_TYPE,
@@ -346,9 +346,13 @@ export class TransactionAttempt implements Transaction {
     this.#readsUnderWay++;
     try {
       const tag = this.#tagOf(tagOfKeys(keys));
-      const at = await this.#timestamp.take(tag);
-      if (at === 0) await this.#readFirst(keys, tag);
-      else if (keys.length > 0) this.#keep(keys, (await this.#readAt(keys, at)).entries);
+      for (let at = await this.#timestamp.take(tag); at !== 0; at = await this.#timestamp.take(tag)) {
+        if (keys.length === 0) return;
+        const { entries } = await this.#readAt(keys, at);
+        // A read that has left the hash tag meanwhile has not verified these entries.
+        if (this.#timestamp.isCurrent(at)) return this.#keep(keys, entries);
+      }
+      await this.#readFirst(keys, tag);
     } catch (error) {
       throw this.#noted(error);
     } finally {
@@ -382,6 +386,11 @@ export class TransactionAttempt implements Transaction {
       for (const range of this.#ranges) await this.#verify(range, revision);
       this.#keep(keys, entries.slice(before.length));
       if (everywhere || tag !== NO_TAG) choice = { revision, tag: everywhere ? NO_TAG : tag };
+    } catch (error) {
+      // All reads within a hash tag may not fit one request. The next attempt need not read them twice.
+      const hasLeftTag = this.#timestamp.revision !== 0;
+      this.#mustRepeat ||= hasLeftTag && error instanceof ClientError && error.code === 'too_large';
+      throw error;
     } finally {
       this.#timestamp.endChoice(choice);
     }

@@ -166,6 +166,32 @@ for (const reverse of [false, true]) {
   });
 }
 
+test('reads inside and outside of a hash tag that begin together show one snapshot', async (t) => {
+  const client = node.client(t);
+  const move = (from: number, to: number): Promise<unknown> =>
+    client.txn({
+      success: [
+        { put: '{ann}balance', value: from },
+        { put: '{bob}balance', value: to },
+      ],
+    });
+  await move(100, 0);
+  const balances = await client.transaction(async (tx) => {
+    await tx.get('{ann}profile');
+    await move(0, 100);
+    return (await Promise.all([tx.get('{ann}balance'), tx.get('{bob}balance')])).map((entry) => entry!.value);
+  });
+  assert.deepEqual(balances, [0, 100]);
+});
+
+test('a function may leave its hash tag after it has read more keys than one request can have', async (t) => {
+  const found = await node.client(t).transaction(async (tx) => {
+    for (let page = 0; page < 21; page++) await tx.getMany(Array.from({ length: 500 }, (_, i) => `{many}${page}:${i}`));
+    return tx.get('no such key');
+  });
+  assert.equal(found, null);
+});
+
 test('a conflict names its range, and a query gets advice that is safe', async (t) => {
   const client = node.client(t);
   const work = async (tx: Transaction): Promise<void> => {
