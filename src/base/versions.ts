@@ -223,6 +223,8 @@ const VERSIONS = {
   20: [
     /** Blocks of tables in which large values are compressed one by one. An earlier release would take them for damage. */
     'compressed-values',
+    /** Rivals for a range share a primary partition. An earlier leader could commit there beside a retry of the request. */
+    'range-rivals',
   ],
 } as const satisfies Readonly<Record<number, readonly string[]>>;
 

@@ -133,7 +133,8 @@ export class Coordinator {
     const deadlineMs = startedMs + requestTimeoutMs * TIME_SHARE;
     const counted = features.has('busiest-key-decides') ? keysOf(txn) : [];
     const busiest = this.#busyKeys.began(counted, startedMs) ?? group.partition;
-    const preferred = contendedRanges(txn).length > 0 ? rivalsPartition(host.groups.length) : busiest;
+    const hasRivals = contendedRanges(txn).length > 0 && features.has('range-rivals');
+    const preferred = hasRivals ? rivalsPartition(host.groups.length) : busiest;
     const primary = this.#requiredPrimary(txn) ?? preferred;
     const running =
       primary === group.partition
@@ -312,7 +313,10 @@ export class Coordinator {
     const [primary, ...others] = txnPartsOf(txn, partition, partitionCount, { skipsRanges: true });
     // The change may be that of an earlier request, whose record is in the partition of any key.
     const mayHaveRecord = mayBeRepeated(txn.retry) && !bugPlanted('txn-rival-ignores-record');
-    return { primary: primary!, others: txn.failure.length > 0 || mayHaveRecord ? others : [], knownFailure };
+    // The response names the first false comparison of a key.
+    const comparesKeyFirst = txn.compares.slice(0, knownFailure).some(({ target }) => target !== 'range');
+    const needsKeys = txn.failure.length > 0 || mayHaveRecord || comparesKeyFirst;
+    return { primary: primary!, others: needsKeys ? others : [], knownFailure };
   }
 
   #leaderlessPart(parts: readonly TxnPart[]): TxnPart | undefined {

@@ -201,7 +201,7 @@ export class PrepareStep extends Step {
   /**
    * A refusal becomes the recorded answer, so no other attempt of the request may commit here
    * meanwhile (rule decided-once). One locked key ensures that, and always fits an entry. A part
-   * without keys needs no lock, because its partition is the primary one either for every attempt or for none.
+   * without keys needs no lock, because a commit step without keys waits for such an intent too.
    */
   #prepareRefusal(problem: CairnError, { state, revision, rows }: Evaluation): PreparedPart {
     const { group, attempt, age } = this.#options;

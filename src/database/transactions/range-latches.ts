@@ -16,11 +16,18 @@ interface UsedRange extends KeyRange {
 export class RangeLatchNames {
   readonly #used = new Map<string, UsedRange>();
 
-  /** The ranges count as used until `leave` is called, which must happen exactly once. */
+  /**
+   * Returns the name of each latch with the caller's own range that needs it, because an error must not show the range
+   * of another user. The ranges count as used until `leave` is called, which must happen exactly once.
+   */
   enter(ranges: readonly KeyRange[]): { readonly names: ReadonlyMap<string, KeyRange>; readonly leave: () => void } {
     const latched = ranges.slice(0, MAX_RANGES_OF_TXN);
     const own = latched.flatMap((range) => this.#use(range) ?? []);
-    const names = new Map([...this.#used].filter(([, used]) => latched.some((range) => overlap(range, used))));
+    const names = new Map<string, KeyRange>();
+    for (const [name, used] of this.#used) {
+      const range = latched.find((each) => overlap(each, used));
+      if (range !== undefined) names.set(name, range);
+    }
     const leave = (): void => {
       for (const name of own) if (--this.#used.get(name)!.users === 0) this.#used.delete(name);
     };
