@@ -19,7 +19,8 @@ type Client = string | HttpResponse;
 const EXPOSED_HEADERS =
   'Allow, Content-Disposition, ETag, Link, Preference-Applied, RateLimit, RateLimit-Policy, Retry-After, ' +
   'WWW-Authenticate, X-Cairn-Expires-At, X-Cairn-Node, X-Cairn-Partition, X-Cairn-Staleness-Ms, X-Request-Id';
-const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
+/** uWebSockets.js 20.30 does not answer a request that has other characters in the name of a header. */
+const HEADER_NAME = /^[a-z\d-]+$/i;
 /** With these headers, a page could choose the address, the host or the scheme that a proxy reports. */
 const PROXY_HEADER = /^(?:x-)?forwarded(?:-|$)|^via$|(?:real|client|connecting)-ip$/i;
 /** What is known about hosts is cleared at this size, so that no client can fill the memory. */

@@ -25,6 +25,7 @@ import type { HttpContext, RequestStage } from './context.js';
 import type { BodyState } from './request/discard-body.js';
 import type { RequestId } from './request/request-id.js';
 import { requestEnded, writeAnswer, writeProblem, writeRevisionAnswer, type AnswerTarget } from './response/answer.js';
+import type { Caching } from './response/caching.js';
 
 const HALF_CLOSED = new CairnError('unavailable', 'the client has closed its half of the connection; keep it open');
 
@@ -141,9 +142,9 @@ export class Exchange implements AnswerTarget {
   }
 
   /** Sends the answer unless the client has gone. `body` is read before this returns. */
-  answer(status: number, headers: string, body: string | Uint8Array): void {
+  answer(status: number, headers: string, body: string | Uint8Array, caching?: Caching): void {
     if (!this.#isOpen) return;
-    this.#send(() => writeAnswer(this, status, headers, body));
+    this.#send(() => writeAnswer(this, status, headers, body, caching));
   }
 
   /** Sends the JSON in the context's writer, as `writeRevisionAnswer` does. */

@@ -123,7 +123,7 @@ function handleWatch(target: AnswerTarget, request: HttpRequest, query: Query): 
   const options = readWatchQuery(query, request.getQuery(), request.getHeader('last-event-id'), target.context);
   for (const range of options.ranges) target.details.noteRange(range);
   answerLater(target, async (exchange) => {
-    if (target.headOnly) return exchange.answer(200, EVENT_STREAM, '');
+    if (target.headOnly) return exchange.answer(200, EVENT_STREAM, '', 'stream');
     const watch = await exchange.service.openWatch(options);
     try {
       if (exchange.isOpen) await new EventStream(exchange, watch, options.keysOnly).run();

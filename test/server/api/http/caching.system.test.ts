@@ -68,7 +68,7 @@ test('the 412 for a weak ETag names the proxy and the remedy', async (t) => {
 
 test('a preflight allows the headers that a page asks for, except those of proxies', async (t) => {
   const own = ['traceparent', 'sentry-trace', 'cache-control', 'x-tenant'];
-  const ofProxies = ['x-forwarded-for', 'X-Forwarded-Host', 'forwarded', 'x-real-ip', 'cf-connecting-ip', 'a b'];
+  const ofProxies = ['x-forwarded-for', 'X-Forwarded-Host', 'forwarded', 'x-real-ip', 'cf-connecting-ip', 'x_a'];
   for (const origin of await originsOf(t, 'auto')) {
     const allowed = async (from: string): Promise<string[]> => {
       const requested = { 'Access-Control-Request-Headers': [...own, ...ofProxies].join() };

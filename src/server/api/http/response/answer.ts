@@ -61,7 +61,8 @@ export function writeAnswer(
   }
   if (status !== 200) response.writeStatus(statusLine(status));
   if (target.headOnly || status === 304) {
-    if (status !== 304) head += `\r\nContent-Length: ${Buffer.byteLength(body)}`;
+    // The length would have to be that of the 200, or of the endless stream.
+    if (status !== 304 && caching !== 'stream') head += `\r\nContent-Length: ${Buffer.byteLength(body)}`;
     if (context.draining) head += '\r\nConnection: close';
     response.writeHeader('Content-Type', head).endWithoutBody();
   } else {
