@@ -548,7 +548,8 @@ async function live(
   await scheduler.run(checkVersions(cluster, history.operations, reached), versionsMs);
   if (queries !== null) await scheduler.run(queries.checks.checkAll(), 2 * STUCK_MS);
   ranges?.check();
-  if (ranges !== null) await scheduler.run(ranges.checkRivals(), STUCK_MS);
+  // The rivals have no user, and authentication may still be on.
+  if (ranges !== null && access === null) await scheduler.run(ranges.checkRivals(), STUCK_MS);
   await checkLogsShrink(cluster, scheduler);
   await checkSharesReleased(cluster, scheduler);
   await checkTxnQueuesIdle(cluster, scheduler);
