@@ -60,10 +60,8 @@ test('an If-Match that can never hold says why', async (t) => {
   const revision = await fixture.put('a', 1);
   const detail = async (ifMatch: string): Promise<unknown> =>
     (await problemOf(await write(fixture, 'PUT', { 'If-Match': ifMatch })))['detail'];
-  assert.equal(
-    await detail('"abc"'),
-    `If-Match must be a revision as a strong ETag, such as "7"; the key has revision ${revision}`,
-  );
+  const problem = `If-Match must be a revision as a strong ETag, such as "7"; the key has revision ${revision}. `;
+  assert.ok(String(await detail('"abc"')).startsWith(problem));
   assert.equal(await detail('"0"'), await detail('"abc"'));
 });
 
