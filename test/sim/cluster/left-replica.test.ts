@@ -80,3 +80,24 @@ test('a voter that is removed learns that the change is committed', async (t) =>
   if (typeof change === 'string') assert.fail(change);
   await world.until('it has applied the change', () => raft.appliedIndex >= change.entry.index, 500);
 });
+
+test('a node that cannot read its cluster map learns that its replica is gone, which a repair may wait for', async (t) => {
+  const staged = new StagedCluster(1, { nodes: 3, groups: 1 });
+  const { cluster, scheduler } = staged;
+  await staged.start();
+  await scheduler.runFor(3000);
+  const leader = cluster.leaderOf(0)!;
+  const away = cluster.hosts.find((each) => each !== leader)!;
+  const { id } = staged.group(away, 0).raft;
+  cluster.kill(away, 'exit');
+  const { host } = leader.running!.node;
+  assert.notEqual(typeof host.changeMembers(host.groups[0]!, { remove: [id] }), 'string');
+  // The cluster would take the node in again by itself.
+  for (const { running } of cluster.hosts) if (running) t.mock.method(running.node.host, 'changeMembers', () => 'busy');
+  await scheduler.runFor(1000);
+  await staged.run(cluster.start(away));
+  t.mock.getter(away.running!.node.membership, 'map', () => null);
+  assert.ok(staged.group(away, 0).isPresent);
+  await staged.until('the replica is dropped', () => !staged.group(away, 0).isPresent, 5000);
+  cluster.stopAll();
+});

@@ -354,7 +354,9 @@ export class Membership {
       if (ticks >= SILENT_TICKS) members.push([group.groupId, raft.id]);
     }
     if (members.length === 0) return;
-    const others = (this.map?.nodes ?? []).filter(({ nodeId }) => nodeId !== self && isUp(nodeId));
+    // The map may be in a damaged table, whose repair waits for a replica that is gone.
+    const nodes = this.map?.nodes ?? host.meta.raft.configuration.members;
+    const others = nodes.filter(({ nodeId }) => nodeId !== self && isUp(nodeId));
     const answers = await Promise.all(
       others.map(({ nodeId }) => this.#endpoint.call(nodeId, { kind: 'gone', members }).catch(() => ({ gone: [] }))),
     );
