@@ -166,13 +166,12 @@ export class TransactionAttempt implements Transaction {
     if (this.#writes.size === 0) return null;
     // Ranges may overlap, so only the nodes can tell whether they exceed the limit together.
     if (this.#ranges.some(({ storedKeys }) => storedKeys > MAX_CHECKED_KEYS)) throw clientError(tooManyCheckedKeys());
-    const reads: ComparedRead[] = Array.from(this.#reads.values(), ({ key, entry }) => ({
-      key,
-      revision: revisionOf(entry),
-    }));
+    // Ranges come first, so that a node which knows that a range has changed need not compare the keys.
+    const reads: ComparedRead[] = [];
     for (const { startKey, endKey } of this.#readParts.values()) {
       reads.push({ startKey, unchangedSince: this.#timestamp.revision, ...(endKey && { endKey }) });
     }
+    for (const { key, entry } of this.#reads.values()) reads.push({ key, revision: revisionOf(entry) });
     return {
       reads,
       writes: [...this.#writes.values()].flatMap<BatchOperation | Update>(({ replacement, updates }) =>
