@@ -1,19 +1,17 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import fs from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import path from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { chromium } from 'playwright-core';
 import { missing, pathOf } from '../deploy/tool.js';
+import { read } from '../docs/pages.js';
 import { afterwards, TIMEOUT_MS, temporaryDirectory, until } from '../integration/data-directory.js';
 import { startInProcess } from '../integration/node-in-process.js';
-import { projectRoot } from '../tidy/source-tree.js';
 
 /** The first example of a page of the docs in this language. */
 function example(page: string, language: string): string {
-  const text = fs.readFileSync(path.join(projectRoot(), 'docs', page), 'utf8');
+  const text = read(`docs/${page}`);
   return new RegExp(`\`\`\`${language}\\n(.*?)\`\`\``, 's').exec(text)![1]!;
 }
 
@@ -28,7 +26,7 @@ async function servePage(t: TestContext, host: string, html: () => string): Prom
 test('the examples of the docs work in pages of other origins', { skip: missing('chromium') }, async (t) => {
   let api = '';
   const withAddress = (text: string): string => text.replaceAll('http://localhost:8080', api);
-  const livePage = (): string => withAddress(example('guides/watch.md', 'html'));
+  const livePage = (): string => withAddress(read('docs/examples/users.html'));
   const sameSite = await servePage(t, '127.0.0.1', livePage);
   const otherSite = await servePage(t, '127.0.0.2', livePage);
   const unnamed = await servePage(t, '127.0.0.1', livePage);
