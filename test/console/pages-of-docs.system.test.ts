@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import fs from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import path from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { chromium } from 'playwright-core';
 import { missing, pathOf } from '../deploy/tool.js';
