@@ -19,7 +19,7 @@ const [PARTITION_GB, QUICK_PARTITION_GB] = [8, 0.3];
 const USAGE = `npm run bench [-- OPTION...]
 
   --targets         one node against the targets of 10,000 writes and 50,000 reads a second; needs
-                    only Node.js, and takes about a minute
+                    only Node.js, and takes about two minutes
   --only NAME       only rows whose name contains NAME; separate several by commas
   --against COMMIT  run that commit and today's build at the same time, and compare their CPU time
                     for a GET, a range, a PUT and a batch; other rows run only with --only.
@@ -30,13 +30,13 @@ const USAGE = `npm run bench [-- OPTION...]
                     rows of transactions and moves use 64. The row "partitions" compares N (1) with 64
   --figures NAMES   rows skip figures whose names contain none of these words, where this saves time.
                     For growing-cluster: a load (client-get), a size (9-nodes, control) or both (http-put-6)
-  --page            only the figures of docs/benchmarks.md, without the rows capacity, growing-cluster
-                    and node-http-get
+  --page            only the tables of docs/benchmarks.md, without the rows capacity, growing-cluster,
+                    lasting-load and node-http-get
   --publish FILES   run nothing; write the tables of docs/benchmarks.md and the README's figures and
                     chart from files of --json, separated by commas
   --long            also long rows, which otherwise run only when --only names them
   --partition-gb N  GB of the partition in the row join-partition (8; with --quick 0.3)
-  --keys N          keys of the rows large-* (3000000), capacity (30000000) and etcd-kubernetes-* (10000)
+  --keys N          keys of the rows large-* (3000000), capacity (10000000) and etcd-kubernetes-* (10000)
   --seconds N       length of a round (3; with --targets 2); ten times as long in the row large-latency
   --rounds N        number of rounds (3)
   --json FILE       write every round of every figure as JSON, after each row

@@ -1,50 +1,43 @@
 // Fills the generated blocks of docs/benchmarks.md and the README. A block starts with `<!-- figures: NAME -->` and
-// ends with `<!-- end -->`. The text between the blocks is written by hand.
-import { numberText, ratioText, seriesText, type SavedRun } from '../runner/report.js';
+// ends with `<!-- end -->`. The text between the blocks is not generated.
+import { numberText, seriesText, type SavedRun } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { median, spread } from '../runner/statistics.js';
 import { EVERYDAY_CALLS, EVERYDAY_STORES, everydayFigureName } from '../server/everyday-calls.js';
-import {
-  secureNodesLines,
-  targetsByRuntime,
-  targetsPageLines,
-  targetsReadmeLines,
-  type TargetsByRuntime,
-} from '../server/targets/report.js';
 import { SIZED_CALLS, SIZED_STORES, sizedFigureName, VALUE_KILOBYTES, type SizedStore } from '../server/value-sizes.js';
+import { captionOf } from './caption.js';
 import { HEADLINES, HTTP_SERVERS, TABLES, type PageTable } from './contents.js';
 import { growthLines } from './growth-table.js';
+import { markdownTable, NOT_MEASURED, ratioText, type Find } from './markdown.js';
+import { burstLines, computedRateLines, lastingLoadLines, resultLines } from './target-tables.js';
 
 const BLOCK = /(<!-- figures: (\S+) -->\n)(.*?)(<!-- end -->)/gs;
 /** The first cell of a table's row, or the text before the colon of a list item. */
 const LINE_LABEL = /^(?:\|.*?\||- .*?:)/;
-const NOT_MEASURED = 'not measured';
+/** These blocks are sentences about the table before them, and need no caption of their own. */
+const REMARKS = ['generator', 'tenths'];
 
-type Find = (name: string) => Figure | undefined;
+/** A figure, and the run that has measured the figure. */
+export interface Measured {
+  readonly figure: Figure;
+  readonly run: SavedRun;
+}
 
-/** `run` describes the machine, unless it is null. A line stays as it is if one of its figures is missing. */
-export function fillBlocks(
-  page: string,
-  run: SavedRun | null,
-  find: Find,
-  targets: TargetsByRuntime = new Map(),
-): string {
-  const newLines = (block: string): string[] => {
-    if (block === 'machine') return run === null ? [] : machineLines(run);
-    if (block === 'target-rates') return targetsReadmeLines(targets);
-    if (block === 'targets') return targetsPageLines(targets);
-    const found: boolean[] = [];
-    const lines = linesOf(block, (name) => {
-      const figure = find(name);
-      found.push(figure !== undefined);
-      return figure;
-    });
-    return found.includes(true) ? lines : [];
-  };
+/** A line stays as it is if one of its figures is missing. */
+export function fillBlocks(page: string, findMeasured: (name: string) => Measured | undefined): string {
   return page.replace(BLOCK, (block, start: string, name: string, body: string, end: string) => {
-    const oldLines = body.split('\n');
-    const lines = newLines(name).map((line, i) => measuredLine(line, oldLines[i] ?? ''));
-    return lines.length === 0 ? block : `${start}${lines.join('\n')}\n${end}`;
+    const runs = new Set<SavedRun>();
+    const newLines = linesOf(name, (figureName) => {
+      const measured = findMeasured(figureName);
+      if (measured !== undefined) runs.add(measured.run);
+      return measured?.figure;
+    });
+    const oldLines = body.trimEnd().split('\n');
+    const lines = newLines.map((line, i) => measuredLine(line, oldLines[i] ?? ''));
+    if (runs.size === 0 || lines.every((line, i) => line === oldLines[i])) return block;
+    const keepsOldLines = lines.some((line, i) => line !== newLines[i]);
+    if (!REMARKS.includes(name)) lines.push('', captionOf([...runs], keepsOldLines ? oldLines.at(-1) : undefined));
+    return `${start}${lines.join('\n')}\n${end}`;
   });
 }
 
@@ -60,7 +53,10 @@ function linesOf(block: string, find: Find): string[] {
   if (nodeVersion !== undefined) return httpServerLines((name) => find(`${name}-${nodeVersion}`));
   if (block === 'generator') return generatorLines(find);
   if (block === 'growing-cluster') return growthLines(find);
-  if (block === 'secure-nodes') return secureNodesLines(find);
+  if (block === 'results') return resultLines(find);
+  if (block === 'bursts') return burstLines(find);
+  if (block === 'lasting-load') return lastingLoadLines(find);
+  if (block === 'computed-rates') return computedRateLines(find);
   if (block === 'everyday-calls') return everydayLines(find);
   if (block === 'value-sizes') return valueSizeLines(find);
   if (block === 'tenths') return tenthsLines(find);
@@ -75,20 +71,6 @@ function headlines(find: Find): string[] {
     if (figure === undefined || figure.reference === null) return `- ${label}: ${NOT_MEASURED}`;
     return `- ${label}: **${seriesText(figure.ours)}**, ${numberText(figure.value)} times the rate of ${peer}`;
   });
-}
-
-/** The row `targets`, which is part of `--page`, records the HTTP server that the nodes of a run choose. */
-function runtimeText(run: SavedRun): string {
-  const [runtime = `Node.js ${run.machine.node.slice(1)}`] = targetsByRuntime([run]).keys();
-  return runtime;
-}
-
-function machineLines(run: SavedRun): string[] {
-  const { cpus, cpu, platform, memoryGigabytes } = run.machine;
-  return [
-    `The machine has ${cpus} cores (${cpu ?? platform}) and ${memoryGigabytes} GiB of memory.`,
-    `Unless stated otherwise, Cairn runs on ${runtimeText(run)}, and a round lasts ${run.seconds} s.`,
-  ];
 }
 
 function generatorLines(find: Find): string[] {
@@ -112,27 +94,23 @@ function everydayLines(find: Find): string[] {
     const figures = stores.map((store) => find(everydayFigureName(name, store)));
     return [title, ...figures.map((figure) => (figure === undefined ? NOT_MEASURED : seriesText(figure.ours)))];
   });
-  const alignments = head.map((_, column) => (column === 0 ? '---' : '---:'));
-  return [head, alignments, ...body].map((cells) => `| ${head.map((_, column) => cells[column] ?? '').join(' | ')} |`);
+  return markdownTable(head, body);
 }
 
 function valueSizeLines(find: Find): string[] {
-  const head = ['call', ...Object.values(SIZED_STORES), 'full garbage collections'];
-  const columns = [...(Object.keys(SIZED_STORES) as SizedStore[]), 'collections' as const];
+  const head = ['CPU time of all nodes', ...Object.values(SIZED_STORES)];
+  const columns = Object.keys(SIZED_STORES) as SizedStore[];
   const body = Object.entries(SIZED_CALLS).flatMap(([call, title]) =>
     VALUE_KILOBYTES.map((kilobytes) => {
       const cells = columns.map((column) => {
         if (column === 'redis' && call === 'patch') return '';
         const figure = find(sizedFigureName(call, kilobytes, column));
-        if (figure === undefined) return NOT_MEASURED;
-        const text = seriesText(figure.ours).trim();
-        return column === 'collections' ? String(Number(text)) : text;
+        return figure === undefined ? NOT_MEASURED : seriesText(figure.ours);
       });
       return [`${title}, ${kilobytes} KB`, ...cells];
     }),
   );
-  const alignments = head.map((_, column) => (column === 0 ? '---' : '---:'));
-  return [head, alignments, ...body].map((cells) => `| ${cells.join(' | ')} |`);
+  return markdownTable(head, body);
 }
 
 function tenthsLines(find: Find): string[] {
@@ -148,26 +126,37 @@ function httpServerLines(find: Find): string[] {
   return tableLines({ heading: 'one node', ours: first.ours.name, peers: [first.against], lines: HTTP_SERVERS }, find);
 }
 
-function tableLines({ heading, ours = 'Cairn', peers, lines }: PageTable, find: Find): string[] {
-  const head = [heading, ours, ...(peers.length === 0 ? ['note'] : peers.flatMap((peer) => [peer, 'ratio']))];
-  const alignments = head.map((cell, column) => (column === 0 || cell === 'note' ? '---' : '---:'));
-  const body = lines.map(([label, ...names]) => {
+function tableLines(table: PageTable, find: Find): string[] {
+  const body = table.lines.map(([label, ...names]) => {
     const figures = names.map(find);
     const first = figures.find((figure) => figure !== undefined);
     if (first === undefined) return [label ?? `\`${names[0]}\``, NOT_MEASURED];
-    const details = peers.length === 0 ? [first.against] : figures.flatMap(comparisonCells);
-    return [label ?? first.title, seriesText(first.ours), ...details];
+    return [label ?? first.title, ...cellsOf(table, first, figures)];
   });
-  return [head, alignments, ...body].map((cells) => `| ${head.map((_, column) => cells[column] ?? '').join(' | ')} |`);
+  return markdownTable([table.heading, ...columnsOf(table)], body);
 }
 
-/** The ratio of a cost is inverted, so that more is better everywhere. */
-function comparisonCells(figure: Figure | undefined): string[] {
+function columnsOf({ ours = 'Cairn', peers, omits }: PageTable): string[] {
+  if (peers.length === 0) return [ours, 'note'];
+  if (omits === 'values') return peers.map((peer) => `as a multiple of ${peer}`);
+  if (omits === 'ratios') return [ours, ...peers];
+  return [ours, ...peers.flatMap((peer) => [peer, 'ratio'])];
+}
+
+function cellsOf({ peers, omits }: PageTable, first: Figure, figures: readonly (Figure | undefined)[]): string[] {
+  const ours = seriesText(first.ours);
+  if (peers.length === 0) return [ours, first.against];
+  const comparisons = figures.map(comparisonCells);
+  if (omits === 'values') return comparisons.map(([, ratio]) => ratio);
+  if (omits === 'ratios') return [ours, ...comparisons.map(([reference]) => reference)];
+  return [ours, ...comparisons.flat()];
+}
+
+function comparisonCells(figure: Figure | undefined): [reference: string, ratio: string] {
   if (figure === undefined) return [NOT_MEASURED, ''];
   if (figure.reference === null) return ['', ''];
   const { lowest, highest } = spread(figure);
-  const isCost = figure.bar?.better === 'lower' || ['ms', 'µs'].includes(figure.ours.unit);
-  const [ratio, worst, best] = isCost ? [1 / figure.value, 1 / highest, 1 / lowest] : [figure.value, lowest, highest];
-  const range = figure.ours.rounds.length > 1 ? ` (${numberText(worst)} to ${numberText(best)})` : '';
-  return [seriesText(figure.reference), `${ratioText(ratio)}${range}`];
+  const better = figure.bar?.better ?? (['ms', 'µs'].includes(figure.ours.unit) ? 'lower' : 'higher');
+  const range = figure.ours.rounds.length > 1 ? ` (${numberText(lowest)} to ${numberText(highest)})` : '';
+  return [seriesText(figure.reference), `${ratioText(figure.value, better)}${range}`];
 }

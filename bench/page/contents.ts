@@ -1,10 +1,9 @@
 // What docs/benchmarks.md shows: the rows that `--page` runs, and the figures of each table.
 import type { Row } from '../runner/row.js';
 
-/** The long rows `capacity` and `growing-cluster` are missing here, and have commands of their own. */
+/** The long rows `capacity`, `growing-cluster` and `lasting-load` have commands of their own. */
 const PAGE_ROWS = [
   'targets',
-  'secure-nodes',
   'cluster-cost',
   'everyday-calls',
   'value-sizes',
@@ -23,8 +22,6 @@ const PAGE_ROWS = [
   'etcd-calls-3',
   'etcd-kubernetes-1',
   'etcd-kubernetes-3',
-  'etcd-first-page',
-  'short-prefix',
   'queries-put',
   'retries-one-node',
   'retries-three-nodes',
@@ -58,6 +55,8 @@ export interface PageTable {
   readonly ours?: string;
   /** One column for each store that Cairn is compared with. A table without peers shows remarks instead. */
   readonly peers: readonly string[];
+  /** Leaves out the measured values, which another table gives, or ratios that would mislead. */
+  readonly omits?: 'values' | 'ratios';
   /** A label, and the name of a figure for each peer. The label null stands for the title of the figure. */
   readonly lines: readonly (readonly [label: string | null, ...figures: string[]])[];
 }
@@ -65,9 +64,9 @@ export interface PageTable {
 /** By the name of the block in the page. */
 export const TABLES: Readonly<Record<string, PageTable>> = {
   'cluster-cost': {
-    heading: 'CPU time of all nodes',
-    ours: 'a cluster of three',
+    heading: 'CPU time of a cluster of three',
     peers: ['three separate nodes'],
+    omits: 'values',
     lines: [
       ['binary GET', 'cluster-cost-get'],
       ['stale binary GET', 'cluster-cost-stale-get'],
@@ -98,23 +97,14 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['peak memory during the load and all workloads', 'large-peak'],
     ],
   },
-  'short-prefix': {
-    heading: 'one node',
-    peers: ['without the final colon'],
-    lines: [['CPU time of a prefix with ten keys, such as `order:123:`', 'short-prefix-cpu']],
-  },
   latency: {
-    heading: 'p99; the reference',
-    peers: ['reference'],
+    heading: 'p99',
+    peers: ['etcd'],
+    omits: 'ratios',
     lines: [
-      ['GET; etcd', 'large-latency-get-etcd'],
-      ['PUT; etcd', 'large-latency-put-etcd'],
+      ['GET', 'large-latency-get-etcd'],
+      ['PUT', 'large-latency-put-etcd'],
     ],
-  },
-  'lasting-load': {
-    heading: 'one node',
-    peers: [],
-    lines: ['100-bytes', '2-kb', '100-bytes-disk', '2-kb-disk'].map((name) => [null, `lasting-load-${name}`]),
   },
   capacity: {
     heading: 'one node',
@@ -154,17 +144,10 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['kube-apiserver lists these objects', `etcd-${nodes}-list`],
     ]),
   },
-  'etcd-first-page': {
-    heading: 'CPU time on a million keys',
-    peers: ['on 10,000 keys'],
-    lines: [
-      ['a write, and then a first page of 1 key with its count', 'etcd-first-page-1'],
-      ['the same with a page of 500 keys', 'etcd-first-page-500'],
-    ],
-  },
   features: {
-    heading: 'one node, over HTTP',
-    peers: ['without the feature'],
+    heading: 'rate of one node, over HTTP',
+    peers: ['the rate without the feature'],
+    omits: 'values',
     lines: [
       ['PUT under an index whose field changes', 'put-index-changed'],
       ['PUT under an index whose field stays the same', 'put-index-unchanged'],

@@ -1,12 +1,11 @@
 // The block of the section "A growing cluster": its chart, its table, and why some figures do not count.
-import { ratioText, seriesText } from '../runner/report.js';
+import { seriesText } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { BASELINE, CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.js';
 import { LOADS } from '../server/growing-cluster/loads.js';
+import { markdownTable, NOT_MEASURED, ratioText, type Find } from './markdown.js';
 
-const NOT_MEASURED = 'not measured';
-
-export function growthLines(find: (name: string) => Figure | undefined): string[] {
+export function growthLines(find: Find): string[] {
   const sides = [...LARGER_CLUSTERS, CONTROL];
   const head = ['request', BASELINE.title, ...LARGER_CLUSTERS.map(({ title }) => title), 'control'];
   const flaws = new Set<string>();
@@ -19,13 +18,13 @@ export function growthLines(find: (name: string) => Figure | undefined): string[
   return [
     '![Throughput of 3, 4, 5, 6 and 9 emulated nodes, with the control and linear scaling](images/growth.svg)',
     '',
-    ...[head, head.map((_, column) => (column === 0 ? '---' : '---:')), ...body].map((row) => `| ${row.join(' | ')} |`),
+    ...markdownTable(head, body),
     ...(flaws.size === 0 ? [] : ['', 'The ratios marked † do not count:', ...flaws]),
   ];
 }
 
 function ratioCell(figure: Figure | undefined): string {
   if (figure === undefined) return NOT_MEASURED;
-  const text = ratioText(figure.value);
+  const text = ratioText(figure.value, 'higher');
   return figure.flaw === undefined ? text : `${text} †`;
 }

@@ -6,8 +6,7 @@ import type { SavedRun } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { CONTROL, figureName, LARGER_CLUSTERS } from '../server/growing-cluster/figures.js';
 import { LOADS } from '../server/growing-cluster/loads.js';
-import { targetsByRuntime } from '../server/targets/report.js';
-import { fillBlocks } from './blocks.js';
+import { fillBlocks, type Measured } from './blocks.js';
 import { growthChart } from './growth-chart.js';
 
 const PAGE = path.join(root, 'docs/benchmarks.md');
@@ -17,14 +16,13 @@ const GROWTH_CHART = path.join(root, 'docs/images/growth.svg');
 
 /**
  * Writes the tables of the page, the README's figures and the charts from the files of `--json`, and returns warnings.
- * The first file describes the machine. If several files have a figure, the last file wins.
- * The targets are shown once for each Node.js and HTTP server among the files.
- * A run of single rows changes only their lines.
+ * If several files have a figure, the last file wins. A run of single rows changes only their lines.
  */
 export function publish(files: readonly string[]): string[] {
   const runs = files.map(readRun);
-  const all = runs.flatMap(({ rows }) => rows.flatMap((row) => row.figures));
-  const figures = new Map(all.map((figure) => [figure.name, figure]));
+  const all = runs.flatMap((run) => run.rows.flatMap((row) => row.figures.map((figure) => ({ figure, run }))));
+  const measured = new Map(all.map((each) => [each.figure.name, each]));
+  const figures = new Map(all.map(({ figure }) => [figure.name, figure]));
   const warnings = new Set<string>();
   if (runs.some(({ quick, keys }) => quick || keys !== undefined)) {
     warnings.add('a run has used --quick or --keys, so the sizes that the page states are wrong');
@@ -47,18 +45,15 @@ export function publish(files: readonly string[]): string[] {
   }
   for (const { name, flaw } of figures.values())
     if (flaw !== undefined) warnings.add(`${name} does not count: ${flaw}`);
-  const targets = targetsByRuntime(runs);
-  if (targets.size === 1)
-    warnings.add('the targets show only one Node.js; add a file of --targets from another version');
-  const pageRun = image === null ? null : runs[0]!;
-  const findOrWarn = (name: string): Figure | undefined => {
-    if (pageRun !== null && !figures.has(name)) warnings.add(`no run has the figure ${name}`);
-    return find(name);
+  const isWholePage = image !== null;
+  const findOrWarn = (name: string): Measured | undefined => {
+    if (isWholePage && !measured.has(name)) warnings.add(`no run has the figure ${name}`);
+    return measured.get(name);
   };
   const oldPage = fs.readFileSync(PAGE, 'utf8');
-  const page = fillBlocks(oldPage, pageRun, findOrWarn, targets);
+  const page = fillBlocks(oldPage, findOrWarn);
   if (page === oldPage) warnings.add('the files change no figure of the page');
-  const readme = fillBlocks(fs.readFileSync(README, 'utf8'), pageRun, find, targets);
+  const readme = fillBlocks(fs.readFileSync(README, 'utf8'), findOrWarn);
   fs.writeFileSync(PAGE, page);
   fs.writeFileSync(README, readme);
   if (image !== null) fs.writeFileSync(CHART, image);

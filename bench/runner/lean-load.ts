@@ -17,16 +17,14 @@ export interface LeanLoad {
   readonly connections: number;
 }
 
-/** One request for each key, in the order of the scripts in bench/wrk/. */
-export function requestsForAllKeys(method: 'GET' | 'PUT'): Buffer[] {
-  const body = `{"value":${VALUE_TEXT}}`;
-  const end =
-    method === 'GET' ? '\r\n' : `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
-  return Array.from({ length: KEY_COUNT }, (_, i) =>
-    Buffer.from(
-      `${method} /api/v1/kv/${userKeyOf((i * KEY_STRIDE) % KEY_COUNT)} HTTP/1.1\r\nHost: 127.0.0.1\r\n${end}`,
-    ),
-  );
+/** One request for each key, in the order of the scripts in bench/wrk/. The PUTs use the values in turn. */
+export function requestsForAllKeys(method: 'GET' | 'PUT', valueTexts: readonly string[] = [VALUE_TEXT]): Buffer[] {
+  return Array.from({ length: KEY_COUNT }, (_, i) => {
+    const head = `${method} /api/v1/kv/${userKeyOf((i * KEY_STRIDE) % KEY_COUNT)} HTTP/1.1\r\nHost: 127.0.0.1\r\n`;
+    if (method === 'GET') return Buffer.from(`${head}\r\n`);
+    const body = `{"value":${valueTexts[i % valueTexts.length]}}`;
+    return Buffer.from(`${head}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+  });
 }
 
 /**

@@ -1,4 +1,7 @@
+import fs from 'node:fs';
 import os from 'node:os';
+import path from 'node:path';
+import { root } from './child.js';
 import type { Bench, Figure, Series } from './row.js';
 import { median, spread, verdict } from './statistics.js';
 
@@ -14,6 +17,8 @@ type RunOptions = Pick<Bench, 'quick' | 'seconds' | 'keys' | 'partitions'>;
 
 /** The content of the file that `--json` writes. */
 export interface SavedRun extends RunOptions {
+  /** The version in package.json. The files of 0.8.0 and earlier lack this member. */
+  readonly release?: string;
   readonly machine: {
     readonly node: string;
     readonly platform: string;
@@ -76,12 +81,6 @@ export function numberText(value: number): string {
   return value.toFixed(Math.abs(value) >= 10 ? 1 : 2);
 }
 
-/** Markdown. A ratio that is still below 1 after rounding is bold. */
-export function ratioText(ratio: number): string {
-  const text = numberText(ratio);
-  return Number(text) < 1 ? `**${text}**` : text;
-}
-
 export function json(results: readonly RowResult[], { quick, seconds, keys, partitions }: RunOptions): string {
   const rows = results.map((result) => ({
     ...result,
@@ -94,5 +93,7 @@ export function json(results: readonly RowResult[], { quick, seconds, keys, part
     cpu: os.cpus()[0]?.model,
     memoryGigabytes: Math.round(os.totalmem() / 2 ** 30),
   };
-  return `${JSON.stringify({ quick, seconds, keys, partitions, machine, rows } satisfies SavedRun, null, 2)}\n`;
+  const { version } = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8')) as { version: string };
+  const run: SavedRun = { release: version, quick, seconds, keys, partitions, machine, rows };
+  return `${JSON.stringify(run, null, 2)}\n`;
 }

@@ -1,5 +1,6 @@
-// The nodes' CPU time for the calls that applications make most: on one node, on three nodes, and on Redis. The stores
-// take turns in each round, and one client in this process drives each of them in the same way.
+// The nodes' CPU time for the calls that applications make most: on one node, on three nodes, on three nodes with TLS
+// and users, and on Redis. The stores take turns in each round, and one client in this process drives each of them in
+// the same way.
 import path from 'node:path';
 import type { Redis as RedisClient } from 'ioredis6';
 import { CairnClient } from '../../src/client/index.js';
@@ -10,7 +11,10 @@ import { isInstalled, type Child } from '../runner/child.js';
 import { VALUE_TEXT, valueOf } from '../runner/data-set.js';
 import { startRedis } from '../runner/redis.js';
 import type { Bench, Figure, Row } from '../runner/row.js';
+import { startSecureCluster, type SecureCluster } from '../runner/secure-cluster.js';
 import { plainFigure, sum } from '../runner/statistics.js';
+import { computedRate, computedRateName } from './targets/computed-rate.js';
+import type { Operation } from './targets/loads.js';
 
 const KEYS = 20_000;
 const KEYS_PER_BATCH = 1000;
@@ -21,6 +25,8 @@ const VALUE = valueOf(30);
 interface EverydayCall {
   readonly name: string;
   readonly title: string;
+  /** The target for which a rate is computed from the cost of this call. */
+  readonly target?: Operation;
   readonly cairn: (client: CairnClient) => Promise<unknown>;
   readonly redis?: (client: RedisClient) => Promise<unknown>;
 }
@@ -31,7 +37,13 @@ const tenKeys = (): string[] => Array.from({ length: 10 }, () => `user:${anyId()
 
 /** The reads come first, so that the flushes and compactions of the writes do not count as their CPU time. */
 export const EVERYDAY_CALLS: readonly EverydayCall[] = [
-  { name: 'get', title: '`get`', cairn: (c) => c.get(`user:${anyId()}`), redis: (r) => r.get(`user:${anyId()}`) },
+  {
+    name: 'get',
+    title: '`get`',
+    target: 'read',
+    cairn: (c) => c.get(`user:${anyId()}`),
+    redis: (r) => r.get(`user:${anyId()}`),
+  },
   { name: 'many', title: '`getMany` of 10', cairn: (c) => c.getMany(tenKeys()), redis: (r) => r.mget(tenKeys()) },
   {
     name: 'page',
@@ -46,6 +58,7 @@ export const EVERYDAY_CALLS: readonly EverydayCall[] = [
   {
     name: 'put',
     title: '`put`',
+    target: 'write',
     cairn: (c) => c.put(`user:${anyId()}`, VALUE),
     redis: (r) => r.set(`user:${anyId()}`, VALUE_TEXT),
   },
@@ -75,7 +88,12 @@ export const EVERYDAY_CALLS: readonly EverydayCall[] = [
 ];
 
 /** The columns of the table. */
-export const EVERYDAY_STORES = { one: 'one node', three: 'three nodes', redis: 'Redis' } as const;
+export const EVERYDAY_STORES = {
+  one: 'one node',
+  three: 'three nodes',
+  secure: 'three secure nodes',
+  redis: 'Redis',
+} as const;
 
 interface Store {
   readonly name: keyof typeof EVERYDAY_STORES;
@@ -89,8 +107,13 @@ export function everydayFigureName(call: string, store: string): string {
   return `everyday-${call}-${store}`;
 }
 
-async function filledCairn(name: Store['name'], nodes: readonly CairnNode[]): Promise<Store> {
-  const client = new CairnClient({ endpoints: nodes.map(({ clientPort }) => `127.0.0.1:${clientPort}`) });
+async function filledCairn(
+  name: Store['name'],
+  nodes: readonly CairnNode[],
+  credentials: SecureCluster['credentials'] = {},
+): Promise<Store> {
+  const endpoints = nodes.map(({ clientPort }) => `127.0.0.1:${clientPort}`);
+  const client = new CairnClient({ endpoints, ...credentials });
   await client.createIndex('by-mail', { prefix: 'indexed:', fields: ['mail'] });
   for (let first = 0; first < KEYS; first += KEYS_PER_BATCH) {
     const ids = Array.from({ length: KEYS_PER_BATCH }, (_, i) => idOf(first + i));
@@ -119,30 +142,37 @@ async function filledRedis(folder: string): Promise<Store> {
 async function measure(bench: Bench, call: EverydayCall, stores: readonly Store[]): Promise<void> {
   const sides = stores.flatMap((store) => {
     const send = store.callOf(call);
-    return send === null ? [] : [{ store, send, rounds: [] as number[] }];
+    return send === null ? [] : [{ store, send, rounds: [] as number[][] }];
   });
   if (!bench.quick)
     for (const { store, send } of sides) await microsecondsPerCall(store.processes, send, WARM_UP_SECONDS);
   for (let round = 0; round < bench.rounds; round++) {
     for (const { store, send, rounds } of sides)
-      rounds.push(sum(await microsecondsPerCall(store.processes, send, bench.seconds)));
+      rounds.push(await microsecondsPerCall(store.processes, send, bench.seconds));
   }
   for (const { store, rounds } of sides) {
     const title = `CPU time of ${call.title}, ${EVERYDAY_STORES[store.name]}`;
-    bench.report(plainFigure(everydayFigureName(call.name, store.name), title, 'µs', rounds));
+    bench.report(plainFigure(everydayFigureName(call.name, store.name), title, 'µs', rounds.map(sum)));
+    if (store.name === 'secure' && call.target !== undefined) bench.report(computedRate(call.target, rounds));
   }
 }
 
+function isWanted({ wants }: Bench, { name, target }: EverydayCall): boolean {
+  if (target !== undefined && wants(computedRateName(target))) return true;
+  return Object.keys(EVERYDAY_STORES).some((store) => wants(everydayFigureName(name, store)));
+}
+
 async function run(bench: Bench): Promise<readonly Figure[]> {
+  const secure = await startSecureCluster(path.join(bench.folder, 'secure'));
   const stores = [
     await filledCairn('one', [await startCairn(path.join(bench.folder, 'one'))]),
     await filledCairn('three', (await startCairnCluster(bench)).nodes),
+    await filledCairn('secure', secure.nodes, secure.credentials),
   ];
   if (isInstalled('redis-server')) stores.push(await filledRedis(bench.folder));
   else bench.say('redis-server is not installed, so its column is missing');
   try {
-    for (const call of EVERYDAY_CALLS)
-      if (bench.wants(everydayFigureName(call.name, 'one'))) await measure(bench, call, stores);
+    for (const call of EVERYDAY_CALLS) if (isWanted(bench, call)) await measure(bench, call, stores);
   } finally {
     for (const store of stores) await store.close();
   }
@@ -151,6 +181,7 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
 
 export const everydayCalls: Row = {
   name: 'everyday-calls',
-  title: "the nodes' CPU time for the client's usual calls, on one and three nodes, beside Redis",
+  aliases: ['secure-nodes'],
+  title: "the nodes' CPU time for the client's usual calls, on one, three and three secure nodes, beside Redis",
   run,
 };

@@ -8,6 +8,7 @@ import { startCairn } from '../runner/cairn-node.js';
 import { diskBytes } from '../runner/data-files.js';
 import type { Bench, Figure, Row } from '../runner/row.js';
 import { plainFigure } from '../runner/statistics.js';
+import { OPERATIONS } from './targets/report.js';
 import { documentOf } from './value-sizes.js';
 
 const SIZES = [
@@ -55,7 +56,11 @@ async function measure(bench: Bench, { name, title, bytes }: (typeof SIZES)[numb
     await client.close();
     await child.stop('SIGKILL');
   }
-  bench.report(plainFigure(`lasting-load-${name}`, `puts of ${title}`, '/s', rates.slice(MEASURED_PERIODS)));
+  const { target } = OPERATIONS.write;
+  bench.report({
+    ...plainFigure(`lasting-load-${name}`, `puts of ${title}`, '/s', rates.slice(MEASURED_PERIODS)),
+    bar: { reach: target, aim: target, better: 'higher' },
+  });
   bench.report(plainFigure(`lasting-load-${name}-disk`, `disk space with ${title}`, 'GB', [diskBytes(folder) / 1e9]));
   fs.rmSync(folder, { recursive: true });
 }

@@ -1,61 +1,97 @@
 import assert from 'node:assert/strict';
+import fs from 'node:fs';
 import { test } from 'node:test';
-import { fillBlocks } from '../../bench/page/blocks.js';
-import { json, ratioText, type SavedRun } from '../../bench/runner/report.js';
+import { ratioText } from '../../bench/page/markdown.js';
+import { root } from '../../bench/runner/child.js';
+import type { SavedRun } from '../../bench/runner/report.js';
+import type { Figure } from '../../bench/runner/row.js';
 import { plainFigure, ratioFigure } from '../../bench/runner/statistics.js';
+import { block, published, SAVED_RUN } from './published.js';
 
-const run = JSON.parse(json([], { quick: false, seconds: 3, keys: undefined })) as SavedRun;
-const PAGE = 'before\n<!-- figures: large-costs -->\nstale\n<!-- end -->\nafter\n';
+const PAGE = `before\n${block('large-costs')}\nafter\n`;
 
-test('the page inverts the ratio of a cost and its range, and marks a ratio below 1', () => {
-  const large = { name: 'large', unit: 'µs', rounds: [20, 40, 80] };
-  const small = { name: 'small', unit: 'µs', rounds: [20, 20, 20] };
-  const figure = ratioFigure('large-cpu-get', '', { reach: 2, aim: 1, better: 'lower' }, large, small);
-  const page = fillBlocks(PAGE, run, (name) => (name === figure.name ? figure : undefined));
-  assert.ok(page.includes('| CPU time of a GET | 40.0 µs | 20.0 µs | **0.50** (0.25 to 1.00) |'), page);
+function cost(name: string, ours: number[], theirs: number[]): Figure {
+  return ratioFigure(
+    name,
+    '',
+    null,
+    { name: 'A', unit: 'µs', rounds: ours },
+    { name: 'B', unit: 'µs', rounds: theirs },
+  );
+}
+
+function runOf(release: string, node: string, cpu: string): SavedRun {
+  return { ...SAVED_RUN, release, machine: { ...SAVED_RUN.machine, node, cpu } };
+}
+
+test('the page gives a cost as a multiple with its range, and marks a higher cost', () => {
+  const page = published(PAGE, [cost('large-cpu-get', [20, 40, 80], [20, 20, 20])]);
+  assert.ok(page.includes('| CPU time of a GET | 40.0 µs | 20.0 µs | **2.00** (1.00 to 4.00) |'), page);
 });
 
 test('a ratio that rounds to 1 is not marked', () => {
-  assert.deepEqual([0.994, 0.997, 1200].map(ratioText), ['**0.99**', '1.00', '1,200']);
+  const texts = (better: 'higher' | 'lower') => [0.994, 0.997, 1.003, 1200].map((ratio) => ratioText(ratio, better));
+  assert.deepEqual(texts('higher'), ['**0.99**', '1.00', '1.00', '1,200']);
+  assert.deepEqual(texts('lower'), ['0.99', '1.00', '1.00', '**1,200**']);
+});
+
+test('a table can have only ratios, or only measured values', () => {
+  assert.match(published(block('cluster-cost'), [cost('cluster-cost-get', [1], [2])]), /^\| binary GET \| 0.50 \|$/m);
+  assert.match(
+    published(block('latency'), [cost('large-latency-get-etcd', [1], [2])]),
+    /GET \| 1.00 µs \| 2.00 µs \|$/m,
+  );
 });
 
 test('a figure that the run lacks is shown as not measured, and the text around a block stays', () => {
-  const peak = plainFigure('large-peak', '', 'MB', [700]);
-  const page = fillBlocks(PAGE, run, (name) => (name === peak.name ? peak : undefined));
+  const page = published(PAGE, [plainFigure('large-peak', '', 'MB', [700])]);
   assert.match(page, /^before\n<!-- figures: large-costs -->\n.*GET \| not measured .*\n<!-- end -->\nafter\n$/s);
   assert.doesNotMatch(page, /stale/);
 });
 
 test('a run of one row replaces its own line, and keeps the other lines of the table', () => {
-  const publish = (page: string, name: string, rate: number): string =>
-    fillBlocks(page, null, (each) => (each === name ? plainFigure(name, '', '/s', [rate]) : undefined));
+  const publish = (page: string, name: string, rate: number) => published(page, [plainFigure(name, '', '/s', [rate])]);
   const page = publish(publish(PAGE, 'large-cold-get', 1000), 'large-cold-range', 2000);
   assert.match(publish(page, 'large-cold-get', 3000), /3,000 \/s.*\n.*2,000 \/s/);
 });
 
 test('a table stays as it is if the run has none of its figures', () => {
-  assert.equal(
-    fillBlocks(PAGE, run, () => undefined),
-    PAGE,
-  );
+  assert.equal(published(PAGE, []), PAGE);
 });
 
-test('the table of HTTP servers names both runtimes, and inverts a CPU time that has no bar', () => {
-  const builtIn = { name: 'Node.js 20, built-in server', unit: 'µs', rounds: [40] };
-  const uws = { name: 'Node.js 20, uWebSockets.js', unit: 'µs', rounds: [20] };
-  const figure = ratioFigure('node-http-get-tls-20', '', null, builtIn, uws);
-  const block = '<!-- figures: http-servers-20 -->\n<!-- end -->';
-  const page = fillBlocks(block, null, (name) => (name === figure.name ? figure : undefined));
-  assert.ok(page.includes(`| one node | ${builtIn.name} | ${uws.name} | ratio |`), page);
-  assert.ok(page.includes('| CPU time of a GET, with TLS | 40.0 µs | 20.0 µs | **0.50** |'), page);
+test('a caption names an earlier run until a run replaces all lines of the table', () => {
+  const figures = (time: number) => ['get', 'put'].map((call) => cost(`large-latency-${call}-etcd`, [time], [1]));
+  const captionIn = (page: string) => page.split('\n').at(-2);
+  const later = runOf('0.9.0', 'v26.10.0', 'AMD EPYC');
+  const first = published(block('latency'), figures(1), runOf('0.7.0', 'v26.1.0', 'Intel(R) Xeon(R) Processor @ 2GHz'));
+  const mixed = published(first, figures(2).slice(1), later);
+  assert.equal(captionIn(mixed), '*Cairn 0.7.0 and 0.9.0; Node.js 26; Intel Xeon 2GHz and AMD EPYC*');
+  assert.equal(captionIn(published(mixed, figures(3), later)), '*Cairn 0.9.0; Node.js 26; AMD EPYC*');
+});
+
+test('a saved run has the version of the package', () => {
+  assert.ok(fs.readFileSync(`${root}/package.json`, 'utf8').includes(`"version": "${SAVED_RUN.release}"`));
+});
+
+test('each table of the benchmarks page is followed by its release', () => {
+  const paragraphs = fs.readFileSync(`${root}/docs/benchmarks.md`, 'utf8').split('\n\n');
+  const tables = [...paragraphs.entries()].filter(([, text]) => text.includes('\n| --- |'));
+  assert.ok(tables.length > 0);
+  for (const [i, table] of tables)
+    assert.match(paragraphs.slice(i + 1).join('\n'), /^(The ratios marked[^*]*)?\*Cairn \d+\.\d+\.\d+/, table);
+});
+
+test('the table of HTTP servers names both runtimes', () => {
+  const page = published(block('http-servers-24'), [cost('node-http-get-tls-24', [40], [20])]);
+  assert.ok(page.includes('| one node | A | B | ratio |'), page);
+  assert.ok(page.includes('| CPU time of a GET, with TLS | 40.0 µs | 20.0 µs | **2.00** |'), page);
 });
 
 test('a headline has the median rate and its ratio to the other store', () => {
   const cairn = { name: 'Cairn', unit: '/s', rounds: [2000, 3000, 7000] };
   const etcd = { name: 'etcd', unit: '/s', rounds: [2000, 2000, 2000] };
   const figure = ratioFigure('three-nodes-http-get', '', { reach: 1, aim: 2, better: 'higher' }, cairn, etcd);
-  const readme = '<!-- figures: headlines -->\n<!-- end -->';
-  const lines = fillBlocks(readme, run, (name) => (name === figure.name ? figure : undefined)).split('\n');
+  const lines = published(block('headlines'), [figure]).split('\n');
   assert.equal(lines[1], '- Linearizable reads on three nodes: **3,000 /s**, 1.50 times the rate of etcd');
   assert.equal(lines[2], '- Durable writes on three nodes: not measured');
 });

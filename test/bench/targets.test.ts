@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fillBlocks } from '../../bench/page/blocks.js';
 import { runtimeInLogLine } from '../../bench/runner/cairn-node.js';
-import { json, type SavedRun } from '../../bench/runner/report.js';
 import type { Figure } from '../../bench/runner/row.js';
 import { plainFigure } from '../../bench/runner/statistics.js';
-import { targetsByRuntime, targetsText } from '../../bench/server/targets/report.js';
+import { computedRate } from '../../bench/server/targets/computed-rate.js';
+import { targetsText } from '../../bench/server/targets/report.js';
+import { block, published } from './published.js';
 
 function figure(name: string, target: number, rate: number, generatorBusyShare: number): Figure {
   return {
@@ -20,24 +20,13 @@ const FIGURES = [
   figure('write-http', 10_000, 9999, 0.5),
   figure('read-binary', 50_000, 80_000, 0.5),
   figure('read-http', 50_000, 20_000, 0.99),
+  figure('read-binary-2-kb', 50_000, 40_000, 0.95),
+  figure('write-http-lean-2-kb', 10_000, 12_000, 0.5),
 ];
 const find = (name: string): Figure | undefined => FIGURES.find((each) => each.name === name);
-const UWS = 'Node.js 20.20.2, uWebSockets.js 20.30.0';
-const BUILT_IN = 'Node.js 26.1.0, built-in server';
 
-function runOn(runtime: string, leanRate: number, others = FIGURES): SavedRun {
-  const lean = [figure('write-http-lean', 10_000, 20_000, 0.5), figure('read-http-lean', 50_000, leanRate, 0.5)];
-  const figures = [...others, ...lean].map((each) => ({
-    ...each,
-    load: { ...each.load!, setup: `2 cores (EPYC), ${runtime}` },
-  }));
-  const rows = [{ name: 'targets', figures, skipped: null, failed: null }];
-  return JSON.parse(json(rows, { quick: false, seconds: 2, keys: undefined })) as SavedRun;
-}
-
-function published(block: string, ...runs: SavedRun[]): string[] {
-  const page = `<!-- figures: ${block} -->\nstale\n<!-- end -->`;
-  return fillBlocks(page, runs[0]!, find, targetsByRuntime(runs)).split('\n').slice(1, -1);
+function assertLine(page: string, line: string): void {
+  assert.ok(page.split('\n').includes(line), page);
 }
 
 test('the report says of each rate whether it is short, and whether the load generator was the limit', () => {
@@ -50,27 +39,39 @@ test('the report says of each rate whether it is short, and whether the load gen
   ]);
 });
 
-test('the README shows the last run on the first runtime, and says which rate misses its target', () => {
-  assert.deepEqual(published('target-rates', runOn(UWS, 1), runOn(BUILT_IN, 60_000), runOn(UWS, 40_000)), [
-    '- The TypeScript client reaches **10,000** writes and **80,000** reads a second.',
-    '- A lean HTTP load generator reaches **20,000** writes and **40,000** reads a second.',
-    '  The reads miss their target on this machine.',
-    `- An HTTP read takes 20.0 µs of the node's CPU time (${UWS}).`,
-  ]);
+test('the README has both sizes, and marks a rate that misses its target', () => {
+  assertLine(
+    published(block('results'), FIGURES),
+    '| linearizable reads in a burst | 50,000 /s | 80,000 /s | **40,000 /s (missed)** |',
+  );
 });
 
-test('the page has a table for each runtime', () => {
-  const captions = published('targets', runOn(UWS, 1), runOn(BUILT_IN, 1)).filter((line) => line.endsWith(':'));
-  assert.deepEqual(captions, [`On 2 cores (EPYC), ${UWS}:`, `On 2 cores (EPYC), ${BUILT_IN}:`]);
+test('the page marks a rate that the load generator has limited', () => {
+  assertLine(
+    published(block('bursts'), FIGURES),
+    '| reads, TypeScript client | 80,000 /s | 4.00 ms | **40,000 /s (missed)** † | 4.00 ms |',
+  );
 });
 
-test('an interrupted run does not replace the published targets', () => {
-  for (const block of ['targets', 'target-rates']) assert.deepEqual(published(block, runOn(UWS, 1, [])), ['stale']);
+test('a half minute of lasting load that misses the target is marked, although the median reaches it', () => {
+  const rate = { ...plainFigure('lasting-load-2-kb', '', '/s', [11_000, 9000, 12_000]), bar: FIGURES[0]!.bar };
+  const disk = plainFigure('lasting-load-2-kb-disk', '', 'GB', [3]);
+  assertLine(published(block('lasting-load'), [rate, disk]), '| 2 KB | 11,000 /s | **9,000 /s (missed)** | 3.00 GB |');
+});
+
+test('a rate is computed from the CPU time of the busiest node', () => {
+  const rate = computedRate('write', [[10, 25, 15]]);
+  assertLine(published(block('computed-rates'), [rate]), '| durable writes | 25.0 µs | 40,000 /s |');
+});
+
+test('a run that has measured only one size does not replace a published line', () => {
+  const page = published(block('results'), FIGURES);
+  assert.equal(published(page, [figure('read-binary', 50_000, 1, 0.5)]), page);
 });
 
 test('the runtime is read from the log of the node', () => {
   const runtime = (server: string): string | null => runtimeInLogLine(`{"msg":"the HTTP port uses ${server}"}`);
-  assert.equal(runtime('node:net of Node.js 26.1.0'), BUILT_IN);
+  assert.equal(runtime('node:net of Node.js 26.1.0'), 'Node.js 26.1.0, built-in server');
   assert.equal(
     runtime('uWebSockets.js 20.30.0 (for glibc 2.27)'),
     `Node.js ${process.versions.node}, uWebSockets.js 20.30.0`,

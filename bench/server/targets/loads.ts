@@ -3,7 +3,7 @@ import autocannon from 'autocannon';
 import { CairnClient } from '../../../src/client/index.js';
 import type { CairnNode } from '../../runner/cairn-node.js';
 import { CALLS_IN_FLIGHT } from '../../runner/call-cost.js';
-import { KEY_COUNT, userKeyOf, valueOf } from '../../runner/data-set.js';
+import { KEY_COUNT, userKeyOf } from '../../runner/data-set.js';
 import { requestsForAllKeys, sendLeanLoad } from '../../runner/lean-load.js';
 
 export const HTTP_CONNECTIONS = 64;
@@ -11,30 +11,39 @@ export const HTTP_CONNECTIONS = 64;
 const KEYS_PER_CONNECTION = 200;
 /** The signal ends the load long before this. */
 const MAX_SECONDS = 600;
-const VALUE = valueOf(30);
 
 export type Operation = 'write' | 'read';
+
+export interface Workload {
+  readonly operation: Operation;
+  /** Each write stores one of these values. */
+  readonly values: readonly object[];
+}
 
 /** Sends requests in a closed loop until `signal` aborts. Rejects if a request fails. */
 export type Load = (
   node: CairnNode,
-  operation: Operation,
+  workload: Workload,
   onResponse: (latencyMs: number) => void,
   signal: AbortSignal,
 ) => Promise<void>;
 
-export function randomKey(): string {
+function randomKey(): string {
   return userKeyOf(Math.floor(Math.random() * KEY_COUNT));
 }
 
-export const clientLoad: Load = async (node, operation, onResponse, signal) => {
+function randomValue(values: readonly object[]): object {
+  return values[Math.floor(Math.random() * values.length)]!;
+}
+
+export const clientLoad: Load = async (node, { operation, values }, onResponse, signal) => {
   // A retry would hide an error.
   const client = new CairnClient({ endpoints: [`127.0.0.1:${node.clientPort}`], maxAttempts: 1 });
   const callUntilAborted = async (): Promise<void> => {
     while (!signal.aborted) {
       const key = randomKey();
       const startMs = performance.now();
-      const result = await (operation === 'write' ? client.put(key, VALUE) : client.get(key));
+      const result = await (operation === 'write' ? client.put(key, randomValue(values)) : client.get(key));
       if (result === null) throw new Error(`expected a value of ${key}, found none`);
       onResponse(performance.now() - startMs);
     }
@@ -46,19 +55,20 @@ export const clientLoad: Load = async (node, operation, onResponse, signal) => {
   }
 };
 
-export const leanLoad: Load = ({ httpUrl }, operation, onResponse, signal) => {
-  const requests = requestsForAllKeys(operation === 'read' ? 'GET' : 'PUT');
+export const leanLoad: Load = ({ httpUrl }, { operation, values }, onResponse, signal) => {
+  const valueTexts = values.map((value) => JSON.stringify(value));
+  const requests = requestsForAllKeys(operation === 'read' ? 'GET' : 'PUT', valueTexts);
   return sendLeanLoad({ httpUrl, requests, connections: HTTP_CONNECTIONS }, onResponse, signal);
 };
 
-function httpRequest(operation: Operation): autocannon.Request {
+function httpRequest({ operation, values }: Workload): autocannon.Request {
   const path = `/api/v1/kv/${randomKey()}`;
   if (operation === 'read') return { method: 'GET', path };
   const headers = { 'content-type': 'application/json' };
-  return { method: 'PUT', path, headers, body: JSON.stringify({ value: VALUE }) };
+  return { method: 'PUT', path, headers, body: JSON.stringify({ value: randomValue(values) }) };
 }
 
-export const autocannonLoad: Load = async (node, operation, onResponse, signal) => {
+export const autocannonLoad: Load = async (node, workload, onResponse, signal) => {
   const options: autocannon.Options = {
     url: node.httpUrl,
     connections: HTTP_CONNECTIONS,
@@ -66,7 +76,7 @@ export const autocannonLoad: Load = async (node, operation, onResponse, signal) 
     // autocannon stops only when it takes a sample.
     sampleInt: 100,
     setupClient: (client) =>
-      client.setRequests(Array.from({ length: KEYS_PER_CONNECTION }, () => httpRequest(operation))),
+      client.setRequests(Array.from({ length: KEYS_PER_CONNECTION }, () => httpRequest(workload))),
   };
   const { non2xx, errors } = await new Promise<autocannon.Result>((resolve, reject) => {
     const cannon = autocannon(options, (error: Error | null, result) => (error ? reject(error) : resolve(result)));

@@ -1,16 +1,19 @@
 // `--targets`: whether one node on this machine reaches the project's two targets. Each load runs without a pause
 // through its warm-up and its rounds, so no round pays for connecting or compiling.
 import os from 'node:os';
+import path from 'node:path';
 import { createHistogram } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { metric, runtimeOf, startCairn, type CairnNode } from '../../runner/cairn-node.js';
-import { preload } from '../../runner/data-set.js';
+import { KEY_COUNT, preload, userKeyOf, valueOf } from '../../runner/data-set.js';
 import type { Bench, Figure, LoadDetails, Row } from '../../runner/row.js';
 import { plainFigure } from '../../runner/statistics.js';
-import { autocannonLoad, clientLoad, leanLoad, type Load, type Operation } from './loads.js';
-import { detailsText, OPERATIONS, PROTOCOLS, targetFigureName } from './report.js';
+import { documentOf } from '../value-sizes.js';
+import { autocannonLoad, clientLoad, leanLoad, type Load, type Workload } from './loads.js';
+import { detailsText, OPERATIONS, PROTOCOLS, SIZES, targetFigureName, type Size } from './report.js';
 
 const WARM_UP_MS = 3000;
+const DOCUMENTS = { count: 1000, bytes: 2000 };
 const LOADS: Readonly<Record<keyof typeof PROTOCOLS, Load>> = {
   binary: clientLoad,
   'http-lean': leanLoad,
@@ -26,7 +29,7 @@ async function cpuMicrosecondsOf(node: CairnNode): Promise<number> {
   return (await metric(node, 'process_cpu_seconds_total')) * 1e6;
 }
 
-async function measure(node: CairnNode, load: Load, operation: Operation, bench: Bench): Promise<Measured> {
+async function measure(node: CairnNode, load: Load, workload: Workload, bench: Bench): Promise<Measured> {
   const latenciesNs = createHistogram();
   let responses = 0;
   const onResponse = (latencyMs: number): void => {
@@ -56,7 +59,7 @@ async function measure(node: CairnNode, load: Load, operation: Operation, bench:
 
   const end = (): void => ending.abort();
   const [, measured] = await Promise.all([
-    load(node, operation, onResponse, signal).finally(end),
+    load(node, workload, onResponse, signal).finally(end),
     observe().finally(end),
   ]);
   return measured;
@@ -67,24 +70,38 @@ async function setupOf(node: CairnNode): Promise<string> {
   return `${os.availableParallelism()} cores (${cpu}), ${await runtimeOf(node)}`;
 }
 
-async function run(bench: Bench): Promise<readonly Figure[]> {
-  const node = await startCairn(bench.folder);
+/** Starts a node with `valueAt` in each key, and reports its rates. The writes store `values`. */
+async function measureSize(
+  bench: Bench,
+  size: Size,
+  values: readonly object[],
+  valueAt: (number: number) => unknown,
+): Promise<void> {
+  const node = await startCairn(path.join(bench.folder, size));
   const setup = await setupOf(node);
-  await preload(node);
+  await preload(node, KEY_COUNT, userKeyOf, valueAt);
   // The reads come first, so that the flushes and compactions of the writes do not count as their CPU time.
   for (const operation of ['read', 'write'] as const) {
-    for (const protocol of ['binary', 'http-lean', 'http'] as const) {
-      const { rates, ...measured } = await measure(node, LOADS[protocol], operation, bench);
-      const { title, target } = OPERATIONS[operation];
+    for (const protocol of SIZES[size].protocols) {
+      const { rates, ...measured } = await measure(node, LOADS[protocol], { operation, values }, bench);
+      const { target } = OPERATIONS[operation];
+      const title = `${OPERATIONS[operation].title} of ${SIZES[size].title}, ${PROTOCOLS[protocol]}`;
       const load = { ...measured, setup };
       bench.report({
-        ...plainFigure(targetFigureName(operation, protocol), `${title}, ${PROTOCOLS[protocol]}`, '/s', rates),
+        ...plainFigure(targetFigureName(operation, protocol, size), title, '/s', rates),
         against: detailsText(load),
         bar: { reach: target, aim: target, better: 'higher' },
         load,
       });
     }
   }
+  await node.child.stop('SIGKILL');
+}
+
+async function run(bench: Bench): Promise<readonly Figure[]> {
+  await measureSize(bench, '100-bytes', [valueOf(30)], valueOf);
+  const documents = Array.from({ length: DOCUMENTS.count }, () => documentOf(DOCUMENTS.bytes).value);
+  await measureSize(bench, '2-kb', documents, (number) => documents[number % documents.length]);
   return [];
 }
 
