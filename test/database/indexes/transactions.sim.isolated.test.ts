@@ -8,7 +8,7 @@ import { BuildStep } from '../../../src/database/indexes/index-steps.js';
 import { ResolveStep } from '../../../src/database/transactions/resolve-step.js';
 import { putOf, write, type PutOptions } from '../../../sim/writing.js';
 import { keysOf, query } from '../queries/query-world.js';
-import { hold, IndexWorld, PARTITIONS, reset } from './index-world.js';
+import { hold, IndexWorld, keyOf, PARTITIONS, reset } from './index-world.js';
 
 afterEach(reset);
 
@@ -137,7 +137,10 @@ test('a build does not wait for a range lock', async () => {
   const since = await world.written(putOf(PARTITIONS, 'other', '1'));
   await world.create('n', 'n');
   const compares = [rangeCompareOf(prefixRange('k'), since, PARTITIONS)];
-  const { resolve } = await committed(world, { ...locking(world, [], { n: 9 }), compares });
+  // With a write inside the range, partition 0 would decide the transaction, and so would get no lock.
+  const outside = ['a', 'b', 'c', 'd'].find((key) => keyOf(key).partition === 1)!;
+  const success = [{ ...putOf(PARTITIONS, outside, '1'), condition: null }];
+  const { resolve } = await committed(world, { kind: 'txn', compares, success, failure: [] });
   build();
   await world.scheduler.runFor(500);
   const readyBefore = await world.readyCount('n');
