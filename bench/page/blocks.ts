@@ -27,16 +27,23 @@ export interface Measured {
 export function fillBlocks(page: string, findMeasured: (name: string) => Measured | undefined): string {
   return page.replace(BLOCK, (block, start: string, name: string, body: string, end: string) => {
     const runs = new Set<SavedRun>();
-    const newLines = linesOf(name, (figureName) => {
-      const measured = findMeasured(figureName);
-      if (measured !== undefined) runs.add(measured.run);
-      return measured?.figure;
-    });
-    const oldLines = body.trimEnd().split('\n');
+    const linesWithout = (omitted: SavedRun | null): string[] =>
+      linesOf(name, (figureName) => {
+        const measured = findMeasured(figureName);
+        if (measured === undefined || measured.run === omitted) return undefined;
+        runs.add(measured.run);
+        return measured.figure;
+      });
+    const [oldLines, newLines] = [body.trimEnd().split('\n'), linesWithout(null)];
     const lines = newLines.map((line, i) => measuredLine(line, oldLines[i] ?? ''));
-    if (runs.size === 0 || lines.every((line, i) => line === oldLines[i])) return block;
+    // A run is shown if one of the new lines on the page would differ without that run.
+    const shownRuns = [...runs].filter((run) => {
+      const others = linesWithout(run);
+      return newLines.some((line, i) => line === lines[i] && line !== others[i]);
+    });
+    if (shownRuns.length === 0) return block;
     const keepsOldLines = lines.some((line, i) => line !== newLines[i]);
-    if (!REMARKS.includes(name)) lines.push('', captionOf([...runs], keepsOldLines ? oldLines.at(-1) : undefined));
+    if (!REMARKS.includes(name)) lines.push('', captionOf(shownRuns, keepsOldLines ? oldLines.at(-1) : undefined));
     return `${start}${lines.join('\n')}\n${end}`;
   });
 }
@@ -138,7 +145,9 @@ function tableLines(table: PageTable, find: Find): string[] {
 
 function columnsOf({ ours = 'Cairn', peers, omits }: PageTable): string[] {
   if (peers.length === 0) return [ours, 'note'];
-  if (omits === 'values') return peers.map((peer) => `as a multiple of ${peer}`);
+  const multiples = peers.map((peer) => `as a multiple of ${peer}`);
+  if (omits === 'values') return multiples;
+  if (omits === 'references') return [ours, ...multiples];
   if (omits === 'ratios') return [ours, ...peers];
   return [ours, ...peers.flatMap((peer) => [peer, 'ratio'])];
 }
@@ -147,7 +156,9 @@ function cellsOf({ peers, omits }: PageTable, first: Figure, figures: readonly (
   const ours = seriesText(first.ours);
   if (peers.length === 0) return [ours, first.against];
   const comparisons = figures.map(comparisonCells);
-  if (omits === 'values') return comparisons.map(([, ratio]) => ratio);
+  const ratios = comparisons.map(([, ratio]) => ratio);
+  if (omits === 'values') return ratios;
+  if (omits === 'references') return [ours, ...ratios];
   if (omits === 'ratios') return [ours, ...comparisons.map(([reference]) => reference)];
   return [ours, ...comparisons.flat()];
 }

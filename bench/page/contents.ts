@@ -55,8 +55,8 @@ export interface PageTable {
   readonly ours?: string;
   /** One column for each store that Cairn is compared with. A table without peers shows remarks instead. */
   readonly peers: readonly string[];
-  /** Leaves out the measured values, which another table gives, or ratios that would mislead. */
-  readonly omits?: 'values' | 'ratios';
+  /** Leaves out what another table gives (all values, or those of the peers), or ratios that would mislead. */
+  readonly omits?: 'values' | 'references' | 'ratios';
   /** A label, and the name of a figure for each peer. The label null stands for the title of the figure. */
   readonly lines: readonly (readonly [label: string | null, ...figures: string[]])[];
 }
@@ -88,7 +88,8 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
   },
   'large-costs': {
     heading: 'the same node',
-    peers: ['with 100,000 keys'],
+    peers: ['a store of 100,000 keys'],
+    omits: 'references',
     lines: [
       ['CPU time of a GET', 'large-cpu-get'],
       ['CPU time of a range of 100', 'large-cpu-range'],

@@ -30,6 +30,9 @@ export function publish(files: readonly string[]): string[] {
   if (runs.some(({ partitions }) => partitions !== undefined)) {
     warnings.add('a run has used --partitions, but the page states figures of the default count');
   }
+  if (runs.some(({ release }) => release === undefined)) {
+    warnings.add('a run of 0.8.0 or earlier changes no line that needs bursts of 2 KB or calls on secure nodes');
+  }
   const find = (name: string): Figure | undefined => figures.get(name);
   const missing = CHART_FIGURES.filter((name) => !figures.has(name));
   const image = missing.length === 0 ? chart([...figures.values()]) : null;

@@ -2,7 +2,7 @@
 import { numberText } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { spread, verdict } from '../runner/statistics.js';
-import { computedRateName } from '../server/targets/computed-rate.js';
+import { everydayFigureName } from '../server/everyday-calls.js';
 import {
   isGeneratorLimit,
   OPERATIONS,
@@ -48,7 +48,7 @@ export function burstLines(find: Find): string[] {
 
 function burstCells(figure: Figure | undefined): string[] {
   if (figure?.load === undefined) return [NOT_MEASURED, ''];
-  return [`${rateCell(figure)}${isGeneratorLimit(figure.load) ? ' †' : ''}`, `${numberText(figure.load.p99Ms)} ms`];
+  return [rateCell(figure), `${numberText(figure.load.p99Ms)} ms`];
 }
 
 export function lastingLoadLines(find: Find): string[] {
@@ -63,7 +63,7 @@ export function lastingLoadLines(find: Find): string[] {
 
 export function computedRateLines(find: Find): string[] {
   const body = Object.entries(OPERATIONS).map(([operation, { title }]) => {
-    const figure = find(computedRateName(operation));
+    const figure = find(everydayFigureName(operation, 'rate'));
     return figure === undefined
       ? [title, NOT_MEASURED]
       : [title, `${numberText(1e6 / figure.value)} µs`, rateCell(figure)];
@@ -74,5 +74,6 @@ export function computedRateLines(find: Find): string[] {
 function rateCell(figure: Figure | undefined): string {
   if (figure === undefined) return NOT_MEASURED;
   const rate = `${numberText(figure.value)} /s`;
-  return verdict(figure) === 'short' ? `**${rate} (missed)**` : rate;
+  const footnote = figure.load !== undefined && isGeneratorLimit(figure.load) ? ' †' : '';
+  return `${verdict(figure) === 'short' ? `**${rate} (missed)**` : rate}${footnote}`;
 }

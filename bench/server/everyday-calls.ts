@@ -13,7 +13,7 @@ import { startRedis } from '../runner/redis.js';
 import type { Bench, Figure, Row } from '../runner/row.js';
 import { startSecureCluster, type SecureCluster } from '../runner/secure-cluster.js';
 import { plainFigure, sum } from '../runner/statistics.js';
-import { computedRate, computedRateName } from './targets/computed-rate.js';
+import { computedRate } from './targets/computed-rate.js';
 import type { Operation } from './targets/loads.js';
 
 const KEYS = 20_000;
@@ -153,13 +153,9 @@ async function measure(bench: Bench, call: EverydayCall, stores: readonly Store[
   for (const { store, rounds } of sides) {
     const title = `CPU time of ${call.title}, ${EVERYDAY_STORES[store.name]}`;
     bench.report(plainFigure(everydayFigureName(call.name, store.name), title, 'µs', rounds.map(sum)));
-    if (store.name === 'secure' && call.target !== undefined) bench.report(computedRate(call.target, rounds));
+    if (store.name === 'secure' && call.target !== undefined)
+      bench.report(computedRate(everydayFigureName(call.target, 'rate'), call.target, rounds));
   }
-}
-
-function isWanted({ wants }: Bench, { name, target }: EverydayCall): boolean {
-  if (target !== undefined && wants(computedRateName(target))) return true;
-  return Object.keys(EVERYDAY_STORES).some((store) => wants(everydayFigureName(name, store)));
 }
 
 async function run(bench: Bench): Promise<readonly Figure[]> {
@@ -172,7 +168,8 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   if (isInstalled('redis-server')) stores.push(await filledRedis(bench.folder));
   else bench.say('redis-server is not installed, so its column is missing');
   try {
-    for (const call of EVERYDAY_CALLS) if (isWanted(bench, call)) await measure(bench, call, stores);
+    for (const call of EVERYDAY_CALLS)
+      if (bench.wants(everydayFigureName(call.name, 'one'))) await measure(bench, call, stores);
   } finally {
     for (const store of stores) await store.close();
   }
@@ -181,7 +178,6 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
 
 export const everydayCalls: Row = {
   name: 'everyday-calls',
-  aliases: ['secure-nodes'],
   title: "the nodes' CPU time for the client's usual calls, on one, three and three secure nodes, beside Redis",
   run,
 };

@@ -43,6 +43,7 @@ import { rangeTransactions } from './range-transactions.js';
 import { range } from './range.js';
 import { retries } from './retries.js';
 import { leanGenerator } from './targets/lean-generator.js';
+import { secureNodes } from './targets/secure-nodes.js';
 import { targets } from './targets/targets.js';
 import { threeNodes } from './three-nodes.js';
 import { transactions } from './transactions.js';
@@ -51,6 +52,7 @@ import { watch } from './watch.js';
 /** In the order in which they run. */
 export const rows: readonly Row[] = [
   targets,
+  secureNodes,
   leanGenerator,
   ...largeStore,
   shortPrefix,

@@ -26,7 +26,7 @@ function runOf(release: string, node: string, cpu: string): SavedRun {
 
 test('the page gives a cost as a multiple with its range, and marks a higher cost', () => {
   const page = published(PAGE, [cost('large-cpu-get', [20, 40, 80], [20, 20, 20])]);
-  assert.ok(page.includes('| CPU time of a GET | 40.0 µs | 20.0 µs | **2.00** (1.00 to 4.00) |'), page);
+  assert.ok(page.includes('| CPU time of a GET | 40.0 µs | **2.00** (1.00 to 4.00) |'), page);
 });
 
 test('a ratio that rounds to 1 is not marked', () => {
@@ -67,6 +67,8 @@ test('a caption names an earlier run until a run replaces all lines of the table
   const mixed = published(first, figures(2).slice(1), later);
   assert.equal(captionIn(mixed), '*Cairn 0.7.0 and 0.9.0; Node.js 26; Intel Xeon 2GHz and AMD EPYC*');
   assert.equal(captionIn(published(mixed, figures(3), later)), '*Cairn 0.9.0; Node.js 26; AMD EPYC*');
+  const replacedInSteps = published(mixed, figures(2).slice(0, 1), later);
+  assert.equal(captionIn(published(replacedInSteps, figures(2), later)), '*Cairn 0.9.0; Node.js 26; AMD EPYC*');
 });
 
 test('a saved run has the version of the package', () => {

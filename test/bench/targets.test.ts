@@ -42,7 +42,7 @@ test('the report says of each rate whether it is short, and whether the load gen
 test('the README has both sizes, and marks a rate that misses its target', () => {
   assertLine(
     published(block('results'), FIGURES),
-    '| linearizable reads in a burst | 50,000 /s | 80,000 /s | **40,000 /s (missed)** |',
+    '| linearizable reads in a burst | 50,000 /s | 80,000 /s | **40,000 /s (missed)** † |',
   );
 });
 
@@ -60,7 +60,7 @@ test('a half minute of lasting load that misses the target is marked, although t
 });
 
 test('a rate is computed from the CPU time of the busiest node', () => {
-  const rate = computedRate('write', [[10, 25, 15]]);
+  const rate = computedRate('everyday-write-rate', 'write', [[10, 25, 15]]);
   assertLine(published(block('computed-rates'), [rate]), '| durable writes | 25.0 µs | 40,000 /s |');
 });
 

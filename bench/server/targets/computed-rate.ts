@@ -7,12 +7,8 @@ import { plainFigure, sum } from '../../runner/statistics.js';
 import type { Operation } from './loads.js';
 import { OPERATIONS } from './report.js';
 
-export function computedRateName(operation: string): string {
-  return `secure-nodes-${operation}`;
-}
-
 /** Each round has the microseconds of CPU time that each node has used for a call. */
-export function computedRate(operation: Operation, rounds: readonly (readonly number[])[]): Figure {
+export function computedRate(name: string, operation: Operation, rounds: readonly (readonly number[])[]): Figure {
   const { title, target } = OPERATIONS[operation];
   const busiest = rounds.map((byNode) => Math.max(...byNode));
   const rates = busiest.map((microseconds) => 1e6 / microseconds);
@@ -21,7 +17,7 @@ export function computedRate(operation: Operation, rounds: readonly (readonly nu
     { name: 'the busiest node', unit: 'µs', rounds: busiest },
   ];
   return {
-    ...plainFigure(computedRateName(operation), `${title}, computed for one core per node`, '/s', rates),
+    ...plainFigure(name, `${title}, computed for one core per node`, '/s', rates),
     bar: { reach: target, aim: target, better: 'higher' },
     against: costs.map((cost) => `${cost.name}: ${seriesText(cost)}`).join(', '),
     costs,

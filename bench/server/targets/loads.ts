@@ -28,12 +28,22 @@ export type Load = (
   signal: AbortSignal,
 ) => Promise<void>;
 
-function randomKey(): string {
+export function randomKey(): string {
   return userKeyOf(Math.floor(Math.random() * KEY_COUNT));
 }
 
 function randomValue(values: readonly object[]): object {
   return values[Math.floor(Math.random() * values.length)]!;
+}
+
+/** Fills the node's cache, which a warm-up of fixed length would not do on a slow machine. */
+export async function readEveryKey(node: CairnNode): Promise<void> {
+  const client = new CairnClient({ endpoints: [`127.0.0.1:${node.clientPort}`] });
+  let next = 0;
+  const readUntilEnd = async (): Promise<void> => {
+    while (next < KEY_COUNT) await client.getRaw(userKeyOf(next++));
+  };
+  await Promise.all(Array.from({ length: CALLS_IN_FLIGHT }, readUntilEnd)).finally(() => client.close());
 }
 
 export const clientLoad: Load = async (node, { operation, values }, onResponse, signal) => {

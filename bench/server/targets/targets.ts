@@ -9,7 +9,7 @@ import { KEY_COUNT, preload, userKeyOf, valueOf } from '../../runner/data-set.js
 import type { Bench, Figure, LoadDetails, Row } from '../../runner/row.js';
 import { plainFigure } from '../../runner/statistics.js';
 import { documentOf } from '../value-sizes.js';
-import { autocannonLoad, clientLoad, leanLoad, type Load, type Workload } from './loads.js';
+import { autocannonLoad, clientLoad, leanLoad, readEveryKey, type Load, type Workload } from './loads.js';
 import { detailsText, OPERATIONS, PROTOCOLS, SIZES, targetFigureName, type Size } from './report.js';
 
 const WARM_UP_MS = 3000;
@@ -80,6 +80,7 @@ async function measureSize(
   const node = await startCairn(path.join(bench.folder, size));
   const setup = await setupOf(node);
   await preload(node, KEY_COUNT, userKeyOf, valueAt);
+  await readEveryKey(node);
   // The reads come first, so that the flushes and compactions of the writes do not count as their CPU time.
   for (const operation of ['read', 'write'] as const) {
     for (const protocol of SIZES[size].protocols) {
