@@ -55,8 +55,7 @@ export function lastingLoadLines(find: Find): string[] {
   const body = SIZE_NAMES.map((size) => {
     const [label, rate, disk] = [SIZES[size].title, find(`lasting-load-${size}`), find(`lasting-load-${size}-disk`)];
     if (rate === undefined || disk === undefined) return [label, NOT_MEASURED];
-    const slowest = { ...rate, value: spread(rate).lowest };
-    return [label, rateCell(rate), rateCell(slowest), `${numberText(disk.value)} GB`];
+    return [label, rateCell(rate), slowestRoundCell(rate), `${numberText(disk.value)} GB`];
   });
   return markdownTable(['puts on one node', 'median', 'slowest half minute', 'disk space'], body);
 }
@@ -66,9 +65,16 @@ export function computedRateLines(find: Find): string[] {
     const figure = find(everydayFigureName(operation, 'rate'));
     return figure === undefined
       ? [title, NOT_MEASURED]
-      : [title, `${numberText(1e6 / figure.value)} µs`, rateCell(figure)];
+      : [title, `${numberText(1e6 / figure.value)} µs`, rateCell(figure), slowestRoundCell(figure)];
   });
-  return markdownTable(['three secure nodes', "the busiest node's part of a call", 'computed rate'], body);
+  return markdownTable(
+    ['three secure nodes', "the busiest node's part of a call", 'computed rate', 'worst round'],
+    body,
+  );
+}
+
+function slowestRoundCell(figure: Figure): string {
+  return rateCell({ ...figure, value: spread(figure).lowest });
 }
 
 function rateCell(figure: Figure | undefined): string {

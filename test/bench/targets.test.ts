@@ -60,8 +60,12 @@ test('a half minute of lasting load that misses the target is marked, although t
 });
 
 test('a rate is computed from the CPU time of the busiest node', () => {
-  const rate = computedRate('everyday-write-rate', 'write', [[10, 25, 15]]);
-  assertLine(published(block('computed-rates'), [rate]), '| durable writes | 25.0 µs | 40,000 /s |');
+  const rate = computedRate('everyday-write-rate', 'write', [
+    [10, 25, 15],
+    [50, 9, 9],
+    [9, 9, 20],
+  ]);
+  assertLine(published(block('computed-rates'), [rate]), '| durable writes | 25.0 µs | 40,000 /s | 20,000 /s |');
 });
 
 test('a run that has measured only one size does not replace a published line', () => {

@@ -64,6 +64,13 @@ test('the headline figures of the README are those of the benchmarks page', () =
   }
 });
 
+test("the README's table of results has the rates of the benchmarks page, with each missed target", () => {
+  const table = /figures: results -->(.*?)<!-- end/s.exec(README)![1]!;
+  const rates = Array.from(table.matchAll(/^\|.*\/s \| (.+) \| (.+) \|$/gm), (row) => row.slice(1)).flat();
+  assert.equal(rates.length, 10);
+  for (const rate of rates) assert.ok(read('docs/benchmarks.md').includes(`| ${rate} `), rate);
+});
+
 test('the README gives the range of the ratios that the benchmarks page has for the etcd port', () => {
   const table = /figures: etcd-api -->(.*?)<!-- end/s.exec(read('docs/benchmarks.md'))![1]!;
   const ratios = Array.from(table.matchAll(/([\d.]+)\** \(/g), ([, ratio]) => Number(ratio));
