@@ -43,7 +43,11 @@ export async function readEveryKey(node: CairnNode): Promise<void> {
   const readUntilEnd = async (): Promise<void> => {
     while (next < KEY_COUNT) await client.getRaw(userKeyOf(next++));
   };
-  await Promise.all(Array.from({ length: CALLS_IN_FLIGHT }, readUntilEnd)).finally(() => client.close());
+  try {
+    await Promise.all(Array.from({ length: CALLS_IN_FLIGHT }, readUntilEnd));
+  } finally {
+    await client.close();
+  }
 }
 
 export const clientLoad: Load = async (node, { operation, values }, onResponse, signal) => {
