@@ -16,4 +16,5 @@ export const RELEASES: readonly Release[] = [
   { name: '0.6.0', commit: 'baf6731ba9db1da8620cbf793aea5a32e89f4977', version: 17 },
   { name: '0.7.0', commit: '7ce55da7d42a2899a2282055e01cf224c4fce4c7', version: 18 },
   { name: '0.8.0', commit: '9809f77606eefbb6e4b3ccad5aace4e3900aa79b', version: 19 },
+  { name: '0.9.0', commit: '1a347a150ac5a100182b768ae389f5e6ca6557b7', version: 20 },
 ];
