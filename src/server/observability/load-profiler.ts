@@ -23,7 +23,7 @@ const SAMPLES_PER_SECOND = 500;
 /** The rate of a stratum is averaged over about this time. */
 const RATE_WINDOW_MS = 200;
 /** All keys of a sample are counted, and this many keys cost as much as a further sample. */
-const KEYS_PER_SAMPLE = 64;
+const KEYS_PER_SAMPLE = 16;
 /** The outcomes that have separate strata. */
 const [ENDED, CONFLICT, PART] = [0, 1, 2];
 /** A request that has run for this long counts in each observation until it ends. */

@@ -1,6 +1,7 @@
 import { decodeText } from '../../base/decode-text.js';
 import { LOAD_LISTS, type LoadList } from '../../base/diagnosis-json.js';
 import { HeavyHitters, type HeavyHitter } from '../../base/heavy-hitters.js';
+import { MAX_USER_KEY_BYTES } from '../../storage/lsm/row-key.js';
 import { bytesOfName, type KeyName, type RequestDetails } from './request-details.js';
 import type { RequestSeries } from './request-metrics.js';
 
@@ -18,7 +19,8 @@ export interface ProfiledRequest {
   readonly details: RequestDetails;
 }
 
-export type Amounts = readonly [requests: number, bytes: number, conflicts: number];
+type Sums = [requests: number, bytes: number, conflicts: number];
+export type Amounts = Readonly<Sums>;
 
 /** The heavy hitters of one observation, in fixed memory. */
 export class LoadTables {
@@ -40,18 +42,20 @@ export class LoadTables {
   /** A key or a prefix counts once for each request. A key has the bytes of its value, and a part of the rest. */
   #countKeys(key: KeyName, details: RequestDetails, [requests, bytes, conflicts]: Amounts): void {
     const { conflictKey, keyCount } = details;
-    const noted = details.keys ?? [{ name: key, valueBytes: 0 }];
-    const valueBytes = noted.reduce((sum, each) => sum + each.valueBytes, 0);
+    const { names, valueBytes: sizes } = details.keys ?? { names: [key], valueBytes: [0] };
+    const valueBytes = sizes.reduce((sum, size) => sum + size, 0);
     // The values exceed the bytes of a request whose response was not sent.
     const scale = bytes / Math.max(1, details.bytes, valueBytes);
     const restBytes = Math.max(0, bytes - scale * valueBytes) / keyCount;
-    const [keys, prefixes] = [new Map<string, Amounts>(), new Map<string, Amounts>()];
-    const add = (sums: Map<string, Amounts>, name: string, ownBytes: number, ownConflicts: number): void => {
-      const earlier = sums.get(name);
-      sums.set(name, [requests, ownBytes + (earlier?.[1] ?? 0), ownConflicts + (earlier?.[2] ?? 0)]);
+    const [keys, prefixes] = [new Map<string, Sums>(), new Map<string, Sums>()];
+    const add = (all: Map<string, Sums>, name: string, ownBytes: number, ownConflicts: number): void => {
+      const sums = all.get(name);
+      if (sums === undefined) return void all.set(name, [requests, ownBytes, ownConflicts]);
+      sums[1] += ownBytes;
+      sums[2] += ownConflicts;
     };
-    for (const each of noted) add(keys, latin1Of(each.name), restBytes + scale * each.valueBytes, 0);
-    const conflicting = conflictKey ?? (keys.size === 1 && noted.length === keyCount ? key : null);
+    for (const [i, name] of names.entries()) add(keys, latin1Of(name), restBytes + scale * sizes[i]!, 0);
+    const conflicting = conflictKey ?? (keys.size === 1 && names.length === keyCount ? key : null);
     if (conflicts > 0 && conflicting !== null) add(keys, latin1Of(conflicting), 0, conflicts);
     for (const [name, sums] of keys) for (const each of prefixesOf(name)) add(prefixes, each, sums[1], sums[2]);
     addNames(this.lists.keys, keys, bytes);
@@ -93,7 +97,7 @@ export function heaviest(entries: readonly HeavyHitter[], limit: number): HeavyH
 
 /** The copy also frees the head of an HTTP request, which a slice of the path would keep in memory. */
 function latin1Of(name: KeyName): string {
-  return decodeText(typeof name === 'string' ? bytesOfName(name) : name, 'latin1');
+  return decodeText(typeof name === 'string' || name.length > MAX_USER_KEY_BYTES ? bytesOfName(name) : name, 'latin1');
 }
 
 function prefixesOf(key: string): string[] {

@@ -36,8 +36,8 @@ export class RequestDetails {
   #key: KeyName | null = null;
   #keyStart = -1;
   #keyLength = 0;
-  /** Only for a profiled request with several keys. */
-  keys: { readonly name: KeyName; valueBytes: number }[] | null = null;
+  /** Only for a profiled request with several keys. The names are no copies, because few requests are sampled. */
+  keys: { readonly names: readonly KeyName[]; readonly valueBytes: number[] } | null = null;
   keyCount = 1;
   prefix: KeyName | null = null;
   /** The running or finished read of a query. */
@@ -75,20 +75,19 @@ export class RequestDetails {
     keySlabs.take(keptLength);
   }
 
+  /** The bytes of the keys must not change until the request ends. */
   noteKeys<T>(items: readonly T[], keyOf: (item: T) => KeyName): void {
     if (items.length === 0) return;
     const first = keyOf(items[0]!);
     if (typeof first === 'string') this.key = first;
     else this.noteKey(first);
     this.keyCount = items.length;
-    if (items.length > 1 && this.isProfiled)
-      this.keys = items.map((item) => ({ name: ownName(keyOf(item)), valueBytes: 0 }));
+    if (items.length > 1 && this.isProfiled) this.keys = { names: items.map(keyOf), valueBytes: items.map(() => 0) };
   }
 
   /** Notes the size of a value that is written or read. `position` is that of its key in `noteKeys`. */
   noteValue(position: number, bytes = 0): void {
-    const key = this.keys?.[position];
-    if (key !== undefined) key.valueBytes = bytes;
+    if (this.keys?.valueBytes[position] !== undefined) this.keys.valueBytes[position] = bytes;
   }
 
   /** After several calls, `prefix` encloses all their ranges. */

@@ -65,7 +65,7 @@ for (const keysPerRequest of [1, 16]) {
 test('a busy node samples, and samples fewer requests if they have many keys', async () => {
   for (const [keyCount, maxSamples] of [
     [1, 3500],
-    [640, 400],
+    [640, 120],
   ] as const) {
     let samples = 0;
     const { details } = requestOf(GET, { keys: Array<string>(keyCount).fill('k') });
@@ -152,4 +152,11 @@ test('observations are limited, fail at a shutdown, and leave nothing active', a
   profiler.close();
   for (const each of observed) await assert.rejects(each, { code: 'shutting_down' });
   assert.equal(profiler.isActive, false);
+});
+
+test('the keys of a request are not copied before the request is sampled', () => {
+  const keys = [Buffer.from('a'), Buffer.from('b')];
+  const details = new RequestDetails(true, false);
+  details.noteKeys(keys, (key) => key);
+  assert.equal(details.keys?.names[1], keys[1]);
 });
