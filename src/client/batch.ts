@@ -10,6 +10,7 @@ import { CALL_OPTIONS, copyOptions } from './check-options.js';
 import { ClientError, asUncertain, clientError, invalid, withNameOf } from './errors.js';
 import { NO_BYTES, batchFields, checkKeyCount, listOf, wanted, type BatchFields } from './fields.js';
 import type { BatchOperation, BatchOptions, CallOptions } from './options.js';
+import type { VersionsOf } from './pending-writes.js';
 import type { Channels } from './pool.js';
 import type { BatchResult } from './results.js';
 import { TOLERANCES } from './tolerated-options.js';
@@ -77,7 +78,19 @@ function send<Operation>(
   }
   if (parts.size <= 1 || calls.isClosed)
     return sendPart(calls, form, operations, options, parts.keys().next().value ?? calls.pool);
-  return calls.whileUnderWay(sendParts(calls, form, operations, parts, copyOptions(options, CALL_OPTIONS.call)));
+  const sending = sendParts(calls, form, operations, parts, copyOptions(options, CALL_OPTIONS.call));
+  return calls.whileUnderWay(sending, versionsOfBatch(form, operations));
+}
+
+function versionsOfBatch<Operation>(
+  form: Form<Operation>,
+  operations: readonly Operation[],
+): VersionsOf<BatchResult[]> {
+  return (results) =>
+    operations.flatMap((operation, i) => {
+      const result = results?.[i] ?? { revision: 0, deleted: false };
+      return result.error || result.deleted ? [] : { key: form.keyOf(operation), revision: result.revision };
+    });
 }
 
 /** Sends each leader its part. `parts` maps each route to the positions of its operations. */
@@ -129,10 +142,11 @@ function sendPart<Operation>(
   operations: readonly Operation[],
   options: CallOptions,
   route: Channels,
-  runsWhileClosing = false,
+  isPartOfCall = false,
 ): Promise<BatchResult[]> {
   const request: UnaryRequest<BatchResult[]> = {
     isRead: false,
+    ...(!isPartOfCall && { versionsOf: versionsOfBatch(form, operations) }),
     check: () => checkKeyCount(operations.length),
     encode: (id, session) => form.encode(id, operations, session),
     decode: (response, isUncertain) =>
@@ -142,7 +156,7 @@ function sendPart<Operation>(
         return { error: isUncertain ? asUncertain(error) : error };
       }),
   };
-  return calls.unary(options, route, request, runsWhileClosing);
+  return calls.unary(options, route, request, isPartOfCall);
 }
 
 /** Null unless all operations are puts of JSON without expiry. */

@@ -9,6 +9,7 @@ import { KnownCluster } from './known-cluster.js';
 import { Leaders } from './leaders.js';
 import type { CallOptions, ClientOptions, Token } from './options.js';
 import type { ClientPorts } from './client-ports.js';
+import { PendingWrites, type VersionsOf } from './pending-writes.js';
 import { type Channels, EndpointPool } from './pool.js';
 import type { ScanRoute } from './replica-set.js';
 import { tolerated, type Tolerance } from './tolerated-options.js';
@@ -43,6 +44,7 @@ export class Calls {
   /** A watch holds a permit from its attempt to resume after a revision until its first part. */
   readonly resumingWatches = new Semaphore(MAX_RESUMING_WATCHES);
   readonly slots: SessionSlots;
+  readonly writes = new PendingWrites();
   #callCount = 0;
   /** Set while `close` waits for the calls in flight. */
   #onIdle: (() => void) | null = null;
@@ -135,11 +137,13 @@ export class Calls {
   }
 
   /** `close` waits for a call that is made of several requests. */
-  async whileUnderWay<T>(call: Promise<T>): Promise<T> {
+  async whileUnderWay<T>(promise: Promise<T>, versionsOf?: VersionsOf<T>): Promise<T> {
     const isCounted = this.#begin();
+    const write = versionsOf && this.writes.add({ promise, versionsOf });
     try {
-      return await call;
+      return await promise;
     } finally {
+      if (write !== undefined) this.writes.remove(write);
       if (isCounted) this.#end();
     }
   }
@@ -163,6 +167,8 @@ export class Calls {
       limits.deadlineMs === this.#limits.deadlineMs ? this.#deadlines : undefined,
     );
     const isCounted = this.#begin();
+    const { versionsOf } = request;
+    const write = versionsOf && this.writes.add({ promise, versionsOf });
     try {
       const result = await promise;
       if (route === this.pool) this.refreshMap();
@@ -172,6 +178,7 @@ export class Calls {
       if (isNoted && error instanceof ConflictError) this.consistency.demand(error.currentRevision);
       throw atCaller(error);
     } finally {
+      if (write !== undefined) this.writes.remove(write);
       if (isCounted) this.#end();
     }
   }

@@ -285,10 +285,6 @@ export class Channel {
     this.#quietCalls.add(id);
   }
 
-  get hasWaitingWrites(): boolean {
-    return this.#writes.hasWaiting;
-  }
-
   /** Ends a call on this channel: ignores an answer that is still to come. */
   forget(id: number): void {
     if (this.#calls.get(id)?.isQueuedWrite === true) this.#writes.ended(id);

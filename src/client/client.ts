@@ -84,6 +84,7 @@ import type {
 import type { Projected } from './typed-query.js';
 import { queryPage, rangePage } from './pages.js';
 import { aggregateAnswer, countMatches, explanationOf, matchParser, queryItems } from './query.js';
+import { versionOfKey } from './pending-writes.js';
 import { deleteRange } from './range-deletion.js';
 import { boundsOf, listEntries, pagesOf, rangeItems } from './range.js';
 import type {
@@ -277,6 +278,7 @@ export class BinaryClient {
     const fields = { key: keyBytes, ...change, ...conditionMember(options) };
     return this.#calls.unary(options, this.#calls.routeTo(keyBytes), {
       isRead: false,
+      versionsOf: versionOfKey(keyBytes),
       encode: (id, session) => encodeRequestFrame({ id, patch: fields, session }),
       decode: (response) => ({ revision: wanted(response.put, response).revision ?? 0 }),
     });
@@ -538,7 +540,7 @@ export class BinaryClient {
   /**
    * Deletes the keys of a range, except those written after the call began, or after `revision`. The deletion is not
    * atomic: after an error, call `deleteRange` again to delete the remaining keys. If the user may not write one of the
-   * keys, nothing is deleted.
+   * keys, nothing is deleted. This client's own writes count in the order of their calls, even if they are not awaited.
    */
   async deleteRange(options: DeleteRangeOptions): Promise<{ deleted: number; revision: number }> {
     return deleteRange(this.#calls, checkedCopy(options, CALL_OPTIONS.deleteRange), (key, call) =>
@@ -813,6 +815,7 @@ export class BinaryClient {
     const expiry = expiryFields(options);
     return this.#calls.unary(options, this.#calls.routeTo(key), {
       isRead: false,
+      versionsOf: versionOfKey(key),
       encode: (id, session) =>
         isPlain
           ? encodePlainPut(id, key, value, session)

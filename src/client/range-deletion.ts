@@ -4,8 +4,10 @@ import type { Calls } from './calls.js';
 import { asPartial, ClientError, ConflictError, invalid } from './errors.js';
 import { bytesOf, NO_BYTES, wanted, type WireItem } from './fields.js';
 import type { CallOptions, DeleteRangeOptions, RangeOptions, WriteOptions } from './options.js';
+import type { KeyVersion } from './pending-writes.js';
 import { pagesOf } from './range.js';
 import { readRights } from './rights.js';
+import { PageLimit } from './stream.js';
 
 /** Deletes one key, as the client's `delete` does. */
 type DeleteKey = (key: Uint8Array, options: WriteOptions) => Promise<{ deleted: boolean }>;
@@ -25,9 +27,9 @@ export async function deleteRange(
   const range = rangeOf(options);
   const deletion = new RangeDeletion(calls, options, deleteKey);
   try {
-    if (calls.pool.ready?.hasWaitingWrites === true) await deletion.followEarlierWrites();
-    let page = await deletion.readPage(range);
+    let page = await (options.revision === undefined ? deletion.takeSnapshot(range) : deletion.readPage(range));
     if (page.length > 0) await deletion.deleteForbidden(range);
+    await deletion.deleteMissedWrites();
     for (;;) {
       const rest = page.length < PAGE_KEYS ? null : { ...range, startKey: immediateSuccessor(keyOf(page.at(-1)!)) };
       // The next page is read while this one is on its way to the disk.
@@ -56,6 +58,10 @@ class RangeDeletion {
   readonly #everywhere: boolean;
   /** False for an earlier release, and below cluster version 7. */
   #takesPages = true;
+  /** The versions above `upTo` that this client has written before the call. */
+  #missed: KeyVersion[] = [];
+  /** The keys that this client has written after the call, but at or below `upTo`. */
+  #spared: ReadonlySet<string> = new Set();
 
   constructor(calls: Calls, options: DeleteRangeOptions, deleteKey: DeleteKey) {
     const { prefix: _p, startKey: _s, endKey: _e, onProgress: _o, revision, ...call } = options;
@@ -66,14 +72,21 @@ class RangeDeletion {
     this.#everywhere = revision !== undefined;
   }
 
-  /** The first page is a read, which would pass the writes that wait in the client. */
-  async followEarlierWrites(): Promise<void> {
-    await this.#calls.unary(this.#call, this.#calls.pool, {
-      isRead: true,
-      followsWrites: true,
-      encode: (id) => encodeRequestFrame({ id, ping: {} }),
-      decode: () => undefined,
-    });
+  /** Reads the first page, and finds the client's own writes that are on the wrong side of its read timestamp. */
+  async takeSnapshot(range: KeyRange): Promise<WireItem[]> {
+    const endObservation = this.#calls.writes.observe(range);
+    const reading = this.readPage(range);
+    const versions = reading.then(endObservation, endObservation);
+    const page = await reading;
+    const limit = new PageLimit(this.#calls.limitsOf(this.#call), this.#calls.ports.clock);
+    const { earlier, later } = await limit.waitFor(versions);
+    this.#missed = earlier.filter(({ revision }) => revision > this.upTo);
+    this.#spared = new Set(later.filter(({ revision }) => revision <= this.upTo).map(({ key }) => nameOf(key)));
+    return page;
+  }
+
+  async deleteMissedWrites(): Promise<void> {
+    while (this.#missed.length > 0) await this.#deleteEach(this.#missed.splice(0, PAGE_KEYS));
   }
 
   async readPage(range: KeyRange): Promise<WireItem[]> {
@@ -107,6 +120,10 @@ class RangeDeletion {
     const items = this.#unchanged(page);
     if (items.length === 0 || (this.#takesPages && (await this.#deleteTogether(items)))) return;
     this.#takesPages = false;
+    await this.#deleteEach(items);
+  }
+
+  async #deleteEach(items: readonly WireItem[]): Promise<void> {
     const outcomes = await Promise.allSettled(items.map((item) => this.#deleteOne(item)));
     const failure = outcomes.find((outcome) => outcome.status === 'rejected');
     if (failure !== undefined) throw failure.reason;
@@ -149,7 +166,8 @@ class RangeDeletion {
   }
 
   #unchanged(items: readonly WireItem[]): WireItem[] {
-    return items.filter(({ revision }) => (revision ?? 0) <= this.upTo);
+    const unchanged = items.filter(({ revision }) => (revision ?? 0) <= this.upTo);
+    return this.#spared.size === 0 ? unchanged : unchanged.filter((item) => !this.#spared.has(nameOf(keyOf(item))));
   }
 
   #read({ startKey, endKey }: KeyRange, sizes: RangeOptions): ReturnType<typeof pagesOf> {
@@ -165,6 +183,10 @@ class RangeDeletion {
 
 function keyOf({ key }: WireItem): Uint8Array {
   return key ?? NO_BYTES;
+}
+
+function nameOf(key: Uint8Array): string {
+  return Buffer.from(key).toString('latin1');
 }
 
 /** Throws a TypeError unless there is either a prefix or both bounds. A forgotten bound must not delete more keys. */

@@ -56,6 +56,10 @@ export function sendTxn(
   const request: UnaryRequest<TxnAnswer<RawTxnResult>> = {
     isRead: operations.every(({ get }) => get),
     ...(isOfLock && operations.some(({ put }) => put) && { followsWrites: false }),
+    versionsOf: (answer) => {
+      const executed = answer === undefined ? operations : ((answer.succeeded ? txn.success : txn.failure) ?? []);
+      return executed.flatMap(storedKeyOf).map((key) => ({ key, revision: answer?.revision ?? 0 }));
+    },
     check: (channel) => {
       if (operations.some(({ expiringIncrement }) => expiringIncrement)) {
         requireProtocol(channel, MINOR_WITH_EXPIRING_INCREMENTS, 'an increment with a ttl in a transaction');
@@ -149,6 +153,10 @@ function operationFields(operation: TxnOperation, where: string, ownsBytes = fal
     }
   }
   return batchFields(operation, where, true, ownsBytes);
+}
+
+function storedKeyOf({ put, patch, increment, expiringIncrement }: OperationFields): Uint8Array | [] {
+  return (put ?? patch ?? increment ?? expiringIncrement)?.key ?? [];
 }
 
 /** The key whose leader takes the transaction. */

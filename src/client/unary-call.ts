@@ -20,6 +20,7 @@ import {
   retryAfterMs,
 } from './errors.js';
 import type { ClientPorts } from './client-ports.js';
+import type { VersionsOf } from './pending-writes.js';
 import type { Channels } from './pool.js';
 import type { NamedWrite, SessionSlots } from './session-slots.js';
 
@@ -39,6 +40,8 @@ export interface UnaryRequest<T> {
   readonly isRead: boolean;
   /** Whether the request keeps its place among the client's writes (write-window.ts). Default: true for a write. */
   readonly followsWrites?: boolean;
+  /** Set for a write that stores keys, so that `deleteRange` knows them (pending-writes.ts). */
+  readonly versionsOf?: VersionsOf<T>;
   /** The request may run for a long time, so the client cancels it on the node when the caller stops waiting. */
   readonly isStoppable?: true;
   /** A second execution of this write could do harm, and nodes do not deduplicate it. It gets no session slot. */

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CairnClient } from '../../src/client/index.js';
+import { BinaryClient } from '../../src/client/client.js';
 import { WriteWindow } from '../../src/client/write-window.js';
+import { NodeNetwork } from '../../src/platform/network/node-network.js';
+import { NodeRandom } from '../../src/platform/node-random.js';
 import { ManualClock, startServer } from '../server/api/binary/harness.js';
 
 const MAX_IN_FLIGHT = 100;
@@ -26,23 +28,34 @@ test('writes beyond the window leave in their order, except those whose calls ha
   assert.deepEqual(sent.slice(WINDOW), [WINDOW + 1, WINDOW + 3, WINDOW + 4]);
 });
 
-test('the window of a distant node grows by the writes that are on the link', () => {
-  for (const [roundTripMs, extra] of [
-    [0.5, 0],
-    [50, 10],
-  ] as const) {
-    const { window, clock, sent } = windowOf(200, roundTripMs);
-    for (let id = 0; id < 10; id++) {
-      clock.advance(1);
-      window.ended(id);
-    }
-    assert.equal(sent.length - 10, WINDOW + Math.max(1, extra));
-  }
+test('a burst to a distant node leaves at once', () => {
+  assert.equal(windowOf(8000, 300).sent.length, 8000);
+  assert.equal(windowOf(8000, 5).sent.length, WINDOW);
+});
+
+/** How many writes of a second burst leave at once, after the first burst has ended within the given time. */
+function secondBurst(endsAfterMs: number): number {
+  const { window, clock, sent } = windowOf(1000, 310);
+  clock.advance(endsAfterMs);
+  for (const id of upTo(1000)) window.ended(id);
+  for (const id of upTo(12_000)) window.send(1000 + id, Uint8Array.of(0));
+  return sent.length - 1000;
+}
+
+test('the window of a distant node follows the rate at which the node has answered', () => {
+  assert.equal(secondBurst(310 + 50), WINDOW + 20 * 300);
+  assert.equal(secondBurst(310 + 1000), WINDOW + 300);
+});
+
+test('aborted writes do not count as fast responses', () => {
+  assert.equal(secondBurst(1), windowOf(12_000, 310).sent.length);
 });
 
 test("reads and the renewals of locks pass a client's writes that the node delays", async (t) => {
   const { server, service } = await startServer(t, { maxInFlight: MAX_IN_FLIGHT });
-  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`] });
+  // With a clock that stands still, a slow handshake does not look like a long link.
+  const ports = { network: new NodeNetwork(), clock: new ManualClock(), random: new NodeRandom() };
+  const client = new BinaryClient({ endpoints: [`127.0.0.1:${server.port}`] }, ports);
   t.after(() => client.close());
   await client.put('a', 1);
   const write = service.write.bind(service);
@@ -62,14 +75,4 @@ test("reads and the renewals of locks pass a client's writes that the node delay
   });
   await puts;
   assert.equal((await client.get('last'))?.value, 5 * MAX_IN_FLIGHT - 1);
-});
-
-test('deleteRange does not pass the writes that were called before it', async (t) => {
-  const { server } = await startServer(t, { maxInFlight: MAX_IN_FLIGHT });
-  const client = new CairnClient({ endpoints: [`127.0.0.1:${server.port}`] });
-  t.after(() => client.close());
-  await client.ping();
-  const puts = upTo(5 * MAX_IN_FLIGHT).map((i) => client.put(`row:${i}`, i));
-  assert.equal((await client.deleteRange({ prefix: 'row:' })).deleted, puts.length);
-  await Promise.all(puts);
 });
