@@ -1,4 +1,4 @@
-import { readUint32 } from '../../base/bytes.js';
+import { copyBytes, readUint32, writeUint32 } from '../../base/bytes.js';
 import { CorruptionError } from '../../base/errors.js';
 import { requireNative } from '../../base/native-module.js';
 
@@ -11,6 +11,12 @@ const { compressSync, uncompressSync } = requireNative('lz4-napi') as typeof imp
 export const LZ4_PREFIX_BYTES = 4;
 /** A byte of an LZ4 block stands for at most 255 bytes of output. */
 const MAX_RATIO = 255;
+/** Room for the size, then one literal and a match that repeats it. The match's length continues in further bytes. */
+const FRONT_SEQUENCE = [0, 0, 0, 0, 0x1f, 0, 1, 0];
+const MIN_FRONT_BYTES = 20;
+/** Gives the last sequence a match of 4 bytes, and begins a sequence whose literals are the next 4 bytes. */
+const BACK_SEQUENCE = [1, 0, 0x40];
+export const LZ4_BACK_MARGIN_BYTES = 8;
 
 /**
  * The result is native memory. It is freed only when the event loop of its thread turns after the
@@ -41,6 +47,39 @@ export function lz4Decompress(bytes: Uint8Array, maxBytes: number, where: string
     throw new CorruptionError(where, `${declaredBytes} bytes out of LZ4`, `${output.length}`);
   }
   return plainView(output);
+}
+
+/**
+ * Decompresses `bytes[start, end)` into new memory with `frontBytes` before the output, and LZ4_BACK_MARGIN_BYTES after
+ * it. The caller fills these margins, and so saves a second allocation and a copy. The library cannot write into given
+ * memory, so during this call the bytes around the input are replaced by LZ4 sequences that produce the margins. Returns
+ * null if too few such bytes exist, or if the library rejects the result. `lz4Decompress` then has the last word.
+ */
+export function lz4DecompressWithMargins(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  frontBytes: number,
+): Uint8Array | null {
+  const extraBytes = Math.max(0, frontBytes - MIN_FRONT_BYTES);
+  const front = [...FRONT_SEQUENCE, ...Array<number>(Math.floor(extraBytes / 255)).fill(255), extraBytes % 255];
+  const from = start + LZ4_PREFIX_BYTES - front.length;
+  const to = end + BACK_SEQUENCE.length + 4;
+  if (from < 0 || to > bytes.length) return null;
+  const outputBytes = MIN_FRONT_BYTES + extraBytes + readUint32(bytes, start) + LZ4_BACK_MARGIN_BYTES;
+  const [oldFront, oldBack] = [copyBytes(bytes, from, front.length), copyBytes(bytes, end, BACK_SEQUENCE.length)];
+  bytes.set(front, from);
+  writeUint32(bytes, from, outputBytes);
+  bytes.set(BACK_SEQUENCE, end);
+  try {
+    const output = lz4Decompress(bytes.subarray(from, to), outputBytes, 'a value with margins');
+    return output.subarray(MIN_FRONT_BYTES + extraBytes - frontBytes);
+  } catch {
+    return null;
+  } finally {
+    bytes.set(oldFront, from);
+    bytes.set(oldBack, end);
+  }
 }
 
 /** The types of lz4-napi ask for a Buffer, but its code takes any Uint8Array. */

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { lz4Compress, lz4Decompress } from '../../../src/encoding/codec/lz4.js';
+import {
+  LZ4_BACK_MARGIN_BYTES,
+  lz4Compress,
+  lz4Decompress,
+  lz4DecompressWithMargins,
+} from '../../../src/encoding/codec/lz4.js';
 import { Lz4Decoder } from '../../../src/encoding/codec/lz4-decoder.js';
 
 const MAX_BYTES = 8192;
@@ -31,6 +36,22 @@ test('the decoder rejects damaged input, or agrees with the native library', () 
       input[position % input.length] = byte;
       const output = decoder.decompress(input);
       if (output !== null) assert.deepEqual(output, lz4Decompress(input, MAX_BYTES, 'test'));
+    }),
+    { numRuns: 300 },
+  );
+});
+
+test('the native library decompresses between margins of any size, and the input is unchanged afterwards', () => {
+  const margins = fc.oneof(fc.nat(5000), fc.constantFrom(19, 20, 21, 274, 275, 276));
+  fc.assert(
+    fc.property(texts, margins, (text, frontBytes) => {
+      const bytes = Buffer.concat([Buffer.alloc(32, 7), lz4Compress(text), Buffer.alloc(8, 7)]);
+      const before = Buffer.from(bytes);
+      const output = lz4DecompressWithMargins(bytes, 32, bytes.length - 8, frontBytes);
+      assert.deepEqual(output?.subarray(frontBytes, -LZ4_BACK_MARGIN_BYTES), text);
+      assert.equal(lz4DecompressWithMargins(bytes, 32, bytes.length - 9, frontBytes), null);
+      assert.equal(lz4DecompressWithMargins(bytes.subarray(30), 2, bytes.length - 38, frontBytes), null);
+      assert.deepEqual(bytes, before);
     }),
     { numRuns: 300 },
   );

@@ -3,7 +3,7 @@ import { copyShared } from '../../../base/shared-copy.js';
 import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js';
 import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
 import { Block } from '../../lsm/table/block.js';
-import { decodeBlock, tableIdentity, type TableIdentity } from '../../lsm/table/block-codec.js';
+import { decodeBlockUpTo, tableIdentity, type TableIdentity } from '../../lsm/table/block-codec.js';
 import { addDirectory } from '../../lsm/table/block-directory.js';
 import { BlockSearch } from '../../lsm/table/block-search.js';
 import type { BlockReaderJob } from '../../../ports/block-reader-thread.js';
@@ -128,8 +128,9 @@ export class ReadLoop {
       const stored = this.#buffer.subarray(0, size);
       const table = this.#open(fileNumber, words[at + AT_KEY_ID]! >>> 0);
       this.#read(table.file, stored, offset);
-      const block = new Block(decodeBlock(table, offset, stored, this.#decoder), table.file.path);
-      if (block.bytes.length > SLOT_BYTES) return ANSWER_FAILED;
+      const contents = decodeBlockUpTo(SLOT_BYTES, table, offset, stored, this.#decoder);
+      if (contents === null) return ANSWER_FAILED;
+      const block = new Block(contents, table.file.path);
       return words[at + AT_OPERATION] === OPERATION_SEARCH
         ? this.#searchBlock(block, slot)
         : this.#storeBlock(block, slot);

@@ -2,7 +2,7 @@ import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
 import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
 import { readExactlySync } from '../../../ports/file-io.js';
 import { Block, MAX_REUSED_BLOCK_BYTES } from '../../lsm/table/block.js';
-import { decodeBlock, type TableIdentity } from '../../lsm/table/block-codec.js';
+import { decodeBlockUpTo, type TableIdentity } from '../../lsm/table/block-codec.js';
 import type { PrefixFilter } from '../../lsm/table/key-prefixes.js';
 import type { TableIndex } from '../../lsm/table/table-index.js';
 import type { TableFile } from '../../lsm/version/table-file.js';
@@ -61,7 +61,8 @@ export class PageBlocks {
     if (this.#nowMs() - startedMs > DEVICE_READ_MS && ++this.#deviceReads > MAX_DEVICE_READS) {
       throw new PageDeclined('the files are not in the page cache');
     }
-    const contents = decodeBlock(table, offset, stored, this.#decoder);
+    const contents = decodeBlockUpTo(MEMORY_BYTES - this.#usedBytes, table, offset, stored, this.#decoder);
+    if (contents === null) throw new PageDeclined('the blocks are too large');
     const kept = this.#freeMemory(contents.length);
     kept.set(contents);
     this.#usedBytes += kept.length;

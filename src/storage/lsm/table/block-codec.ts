@@ -12,7 +12,8 @@ import { Keyring, type DirectoryKeys } from '../../../encoding/codec/keyring.js'
 import { lz4Compress, lz4Decompress } from '../../../encoding/codec/lz4.js';
 import type { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
 import type { Random } from '../../../ports/random.js';
-import { expandValues } from './compressed-values.js';
+import { Block } from './block.js';
+import { expandedBlockBytes, expandValues } from './compressed-values.js';
 import { isWorthCompressing } from './compression-backoff.js';
 import {
   BLOCK_ENCRYPTED,
@@ -117,12 +118,27 @@ export class BlockEncoder {
  * passes `expandsValues` as false.
  */
 export function decodeBlock(
-  { fileNumber, cipher }: TableIdentity,
+  table: TableIdentity,
   offset: number,
   bytes: Uint8Array,
   decoder?: Lz4Decoder,
   expandsValues = true,
 ): Uint8Array {
+  return decodeBlockUpTo(Infinity, table, offset, bytes, decoder, expandsValues)!;
+}
+
+/**
+ * Returns null, and decompresses nothing, if the contents exceed `maxBytes`. A reader with limited memory cannot tell
+ * that from the stored size, which may be 255 times smaller.
+ */
+export function decodeBlockUpTo(
+  maxBytes: number,
+  { fileNumber, cipher }: TableIdentity,
+  offset: number,
+  bytes: Uint8Array,
+  decoder?: Lz4Decoder,
+  expandsValues = true,
+): Uint8Array | null {
   const where = (): string => blockName(fileNumber, offset);
   const trailerAt = bytes.length - BLOCK_TRAILER_BYTES;
   if (trailerAt <= 0) {
@@ -145,6 +161,7 @@ export function decodeBlock(
     throw new CorruptionError(where(), 'an unencrypted block, because the footer names no key', 'an encrypted block');
   }
   const compression = encoding & ~BLOCK_ENCRYPTED;
+  if (maxBytes < Infinity && decodedBytes(payload, compression, where) > maxBytes) return null;
   switch (compression) {
     case COMPRESSION_NONE:
       return payload;
@@ -155,6 +172,11 @@ export function decodeBlock(
     default:
       throw new CorruptionError(where(), 'a known compression (0, 1 or 2)', `${compression}`);
   }
+}
+
+function decodedBytes(payload: Uint8Array, compression: number, where: () => string): number {
+  if (compression === COMPRESSION_VALUES) return expandedBlockBytes(new Block(payload, where()));
+  return compression === COMPRESSION_LZ4 ? readUint32(payload, 0) : payload.length;
 }
 
 /** Binds a block to its offset and encoding. The file's key binds it to its table. Valid until the next call. */

@@ -5,7 +5,13 @@
 import { allocateUnfilled } from '../../../base/allocate-unfilled.js';
 import { readUint32, writeUint32 } from '../../../base/bytes.js';
 import { CorruptionError } from '../../../base/errors.js';
-import { LZ4_PREFIX_BYTES, lz4Compress, lz4Decompress } from '../../../encoding/codec/lz4.js';
+import {
+  LZ4_BACK_MARGIN_BYTES,
+  LZ4_PREFIX_BYTES,
+  lz4Compress,
+  lz4Decompress,
+  lz4DecompressWithMargins,
+} from '../../../encoding/codec/lz4.js';
 import { Lz4Decoder } from '../../../encoding/codec/lz4-decoder.js';
 import { varintBytes, writeVarint } from '../../../encoding/codec/varint.js';
 import { FLAG_EXPIRY } from '../record.js';
@@ -55,9 +61,26 @@ export function expandValues(contents: Uint8Array, where: string, decoder?: Lz4D
   const length = expandedBlockBytes(block);
   if (length > MAX_BLOCK_BYTES) throw new CorruptionError(where, `at most ${MAX_BLOCK_BYTES} bytes`, `${length}`);
   const used = decoder ?? (ownDecoder ??= new Lz4Decoder(MAX_DECODED_BYTES));
-  if (length > used.output.length) return rewriteBlock(block, allocateUnfilled(length), expandEntry, undefined);
+  if (length > used.output.length) {
+    return expandOnlyValue(block, length) ?? rewriteBlock(block, allocateUnfilled(length), expandEntry, undefined);
+  }
   const expanded = rewriteBlock(block, used.output, expandEntry, used);
   return used === decoder ? expanded : expanded.slice();
+}
+
+/** A large value has a block of its own, which is built in the memory of the expanded value. Null for other blocks. */
+function expandOnlyValue(block: Block, blockBytes: number): Uint8Array | null {
+  const { bytes, entriesEnd } = block;
+  entry.read(block, 0);
+  const start = entry.keyAt + entry.unshared;
+  if (entry.end !== bytes.length - LZ4_BACK_MARGIN_BYTES || !isCompressedRecord(bytes, start)) return null;
+  const payloadAt = start + headBytes(bytes, start);
+  const payloadEnd = blockBytes - LZ4_BACK_MARGIN_BYTES;
+  const expanded = lz4DecompressWithMargins(bytes, payloadAt, entriesEnd, payloadEnd - readUint32(bytes, payloadAt));
+  if (expanded === null) return null;
+  writeUpToPayload(bytes, expanded, 0, expandedLength(bytes, start));
+  expanded.set(bytes.subarray(entriesEnd), payloadEnd);
+  return expanded;
 }
 
 function rewriteBlock(block: Block, target: Uint8Array, rewrite: Rewrite, decoder: Lz4Decoder | undefined): Uint8Array {
@@ -117,7 +140,7 @@ function writeUpToPayload(bytes: Uint8Array, target: Uint8Array, offset: number,
   return to;
 }
 
-function expandedBlockBytes(block: Block): number {
+export function expandedBlockBytes(block: Block): number {
   const { bytes, entriesEnd, where } = block;
   let total = bytes.length;
   for (let at = 0; at < entriesEnd; at = entry.end) {

@@ -70,6 +70,19 @@ test('readers get the same blocks and properties from a table, whether or not it
   assert.ok(valueBlocks > RUNS);
 });
 
+test('a large value is expanded to the same block under a key of any length', () => {
+  const record = documentRecord(lines(new Prng(5), 20_000), 9);
+  const rows = [1, 5, 130, 250, 260, 1024].map((length) => ({
+    key: makeRowKey(spaceOf(1, USER_DATA), Buffer.alloc(length, 'k')),
+    revision: 5,
+    record,
+  }));
+  const [plain, compressed] = [false, true].map((compressValues) =>
+    blocksOf(buildTable(rows, { ...OPTIONS, compressValues }).bytes).map(({ contents }) => contents),
+  );
+  assert.deepEqual(compressed, plain);
+});
+
 test('documents are compressed one by one, but small values, similar documents and internal rows in blocks', () => {
   const prng = new Prng(2);
   const documents = rowsOf(120, () => documentRecord(lines(prng, 3000)));
