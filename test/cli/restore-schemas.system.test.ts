@@ -133,5 +133,19 @@ test('a restore with users says when authentication is off', async (t) => {
   await runCli(['auth', 'enable', ...management], '', token);
   const ran = await restore('--all', ...ownHttp);
   assert.equal(ran.code, 0, ran.err);
-  assert.doesNotMatch(ran.err, /authentication/);
+  assert.doesNotMatch(ran.err, /authentication|--with-users/);
+});
+
+test('a restore of all keys says when it leaves out the users of the backup', async (t) => {
+  const namesFlag = async (names: string[], ...words: string[]): Promise<boolean> => {
+    const users = names.map((name) => ({ name, password: '', roles: [] }));
+    const place = folderOf(t, new MemoryBackup().base(10, [put('a', '1', 5)]).settings(5, { users }));
+    const { code, err } = await runCli(['restore', place, '--to', 'newest', ...ENDPOINTS, ...HTTP, ...words]);
+    assert.equal(code, 0, err);
+    return /leaves out the backup's users.*--with-users/.test(err);
+  };
+  assert.equal(await namesFlag(['ann'], '--all', '--dry-run'), true);
+  assert.equal(await namesFlag(['ann'], '--all'), true);
+  assert.equal(await namesFlag(['ann'], '--prefix', 'a'), false);
+  assert.equal(await namesFlag([], '--all'), false);
 });

@@ -154,6 +154,12 @@ async function canI(terminal: Terminal, right: string, key: string | undefined, 
   const word = allowed ? 'yes' : 'no';
   if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
   else await write(terminal, output === 'raw' || allowed ? `${word}\n` : `${word}: ${reason}\n`);
+  // The answer stands even if this second call fails.
+  const session = await callManagement(options, calls.getSession).catch(() => null);
+  if (session?.required === false) {
+    const remedy = `\`${commandName(terminal.environment)} auth enable\` turns it on`;
+    say(terminal, `authentication is off, so anyone may read and write all keys; ${remedy}`);
+  }
   if (!allowed) throw new ReportedError(EXIT_CODES.auth);
 }
 

@@ -107,6 +107,9 @@ export async function restoreBackup(terminal: Terminal, name: string, options: R
     const indexes = hasIndexes ? await missingIndexes(settings.indexes, options) : [];
     const { revision } = plan;
     tell(`restoring ${targetText(source.target)} as it was at ${timeOf(revision, clockSteps)}, revision ${revision}`);
+    if (isWhole && !withUsers && settings.users.length > 0) {
+      tell("this restore leaves out the backup's users and roles; pass --with-users to restore them too");
+    }
     const span = prefixRange(prefix ?? '');
     const target = retryingTarget(source.target, new NodeClock({ keepsAlive: true }), tell);
     const open = (keys: typeof span): Promise<PastState> => PastState.open(plan, { ...source, target }, keys);

@@ -101,7 +101,11 @@ test('users, roles and tokens from the first administrator to a lost password, a
   const admin = new Shell(server, dataDir, token);
   await stranger.fails('auth enable', 5, /Log in: export CAIRN_TOKEN/);
   assert.match(await admin.done('auth status'), /off +yes/);
+  const unprotected = await admin.run(['auth', 'can-i', 'write', 'orders/1']);
+  assert.deepEqual([unprotected.code, unprotected.out], [0, 'yes\n']);
+  assert.match(unprotected.err, /authentication is off, so anyone may read and write.*auth enable/);
   await admin.done('auth enable');
+  assert.equal((await admin.run(['auth', 'can-i', 'write', 'orders/1'])).err, '');
   assert.match(await admin.done('auth status'), /on +yes +admin\n/);
   for (const words of ['put orders/1 {"n":2}', 'get orders/1', 'schema get', 'node list', 'cluster status']) {
     await stranger.fails(words, 5, /Log in: export CAIRN_TOKEN/);
