@@ -30,7 +30,9 @@ COPY --from=build /app/node_modules ./node_modules
 COPY --from=build /app/dist ./dist
 RUN ln -s /app/dist/src/cli/cairn.js /usr/local/bin/cairn && mkdir /data && chown node:node /data
 USER node
-VOLUME /data
+# A read-only container of Docker Engine has no writable /tmp. A tmpfs would not do, because `cairn backup verify`
+# writes all the data there.
+VOLUME /data /tmp
 # HTTP API, management (bound to loopback inside the container unless told otherwise), binary protocol, Raft
 EXPOSE 8080 8081 9090 9091
 STOPSIGNAL SIGTERM

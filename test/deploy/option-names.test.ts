@@ -96,6 +96,12 @@ for (const [file, isInsecure] of [
   });
 }
 
+test('commands have a temporary folder in each deployment with a read-only root', () => {
+  assert.match(read('Dockerfile'), /^VOLUME .*\/tmp\b/m);
+  assert.match(read('deploy/helm/cairn/templates/statefulset.yaml'), /mountPath: \/tmp\b/);
+  assert.match(read('deploy/cairn.service'), /^PrivateTmp=yes$/m);
+});
+
 test('systemd takes deploy/cairn.service', (t) => {
   const obstacle = missing('systemd-analyze');
   if (obstacle !== false) return t.skip(obstacle);
