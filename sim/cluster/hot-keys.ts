@@ -1,6 +1,8 @@
 import { CairnError } from '../../src/base/errors.js';
+import { prefixRange } from '../../src/base/key-ranges.js';
 import type { Prng } from '../prng.js';
 import type { Txn } from '../../src/database/commands/command.js';
+import { rangeCompareOf } from '../../src/database/commands/range-compare.js';
 import { withRetry } from '../../src/database/writes/idempotency/idempotency-keys.js';
 import { InvariantViolation } from '../checkers/invariant-violation.js';
 import type { Scheduler } from '../ports/scheduler.js';
@@ -22,6 +24,8 @@ export interface HotKeysOptions {
   readonly scheduler: Scheduler;
   readonly prng: Prng;
   readonly reached: Reached;
+  /** In every second burst, each request also writes into a range that it compares. */
+  readonly comparesRanges?: boolean;
 }
 
 /**
@@ -51,9 +55,10 @@ export class HotKeys {
   async burst(bySession: boolean): Promise<void> {
     const { scheduler, prng } = this.#options;
     const burst = this.#bursts++;
+    const since = this.#options.comparesRanges === true && burst % 2 === 1 ? await this.#readTimestamp() : null;
     const sending = Array.from({ length: REQUESTS_OF_BURST * COPIES }, async (_, i) => {
       await scheduler.sleep(prng.unit() * BURST_MS);
-      await this.#send(burst, i % REQUESTS_OF_BURST, bySession, i >= REQUESTS_OF_BURST);
+      await this.#send(burst, i % REQUESTS_OF_BURST, bySession, i >= REQUESTS_OF_BURST, since);
     });
     await Promise.all(sending);
   }
@@ -76,18 +81,31 @@ export class HotKeys {
     }
   }
 
-  async #send(burst: number, slot: number, bySession: boolean, isRepeated: boolean): Promise<void> {
+  #readTimestamp(): Promise<number | null> {
+    return this.#calls.ask(async ({ service }) => (await service.multiGet([], { at: 0, everywhere: true })).revision);
+  }
+
+  async #send(
+    burst: number,
+    slot: number,
+    bySession: boolean,
+    isRepeated: boolean,
+    since: number | null,
+  ): Promise<void> {
     const name = `hot-${burst}-${slot}`;
     // The placement key sends all transactions to one leader, which counts the uses of the shared key. Some have a
     // third key.
     const keys = [`{cold-${burst}}${slot}`, ...(slot % 4 === 0 ? [name] : []), `hot-${burst}`];
     // With three shared keys, as with the counters of a shop, the transactions wait at their coordinator.
     if (burst % 3 === 2) keys.push(`hot-${burst}-a`, `hot-${burst}-b`);
+    // Until the shared key turns busy, the primary partition is that of all rivals, and often has none of the keys.
+    if (since !== null) keys.push(`${name}:item`);
     // Both copies must get the same kind of name, even if a split lies between them.
     const { foundingPartitions } = this.#options.cluster.lineage;
     const answer = await this.#calls.ask(async ({ service }) => {
       const success = keys.map((key) => ({ ...deletionOf(service.partitionCount, key), condition: null }));
-      const txn: Txn = { kind: 'txn', compares: [], success, failure: [] };
+      const compares = since === null ? [] : [rangeCompareOf(prefixRange(`${name}:`), since, service.partitionCount)];
+      const txn: Txn = { kind: 'txn', compares, success, failure: [] };
       // In one partition, a first attempt that changes nothing leaves no record of its session.
       const isSpread = new Set(keys.map((key) => deletionOf(foundingPartitions, key).key.partition)).size > 1;
       if (!bySession || !isSpread) return write(service, withRetry(txn, name));

@@ -251,12 +251,13 @@ export async function runCluster({
     cluster.usesIdempotencyKeys && !swarm.faults.has('clock-jump')
       ? new KeyReuse({ cluster, scheduler, prng: new Prng(KEY_REUSE_SEEDS + seed), reached })
       : null;
-  const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, prng: new Prng(HOT_KEY_SEEDS + seed), reached });
   const rangeDice = new Prng(RANGE_SEEDS + seed);
   const rangeOptions = { prng: rangeDice, keys: workload.keys, longestPauseMs: RANGE_PAUSE_MS };
   const ranges = rangeDice.chance(RANGE_SHARE)
     ? new RangeCommits({ cluster, scheduler, reached, ...rangeOptions })
     : null;
+  const hotKeyOptions = { prng: new Prng(HOT_KEY_SEEDS + seed), comparesRanges: ranges !== null };
+  const hotKeys = keyReuse && new HotKeys({ cluster, scheduler, reached, ...hotKeyOptions });
   const salvaging = new Salvaging({
     cluster,
     scheduler,

@@ -102,6 +102,14 @@ export function keysOf({ compares, success, failure }: Txn): Key[] {
   return keys;
 }
 
+/** The keys that either branch may change. */
+export function writtenKeysOf({ success, failure }: Txn): Key[] {
+  const keys: Key[] = [];
+  for (const each of success) if (!isGet(each)) keys.push(each.key);
+  for (const each of failure) if (!isGet(each)) keys.push(each.key);
+  return keys;
+}
+
 /** Whether all keys and ranges of a transaction are in this partition. */
 export function isWithin({ compares, success, failure }: Txn, partition: number): boolean {
   for (const each of compares) if ((each.target === 'range' ? each : each.key).partition !== partition) return false;

@@ -1,5 +1,8 @@
 import type { Key } from '../commands/key.js';
 
+/** A key, or something else that transactions compete for. With the partition `Infinity`, it only outweighs keys. */
+export type Counted = Pick<Key, 'hash' | 'partition'>;
+
 /** A power of two. */
 const SLOTS = 4096;
 const HALF_LIFE_MS = 1000;
@@ -35,7 +38,7 @@ export class BusyKeys {
    * Counts the keys of a transaction that begins. Returns the partition of the busiest one, or null
    * if none is busy.
    */
-  began(keys: readonly Key[], nowMs: number): number | null {
+  began(keys: readonly Counted[], nowMs: number): number | null {
     this.#calls++;
     let highest = 0;
     for (const key of keys) {
@@ -51,7 +54,7 @@ export class BusyKeys {
   }
 
   /** Takes the keys that `began` got. */
-  ended(keys: readonly Key[]): void {
+  ended(keys: readonly Counted[]): void {
     this.#calls++;
     for (const { hash } of keys) {
       const slot = hash & (SLOTS - 1);
@@ -62,7 +65,7 @@ export class BusyKeys {
     }
   }
 
-  #add({ hash }: Key, nowMs: number): void {
+  #add({ hash }: Counted, nowMs: number): void {
     const slot = hash & (SLOTS - 1);
     const hasSlot = this.#hashes[slot] === hash >>> 0;
     if (hasSlot && this.#countedBy[slot] === this.#calls) return;
@@ -85,7 +88,7 @@ export class BusyKeys {
   }
 
   /** A busy key has at least 1. */
-  #weightOf({ hash }: Key): number {
+  #weightOf({ hash }: Counted): number {
     const slot = hash & (SLOTS - 1);
     if (this.#hashes[slot] !== hash >>> 0) return 0;
     const least = this.#credits[slot]! > 0 ? 1 : 0;

@@ -8,6 +8,7 @@ import type { Group } from '../../replication/groups/group.js';
 import { TRANSACTIONS } from '../../storage/lsm/row-key.js';
 import type { Answer, Outcome, Txn } from '../commands/command.js';
 import { keysOf } from '../commands/txn.js';
+import { isSameRequest } from '../writes/idempotency/retry-codec.js';
 import type { Idempotency } from '../writes/idempotency/idempotency.js';
 import type { NeedsFetch } from '../commands/state.js';
 import type { Key } from '../commands/key.js';
@@ -19,7 +20,6 @@ import { deleteCommitRecords, type CleanupQueue } from './cleanup-queue.js';
 import { keyLocked } from '../writes/lock-table.js';
 import type { LiveAttempt } from './attempt.js';
 import type { LeaderLocks } from './leader-locks.js';
-import { mayBeOf } from './range-locks.js';
 import type { PreparedPart } from './prepare-step.js';
 import { encodeCommitRecord, recordKey } from './records.js';
 import { typed } from './rpcs.js';
@@ -103,11 +103,13 @@ export class CommitStep extends Step {
    */
   #hasTwin(group: Group): boolean {
     const { txn, others, locks } = this.#options;
-    if (this.keys.length > 0 || txn.retry === undefined || bugPlanted('txn-commit-beside-twin')) return false;
+    const own = txn.retry;
+    if (this.keys.length > 0 || own === undefined || bugPlanted('txn-commit-beside-twin')) return false;
     const primaries = others.filter(({ part }) => keysOf(part.txn).length > 0).map(({ part }) => part.partition);
-    return locks
-      .keylessIntents(group)
-      .some((intent) => primaries.includes(intent.attempt.primary) && mayBeOf(intent, txn, group.partition));
+    return locks.keylessIntents(group).some(({ attempt, retry }) => {
+      if (!primaries.includes(attempt.primary) || retry === undefined) return false;
+      return retry === 'not-known' ? !bugPlanted('txn-inherited-intent-is-no-twin') : isSameRequest(retry, own);
+    });
   }
 
   evaluate(evaluation: Evaluation): Outcome | NeedsFetch {

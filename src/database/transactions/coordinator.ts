@@ -41,12 +41,12 @@ import { isSameAttempt, LiveAttempt, type Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import { BusyKeys } from './busy-keys.js';
 import { CommitStep, type PreparedTxnPart } from './commit-step.js';
-import { contendedRanges, KnownChanges, rivalsPartition } from './contended-ranges.js';
+import { contendedRanges, countedOf, KnownChanges, rivalsPartition } from './contended-ranges.js';
 import type { Participants, ParticipantsOptions } from './participants.js';
 import { isUnknown, notAnswered, prepareAll, type NotPrepared } from './prepare-all.js';
 import { recordKey } from './records.js';
 import { COORDINATE, type AttemptOutcome, type CoordinateRequest } from './rpcs.js';
-import { isQueueRefusal, TxnQueue } from './txn-queue.js';
+import { isQueueRefusal, TxnQueue, type Release } from './txn-queue.js';
 import { txnPartsOf, type TxnPart } from '../commands/txn-parts.js';
 
 /** The longest pause before a transaction is retried. It doubles each time. */
@@ -80,7 +80,7 @@ interface Parts {
 interface CoordinatedTxn {
   readonly group: Group;
   readonly txn: Txn;
-  /** The ranges for which it has rivals at this coordinator. */
+  /** The ranges for which it may have rivals. */
   readonly ranges: readonly KeyRange[];
   parts: Parts;
   readonly age: Age;
@@ -131,11 +131,11 @@ export class Coordinator {
     const { clock, features, host, requestTimeoutMs } = this.#options;
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + requestTimeoutMs * TIME_SHARE;
-    const counted = features.has('busiest-key-decides') ? keysOf(txn) : [];
-    const busiest = this.#busyKeys.began(counted, startedMs) ?? group.partition;
-    const hasRivals = contendedRanges(txn).length > 0 && features.has('range-rivals');
-    const preferred = hasRivals ? rivalsPartition(host.groups.length) : busiest;
-    const primary = this.#requiredPrimary(txn) ?? preferred;
+    const ranges = features.has('range-rivals') ? contendedRanges(txn) : NO_RANGES;
+    const counted = features.has('busiest-key-decides') ? countedOf(txn, ranges) : [];
+    const busiest = this.#busyKeys.began(counted, startedMs);
+    const usual = ranges.length > 0 ? rivalsPartition(host.groups.length) : group.partition;
+    const primary = this.#requiredPrimary(txn) ?? busiest ?? usual;
     const running =
       primary === group.partition
         ? this.#run(group, txn, deadlineMs, false)
@@ -271,9 +271,7 @@ export class Coordinator {
       if (before !== NOT_ANSWERED) return before;
     }
     const keys = keysOf(txn).filter(({ partition }) => partition !== group.partition);
-    const contended = contendedRanges(txn);
-    const isAmongRivals = contended.length > 0 && group.partition === rivalsPartition(host.groups.length);
-    const ranges = isAmongRivals ? contended : NO_RANGES;
+    const ranges = contendedRanges(txn);
     const parts = this.#partsOf(group, txn, ranges);
     const { others } = parts;
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
@@ -296,7 +294,7 @@ export class Coordinator {
       memory,
     };
     try {
-      return await this.#attemptUntilDeadline(run);
+      return await this.#attemptUntilDeadline(run, release);
     } finally {
       release?.();
     }
@@ -304,19 +302,17 @@ export class Coordinator {
 
   #partsOf({ partition }: Group, txn: Txn, ranges: readonly KeyRange[]): Parts {
     const partitionCount = this.#options.host.groups.length;
-    const knownFailure = ranges.length === 0 ? -1 : this.#knownChanges.failedCompare(txn);
-    if (knownFailure === -1) {
-      const [primary, ...others] = txnPartsOf(txn, partition, partitionCount);
-      assert(others.length > 0, 'a coordinated transaction has a part outside of its primary partition');
-      return { primary: primary!, others, knownFailure };
+    const knownFailure = ranges.length === 0 ? -1 : this.#knownChanges.failedCompare(partition, txn);
+    if (knownFailure !== -1) {
+      const [primary, ...others] = txnPartsOf(txn, partition, partitionCount, { skipsRanges: true });
+      if (!needsKeys(txn, knownFailure)) return { primary: primary!, others: [], knownFailure };
+      // Another attempt of the request may commit in the rivals' partition, even if that has no key (rule decided-once).
+      if (partition === rivalsPartition(partitionCount) || bugPlanted('txn-rival-ignores-rivals-partition'))
+        return { primary: primary!, others, knownFailure };
     }
-    const [primary, ...others] = txnPartsOf(txn, partition, partitionCount, { skipsRanges: true });
-    // The change may be that of an earlier request, whose record is in the partition of any key.
-    const mayHaveRecord = mayBeRepeated(txn.retry) && !bugPlanted('txn-rival-ignores-record');
-    // The response names the first false comparison of a key.
-    const comparesKeyFirst = txn.compares.slice(0, knownFailure).some(({ target }) => target !== 'range');
-    const needsKeys = txn.failure.length > 0 || mayHaveRecord || comparesKeyFirst;
-    return { primary: primary!, others: needsKeys ? others : [], knownFailure };
+    const [primary, ...others] = txnPartsOf(txn, partition, partitionCount);
+    assert(others.length > 0, 'a coordinated transaction has a part outside of its primary partition');
+    return { primary: primary!, others, knownFailure: -1 };
   }
 
   #leaderlessPart(parts: readonly TxnPart[]): TxnPart | undefined {
@@ -347,11 +343,13 @@ export class Coordinator {
     return before === NOT_ANSWERED ? null : before;
   }
 
-  async #attemptUntilDeadline(run: CoordinatedTxn): Promise<Outcome> {
+  async #attemptUntilDeadline(run: CoordinatedTxn, release: Release | null): Promise<Outcome> {
     const { clock, random } = this.#options;
     const { group, txn, deadlineMs, memory } = run;
     for (let longestMs = FIRST_PAUSE_MS; ; longestMs = Math.min(2 * longestMs, LAST_PAUSE_MS)) {
       if (run.ranges.length > 0) this.#dropLostRanges(run);
+      // A rival that fails without an intent needs only a ReadIndex round, which the next rivals can share.
+      if (run.parts.others.length === 0) release?.();
       let outcome: Outcome;
       try {
         outcome = await this.#attempt(run);
@@ -413,7 +411,7 @@ export class Coordinator {
       // key.
       if (!(outcome instanceof CairnError) && live.commitRecord !== null) {
         failpoint('txn-committed');
-        if (run.ranges.length > 0) this.#knownChanges.note(run.txn, run.ranges, outcome);
+        if (run.ranges.length > 0) this.#knownChanges.note(group.partition, run.txn, run.ranges, outcome);
         const { revision, succeeded = false } = outcome;
         participants.resolveAll(attempt, { revision, succeeded }, others);
       } else if (!(outcome instanceof CairnError && isUnknown(outcome))) {
@@ -499,6 +497,15 @@ export class Coordinator {
 function partitionsOf(txn: Txn, partitionCount: number): ReadonlySet<number> {
   const named = new Set([...keysOf(txn), ...comparedRanges(txn)].map(({ partition }) => partition));
   return named.has(-1) ? new Set(Array(partitionCount).keys()) : named;
+}
+
+/** Whether a rival that has lost must still ask the partitions of its keys. */
+function needsKeys({ compares, failure, retry }: Txn, knownFailure: number): boolean {
+  // The change may be that of an earlier request, whose record is in the partition of any key.
+  const mayHaveRecord = mayBeRepeated(retry) && !bugPlanted('txn-rival-ignores-record');
+  // The response names the first false comparison of a key.
+  const comparesKeyFirst = compares.slice(0, knownFailure).some(({ target }) => target !== 'range');
+  return failure.length > 0 || mayHaveRecord || comparesKeyFirst;
 }
 
 function mayBeRepeated(retry: Retry | undefined): boolean {

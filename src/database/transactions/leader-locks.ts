@@ -45,7 +45,7 @@ export interface LeaderLocksOptions extends Pick<ClusterContext, 'clock' | 'requ
 }
 
 /** An intent whose entry is in this leader's log and not applied. */
-interface AppendedIntent extends IntentHeader, Pick<OpenIntent, 'attempt' | 'revision' | 'resolvingTerm'> {
+interface AppendedIntent extends IntentHeader, Pick<OpenIntent, 'attempt' | 'revision' | 'resolvingTerm' | 'retry'> {
   /** The term in which the entry was appended. */
   readonly term: number;
 }
@@ -123,7 +123,7 @@ export class LeaderLocks implements LockTable {
   }
 
   /** The intents of the partition that lock no key, and have no resolve in the log yet. */
-  keylessIntents({ partition, raft }: Group): (IntentHeader & { readonly attempt: Attempt })[] {
+  keylessIntents({ partition, raft }: Group): Pick<OpenIntent, 'attempt' | 'retry'>[] {
     const appended = this.#partitions[partition]?.appended.values.filter(({ term }) => term === raft.term) ?? [];
     const all = [...this.#options.records.of(partition).intents.values, ...appended];
     return all.filter((intent) => intent.keys.length === 0 && !isResolving(intent, raft.term));
@@ -167,7 +167,7 @@ export class LeaderLocks implements LockTable {
     return this.#options.records.withRanges(partition).size > 0 || hasRanges(work);
   }
 
-  /** The intents whose ranges have a key of the work, or that have locked a key in a range of the work. */
+  /** The intents whose ranges have a key that the work writes, or that write a key in a range of the work. */
   #rangeConflicts({ partition, raft }: Group, work: Work): { readonly holder: Age; readonly key: Uint8Array }[] {
     const { records } = this.#options;
     const own = this.#partitions[partition];
@@ -215,10 +215,10 @@ export class LeaderLocks implements LockTable {
   appended(
     { partition, raft }: Group,
     attempt: Attempt,
-    { age, keys, ranges }: IntentHeader,
+    { age, keys, writtenKeys, ranges, retry }: IntentHeader & Pick<OpenIntent, 'retry'>,
     revision: Revision,
   ): void {
-    const intent = { attempt, age, keys, ranges, revision, term: raft.term, resolvingTerm: 0 };
+    const intent = { attempt, age, keys, writtenKeys, ranges, retry, revision, term: raft.term, resolvingTerm: 0 };
     const own = this.#use(partition);
     own.appended.set(attempt, intent);
     if (ranges.length > 0) own.withRanges.add(intent);
@@ -248,8 +248,9 @@ export class LeaderLocks implements LockTable {
     for (let i = appended.length - 1; i >= 0; i--) {
       const intent = appended[i]!;
       // This runs for every entry, so the revision spares the lookups of the intents that are still to be applied.
-      const isApplied = intent.revision <= newestIntent && intents.has(intent.attempt);
-      if (isApplied || intent.term !== group.raft.term) own.forget(intent);
+      const applied = intent.revision <= newestIntent ? intents.get(intent.attempt) : undefined;
+      if (applied !== undefined) applied.retry = intent.retry;
+      if (applied !== undefined || intent.term !== group.raft.term) own.forget(intent);
     }
     this.#wake(group);
   }

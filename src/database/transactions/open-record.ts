@@ -1,4 +1,5 @@
 import type { Revision } from '../../base/times.js';
+import type { Retry } from '../commands/command.js';
 import type { Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import { decodeCommitRecord, decodeIntentHeader, type CommitRecord, type IntentHeader } from './records.js';
@@ -19,6 +20,8 @@ export class OpenIntent {
   resolveDueMs = -Infinity;
   /** Until then this node does not ask for the outcome of the attempt. Infinity while it asks. */
   askDueMs = -Infinity;
+  /** The idempotency key or session of its request. The row lacks it, so only the node that has appended the row knows it. */
+  retry: Retry | undefined | 'not-known' = 'not-known';
   /** Its keys are in the index of `OpenRecords`. */
   isIndexed = false;
   readonly #row: Uint8Array;
@@ -38,6 +41,10 @@ export class OpenIntent {
 
   get keys(): readonly Uint8Array[] {
     return this.#read().keys;
+  }
+
+  get writtenKeys(): readonly Uint8Array[] {
+    return this.#read().writtenKeys;
   }
 
   /** False if the intent only locks ranges. Its resolve then changes nothing, so no reader depends on its outcome. */

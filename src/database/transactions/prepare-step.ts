@@ -12,7 +12,7 @@ import { ROW_OVERHEAD_BYTES } from '../../replication/groups/rows.js';
 import { LATEST, TRANSACTIONS } from '../../storage/lsm/row-key.js';
 import { isNever, type Outcome, type Retry, type Txn } from '../commands/command.js';
 import { NO_RANGES, comparedRanges } from '../commands/range-compare.js';
-import { keysOf } from '../commands/txn.js';
+import { keysOf, writtenKeysOf } from '../commands/txn.js';
 import { expiryOf, type Content, type OperationResult } from '../commands/content.js';
 import { entryProblem, type WriteLimits } from '../commands/write-limits.js';
 import type { IndexRowsSize, NeedsFetch, State } from '../commands/state.js';
@@ -223,13 +223,10 @@ export class PrepareStep extends Step {
 
   override appended(revision: Revision): void {
     failpoint('txn-lock-appended');
-    const { locks, group, attempt, age } = this.#options;
-    locks.appended(
-      group,
-      attempt,
-      { age, keys: this.keys.map(({ bytes }) => bytes), ranges: this.#lockedRanges },
-      revision,
-    );
+    const { locks, group, attempt, age, txn, retry } = this.#options;
+    const keys = this.keys.map(({ bytes }) => bytes);
+    const writtenKeys = writtenKeysOf(txn).map(({ bytes }) => bytes);
+    locks.appended(group, attempt, { age, keys, writtenKeys, ranges: this.#lockedRanges, retry }, revision);
     this.onAppended?.();
   }
 

@@ -1,15 +1,16 @@
 // An intent also locks the ranges that its transaction compares, so that no write lands in them between the check and
-// the commit (rule compared-ranges-stay). Such a *range lock* is shared: it conflicts with the keys in the range, but not
-// with other ranges.
+// the commit (rule compared-ranges-stay). Such a *range lock* is shared: it conflicts with writes into the range, but not
+// with other ranges, or with the lock of a key that is only read.
 
-import { covers, disjoint, encloses, type KeyRange } from '../../base/key-ranges.js';
+import { covers, disjoint, type KeyRange } from '../../base/key-ranges.js';
 import type { Txn } from '../commands/command.js';
 import { NO_RANGES, comparedRanges } from '../commands/range-compare.js';
+import { writtenKeysOf } from '../commands/txn.js';
 import { changesUserKeysAnew, workSpecOf, type Work } from '../writes/step.js';
 
-/** The keys and the ranges that work needs, or that an intent has locked. */
+/** The keys that work or an intent may change, and the ranges that it compares. */
 export interface Footprint {
-  readonly keys: readonly Uint8Array[];
+  readonly writtenKeys: readonly Uint8Array[];
   /** In order, and without overlaps. */
   readonly ranges: readonly KeyRange[];
 }
@@ -24,27 +25,26 @@ const footprints = new WeakMap<Work, Footprint>();
 export function footprintOf(work: Work): Footprint {
   let footprint = footprints.get(work);
   if (footprint === undefined) {
+    const txn = txnOfWork(work);
     // The step of an index build changes none of its keys, so the step does not conflict with a range lock.
-    const keys = changesUserKeysAnew(work) ? workSpecOf(work).keys(work) : [];
-    footprint = { keys: keys.map(({ bytes }) => bytes), ranges: disjoint(rangesOfWork(work)) };
+    const keys = txn !== null ? writtenKeysOf(txn) : changesUserKeysAnew(work) ? workSpecOf(work).keys(work) : [];
+    footprint = { writtenKeys: keys.map(({ bytes }) => bytes), ranges: disjoint(rangesOfWork(work)) };
     footprints.set(work, footprint);
   }
   return footprint;
 }
 
-/** Returns a key of one footprint that lies in a range of the other footprint. */
+/** Returns a key that one footprint writes into a range of the other footprint. */
 export function keyInRange(a: Footprint, b: Footprint): Uint8Array | undefined {
-  return a.keys.find((key) => covers(b.ranges, key)) ?? b.keys.find((key) => covers(a.ranges, key));
-}
-
-/** Whether a partition may have locked these ranges for the transaction. After a false comparison, it locks no range. */
-export function mayBeOf({ ranges }: Footprint, txn: Txn, partition: number): boolean {
-  const own = disjoint(comparedRanges(txn).filter((range) => range.partition === -1 || range.partition === partition));
-  const isOwn = (range: KeyRange, i: number): boolean => encloses(range, own[i]!) && encloses(own[i]!, range);
-  return ranges.length === 0 || (ranges.length === own.length && ranges.every(isOwn));
+  return a.writtenKeys.find((key) => covers(b.ranges, key)) ?? b.writtenKeys.find((key) => covers(a.ranges, key));
 }
 
 function rangesOfWork(work: Work): readonly KeyRange[] {
-  const txn = work.kind === 'step' ? work.txn : work;
-  return txn?.kind === 'txn' ? comparedRanges(txn) : NO_RANGES;
+  const txn = txnOfWork(work);
+  return txn === null ? NO_RANGES : comparedRanges(txn);
+}
+
+function txnOfWork(work: Work): Txn | null {
+  if (work.kind === 'step') return work.txn;
+  return work.kind === 'txn' ? work : null;
 }

@@ -30,11 +30,13 @@ export type RecordKind = 'intent' | 'commit-record';
 export interface IntentHeader {
   readonly age: Age;
   readonly keys: readonly Uint8Array[];
+  /** Those of the keys that a branch may change. */
+  readonly writtenKeys: readonly Uint8Array[];
   /** In order, and without overlaps. */
   readonly ranges: readonly KeyRange[];
 }
 
-export interface Intent extends IntentHeader {
+export interface Intent extends Omit<IntentHeader, 'writtenKeys'> {
   readonly success: readonly Change[];
   readonly failure: readonly Change[];
   /**
@@ -128,8 +130,9 @@ export function decodeIntent(bytes: Uint8Array, partitionCount: number): Intent 
 
 /** Decodes an intent without the values that it will store. */
 export function decodeIntentHeader(bytes: Uint8Array): IntentHeader {
-  const { age, keys, ranges } = decodePeerMessage(peerWire.LockRecord, bytes);
-  return { age: ageOf(age), keys, ranges: ranges.length === 0 ? NO_RANGES : ranges.map(rangeOf) };
+  const { age, keys, ranges, success, failure } = decodePeerMessage(peerWire.LockRecord, bytes);
+  const writtenKeys = success.concat(failure).map(({ key }) => key!);
+  return { age: ageOf(age), keys, writtenKeys, ranges: ranges.length === 0 ? NO_RANGES : ranges.map(rangeOf) };
 }
 
 function rangeOf({ startKey, endKey }: { startKey?: Uint8Array | null; endKey?: Uint8Array | null }): KeyRange {

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import type { Host } from '../../../sim/cluster/host.js';
+import { HotKeys } from '../../../sim/cluster/hot-keys.js';
 import { RangeRivals } from '../../../sim/cluster/range-rivals.js';
+import { keyIn } from '../../../sim/cluster/zones/key-in.js';
 import { Prng } from '../../../sim/prng.js';
 import { write } from '../../../sim/writing.js';
 import { prefixRange } from '../../../src/base/key-ranges.js';
@@ -48,10 +50,15 @@ class RivalWorld extends TxnWorld {
     return answered(await this.run(write(this.service, txn)));
   }
 
-  /** Has the partition coordinate the transaction, as it does below cluster version 20. */
+  /** Has the partition coordinate the transaction, as it does for a hot key, or below cluster version 20. */
   coordinateAt(partition: number, txn: Txn): Promise<{ revision?: number | null }> {
     const { coordinator } = this.cluster.leaderOf(partition)!.running!.node.transactions;
     return coordinator.takeOver({ partition, txn: txnFields(txn), retry: txn.retry }, 5_000);
+  }
+
+  async killLeader(partition: number): Promise<void> {
+    this.cluster.kill(this.cluster.leaderOf(partition)!, 'exit');
+    await this.scheduler.runFor(1_500);
   }
 
   async end(): Promise<void> {
@@ -151,20 +158,103 @@ test('Rule decided-once: a retry that seems to have lost finds its record in the
     assert.deepEqual([repeated.succeeded, repeated.revision], [true, revision]);
   }));
 
-test('Rule decided-once: a retry does not commit beside an attempt that has another primary partition', () =>
-  holdsUnlike('txn-commit-beside-twin', async () => {
+test("Rule decided-once: a retry at a hot key that seems to have lost finds its record in the rivals' partition", () =>
+  holdsUnlike('txn-rival-ignores-rivals-partition', async () => {
     const world = await RivalWorld.begun();
-    const txn = withRetry(await world.afterReading('k', { delete: world.keysOf(OTHER, 1) }), 'cancellation');
-    const commitFirst = delayCommit(world.cluster.leaderOf(OTHER)!, OTHER);
-    const first = world.coordinateAt(OTHER, txn);
-    await world.scheduler.runFor(50);
-    const second = write(world.service, txn);
-    await world.scheduler.runFor(200);
-    commitFirst();
-    const [a, b] = await world.run(Promise.all([first, second]));
+    const [key, next] = world.keysOf(OTHER, 2) as [string, string];
+    const txn = withRetry(await world.afterReading('k', { put: { [key]: 1 } }), 'booking');
+    const { revision } = await world.commit(txn);
+    await world.run(world.coordinateAt(OTHER, await world.afterReading('k', { put: { [next]: 1 } })));
+    const repeated = await world.run(world.coordinateAt(OTHER, txn));
     await world.end();
-    assert.equal(answered(b).revision, a.revision);
+    assert.equal(repeated.revision, revision);
   }));
+
+/** One attempt of the request has prepared, when a second attempt is ready to commit in the rivals' partition. */
+async function commitBesideTwin(
+  name: (txn: Txn) => Txn,
+  between?: (world: RivalWorld) => Promise<void>,
+): Promise<void> {
+  const world = await RivalWorld.begun();
+  const txn = name(await world.afterReading('k', { delete: world.keysOf(OTHER, 1) }));
+  const commitFirst = delayCommit(world.cluster.leaderOf(OTHER)!, OTHER);
+  const first = world.coordinateAt(OTHER, txn);
+  await world.scheduler.runFor(50);
+  await between?.(world);
+  const second = write(world.service, txn);
+  await world.scheduler.runFor(200);
+  commitFirst();
+  const [a, b] = await world.run(Promise.all([first, second]));
+  await world.end();
+  assert.equal(answered(b).revision, a.revision);
+}
+
+const byKey = (txn: Txn): Txn => withRetry(txn, 'cancellation');
+const inSlot =
+  (slot: number) =>
+  (txn: Txn): Txn => ({
+    ...txn,
+    retry: { by: 'session', client: 'c'.repeat(16), slot, sequence: 1, isRepeated: true },
+  });
+
+test('Rule decided-once: a retry does not commit beside an attempt that has another primary partition', async () => {
+  for (const name of [byKey, inSlot(0)]) await holdsUnlike('txn-commit-beside-twin', () => commitBesideTwin(name));
+});
+
+test('Rule decided-once: a retry does not commit beside an attempt that has prepared at an earlier leader', () =>
+  holdsUnlike('txn-inherited-intent-is-no-twin', () => commitBesideTwin(byKey, (world) => world.killLeader(RIVALS))));
+
+test('Rule decided-once: copies of a request that writes into a range take place once while its key turns busy', async () => {
+  const world = await RivalWorld.begun();
+  const { cluster, scheduler } = world;
+  const clients = new HotKeys({
+    cluster,
+    scheduler,
+    prng: new Prng(1),
+    reached: cluster.reached,
+    comparesRanges: true,
+  });
+  for (let burst = 0; burst < 6; burst++) await world.run(clients.burst(burst < 3));
+  await clients.check();
+  await world.end();
+});
+
+test('Rule only-rivals-wait: the writer of a range commits beside the attempt of another request that reads it', async () => {
+  for (const nameReader of [byKey, inSlot(1), (txn: Txn) => txn]) {
+    const world = await RivalWorld.begun();
+    const reader = nameReader(await world.afterReading('k', { put: { [keyIn(OTHER, PARTITIONS, 'order:')]: 1 } }));
+    const writer = inSlot(0)(await world.afterReading('k', { put: { [world.keysOf(OTHER, 1)[0]!]: 1 } }));
+    const commitReader = delayCommit(world.cluster.leaderOf(OTHER)!, OTHER);
+    const reading = write(world.service, reader);
+    await world.scheduler.runFor(50);
+    assert.equal((await world.commit(writer)).succeeded, true);
+    commitReader();
+    assert.equal(answered(await world.run(reading)).succeeded, false);
+    await world.end();
+  }
+});
+
+test('Rule compared-ranges-stay: a range waits for an intent whose failure branch writes into it, but not for a read', async () => {
+  const world = await RivalWorld.begun();
+  const [primary, read, written] = [0, 1, 2].map((i) => keyIn((OTHER + i) % PARTITIONS, PARTITIONS, `key-${i}:`)) as [
+    string,
+    string,
+    string,
+  ];
+  const reader = await world.afterReading(read, { put: { order: 1 } });
+  const loser = await world.afterReading(written, { put: { order: 1 } });
+  const commit = delayCommit(world.cluster.leaderOf(OTHER)!, OTHER);
+  const { success: failure } = txnOf({ put: { [written]: 1 } });
+  const holding = write(world.service, { ...txnOf({ if: { [primary]: 1, [read]: 0 } }), failure });
+  await world.scheduler.runFor(50);
+  assert.equal((await world.commit(reader)).succeeded, true);
+  const losing = write(world.service, loser);
+  await world.scheduler.runFor(200);
+  commit();
+  answered(await world.run(holding));
+  assert.equal(answered(await world.run(losing)).succeeded, false);
+  await world.end();
+});
 
 test('the lock of a range delays no scan and no watch of a partition in which nothing is written', async () => {
   const world = await RivalWorld.begun();

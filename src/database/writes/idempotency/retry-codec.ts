@@ -3,7 +3,7 @@ import { CairnError } from '../../../base/errors.js';
 import { MAX_SESSION_SLOTS, SESSION_CLIENT_BYTES } from '../../../encoding/codec/client-hot-codec.js';
 import type { RetryFields } from '../../../encoding/codec/peer-protocol.js';
 import type { Retry } from '../../commands/command.js';
-import { systemKey } from '../../commands/key.js';
+import { BY_KEY_BYTES, systemKey } from '../../commands/key.js';
 import { FINGERPRINT_BYTES, MAX_RECORD_KEY_BYTES } from './idempotency-keys.js';
 
 // The name of a write that may be repeated, as the message Retry of proto/peer.proto.
@@ -13,6 +13,12 @@ export function retryFields(retry: Retry | undefined): RetryFields | null {
   if (retry.by === 'key') return { recordKey: retry.rowKey.bytes, fingerprint: retry.fingerprint };
   const { client, slot, sequence, isRepeated } = retry;
   return { client: Buffer.from(client, 'latin1'), slot, sequence, repeated: isRepeated };
+}
+
+/** Whether both name the same write, and so have the same record. */
+export function isSameRequest(a: Retry, b: Retry): boolean {
+  if (a.by === 'key') return b.by === 'key' && BY_KEY_BYTES.isSame(a.rowKey.bytes, b.rowKey.bytes);
+  return b.by === 'session' && a.client === b.client && a.slot === b.slot && a.sequence === b.sequence;
 }
 
 /** Copies the bytes. Throws `protocol_error` if the fields name no write. */
