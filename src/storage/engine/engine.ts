@@ -403,7 +403,7 @@ export class Engine {
     return this.#parts.flushes.add(null, this.#options.captureAppliedState());
   }
 
-  /** Flushes, then merges all tables into one level. Rejects with `disk_full` instead of waiting for space. */
+  /** Flushes, then rewrites all tables without garbage. Rejects with `disk_full` instead of waiting for space. */
   async compact(): Promise<void> {
     await this.#parts.retry.unlessFull(async () => {
       await this.flush();

@@ -36,7 +36,7 @@ export interface TablePatch {
   readonly tables: readonly OpenTable[];
 }
 
-interface RunOptions {
+export interface RunOptions {
   readonly patch?: TablePatch;
   /** Called before each slice. True ends the compaction with `CompactionDeferred`. */
   readonly isDeferred?: () => boolean;

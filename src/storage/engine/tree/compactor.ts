@@ -1,17 +1,26 @@
 import { REVISIONS_PER_MS, type Revision } from '../../../base/times.js';
 import type { Compaction } from '../../lsm/compaction/picker.js';
 import { drainLevel0, pickAround, planRemoval } from '../../lsm/compaction/detours.js';
+import { FullCompaction } from '../../lsm/compaction/full-compaction.js';
 import { pickGarbage, type GarbageLimits } from '../../lsm/compaction/garbage.js';
-import { backlogTables, deadTables, mostOutputBytes, pickFromLevel, planRewrite } from '../../lsm/compaction/picker.js';
+import { backlogTables, deadTables, mostOutputBytes } from '../../lsm/compaction/picker.js';
 import { CairnError } from '../../../base/errors.js';
 import { Semaphore } from '../../../base/semaphore.js';
-import { totalBytes } from '../../lsm/version/table-file.js';
+import type { TableProperties } from '../../lsm/table/properties.js';
+import { totalBytes, type TableFile } from '../../lsm/version/table-file.js';
 import type { Version } from '../../lsm/version/version.js';
 import { isOutOfSpace } from '../../../ports/disk.js';
 import { isCorruption } from '../damage/read-errors.js';
 import { EngineClosing, isMoreSpace } from '../retry.js';
-import { CompactionDeferred, CompactionRunner, type CompactionWork, type TablePatch } from './compaction-runner.js';
+import {
+  CompactionDeferred,
+  CompactionRunner,
+  type CompactionWork,
+  type RunOptions,
+  type TablePatch,
+} from './compaction-runner.js';
 import type { CompactorContext } from './tree-context.js';
+import type { TreeView } from './version-set.js';
 
 /**
  * A table is rewritten when a quarter of it is garbage, which exceeds the normal space amplification of the levels. It
@@ -143,7 +152,7 @@ export class Compactor {
     await this.between(async () => {
       const planned = await plan();
       if (planned === null) return;
-      for (const compaction of [planned].flat()) await this.runner.run(compaction);
+      for (const compaction of [planned].flat()) await this.#runExtra(compaction);
       hasRun = true;
       this.wake();
     });
@@ -164,7 +173,7 @@ export class Compactor {
           if (step === null) throw new CairnError('corruption', 'other damaged tables must be repaired first');
           if (mostOutputBytes(step) + patchBytes >= spaceBytes)
             throw new CairnError('disk_full', 'not enough disk space to rewrite the table');
-          await this.runner.run(step, { patch });
+          await this.#runExtra(step, { patch });
         }
       } finally {
         this.wake();
@@ -173,7 +182,7 @@ export class Compactor {
   }
 
   /**
-   * Moves all data into the lowest level that has any, and drops everything that may be dropped.
+   * Rewrites all present data, and drops everything of it that may be dropped. See `FullCompaction`.
    * Rejects with `disk_full` when there is too little space, and with `corruption` at a damaged table. Resolves also when
    * compaction has stopped after a failure.
    */
@@ -230,12 +239,13 @@ export class Compactor {
         } finally {
           for (const done of waiters) done(refusal);
         }
-        if (this.#context.automatic) await this.#compactWhereNeeded();
+        await this.#compactWhereNeeded(() => this.#compactAllWaiters.length === 0);
         this.#context.pace.paused(this.backlogTables);
       }
     } catch (error) {
       if (!(error instanceof EngineClosing)) this.#fail(error);
     } finally {
+      this.#context.pace.paused(this.backlogTables);
       this.#planLock.release();
       this.#running = null;
       for (const done of this.#compactAllWaiters.splice(0)) done(null);
@@ -264,9 +274,21 @@ export class Compactor {
     this.#context.onError(error);
   }
 
-  async #compactWhereNeeded(): Promise<void> {
-    const { retry, space, logger, pace } = this.#context;
-    while (!retry.closing && this.#compactAllWaiters.length === 0) {
+  /**
+   * Runs a compaction that the levels do not need. Level 0 has to wait for it all the same, so its time lowers the pace
+   * of writes. The pace forgets that time if no compaction is due afterwards.
+   */
+  async #runExtra(compaction: Compaction, options?: RunOptions): Promise<CompactionWork> {
+    const { pace } = this.#context;
+    pace.began();
+    const work = await this.runner.run(compaction, options);
+    if (work.drainedTables > 0) pace.drained(work.drainedTables);
+    return work;
+  }
+
+  async #compactWhereNeeded(mayContinue: () => boolean): Promise<void> {
+    const { automatic, retry, space, logger, pace } = this.#context;
+    while (automatic && !retry.closing && mayContinue()) {
       await this.#yieldToOthers();
       if (this.#isDeferred) return this.#wakeLater();
       await this.#dropDeadTables();
@@ -279,9 +301,9 @@ export class Compactor {
         return;
       }
       try {
-        const work = await this.runner.run(compaction, { isDeferred: () => this.#isDeferred });
-        if (needed === null) this.#garbageWork = work;
-        else pace.drained(work.drainedTables);
+        const options = { isDeferred: () => this.#isDeferred };
+        if (needed === null) this.#garbageWork = await this.#runExtra(compaction, options);
+        else pace.drained((await this.runner.run(compaction, options)).drainedTables);
         this.#tooFewBytesForGarbage = -1;
         this.#hasMetCorruption = false;
       } catch (error) {
@@ -356,37 +378,38 @@ export class Compactor {
   }
 
   #garbageAt(floor: Revision): Compaction | null {
-    const { version, levels } = this.#context.versions.current;
-    const readers = new Map(levels.flat().map(({ file, reader }) => [file.fileNumber, reader]));
-    const { quarantined } = this.#context.damage;
-    return pickGarbage(version, (table) => readers.get(table.fileNumber)!.meta.properties, floor, GARBAGE, quarantined);
+    const { versions, damage } = this.#context;
+    return pickGarbage(versions.current.version, propertiesIn(versions.current), floor, GARBAGE, damage.quarantined);
   }
 
+  /**
+   * The needed compactions run between the steps, and may read as many bytes as the steps have read. So each kind gets
+   * about half of the time on a saturated node. A level 0 that slows writes down always goes first.
+   */
   async #compactAll(): Promise<void> {
-    const { versions } = this.#context;
+    const { versions, history, urgentLevel0Tables } = this.#context;
     await this.#dropDeadTables();
-    const deepest = versions.current.version.levels.findLastIndex((tables) => tables.length > 0);
-    // Tables of level 0 overlap each other, so they move down even when no other level has tables.
-    const bottom = Math.max(1, deepest);
-    const untouched = new Set(versions.current.version.levels[bottom]!.map((table) => table.fileNumber));
-    for (let level = 0; level < bottom; level++) {
-      for (;;) {
-        await this.#yieldToOthers();
-        const step = pickFromLevel(versions.current.version, level);
-        if (step === null) break;
-        await this.runner.run(step);
-        await versions.whenRemoved();
-      }
-    }
-    for (const table of versions.current.version.levels[bottom]!) {
+    const floor = await history.advance();
+    const full = new FullCompaction(versions.current.version, floor);
+    const nextStep = (): Compaction | null => full.nextStep(versions.current.version, propertiesIn(versions.current));
+    let allowedReadBytes = this.runner.readBytes;
+    const isTurnOfNeeded = (): boolean =>
+      this.runner.readBytes < allowedReadBytes || versions.current.version.levels[0]!.length >= urgentLevel0Tables;
+    while (nextStep() !== null) {
+      await this.#compactWhereNeeded(isTurnOfNeeded);
       await this.#yieldToOthers();
-      // A key rotation may have replaced the table meanwhile.
-      const isCurrent = versions.current.version.levels[bottom]!.some(
-        ({ fileNumber }) => fileNumber === table.fileNumber,
-      );
-      if (isCurrent && untouched.has(table.fileNumber)) await this.runner.run(planRewrite(bottom, table));
+      const step = nextStep();
+      if (step !== null) {
+        allowedReadBytes += 2 * (await this.#runExtra(step)).readBytes;
+        full.finishStep(step);
+      }
       await versions.whenRemoved();
     }
+    // The pointer of a level is the last row that has left the level, which may be an erased key.
+    const pointers = versions.current.version.pointers.flatMap((row, level) =>
+      row?.length ? [{ level, row: new Uint8Array(0) }] : [],
+    );
+    if (pointers.length > 0) await versions.commit(() => ({ pointers }));
   }
 
   async #dropDeadTables(): Promise<void> {
@@ -398,6 +421,11 @@ export class Compactor {
       removed: deadTables(version).map(({ level, table }) => ({ level, fileNumber: table.fileNumber })),
     }));
   }
+}
+
+function propertiesIn({ levels }: TreeView): (table: TableFile) => TableProperties {
+  const readers = new Map(levels.flat().map(({ file, reader }) => [file.fileNumber, reader]));
+  return ({ fileNumber }) => readers.get(fileNumber)!.meta.properties;
 }
 
 /** The error for the callers of `compactAll`. Any other cause is thrown, and stops all compactions. */

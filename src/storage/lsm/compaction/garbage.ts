@@ -3,7 +3,7 @@ import type { TableProperties } from '../table/properties.js';
 import { tablesOverlap, type TableFile } from '../version/table-file.js';
 import { MAX_LEVELS, overlapping, type Version } from '../version/version.js';
 import { canRun } from './detours.js';
-import { pickFromLevel, planDown, planRewrite, type Compaction } from './picker.js';
+import { planLevel0, planDown, planRewrite, type Compaction } from './picker.js';
 
 type Garbage = Pick<
   TableProperties,
@@ -54,7 +54,7 @@ export function pickGarbage(
 
 function planCollection(version: Version, level: number, table: TableFile): Compaction | null {
   // The tables of level 0 overlap, so they can only move down together.
-  if (level === 0) return pickFromLevel(version, 0);
+  if (level === 0) return planLevel0(version);
   return olderTables(version, level, table).length > 0 ? planDown(version, level, table) : planRewrite(level, table);
 }
 
@@ -82,7 +82,7 @@ function mayHideGarbage(
 }
 
 /** The tables that may have older versions of this table's rows. */
-function olderTables({ levels }: Version, level: number, table: TableFile): TableFile[] {
+export function olderTables({ levels }: Version, level: number, table: TableFile): TableFile[] {
   const before = level === 0 ? levels[0]!.slice(levels[0]!.indexOf(table) + 1) : [];
   const older = before.filter((other) => tablesOverlap(table, other));
   for (let below = level + 1; below < MAX_LEVELS; below++) {

@@ -98,13 +98,9 @@ export function backlogTables(version: Version, limits: CompactionLimits): numbe
   return version.levels[0]!.length + OVERFLOW_WEIGHT * overflow * limits.level0Tables;
 }
 
-/**
- * Picks the next step of a full compaction, which moves a level down; null when the level is empty.
- */
-export function pickFromLevel(version: Version, level: number): Compaction | null {
-  if (version.levels[level]!.length === 0 || level >= MAX_LEVELS - 1) return null;
-  const step = level === 0 ? planLevel0(version) : planLevel(version, level, [version.levels[level]![0]!]);
-  return { ...step, trivialMove: false };
+/** Merges level 0, which must have a table, into level 1. The tables are rewritten even if they could just move. */
+export function planLevel0(version: Version): Compaction {
+  return { ...planLevel(version, 0, version.levels[0]!), trivialMove: false };
 }
 
 /**
@@ -146,10 +142,6 @@ function holdsLiveRows(table: TableFile, live: readonly number[]): boolean {
 
 function rowReplica(row: Uint8Array): number {
   return row.length < SPACE_BYTES ? 0 : readReplicaId(row, 0);
-}
-
-function planLevel0(version: Version): Compaction {
-  return plan(version, 0, 1, version.levels[0]!);
 }
 
 /**

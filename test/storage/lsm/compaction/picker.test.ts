@@ -7,7 +7,8 @@ import {
   deadTables,
   levelScore,
   pickCompaction,
-  pickFromLevel,
+  planDown,
+  planLevel0,
 } from '../../../../src/storage/lsm/compaction/picker.js';
 import { tablesOverlap, totalBytes, type TableFile } from '../../../../src/storage/lsm/version/table-file.js';
 import { applyEdit, MAX_LEVELS, type Version } from '../../../../src/storage/lsm/version/version.js';
@@ -49,7 +50,10 @@ function covers(tables: readonly TableFile[]): { smallest: Uint8Array; largest: 
 test('Rule versions-move-together: a compaction takes every table of the output level that shares a row with its inputs', () => {
   fc.assert(
     fc.property(version, (v) => {
-      for (const picked of [pickCompaction(v, LIMITS), ...[0, 1, 2].map((level) => pickFromLevel(v, level))]) {
+      const steps = v.levels
+        .slice(0, 3)
+        .flatMap((tables, level) => tables.map((table) => (level === 0 ? planLevel0(v) : planDown(v, level, table))));
+      for (const picked of [pickCompaction(v, LIMITS), ...steps]) {
         if (picked === null) continue;
         const { smallest, largest } = covers(picked.inputs);
         const taken = new Set(picked.outputInputs);
