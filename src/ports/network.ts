@@ -7,8 +7,11 @@ import type { PooledBuffer } from '../base/pooled-buffer.js';
 export interface Network {
   /** Rejects with a `NetworkError` (for example EADDRINUSE). Port 0 picks a free one. */
   listen(host: string, port: number, onConnection: (connection: Connection) => void): Promise<Listener>;
-  /** Resolves when connected; rejects with a `NetworkError` (for example ECONNREFUSED). */
-  connect(host: string, port: number): Promise<Connection>;
+  /**
+   * Resolves when connected; rejects with a `NetworkError` (for example ECONNREFUSED). If a TLS handshake follows,
+   * `onAccepted` is called when the other machine has accepted the connection.
+   */
+  connect(host: string, port: number, onAccepted?: () => void): Promise<Connection>;
 }
 
 export interface Listener {

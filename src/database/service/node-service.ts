@@ -6,7 +6,6 @@ import { TimestampPins, type TimestampPinsOptions } from '../reads/timestamp-pin
 import type { Engine } from '../../storage/engine/engine.js';
 import type { FoundRecord } from '../../storage/engine/point-read.js';
 import { spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import { NO_MEMBER } from '../../replication/raft/entry.js';
 import type { Group } from '../../replication/groups/group.js';
 import { overtaken } from '../reads/timestamps/all-reached.js';
 import type { HistoryBegin } from '../reads/history-begin.js';
@@ -205,7 +204,7 @@ export class NodeService implements LocalService {
     return {
       ready: !this.#draining && isLed && accessProblem === null,
       connectionProblem: this.#options.connectionProblem?.() ?? null,
-      laggingReplicas: this.#host.allGroups.filter(isLagging).length,
+      laggingReplicas: this.#host.catchUp.laggingCount,
       checks: [
         { name: 'serving', ok: !this.#draining, detail: this.#draining ? 'draining' : 'taking requests' },
         { name: 'leaders', ok: isLed, detail: leaders },
@@ -228,8 +227,4 @@ export class NodeService implements LocalService {
   drain(isDraining: boolean = true): void {
     this.#draining = isDraining;
   }
-}
-
-function isLagging({ isPresent, isCurrent, raft }: Group): boolean {
-  return isPresent && (raft.leader === NO_MEMBER || !isCurrent);
 }

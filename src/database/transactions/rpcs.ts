@@ -70,6 +70,7 @@ export interface ResolveRequest {
 /** The results travel without the kinds of their operations, which the caller knows (`typed`). */
 export const PREPARE: Rpc<PrepareRequest, Vote> = {
   number: peerWire.Rpc.LOCK,
+  isRepeatable: true,
   request: {
     encode: ({ partition, attempt, age, txn, retry, mayQueue, allowance }) =>
       peerWire.LockRequest.encode({
@@ -159,6 +160,7 @@ function ownTxnFields(bytes: Uint8Array): TxnFields {
 
 export const OUTCOMES: Rpc<OutcomesRequest, readonly AttemptOutcome[]> = {
   number: peerWire.Rpc.OUTCOMES,
+  isRepeatable: true,
   request: {
     encode: ({ attempts, readTimestamp: instant }) =>
       peerWire.OutcomesRequest.encode({ attempts: attempts.map(attemptFields), instant }).finish(),
@@ -194,6 +196,7 @@ const STATES = {
 
 export const RESOLVE: Rpc<ResolveRequest, null> = {
   number: peerWire.Rpc.END_LOCK,
+  isRepeatable: true,
   request: {
     encode: ({ partition, attempt, committed, canWait }) =>
       peerWire.EndRequest.encode({

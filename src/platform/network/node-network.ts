@@ -98,11 +98,11 @@ export class NodeNetwork implements Network {
     });
   }
 
-  async connect(host: string, port: number): Promise<Connection> {
+  async connect(host: string, port: number, onAccepted?: () => void): Promise<Connection> {
     const { tls } = this.#options;
     if (tls === undefined) return this.#connect(host, port, null);
     try {
-      return await this.#connect(host, port, tls);
+      return await this.#connect(host, port, tls, onAccepted);
     } catch (error) {
       // The other end may not speak TLS yet.
       const isRefused = (error as NetworkError).code === 'ECONNREFUSED';
@@ -111,7 +111,7 @@ export class NodeNetwork implements Network {
     }
   }
 
-  #connect(host: string, port: number, tls: NetworkTls | null): Promise<Connection> {
+  #connect(host: string, port: number, tls: NetworkTls | null, onAccepted?: () => void): Promise<Connection> {
     const { connectTimeoutMs = 5000, connectsInBackground = false } = this.#options;
     return new Promise((resolve, reject) => {
       const reader = new SocketReader();
@@ -142,6 +142,7 @@ export class NodeNetwork implements Network {
       // name, and a TLS socket that wraps the former handle crashes the process.
       plain.once('connect', () => {
         if (tls === null) return established();
+        onAccepted?.();
         try {
           socket = secureClient(tls, plain, host).once('error', refuse).once('secureConnect', established);
           plain.off('error', refuse);

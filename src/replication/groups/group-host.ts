@@ -13,6 +13,7 @@ import type { Features } from '../../base/versions.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { ReplicaRange } from '../../storage/log/segment.js';
 import type { Timer } from '../../ports/clock.js';
+import type { RoundTrips } from '../peers/round-trips.js';
 import { isDirectoryOf, type ConfigChange, type DataDirectory } from '../raft/configuration.js';
 import type { AppendMessage, Message, TailMessage } from '../raft/message.js';
 import type { ConfigProposal, ConfigRefusal } from '../raft/ready.js';
@@ -20,6 +21,7 @@ import type { Group } from './group.js';
 import type { RevisionClock } from './revision-clock.js';
 import { ClusterHealth, type HealthLinks } from './health/cluster-health.js';
 import { LatencySampler } from './health/latency-sampler.js';
+import { CatchUp } from './host/catch-up.js';
 import { FencedCommits } from './host/fenced-commits.js';
 import { ClusterClocks } from './host/cluster-clocks.js';
 import { enforceDeadlines } from './host/deadlines.js';
@@ -52,7 +54,7 @@ export interface GroupHostOptions extends Omit<TurnLoopOptions, 'groups'>, Pick<
   readonly groups: readonly Group[];
   readonly logWatch: LogMonitor;
   readonly features: Features;
-  readonly links: HealthLinks;
+  readonly links: HealthLinks & { readonly roundTrips: Pick<RoundTrips, 'longestMs'> };
   readonly requestTimeoutMs: number;
   /** How often Raft's cores get a tick. */
   readonly tickMs: number;
@@ -73,6 +75,7 @@ export class GroupHost {
   readonly proposing: Proposing;
   readonly leadership: Leadership;
   readonly health: ClusterHealth;
+  readonly catchUp: CatchUp;
   readonly changes: ReplicaChanges;
   readonly tableRepairs: TableRepairs;
   /** What this node knows of the clocks of the others. */
@@ -119,7 +122,10 @@ export class GroupHost {
     this.#missingMembers = options.missingMembers ?? (() => NOBODY);
     this.#logWatch = options.logWatch;
     this.tableRepairs = new TableRepairs({ ...options, groups, loop, changes: this.changes });
+    const roundTripMs = (): number => options.links.roundTrips.longestMs;
+    this.catchUp = new CatchUp({ groups, clock, linearize: (group) => this.linearize(group), roundTripMs });
     this.#ticking = new Ticking({
+      catchUp: this.catchUp,
       groups,
       clock,
       loop,
@@ -259,8 +265,19 @@ export class GroupHost {
       for (const member of group.raft.configuration.members) {
         if (member.nodeId !== nodeId) continue;
         group.raft.reportUnreachable(member.id);
+        if (member.id === group.raft.leader) this.catchUp.reset(group);
         this.#loop.turns.schedule(group);
       }
+    }
+  }
+
+  /** The peer seems to have crashed or frozen. Its followers begin an election (rule crash-is-noticed-at-once). */
+  peerGone(nodeId: string): void {
+    if (this.#stopped) return;
+    for (const group of this.allGroups) {
+      if (group.raft.configuration.member(group.raft.leader)?.nodeId !== nodeId) continue;
+      group.raft.suspectLeader();
+      this.#loop.turns.schedule(group);
     }
   }
 

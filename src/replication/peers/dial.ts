@@ -22,6 +22,10 @@ export class Dial implements SocketOwner {
   readonly #purpose: Purpose;
   readonly #done: (outcome: DialOutcome) => void;
   readonly #address: PeerAddress | undefined;
+  /** The peer's machine, or a proxy, has accepted the connection. */
+  isAccepted = false;
+  /** A process has sent something. */
+  isAnswered = false;
   #isDone = false;
   #hasHello = false;
   #socket: PeerSocket | null = null;
@@ -40,10 +44,12 @@ export class Dial implements SocketOwner {
       this.#finish({ failure: "the node's address is unknown" });
       return;
     }
-    void host.network.connect(address.host, address.port).then(
-      (stream) => this.#connected(stream),
-      (error: unknown) => this.#finish({ failure: (error as Error).message }),
-    );
+    void host.network
+      .connect(address.host, address.port, () => (this.isAccepted = true))
+      .then(
+        (stream) => this.#connected(stream),
+        (error: unknown) => this.#finish({ failure: (error as Error).message }),
+      );
   }
 
   /** The connection is not established yet. */
@@ -66,6 +72,7 @@ export class Dial implements SocketOwner {
       return;
     }
     const { clock, limits, self } = this.#host;
+    this.isAccepted = true;
     this.#timer.cancel();
     this.#timer = this.#giveUpAfter(
       limits.helloTimeoutMs,
@@ -76,6 +83,7 @@ export class Dial implements SocketOwner {
   }
 
   received(frames: PeerFrameSplitter): void {
+    this.isAnswered = true;
     if (this.#hasHello) return;
     const { guard, self } = this.#host;
     let outcome: PeerIdentity | Refusal;

@@ -35,6 +35,8 @@ export interface LinkListeners {
   /** Called when the outgoing connection is established. The incoming connection may still be down. */
   readonly onPeerUp: (nodeId: string) => void;
   readonly onPeerDown: (nodeId: string, reason: string) => void;
+  /** The peer seems to have crashed or frozen. That may be wrong, and may be reported several times. */
+  readonly onPeerGone?: (nodeId: string) => void;
   /** Reports the wall clock of a connected node, twice a second. */
   readonly onClock?: (nodeId: string, clock: Revision) => void;
   /** Returns the report that accompanies this node's pings. */
@@ -77,6 +79,8 @@ export interface PeerHost {
   /** A connection is in use from now on, until `unlinked`. */
   linked(peer: PeerIdentity): void;
   unlinked(peer: PeerIdentity): void;
+  /** Reports the peer as gone if it has no connection to this node, and no process answers at its address. */
+  checkPeer(nodeId: string): void;
   /** Asks for `flush` at the end of this loop turn. */
   wake(link: Flushable): void;
   /** `respond` is called once. */

@@ -62,6 +62,10 @@ export class IncomingLink implements SocketOwner, Flushable {
     return this.#peer;
   }
 
+  get silentMs(): number {
+    return this.#socket.silentMs;
+  }
+
   refuse(refusal: Refusal): void {
     const fields = {
       peer: this.#peer?.nodeId,

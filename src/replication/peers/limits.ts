@@ -28,6 +28,8 @@ export const DEFAULT_PEER_LIMITS = {
   pingIntervalMs: 500,
   /** Round trips shorter than this are not added to timeouts. */
   nearMs: 10,
+  /** A peer that has sent nothing for this time seems to be gone. It equals Raft's shortest election timeout. */
+  goneMs: 1000,
   /** A connection without a sign of life ends after this time. */
   silentMs: 3000,
   minBackOffMs: 50,

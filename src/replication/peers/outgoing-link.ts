@@ -29,6 +29,8 @@ import type { PeerState } from './stats.js';
 const MAX_REQUEST_FIELDS_BYTES = 40;
 /** A peer is suspected after this many ping intervals without a sign of life. By then, a pong is overdue. */
 const SUSPECT_AFTER_PINGS = 1.4;
+/** After a lost connection, a live peer's machine accepts the next one within this many sweeps and round trips. */
+const REDIAL = { sweeps: 2, roundTrips: 4 };
 
 /**
  * This node's own connection to one peer. It carries all that this node sends there, and only
@@ -39,6 +41,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
   readonly nodeId: string;
   readonly address: PeerAddress;
   readonly jitter: Jitter = new Jitter();
+  /** No process has answered the last dial. */
+  isUnanswered = false;
   readonly #host: PeerHost;
   /** Where the peer was when it last connected to this node. */
   #announcedAddresses: readonly PeerAddress[] = [];
@@ -48,6 +52,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
   #retry: Timer | null = null;
   /** Failures since the last long-lived connection. Determines the backoff. */
   #failures = 0;
+  /** The sweeps that the dial after a lost connection has left until the peer counts as unreachable. */
+  #redialSweeps = 0;
   #isClosed = false;
   #lastSeenAtMs: number | null = null;
   /** Stays true, because the cluster version never falls once Raft has sent a message. */
@@ -155,6 +161,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
     const hosts = address.port > 0 ? [...new Set([address.host, remoteHost])] : [];
     this.#announcedAddresses = hosts.map((host) => ({ host, port: address.port }));
     this.#misses = 0;
+    this.isUnanswered = false;
     if (this.#dial?.isConnecting === true) {
       this.#dial.cancel();
       this.#dial = null;
@@ -163,10 +170,13 @@ export class OutgoingLink implements SocketOwner, Flushable {
   }
 
   #dialed(outcome: DialOutcome): void {
+    this.isUnanswered = this.#dial?.isAnswered === false;
     this.#dial = null;
+    this.#redialSweeps = 0;
     if ('failure' in outcome) {
       this.#misses++;
       this.#connectLater();
+      this.#host.checkPeer(this.nodeId);
       return;
     }
     const { socket, peer } = outcome;
@@ -206,6 +216,8 @@ export class OutgoingLink implements SocketOwner, Flushable {
   closed(reason: string): void {
     const { clock, counters, limits } = this.#host;
     const peer = this.#peer!;
+    const upMs = clock.monotonicMs() - this.#upSinceMs;
+    this.#redialSweeps = 1 + REDIAL.sweeps + Math.ceil((REDIAL.roundTrips * this.travelMs) / limits.sweepMs);
     this.#lastSeenAtMs = clock.wallMs() - this.#socket!.silentMs;
     this.#socket = null;
     this.#peer = null;
@@ -216,8 +228,10 @@ export class OutgoingLink implements SocketOwner, Flushable {
     this.#isPingUnderWay = false;
     this.#roundTrips = new RoundTripSamples(limits.nearMs);
     counters.lostConnections++;
-    if (clock.monotonicMs() - this.#upSinceMs >= limits.healthyMs) this.#failures = 0;
-    this.#connectLater();
+    if (upMs >= limits.healthyMs) this.#failures = 0;
+    // Only a new attempt tells a crash from a reset connection. A peer that drops each connection gets the backoff.
+    if (upMs >= limits.pingIntervalMs) this.connect();
+    else this.#connectLater();
     this.#host.unlinked(peer);
     this.#requests.fail(reason);
     this.#host.listeners.onPeerDown(this.nodeId, reason);
@@ -226,8 +240,16 @@ export class OutgoingLink implements SocketOwner, Flushable {
   /** Gives up the requests whose deadline has passed at `expiredMs`. */
   sweep(expiredMs: number): void {
     this.#requests.expire(expiredMs);
+    if (this.#redialSweeps > 0 && --this.#redialSweeps === 0 && this.#dial?.isAccepted === false) {
+      this.isUnanswered = true;
+      this.#host.checkPeer(this.nodeId);
+    }
     if (this.#isPingUnderWay) this.jitter.waited(this.#host.clock.monotonicMs() - this.#pingSentMs, false);
     if (this.#socket?.sweep() === true) this.#ping();
+  }
+
+  abandonRepeatable(): void {
+    this.#requests.expire(-Infinity, true);
   }
 
   #ping(): void {
@@ -313,7 +335,7 @@ export class OutgoingLink implements SocketOwner, Flushable {
           reject(error);
         }
       };
-      const id = this.#requests.add({ deadlineMs, onResponse, reject });
+      const id = this.#requests.add({ deadlineMs, isRepeatable: rpc.isRepeatable === true, onResponse, reject });
       this.#writeRequest(id, rpc.number, body, Math.max(1, Math.ceil(timeoutMs)));
       counters.sentRequests++;
       this.#wakeOrFlush();

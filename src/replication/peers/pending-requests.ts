@@ -6,6 +6,7 @@ import type { PeerCounters } from './stats.js';
 
 interface Pending {
   readonly deadlineMs: number;
+  readonly isRepeatable?: boolean;
   readonly onResponse: (body: Uint8Array) => void;
   readonly reject: (error: CairnError) => void;
 }
@@ -77,9 +78,10 @@ export class PendingRequests {
     pending.reject(error);
   }
 
-  expire(expiredMs: number): void {
+  /** `isGone`: the peer seems to have failed. */
+  expire(expiredMs: number, isGone = false): void {
     for (const [id, pending] of this.#pending) {
-      if (expiredMs < pending.deadlineMs) continue;
+      if (expiredMs < pending.deadlineMs && !(isGone && pending.isRepeatable === true)) continue;
       this.#pending.delete(id);
       this.#unknown(pending, 'it has not responded in time');
     }

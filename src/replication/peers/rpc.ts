@@ -16,6 +16,8 @@ export interface Rpc<Request, Response> {
   readonly number: number;
   readonly request: Codec<Request>;
   readonly response: Codec<Response>;
+  /** The request ends early if its node seems to be gone, because the caller can repeat it at a new leader. */
+  readonly isRepeatable?: true;
 }
 
 /**

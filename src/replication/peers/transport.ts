@@ -386,6 +386,9 @@ export class PeerTransport implements IncomingHost {
     this.roundTrips.longestMs = longestMs;
     this.#sweptMs = nowMs;
     for (const link of this.#incoming) link.sweep();
+    for (const [nodeId, { silentMs }] of this.#accepted) {
+      if (silentMs >= this.limits.goneMs + this.roundTrips.toMs(nodeId)) this.#reportGone(nodeId);
+    }
     for (const bulk of this.#bulkSenders) bulk.sweep();
     for (const bulk of this.#bulkReceivers) bulk.sweep();
     for (const join of this.#joins) join.sweep();
@@ -491,7 +494,21 @@ export class PeerTransport implements IncomingHost {
   gone(link: IncomingLink): void {
     this.#incoming.delete(link);
     const nodeId = link.peer?.nodeId;
-    if (nodeId !== undefined && this.#accepted.get(nodeId) === link) this.#accepted.delete(nodeId);
+    if (nodeId === undefined || this.#accepted.get(nodeId) !== link) return;
+    this.#accepted.delete(nodeId);
+    this.checkPeer(nodeId);
+  }
+
+  checkPeer(nodeId: string): void {
+    if (this.#outgoing.get(nodeId)?.isUnanswered === true && !this.#accepted.has(nodeId)) this.#reportGone(nodeId);
+  }
+
+  /** A node that has lost all its peers is probably the one that has failed. */
+  #reportGone(nodeId: string): void {
+    const hasOtherPeer = this.peerIds.some((other) => other !== nodeId && this.isResponding(other));
+    if (!hasOtherPeer || this.#isClosed) return;
+    this.listeners.onPeerGone?.(nodeId);
+    this.#outgoing.get(nodeId)?.abandonRepeatable();
   }
 
   wake(link: Flushable): void {

@@ -1,3 +1,4 @@
+import { bugPlanted } from '../../base/mutations.js';
 import type { Core, Role, Transitions } from './core.js';
 import { NO_MEMBER, type MemberId } from './entry.js';
 import { takeTail } from './log-tail.js';
@@ -58,6 +59,17 @@ export class Candidate implements Role {
     // Ask again with the longer log, unless a configuration in it removes this member.
     if (this.#core.mayStand) this.#transitions.becomeCandidate(true, false);
     else this.#transitions.becomeFollower(this.#core.term, NO_MEMBER);
+  }
+
+  /** Another pre-candidate has asked this one. If both went on, they would split the vote (rule rivals-give-way). */
+  meetRival(rival: MemberId, isGranted: boolean): void {
+    const { id, group, term } = this.#core;
+    // The groups alternate, so that one survivor does not win them all.
+    const isPreferred = group % 2 === 1 ? rival < id : rival > id;
+    if (isGranted && isPreferred && !bugPlanted('latency-rivals-both-stand'))
+      this.#transitions.becomeFollower(term, NO_MEMBER);
+    // The rival may have ignored the first request, while it still heard the leader.
+    else if (!(isGranted || this.#votes.has(rival))) this.#ask(rival, false);
   }
 
   #onVote({ from, granted, clock, term }: VoteReply): void {

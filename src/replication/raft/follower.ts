@@ -253,9 +253,7 @@ export class Follower implements Role {
     if (core.isElectionDue) {
       // A damaged member lets intact members campaign first. It may be the only member that can win.
       this.#hasYielded = core.isDamaged && (core.leader !== NO_MEMBER || !this.#hasYielded);
-      core.leader = NO_MEMBER;
-      core.changed = true;
-      this.#refuseReads();
+      this.forgetLeader();
       if (core.mayStand && !this.#hasYielded) this.#transitions.becomeCandidate(true, false);
       else core.resetElectionTimer();
       return;
@@ -265,6 +263,12 @@ export class Follower implements Role {
     if (core.repair !== null && core.leader !== NO_MEMBER && ++this.#repairTicks % core.options.heartbeatTicks === 0) {
       this.#askForRepair(core.repair);
     }
+  }
+
+  forgetLeader(): void {
+    this.#core.leader = NO_MEMBER;
+    this.#core.changed = true;
+    this.#refuseReads();
   }
 
   readIndex(token: number): boolean {

@@ -32,7 +32,7 @@ import type {
   TransferRefusal,
 } from './ready.js';
 import type { ProgressState } from './progress.js';
-import { answerVote, givesWay } from './voting.js';
+import { answerVote } from './voting.js';
 
 /** What a leader knows of another member. */
 export interface MemberProgress {
@@ -91,8 +91,8 @@ export class Raft implements Transitions {
       return;
     }
     if (type === 'vote') {
-      const hasRival = answerVote(core, message) && this.#role.name === 'pre_candidate';
-      if (hasRival && givesWay(core, message)) this.becomeFollower(core.term, NO_MEMBER);
+      const isGranted = answerVote(core, message);
+      if (message.pre && this.#role.name === 'pre_candidate') this.#role.meetRival(from, isGranted);
       return;
     }
     if (type === 'snapshot') this.#meetSnapshotSender(from);
@@ -113,6 +113,16 @@ export class Raft implements Transitions {
   campaign(): void {
     const { leader, mayStand, isDamaged } = this.#core;
     if (leader === NO_MEMBER && this.role !== 'candidate' && mayStand && !isDamaged) this.becomeCandidate(true, false);
+  }
+
+  /**
+   * The leader seems to be gone, so this follower does not wait for its election timeout. A wrong suspicion is harmless,
+   * because voters that still hear the leader ignore the campaign (rule pre-vote-and-check-quorum).
+   */
+  suspectLeader(): void {
+    if (this.#role.name !== 'follower') return;
+    this.#role.forgetLeader();
+    if (!this.#core.isSlow(this.id)) this.campaign();
   }
 
   /**

@@ -36,16 +36,6 @@ export function answerVote(core: Core, message: VoteMessage): boolean {
   return granted;
 }
 
-/**
- * Whether a pre-candidate withdraws after granting a rival's pre-vote (rule rivals-give-way). Their requests have
- * crossed, which is likely only on slow links. If both continued, they would split the vote, and the group would wait
- * for another election timeout.
- */
-export function givesWay(core: Core, rival: VoteMessage): boolean {
-  if (core.environment.hasSlowLinks?.() !== true || bugPlanted('latency-rivals-both-stand')) return false;
-  return rival.pre && rival.from < core.id;
-}
-
 function mayGrant(core: Core, message: VoteMessage): boolean {
   if (message.pre && message.term > core.term) return true;
   if (core.vote === message.from) return true;

@@ -39,9 +39,8 @@ import type { Position } from '../../replication/cluster/timelines.js';
 import { every } from '../../replication/cluster/jobs.js';
 import { initialReplicas } from '../../replication/cluster/members/bootstrap.js';
 import type { Leaders } from '../../replication/groups/leaders.js';
-import { GroupHost } from '../../replication/groups/group-host.js';
+import { GroupHost, type GroupHostOptions } from '../../replication/groups/group-host.js';
 import { groupIds, partitionOfGroup } from '../../replication/groups/group-ids.js';
-import type { HealthLinks } from '../../replication/groups/health/cluster-health.js';
 import { LogMonitor } from '../../replication/groups/host/log-monitor.js';
 import { LogRelease } from '../../replication/groups/log-release.js';
 import type { RaftTransport } from '../../replication/groups/host/raft-transport.js';
@@ -120,7 +119,7 @@ export interface LocalNodeOptions {
   readonly transport: RaftTransport;
   readonly roundTrips: RoundTrips;
   readonly features: Features;
-  readonly links: HealthLinks;
+  readonly links: GroupHostOptions['links'];
   /** Knows the leaders of partitions that other nodes hold. */
   readonly directory: Leaders;
   /** The initial members that a new node has not connected to yet. */

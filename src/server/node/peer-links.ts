@@ -114,6 +114,10 @@ export async function listen(
       host.peerDown(peer);
       copies.save();
     },
+    onPeerGone: (peer) => {
+      // During a split, all nodes close their connections.
+      if (isHolding?.() !== true) host.peerGone(peer);
+    },
     wallClock: () => host.wallClock,
     onClock: (peer, wallClock) => host.clusterClocks.heard(peer, wallClock),
     health: () => host.health.report,

@@ -31,7 +31,7 @@ export interface RankedPeer {
 export interface PeerRanksOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly roundTrips: RoundTrips;
-  readonly host: { readonly health: { isHealthy(nodeId: string): boolean } };
+  readonly host: { readonly health: { isHealthy(nodeId: string): boolean; isResponding(nodeId: string): boolean } };
 }
 
 export class PeerRanks {
@@ -85,7 +85,7 @@ export class PeerRanks {
 
   #mayReplace(other: RankedPeer, best: RankedPeer): boolean {
     const { roundTrips, host } = this.#options;
-    if (!host.health.isHealthy(other.nodeId)) return false;
+    if (!host.health.isHealthy(other.nodeId) || !host.health.isResponding(other.nodeId)) return false;
     if (roundTrips.fastestMs(other.nodeId) > roundTrips.fastestMs(best.nodeId) + SAME_ZONE_MS) return false;
     if (other.rank > CONFIRM_TIMEOUT_MS) return this.#ageMs(other) >= FAILURE_MS;
     return other.rank < best.rank + LATE_MS || this.#ageMs(other) >= RANK_MS;
@@ -94,6 +94,8 @@ export class PeerRanks {
   #rankOf(peer: RankedPeer): number {
     const { roundTrips, host } = this.#options;
     const { nodeId, rank } = peer;
+    // A new leader has not asked its predecessor yet, which may be frozen.
+    if (!host.health.isResponding(nodeId)) return Infinity;
     // A slow node is asked only if the other follower has failed.
     if (!host.health.isHealthy(nodeId)) return Math.max(CONFIRM_TIMEOUT_MS, rank);
     if (roundTrips.longestMs === 0 || bugPlanted('latency-pair-read-stays-far')) return rank;

@@ -24,6 +24,7 @@ export const TIMESTAMP: Rpc<TimestampRequest, TimestampResponse> = {
   number: peerWire.Rpc.INSTANT,
   request: { encode: encodeTimestampRequest, decode: decodeTimestampRequest },
   response: { encode: encodeTimestampResponse, decode: decodeTimestampResponse },
+  isRepeatable: true,
 };
 
 /** Calls the leaders on a node, which may be this one. Rejects with a CairnError. */

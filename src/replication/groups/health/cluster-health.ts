@@ -125,6 +125,10 @@ export class ClusterHealth {
     return this.slownessOf(nodeId) === null;
   }
 
+  isResponding(nodeId: string): boolean {
+    return this.#options.links.isResponding(nodeId);
+  }
+
   rankOf(nodeId: string): number {
     const slowness = this.slownessOf(nodeId);
     if (slowness === null) return HEALTHY;

@@ -5,6 +5,7 @@ import type { Group } from '../group.js';
 import type { TableRepairs } from '../recovery/table-repairs.js';
 import { HEALTHY, type ClusterHealth } from '../health/cluster-health.js';
 import type { LatencySampler } from '../health/latency-sampler.js';
+import type { CatchUp } from './catch-up.js';
 import type { Leadership } from './leadership.js';
 import type { LogMonitor } from './log-monitor.js';
 import type { Proposing } from './proposing.js';
@@ -20,6 +21,7 @@ export interface TickingOptions {
   readonly clock: Clock;
   readonly loop: TurnLoop;
   readonly proposing: Proposing;
+  readonly catchUp: CatchUp;
   readonly logWatch: LogMonitor;
   readonly leadership: Leadership;
   readonly tableRepairs: TableRepairs;
@@ -96,6 +98,7 @@ export class Ticking {
     this.#options.tableRepairs.tick();
     for (const group of groups) {
       const { raft } = group;
+      this.#options.catchUp.tick(group);
       if (!group.isPresent || (group.isServing && isAlone(raft))) continue;
       group.tick();
       if (raft.hasReady) loop.turns.schedule(group);

@@ -11,7 +11,7 @@ function newPeerRanks(clock = { monotonicMs: (): number => 0 }): PeerRanks {
   return new PeerRanks({
     clock,
     roundTrips: { toMs: () => 0, longestMs: 0, fastestMs: (nodeId) => (nodeId === 'far' ? 2 : 0.1) },
-    host: { health: { isHealthy: (nodeId) => nodeId !== 'slow' } },
+    host: { health: { isResponding: () => true, isHealthy: (nodeId) => nodeId !== 'slow' } },
   });
 }
 
