@@ -1,9 +1,11 @@
 import { allowManyListeners } from './abort-listeners.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { Semaphore } from '../base/semaphore.js';
+import type { Channel } from './channel.js';
 import { LINEARIZABLE_FIELDS, ReadConsistency, type ConsistencyFields } from './consistency.js';
 import { DeadlineQueue } from './deadline-queue.js';
 import { ConflictError, type UnavailableError, unavailable, atCaller, invalid } from './errors.js';
+import { Failover } from './failover.js';
 import { found } from './found.js';
 import { KnownCluster } from './known-cluster.js';
 import { Leaders } from './leaders.js';
@@ -35,6 +37,7 @@ export const CALLS_OF = new WeakMap<object, Calls>();
 export class Calls {
   readonly pool: EndpointPool;
   readonly #leaders: Leaders | null;
+  readonly #failover: Failover;
   readonly ports: ClientPorts;
   readonly #limits: CallLimits;
   /** The deadlines of the calls that have the client's `deadlineMs`. */
@@ -83,9 +86,11 @@ export class Calls {
       maxBackoffMs,
       isOptional: true,
       onSilence: () => this.#suspectAll(),
+      onStall: (channel: Channel) => this.#failover.examine(channel),
     };
     this.pool = new EndpointPool({ ...pool, isOptional: false, mayChangeCluster: !pool.cluster.isRequired }, ports);
     this.#leaders = options.routing === false ? null : new Leaders(pool, ports, this.pool);
+    this.#failover = new Failover(this.pool, ports.clock, (node, map) => this.#leaders?.leave(node, map));
   }
 
   /**
@@ -209,6 +214,7 @@ export class Calls {
     this.isClosed = true;
     await Promise.all([release(), this.#callCount > 0 && new Promise<void>((resolve) => (this.#onIdle = resolve))]);
     this.#leaders?.close();
+    this.#failover.close();
     this.pool.close();
   }
 }

@@ -17,12 +17,17 @@ import { FRAME_HEADER_BYTES, FrameSplitter } from '../encoding/codec/frame.js';
 import type { Connection, Network } from '../ports/network.js';
 import { AuthError, invalid } from './errors.js';
 import { SilenceWatch, type SilenceOptions } from './silence-watch.js';
+import { StallWatch } from './stall-watch.js';
 import { WriteWindow } from './write-window.js';
 
 /** Gets the responses to one request. */
 export interface Receiver {
   /** The request is a write that may wait for the earlier writes (write-window.ts). */
   readonly isQueuedWrite?: boolean;
+  /** A watch is pending for as long as it runs, so its age means nothing. */
+  readonly isWatch?: boolean;
+  /** False if the call would fail instead of going to another connection. */
+  readonly isRepeatable?: boolean;
   /**
    * Called several times for a streamed answer, until `forget`. Byte fields are views that stay
    * valid.
@@ -53,6 +58,8 @@ export interface ChannelOptions extends SilenceOptions {
   readonly connectTimeoutMs: number;
   /** Called when the node has not answered a ping. The channel stays usable until its owner retires it. */
   readonly onUnresponsive: (channel: Channel) => void;
+  /** Called again and again while a call or the watches make no progress. */
+  readonly onStall?: (channel: Channel) => void;
 }
 
 /** A connection that is being made. */
@@ -77,6 +84,10 @@ export class Channel {
   readonly server: ServerHello;
   /** When the connection was opened, by the monotonic clock. */
   readonly openedMs: number;
+  /** The time that the hello took. */
+  readonly roundTripMs: number;
+  /** Makes the client examine the node. */
+  readonly reportStall: () => void;
   /** False once the channel takes no more calls: it is closing, its token is invalid, or the node shuts down. */
   usable = true;
   /** The number of bytes received, without the responses to pings. */
@@ -90,7 +101,8 @@ export class Channel {
   readonly #stream: Connection;
   readonly #splitter: FrameSplitter;
   #calls = new Map<number, Receiver>();
-  #pingCount = 0;
+  /** The requests that belong to no call: see `probe`. */
+  readonly #probeIds = new Set<number>();
   /** The ids of the calls that expect long silences and have their own timeout. They cause no pings. */
   readonly #quietCalls = new Set<number>();
   #sendsSinceRenewal = 0;
@@ -100,6 +112,7 @@ export class Channel {
   /** The server has said that it executed only the requests that it answered. */
   #drained = false;
   readonly #silence: SilenceWatch;
+  readonly #stalls: StallWatch;
   readonly #writes: WriteWindow;
 
   private constructor(
@@ -111,10 +124,20 @@ export class Channel {
     greetedMs: number,
   ) {
     this.openedMs = options.clock.monotonicMs();
-    this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this.openedMs - greetedMs);
+    this.roundTripMs = this.openedMs - greetedMs;
+    this.reportStall = () => options.onStall?.(this);
+    this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this.roundTripMs);
+    this.#stalls = new StallWatch(options.clock, this.roundTripMs, {
+      nextId: () => this.#nextId,
+      watchesSilentSinceMs: () => {
+        const hasBusyWatch = this.#calls.size - this.#stalls.callCount > this.#quietCalls.size;
+        return hasBusyWatch ? this.lastWatchPartMs : null;
+      },
+      stalled: this.reportStall,
+    });
     this.#silence = new SilenceWatch(options, {
       hasCalls: () => this.#calls.size > this.#quietCalls.size,
-      ping: () => this.#ping(),
+      ping: () => this.probe((id) => encodeRequestFrame({ id, ping: {} })),
       giveUp: () => options.onUnresponsive(this),
     });
     this.#silenceMs = options.silenceMs;
@@ -137,14 +160,16 @@ export class Channel {
     return this.#calls.size;
   }
 
-  /** Whether a call other than a ping waits for a response. */
+  /** Whether a call other than a probe waits for a response. */
   get isAwaited(): boolean {
-    return this.#calls.size > this.#pingCount;
+    return this.#calls.size > this.#probeIds.size;
   }
 
   /** Whether a new connection to the same node would get one of the calls. */
   get hasMovableCall(): boolean {
-    return [...this.#calls.values()].filter((call) => call.prefersWaiting?.(this) !== true).length > this.#pingCount;
+    return (
+      [...this.#calls.values()].filter((call) => call.prefersWaiting?.(this) !== true).length > this.#probeIds.size
+    );
   }
 
   /** Connects and says hello. */
@@ -238,6 +263,7 @@ export class Channel {
     if (call.isQueuedWrite === true) this.#writes.send(id, frame);
     else this.#stream.write(frame);
     this.#silence.sent();
+    this.#stalls.sent(call.isWatch === true);
     return id;
   }
 
@@ -255,17 +281,14 @@ export class Channel {
     if (this.usable || this.#calls.size > 0) this.#silence.suspect();
   }
 
-  #ping(): void {
-    const end = (): void => {
-      this.#pingCount--;
+  /** Sends a request about the node itself, which stays on this connection. `done` gets null if it is lost. */
+  probe(encode: Call['encode'], done?: (response: ResponseFields | null) => void): void {
+    const end = (response: ResponseFields | null): void => {
       this.forget(id);
+      done?.(response);
     };
-    const id = this.send({
-      encode: (pingId) => encodeRequestFrame({ id: pingId, ping: {} }),
-      answered: end,
-      lost: end,
-    });
-    this.#pingCount++;
+    const id = this.send({ encode, answered: end, lost: () => end(null) });
+    this.#probeIds.add(id);
   }
 
   /**
@@ -278,6 +301,7 @@ export class Channel {
 
   /** Passes the responses to a call to another receiver. */
   redirect(id: number, receiver: Receiver): void {
+    if (this.#calls.get(id)?.isQueuedWrite === true) this.#writes.ended(id);
     this.#calls.set(id, receiver);
   }
 
@@ -287,10 +311,13 @@ export class Channel {
 
   /** Ends a call on this channel: ignores an answer that is still to come. */
   forget(id: number): void {
-    if (this.#calls.get(id)?.isQueuedWrite === true) this.#writes.ended(id);
+    const call = this.#calls.get(id);
+    if (call !== undefined && call.isWatch !== true) this.#stalls.ended(id);
+    if (call?.isQueuedWrite === true) this.#writes.ended(id);
     this.#calls.delete(id);
+    if (this.#probeIds.size > 0) this.#probeIds.delete(id);
     if (this.#quietCalls.size > 0) this.#quietCalls.delete(id);
-    if (this.#ending && this.#calls.size === 0) this.#stream.destroy();
+    if (this.#ending && !this.isAwaited) this.#stream.destroy();
   }
 
   /**
@@ -301,13 +328,14 @@ export class Channel {
     this.usable = false;
     this.#ending = true;
     this.#writes.flush();
-    if (this.#calls.size === 0) this.#stream.destroy();
+    if (!this.isAwaited) this.#stream.destroy();
   }
 
   /** Closes a faulty connection. Its calls are lost. */
   destroy(cause: Error): void {
     this.usable = false;
     this.#silence.stop();
+    this.#stalls.stop();
     const calls = [...this.#calls.values()];
     this.#calls.clear();
     for (const call of calls) call.lost(this.#drained ? 'no' : 'unknown', cause);
@@ -322,13 +350,33 @@ export class Channel {
     const cause = new Error(`${this.endpoint} has not answered a ping for ${this.#silenceMs} ms`);
     this.end();
     for (const [id, call] of this.#calls) {
-      if (isOnlyNode && call.prefersWaiting?.(this) === true) continue;
-      if (call.move !== undefined) call.move(cause);
-      else {
-        this.forget(id);
-        call.lost('unknown', cause);
-      }
+      if (!isOnlyNode || call.prefersWaiting?.(this) !== true) this.#takeOff(id, call, cause);
     }
+  }
+
+  /** Takes the calls off a node that cannot serve them. A call that cannot be repeated waits for its response. */
+  evacuate(cause: Error): void {
+    this.usable = false;
+    // Each write that ends here would make room for a waiting write.
+    const unsentIds = this.#writes.waitingIds;
+    const unsent = unsentIds.map((id) => this.#calls.get(id)!);
+    for (const id of unsentIds) this.forget(id);
+    this.end();
+    for (const [id, call] of this.#calls) if (call.isRepeatable !== false) this.#takeOff(id, call, cause);
+    for (const call of unsent) call.lost('no', cause);
+  }
+
+  /** Sends the pending calls with one response again, if that is safe. Their first responses still count. */
+  repeatCalls(cause: Error): void {
+    const unsentIds = new Set(this.#writes.waitingIds);
+    const sent = [...this.#calls].filter(([id, call]) => call.isRepeatable === true && !unsentIds.has(id));
+    for (const [, call] of sent) call.move?.(cause);
+  }
+
+  #takeOff(id: number, call: Receiver, cause: Error): void {
+    if (call.move !== undefined) return call.move(cause);
+    this.forget(id);
+    call.lost('unknown', cause);
   }
 
   #receive(chunk: Uint8Array): void {

@@ -51,6 +51,14 @@ export class KnownAddresses {
     return [...first, ...endpoints, ...rest.slice(0, MAX_MEMBERS_PER_ROUND - first.length)];
   }
 
+  /** Like `nextRound`, but each search begins at another endpoint, since the last search may have found a bad node. */
+  nextSearch(random: Random): Endpoint[] {
+    const round = this.nextRound(random);
+    this.#next = (this.#next + 1) % this.#endpoints.length;
+    // A single endpoint may be a balancer, which passes each connection to another node.
+    return this.#endpoints.length === 1 ? [...round, ...this.#endpoints, ...this.#endpoints] : round;
+  }
+
   connected(address: Endpoint, nodeId: string): void {
     this.#nodeId = nodeId;
     this.#isAtMember = address.learnedIn !== undefined;

@@ -75,3 +75,8 @@ export class KnownCluster {
     );
   }
 }
+
+/** A node of a mirror is no peer of its source's nodes, although both serve the same data. */
+export function isPeerOf(one: ServerHello, other: ServerHello): boolean {
+  return one.clusterId === other.clusterId && one.nodeId !== other.nodeId;
+}

@@ -2,7 +2,9 @@ import { xxHash32 } from '../base/hash.js';
 import type { KeyRange } from '../base/key-ranges.js';
 import { partitionOf, partitionOfRange } from '../base/placement.js';
 import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/client-protocol.js';
+import type { ServerHello } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
+import type { MapAnswer } from './failover.js';
 import { NodeRoute, type NodeName } from './node-route.js';
 import type { Channels, EndpointPool, PoolOptions } from './pool.js';
 import { ReplicaNode } from './replica-probes.js';
@@ -14,8 +16,6 @@ const MAP_AGE_MS = 2_000;
 const ASK_MS = 5_000;
 /** The key that probes read for a scan from the beginning, because the empty key is invalid. */
 const LOWEST_KEY = Uint8Array.of(0);
-
-type MapAnswer = NonNullable<ResponseFields['clusterMap']>;
 
 /**
  * Sends each call straight to the leader of the key's partition, which a map from the cluster
@@ -109,6 +109,12 @@ export class Leaders {
 
   #connectedLeader(): NodeRoute | undefined {
     return this.#partitions.find((each) => each?.leader.route.pool.ready && each.leader.route.own)?.leader.route;
+  }
+
+  /** Another node has reported with `map` that this node is frozen or cut off. */
+  leave({ nodeId, clusterId }: ServerHello, map: MapAnswer): void {
+    this.#take(map, clusterId ?? '');
+    for (const { route } of this.#nodes.values()) if (route.name.nodeId === nodeId) route.failed();
   }
 
   #take(map: MapAnswer, clusterId: string): void {

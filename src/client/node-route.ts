@@ -13,6 +13,9 @@ const AVOID_MS = 1_000;
  */
 const WRONG_NODE_AVOID_MS = 60_000;
 
+/** Calls keep their route for all retries, so a failed node is avoided until their default deadline has passed. */
+const FAILED_AVOID_MS = 15_000;
+
 export interface NodeName extends Endpoint {
   readonly nodeId: string;
   readonly clusterId: string;
@@ -62,9 +65,18 @@ export class NodeRoute implements Channels {
   }
 
   leave(channel: Channel): void {
-    this.#avoidUntilMs = this.#ports.clock.monotonicMs() + AVOID_MS;
+    this.#avoidFor(AVOID_MS);
     this.#onRefused();
     if (channel !== this.pool.ready) this.#others.leave(channel);
+  }
+
+  /** The node is frozen or cut off. */
+  failed(): void {
+    this.#avoidFor(FAILED_AVOID_MS);
+  }
+
+  #avoidFor(durationMs: number): void {
+    this.#avoidUntilMs = Math.max(this.#avoidUntilMs ?? 0, this.#ports.clock.monotonicMs() + durationMs);
   }
 
   pause(failures: number, retryAfterMs?: number): Promise<void> {
@@ -79,7 +91,7 @@ export class NodeRoute implements Channels {
       .then((channel) => {
         const { nodeId, clusterId } = channel.server;
         if (nodeId === this.name.nodeId && clusterId === this.name.clusterId) return;
-        this.#avoidUntilMs = this.#ports.clock.monotonicMs() + WRONG_NODE_AVOID_MS;
+        this.#avoidFor(WRONG_NODE_AVOID_MS);
         const found = `${nodeId} of cluster ${clusterId}`;
         channel.destroy(
           unavailable(`the leader's address belongs to another node: expected ${this.name.nodeId}, found ${found}`),

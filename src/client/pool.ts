@@ -1,14 +1,14 @@
 import { isError } from '../base/error-message.js';
 import { backOffMs, sleep } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
-import type { Channel, ChannelOptions, Connecting } from './channel.js';
+import type { Channel, ChannelOptions, Connecting, ServerHello } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
 import { compareEndpoints } from './compare-endpoints.js';
 import { unavailable, AuthError, type ClientError } from './errors.js';
 import { FirstChannel, type Endpoint } from './first-channel.js';
 import { found } from './found.js';
 import { KnownAddresses } from './known-addresses.js';
-import type { KnownCluster } from './known-cluster.js';
+import { isPeerOf, type KnownCluster } from './known-cluster.js';
 import { connectWithin } from './learned-channel.js';
 import type { Token } from './options.js';
 
@@ -35,6 +35,11 @@ export interface PoolOptions extends Omit<
   readonly isOptional: boolean;
   readonly backoffMs: number;
   readonly maxBackoffMs: number;
+}
+
+export interface Opened {
+  readonly channel: Channel;
+  readonly endpoint: Endpoint;
 }
 
 /** Finds a channel for a call. */
@@ -69,6 +74,9 @@ export class EndpointPool implements Channels {
   #connecting: Promise<Channel> | null = null;
   #attempt: FirstChannel | Connecting | TokenRequest | null = null;
   #failedRounds = 0;
+  /** The attempt of `connectElsewhere`, and its failures in a row. */
+  #search: FirstChannel | TokenRequest | null = null;
+  #failedSearches = 0;
   #headStartMs = HEAD_START_MS.first;
   isClosed = false;
 
@@ -108,6 +116,46 @@ export class EndpointPool implements Channels {
     this.#keepUntilClose(channel);
   }
 
+  /** The pool's channel, even if its node is silent. */
+  get current(): Channel | null {
+    return this.#channel;
+  }
+
+  /** Opens a further connection, to another node of the cluster than `avoided`. Resolves with null if that fails. */
+  async connectElsewhere(avoided: ServerHello): Promise<Opened | null> {
+    const { clock, random } = this.#ports;
+    try {
+      if (this.#failedSearches++ > 0) await this.pause(this.#failedSearches - 1);
+      if (this.isClosed) return null;
+      const token = await (this.#search = requestToken(this.#options.token, clock, this.#options.connectTimeoutMs))
+        .token;
+      if (this.isClosed) return null;
+      const endpoints = this.addresses.nextSearch(random);
+      const connect = (endpoint: Endpoint): Connecting => onlyToPeerOf(avoided, this.#open(endpoint, token));
+      const options = { endpoints, connect, clock, headStartMs: HEAD_START_MS.later, cluster: this.cluster };
+      const { channel, index } = await (this.#search = new FirstChannel({ ...options, mayChangeCluster: false }))
+        .opened;
+      this.#failedSearches = 0;
+      return { channel, endpoint: endpoints[index]! };
+    } catch {
+      return null;
+    } finally {
+      this.#search = null;
+    }
+  }
+
+  /** Makes a connection of `connectElsewhere` the pool's channel. The calls of the replaced channel stay there. */
+  adopt({ channel, endpoint }: Opened): void {
+    const replaced = this.#channel;
+    this.#attempt?.cancel(new Error('another connection has responded'));
+    this.addresses.connected(endpoint, channel.server.nodeId ?? '');
+    this.#channel = channel;
+    this.#isSilent = false;
+    if (replaced === null) return;
+    replaced.onHeard = null;
+    this.#keepUntilClose(replaced);
+  }
+
   #keepUntilClose(channel: Channel): void {
     this.#left = [...this.#left, channel].filter(({ hasCalls }) => hasCalls);
   }
@@ -134,6 +182,7 @@ export class EndpointPool implements Channels {
     this.isClosed = true;
     const cause = new Error('the client was closed');
     this.#attempt?.cancel(cause);
+    this.#search?.cancel(cause);
     this.#channel?.destroy(cause);
     for (const channel of this.#left) channel.destroy(cause);
   }
@@ -215,6 +264,14 @@ export class EndpointPool implements Channels {
     if (retryAfterMs > 0) return sleep(clock, retryAfterMs * (1 + random.uint32() / 0x1_0000_0000));
     return sleep(clock, backOffMs(random, backoffMs, maxBackoffMs, failures));
   }
+}
+
+function onlyToPeerOf(avoided: ServerHello, attempt: Connecting): Connecting {
+  const channel = attempt.channel.then((opened) => {
+    if (!isPeerOf(avoided, opened.server)) throw unavailable(`${opened.endpoint} is no other node of the cluster`);
+    return opened;
+  });
+  return { channel, cancel: (cause) => attempt.cancel(cause) };
 }
 
 /** A token that is being asked for. */

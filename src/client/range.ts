@@ -168,6 +168,7 @@ export async function* rangePages(
   let left: AbortSignal | undefined;
   for (;;) {
     const stream = new PageStream(pagedRange(rest));
+    stream.isRepeatable = limits.maxAttempts > failures + 1;
     stream.prefersWaiting = ({ openedMs }) => failures + 1 >= limits.maxAttempts || openedMs > limit.startedMs;
     let channel: Channel | null = null;
     try {

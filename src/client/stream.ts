@@ -86,6 +86,8 @@ export interface PagedRequest<Page> {
 export class PageStream<Page> implements Call {
   /** Gets a page for which the reader is waiting. If it returns true, the page is dropped and the reader sleeps on. */
   absorb: ((page: Page) => boolean) | null = null;
+  isWatch = false;
+  isRepeatable = true;
   /** See `Call`. By default the stream is lost, and its reader resumes on a new connection. */
   prefersWaiting: (channel: Channel) => boolean = () => false;
   readonly #request: PagedRequest<Page>;

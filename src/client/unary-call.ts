@@ -193,10 +193,13 @@ export class UnaryCall<T> implements Call, Expiring {
     else this.#fail(error);
   }
 
+  get isRepeatable(): boolean {
+    return (this.#request.isRead || this.#wasSentWithSlot) && this.#attempts < this.#limits.maxAttempts;
+  }
+
   /** A connection that is newer than the call is unlikely to be dead. A large request may still be on its way. */
   prefersWaiting(channel: Channel): boolean {
-    const isRepeatable = (this.#request.isRead || this.#wasSentWithSlot) && this.#attempts < this.#limits.maxAttempts;
-    return !isRepeatable || channel.openedMs > this.#startedMs || this.#frameBytes > MAX_SMALL_FRAME_BYTES;
+    return !this.isRepeatable || channel.openedMs > this.#startedMs || this.#frameBytes > MAX_SMALL_FRAME_BYTES;
   }
 
   move(cause: Error): void {

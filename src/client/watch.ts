@@ -181,6 +181,7 @@ async function* watchParts(
   let hasBegun = false;
   for (;;) {
     const stream = new PageStream(pagedWatch({ ...request, since }, stateFrom, received));
+    stream.isWatch = true;
     let channel: Channel | null = null;
     let hasPermit = false;
     try {
@@ -214,6 +215,7 @@ async function* watchParts(
         left.throwIfAborted();
         calls.refreshMap();
         outage.received(part);
+        if (outage.isOngoing) channel.reportStall();
         timeline = part.timeline ?? timeline;
         received.left = left;
         received.timeline = timeline;

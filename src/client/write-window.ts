@@ -50,6 +50,10 @@ export class WriteWindow {
     this.#setRate(INITIAL_WRITES_PER_MS);
   }
 
+  get waitingIds(): number[] {
+    return [...this.#waitingFrames.keys()];
+  }
+
   send(id: number, frame: Uint8Array): void {
     if (this.#waitingFrames.size === 0 && this.#hasRoom) return this.#write(frame);
     this.#waitingIds.push(id);

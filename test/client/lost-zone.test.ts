@@ -25,6 +25,7 @@ import { SimNetwork } from '../../sim/ports/sim-network.js';
 import { SimRandom } from '../../sim/ports/sim-random.js';
 
 const PORT = 9090;
+const WITNESS_IDLE_MS = 31_000;
 const ZONE_A = ['a1', 'a2', 'a3'];
 const NODES = [...ZONE_A, 'b1'];
 /** One for each node of zone a, which leads them. */
@@ -197,8 +198,9 @@ test('a client with one endpoint replaces a dropped connection as quickly as a c
     await scheduler.runFor(60_000);
     world.dropConnections();
     await scheduler.run(Promise.all([client.put('a', 1), client.ping(), client.count()]));
-    await scheduler.runFor(1000);
-    assert.deepEqual([world.greeted.length, world.connections.size], [endpoints.length + 1, 1]);
+    await scheduler.runFor(WITNESS_IDLE_MS);
+    // A client with two endpoints also asks a witness.
+    assert.deepEqual([world.greeted.length, world.connections.size], [2 * endpoints.length, 1]);
   }
 });
 
@@ -262,7 +264,7 @@ for (const nodes of [['a1'], ['a1', 'a2']]) {
     await world.scheduler.runFor(8000);
     deliver();
     const { revision } = await world.scheduler.run(taken);
-    await world.scheduler.runFor(1000);
+    await world.scheduler.runFor(WITNESS_IDLE_MS);
     assert.deepEqual([revision, world.txnCount, world.connections.size], [7, 2, 1]);
   });
 

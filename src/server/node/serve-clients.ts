@@ -12,7 +12,7 @@ import type { RequestGate } from '../api/request-gate.js';
 import { startManagementServer, type ManagementServerOptions } from '../api/management/management-server.js';
 import { LoadProfiler } from '../observability/load-profiler.js';
 import { SlowRequests, RecentSlowRequests } from '../observability/slow-requests.js';
-import { clusterMapFields, votersOf } from '../api/binary/cluster-map-answer.js';
+import { clusterMapFields, votersOf, type ClusterMapFields } from '../api/binary/cluster-map-answer.js';
 import { TcpServer, type TcpServerOptions } from '../api/binary/tcp-server.js';
 import type { Logger } from '../../base/logger.js';
 import { jsonProblem } from '../../encoding/codec/json-scan.js';
@@ -265,27 +265,27 @@ function httpOptions({ managementHost, httpPort, dataHttp }: ClientOptions, shar
   return { ...shared, managementHost, port: httpPort, http: dataHttp };
 }
 
-function clientPortOptions(
-  { host, membership, copies, mirror, directory }: Node,
-  options: ClientOptions,
-  shared: SharedOptions,
-): TcpServerOptions {
+function clientPortOptions(node: Node, options: ClientOptions, shared: SharedOptions): TcpServerOptions {
   return {
     ...shared,
     network: options.network,
     port: options.clientPort,
-    clusterMap: () =>
-      clusterMapFields(
-        membership.map,
-        host.groups.map((group) => host.leaderOf(group)),
-        (member) => copies.isCurrentAddress(member),
-        host.groups.map((group) => votersOf(group, directory)),
-      ),
+    clusterMap: () => clusterMapOf(node),
     checkJson: jsonProblem,
-    source: mirror.source,
+    source: node.mirror.source,
     catalog: { schemas: shared.schemas, indexes: shared.indexes },
     limits: { maxValueBytes: options.maxValueBytes },
   };
+}
+
+export function clusterMapOf({ host, membership, copies, directory, peers }: Node): ClusterMapFields {
+  return clusterMapFields(
+    membership.map,
+    host.groups.map((group) => host.leaderOf(group)),
+    (member) => copies.isCurrentAddress(member),
+    host.groups.map((group) => votersOf(group, directory)),
+    peers.peerIds.filter((nodeId) => !peers.isResponding(nodeId)),
+  );
 }
 
 async function openEtcdPort(node: Node, options: ClientOptions, shared: SharedOptions): Promise<EtcdServer | null> {

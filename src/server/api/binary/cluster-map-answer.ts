@@ -22,6 +22,7 @@ export function clusterMapFields(
   leaders: readonly (string | null)[],
   isCurrent: (node: MapNode) => boolean = () => true,
   voters: readonly (readonly string[])[] = [],
+  unreachable: readonly string[] = [],
 ): ClusterMapFields {
   const nodes = map?.nodes ?? [];
   const positions = new Map(nodes.map(({ nodeId }, i) => [nodeId, i + 1]));
@@ -36,5 +37,6 @@ export function clusterMapFields(
     leaders: leaders.map((leader) => positions.get(leader ?? '') ?? 0),
     followers: followers.map(({ nodeId }) => positions.get(nodeId)!),
     voters: voters.map((nodeIds) => ({ nodes: nodeIds.flatMap((nodeId) => positions.get(nodeId) ?? []) })),
+    unreachable: unreachable.flatMap((nodeId) => positions.get(nodeId) ?? []),
   };
 }

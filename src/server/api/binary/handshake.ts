@@ -56,7 +56,7 @@ export function helloResponse(
   hello: Hello,
   hasUser: boolean,
 ): NonNullable<ResponseFields['hello']> {
-  const { clusterId, version, partitions } = service.status();
+  const { clusterId, version, partitions, peers } = service.status();
   if (hello.clusterId && hello.clusterId !== clusterId) {
     throw new CairnError(
       'protocol_error',
@@ -75,6 +75,7 @@ export function helloResponse(
     maxValueBytes: limits.maxValueBytes,
     partitionCount: partitions.length,
     hasUser,
+    hasPeers: peers.length > 0,
     ...(source && { store: source.store }),
   };
 }

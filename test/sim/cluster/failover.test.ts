@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { runFailover } from '../../../sim/cluster/failover/run-failover.js';
+
+const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
+const SEEDS = Array.from({ length: Number(process.env['CAIRN_TEST_SEEDS'] ?? 1) }, (_, i) => FIRST_SEED + i);
+/** A run has five clients. */
+const MAX_CONNECTIONS = 5 * 8;
+
+for (const partitions of [1, 4]) {
+  for (const fault of ['kill', 'freeze', 'cut', 'cut-outgoing', 'cut-incoming'] as const) {
+    for (const role of ['leader', 'follower'] as const) {
+      test(`rule clients-leave-failed-nodes: ${fault} of a ${role}, with ${partitions} partitions`, async () => {
+        for (const seed of SEEDS)
+          await assert.doesNotReject(runFailover({ seed, fault, role, partitions }), `seed ${seed}`);
+      });
+    }
+  }
+
+  test(`an outage of 5 s fails no call, and causes few connections, with ${partitions} partitions`, async () => {
+    for (const seed of SEEDS) {
+      const connections = await runFailover({ seed, fault: 'outage', role: 'leader', partitions });
+      assert.ok(connections <= MAX_CONNECTIONS, `${connections} connections with seed ${seed}`);
+    }
+  });
+}
