@@ -13,7 +13,7 @@ import type { Connection } from '../ports/network.js';
 const SPARE_WRITES = 16;
 /** A node with a very low limit is not worth a window. */
 const MIN_WRITES = 4 * SPARE_WRITES;
-/** The node's limit alone is enough for a round trip of this time. */
+/** With a shorter round trip, a burst begins without room for the link, because a wrong guess would delay reads. */
 const NEAR_ROUND_TRIP_MS = 10;
 /** The first burst assumes that the node keeps up, because a measurement would cost a round trip. */
 const INITIAL_WRITES_PER_MS = 32;
@@ -47,7 +47,7 @@ export class WriteWindow {
     this.#clock = clock;
     this.#roundTripMs = roundTripMs;
     this.#maxWrites = maxInFlight < MIN_WRITES ? Infinity : maxInFlight - SPARE_WRITES;
-    this.#setRate(INITIAL_WRITES_PER_MS);
+    if (roundTripMs >= NEAR_ROUND_TRIP_MS) this.#linkWrites = INITIAL_WRITES_PER_MS * roundTripMs;
   }
 
   get waitingIds(): number[] {
@@ -65,6 +65,7 @@ export class WriteWindow {
     if (this.#waitingFrames.size > 0 && this.#waitingFrames.delete(id)) return this.#skipEnded();
     this.#sentCount--;
     if (this.#sample !== null) this.#countResponse(this.#sample);
+    if (this.#sentCount === 0 && this.#roundTripMs < NEAR_ROUND_TRIP_MS) this.#linkWrites = 0;
     while (this.#waitingFrames.size > 0 && this.#hasRoom) this.#sendNext();
   }
 
@@ -84,11 +85,7 @@ export class WriteWindow {
     this.#sample = null;
     // Writes that end within half a round trip were aborted.
     if (2 * (nowMs - sample.startedMs) < this.#roundTripMs) return;
-    this.#setRate(sample.writeCount / Math.max(1, nowMs - sample.firstResponseMs));
-  }
-
-  #setRate(writesPerMs: number): void {
-    this.#linkWrites = writesPerMs * Math.max(0, this.#roundTripMs - NEAR_ROUND_TRIP_MS);
+    this.#linkWrites = (sample.writeCount * this.#roundTripMs) / Math.max(1, nowMs - sample.firstResponseMs);
   }
 
   #sendNext(): void {

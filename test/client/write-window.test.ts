@@ -43,8 +43,8 @@ function secondBurst(endsAfterMs: number): number {
 }
 
 test('the window of a distant node follows the rate at which the node has answered', () => {
-  assert.equal(secondBurst(310 + 50), WINDOW + 20 * 300);
-  assert.equal(secondBurst(310 + 1000), WINDOW + 300);
+  assert.equal(secondBurst(310 + 50), WINDOW + 20 * 310);
+  assert.equal(secondBurst(310 + 1000), WINDOW + 310);
 });
 
 test('aborted writes do not count as fast responses', () => {
