@@ -42,6 +42,8 @@ export interface Receiver {
   prefersWaiting?(channel: Channel): boolean;
   /** Replaces `lost` for a silent connection, which stays open until the call has called `forget`. */
   move?(cause: Error): void;
+  /** Sends the request again if that is safe and cheap. The first response still counts. */
+  repeat?(cause: Error): void;
 }
 
 /** One request under way on a channel. */
@@ -366,11 +368,11 @@ export class Channel {
     for (const call of unsent) call.lost('no', cause);
   }
 
-  /** Sends the pending calls with one response again, if that is safe. Their first responses still count. */
+  /** Lets each call that was sent repeat its request. */
   repeatCalls(cause: Error): void {
     const unsentIds = new Set(this.#writes.waitingIds);
-    const sent = [...this.#calls].filter(([id, call]) => call.isRepeatable === true && !unsentIds.has(id));
-    for (const [, call] of sent) call.move?.(cause);
+    const sent = [...this.#calls].filter(([id]) => !unsentIds.has(id));
+    for (const [, call] of sent) call.repeat?.(cause);
   }
 
   #takeOff(id: number, call: Receiver, cause: Error): void {

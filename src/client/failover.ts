@@ -64,15 +64,17 @@ export class Failover {
     const beganMs = this.#clock.monotonicMs();
     const own = new MapRequest();
     let other = new MapRequest();
+    let hasLackedLeader = false;
     for (let polls = 1; suspect.isAwaited && !this.#pool.isClosed; polls++) {
       const { receivedBytes } = suspect;
       own.send(suspect);
       const pauseMs = Math.max(POLL_MS.shortest, (this.#clock.monotonicMs() - beganMs) / 10);
       await sleep(this.#clock, Math.min(POLL_MS.longest, pauseMs));
       if (own.map !== null && knowsAllLeaders(own.map)) {
-        this.#repeatForwarded(suspect, own.map);
+        this.#repeatForwarded(suspect, own.map, hasLackedLeader);
         break;
       }
+      hasLackedLeader ||= own.map !== null;
       // A busy or distant node answers the request later.
       const isOverdue = this.#clock.monotonicMs() - beganMs > suspect.roundTripMs;
       if (own.map === null && (suspect.receivedBytes > receivedBytes || !isOverdue)) continue;
@@ -127,11 +129,11 @@ export class Failover {
    * The node may have forwarded calls to a leader that has failed since. It would report their outcome as unknown only
    * after seconds, so the client repeats them, once for each failure.
    */
-  #repeatForwarded(channel: Channel, { leaders, unreachable }: MapAnswer): void {
+  #repeatForwarded(channel: Channel, { leaders, unreachable }: MapAnswer, hasLackedLeader: boolean): void {
     const earlier = this.#leaders.get(channel);
     this.#leaders.set(channel, leaders);
-    const mayHaveLostLeader = unreachable?.some((position) => earlier?.includes(position) ?? true) === true;
-    if (mayHaveLostLeader) channel.repeatCalls(new Error(`${channel.endpoint} has lost a leader`));
+    const hasLostLeader = unreachable?.some((position) => hasLackedLeader || earlier?.includes(position) === true);
+    if (hasLostLeader === true) channel.repeatCalls(new Error(`${channel.endpoint} has lost a leader`));
   }
 }
 

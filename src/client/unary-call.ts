@@ -154,7 +154,7 @@ export class UnaryCall<T> implements Call, Expiring {
       this.#request.onError?.(error);
       if (channel?.isOutdated(error, this.#startedMs) === true) this.#resend(error);
       else if (error.outcome === 'not_executed') this.#refused(error, channel);
-      else if (this.#wasSentWithSlot && mayHelpToRepeat(error)) this.#repeat(error);
+      else if (this.#wasSentWithSlot && mayHelpToRepeat(error)) this.#retryUncertain(error);
       else if (error.extra['wasAnswered'] === true) this.#wasExecuted(error);
       else this.#fail(error);
     } else this.#decode(response, true);
@@ -189,7 +189,7 @@ export class UnaryCall<T> implements Call, Expiring {
     const outcome = executed === 'no' || this.#request.isRead ? 'not_executed' : 'unknown';
     const error = new UnavailableError('unavailable', `the connection was lost: ${cause.message}`, outcome, { cause });
     if (outcome === 'not_executed') this.#resend(error);
-    else if (this.#wasSentWithSlot) this.#repeat(error);
+    else if (this.#wasSentWithSlot) this.#retryUncertain(error);
     else this.#fail(error);
   }
 
@@ -200,6 +200,10 @@ export class UnaryCall<T> implements Call, Expiring {
   /** A connection that is newer than the call is unlikely to be dead. A large request may still be on its way. */
   prefersWaiting(channel: Channel): boolean {
     return !this.isRepeatable || channel.openedMs > this.#startedMs || this.#frameBytes > MAX_SMALL_FRAME_BYTES;
+  }
+
+  repeat(cause: Error): void {
+    if (this.isRepeatable && this.#request.isStoppable !== true) this.move(cause);
   }
 
   move(cause: Error): void {
@@ -221,7 +225,7 @@ export class UnaryCall<T> implements Call, Expiring {
   }
 
   /** Retries a write whose outcome is unknown. The node knows from the session slot whether it was executed. */
-  #repeat(error: ClientError): void {
+  #retryUncertain(error: ClientError): void {
     this.#hasUncertainRetry = this.#isUncertain;
     this.#silentResult = null;
     this.#isUncertain = true;

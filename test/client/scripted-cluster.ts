@@ -47,6 +47,11 @@ export class ScriptedCluster {
   readonly requests: Request[] = [];
   /** These nodes keep their connections open, and read nothing. */
   readonly hanging = new Set<string>();
+  /** These nodes answer no call, but still answer pings and requests for the map. */
+  readonly holding = new Set<string>();
+  /** What a node reports differently in its map. */
+  readonly maps = new Map<string, NonNullable<ResponseFields['clusterMap']>>();
+  helloCount = 0;
   /** The leader of each partition, as a position from 1. */
   leaders = [1];
   /** Replaces the response to a request of a call, unless it returns undefined. */
@@ -78,7 +83,9 @@ export class ScriptedCluster {
       for (frames.push(chunk.slice()); frames.next();) {
         const request = decodeRequest(frames.bytes, frames.start, frames.end);
         if (request.rangeMore || request.rangeStop) continue;
-        connection.write(encodeResponseFrame({ id: request.id, ...this.#response(nodeId, request) }));
+        const response = this.#response(nodeId, request);
+        if (this.holding.has(nodeId) && this.requests.at(-1) === request) continue;
+        connection.write(encodeResponseFrame({ id: request.id, ...response }));
       }
     };
   }
@@ -86,12 +93,17 @@ export class ScriptedCluster {
   #response(nodeId: string, request: Request): ResponseFields {
     if (request.ping) return { ping: {} };
     if (request.hello) {
+      this.helloCount++;
       const version = { versionMajor: PROTOCOL_MAJOR, versionMinor: PROTOCOL_MINOR };
-      return { hello: { magic: PROTOCOL_MAGIC, ...version, nodeId, hasUser: true } };
+      return { hello: { magic: PROTOCOL_MAGIC, ...version, nodeId, hasUser: true, maxInFlight: 1024 } };
     }
     if (request.clusterMap) {
       return {
-        clusterMap: { nodes: NODES.map((host) => ({ nodeId: host, host, port: PORT })), leaders: this.leaders },
+        clusterMap: {
+          nodes: NODES.map((host) => ({ nodeId: host, host, port: PORT })),
+          leaders: this.leaders,
+          ...this.maps.get(nodeId),
+        },
       };
     }
     this.requests.push(request);

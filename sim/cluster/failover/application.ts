@@ -11,6 +11,7 @@ export class Application {
   /** The longest time of each kind of call. For the watch, the time from an increment's call to its event. */
   readonly slowestMs: Map<string, number> = new Map();
   readonly #client: BinaryClient;
+  readonly #watcher: BinaryClient;
   readonly #clock: Clock;
   readonly #pending: Promise<void>[] = [];
   /** When each increment was called. */
@@ -19,7 +20,9 @@ export class Application {
   #watchedCount = 0;
   #running: Promise<unknown> = Promise.resolve();
 
-  constructor(name: string, client: BinaryClient, clock: Clock) {
+  /** With a `watcher` of its own, no call reveals that the watch's node has failed. */
+  constructor(name: string, client: BinaryClient, clock: Clock, watcher: BinaryClient = client) {
+    this.#watcher = watcher;
     this.name = name;
     this.#client = client;
     this.#clock = clock;
@@ -49,7 +52,7 @@ export class Application {
     if (count !== length) this.#note(`${length} increments have made ${count}`);
     if (this.#watchedCount !== length) this.#note(`the watch has seen ${this.#watchedCount} of ${length} increments`);
     this.#watchedCount = -1;
-    await this.#client.close();
+    await Promise.all([this.#client.close(), this.#watcher.close()]);
   }
 
   #round(round: number): void {
@@ -79,7 +82,7 @@ export class Application {
   }
 
   async #watch(since: number): Promise<void> {
-    for await (const { value } of this.#client.watch<number>({ key: `${this.name}:count`, since })) {
+    for await (const { value } of this.#watcher.watch<number>({ key: `${this.name}:count`, since })) {
       if (value !== ++this.#watchedCount) this.#note(`the watch has got ${value} as change ${this.#watchedCount}`);
       this.#took('watch', this.#incrementedMs[this.#watchedCount - 1] ?? 0);
     }

@@ -124,11 +124,11 @@ class World extends StagedCluster {
       this.#application('balanced-elsewhere', ['balancer'], false),
       this.#application('routed', nodes, true),
       this.#application('one-endpoint', [victim.name], true),
-      this.#application('unrouted', nodes, false),
+      this.#application('unrouted', nodes, false, true),
     ];
   }
 
-  #application(name: string, hosts: readonly string[], routing: boolean): Application {
+  #application(name: string, hosts: readonly string[], routing: boolean, watchesApart = false): Application {
     const { network, clock, random } = this.#portsOf(name);
     const counted = {
       listen: network.listen.bind(network),
@@ -138,7 +138,8 @@ class World extends StagedCluster {
       },
     };
     const endpoints = hosts.map((host) => `${host}:${PORT}`);
-    return new Application(name, new BinaryClient({ endpoints, routing }, { network: counted, clock, random }), clock);
+    const connect = (): BinaryClient => new BinaryClient({ endpoints, routing }, { network: counted, clock, random });
+    return new Application(name, connect(), clock, watchesApart ? connect() : undefined);
   }
 
   #portsOf(name: string) {

@@ -48,7 +48,7 @@ export interface NodeServiceOptions
 }
 
 /**
- * The node stays ready for this long without a leader. An election takes 1 to 2 s and all nodes
+ * The node stays ready for this long without a leader. An election may take 2 s and all nodes
  * notice it at once, so a load balancer would have no ready node left.
  */
 const ELECTION_MS = 3000;

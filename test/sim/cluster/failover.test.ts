@@ -4,8 +4,8 @@ import { runFailover } from '../../../sim/cluster/failover/run-failover.js';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 const SEEDS = Array.from({ length: Number(process.env['CAIRN_TEST_SEEDS'] ?? 1) }, (_, i) => FIRST_SEED + i);
-/** A run has five clients. */
-const MAX_CONNECTIONS = 5 * 8;
+/** A run has six clients. */
+const MAX_CONNECTIONS = 6 * 10;
 
 for (const partitions of [1, 4]) {
   for (const fault of ['kill', 'freeze', 'cut', 'cut-outgoing', 'cut-incoming'] as const) {
