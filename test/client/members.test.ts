@@ -248,6 +248,23 @@ for (const needsToken of [false, true]) {
   });
 }
 
+test('a mirror that has left its only endpoint tries the members before it returns', async () => {
+  const world = new World();
+  const addresses = ['n1', 'n2', 'n3'].map((host) => ({ host, port: PORT }));
+  const from = { endpoints: addresses.slice(0, 1), prefixes: [''], standby: '', maxStalenessMs: Infinity };
+  const link = new SourceLink(
+    { ...from, network: world.network.host('mirror'), token: async () => '' },
+    world.clock,
+    'm1',
+    () => ({ via: `n1:${PORT}`, clusterId: 'own', addresses }),
+  );
+  for (const host of ['n1', 'n2', 'n3', 'n1']) {
+    const connection = await world.scheduler.run(link.connect());
+    assert.equal(connection.endpoint, `${host}:${PORT}`);
+    connection.end();
+  }
+});
+
 test('a member that rejects the token ends the call', async () => {
   const world = new World();
   await world.call();

@@ -124,7 +124,7 @@ export class SourceLink {
   #connection: SourceConnection | null = null;
   #connecting: Promise<SourceConnection> | null = null;
   #failure: { readonly error: CairnError; readonly untilMs: number } | null = null;
-  /** The endpoint to try first. */
+  /** The address to try first. The last one used comes last, because a node that is cut off still accepts mirrors. */
   #first = 0;
   #isClosed = false;
 
@@ -180,9 +180,8 @@ export class SourceLink {
   }
 
   async #tryAll(): Promise<SourceConnection> {
-    const { endpoints } = this.#from;
-    const first = this.#first;
-    const addresses = [...endpoints.slice(first), ...endpoints.slice(0, first), ...this.#members];
+    const known = [...this.#from.endpoints, ...this.#members];
+    const addresses = [...known.slice(this.#first), ...known.slice(0, this.#first)];
     let winner: SourceConnection | null = null;
     let before: Promise<unknown> = Promise.resolve();
     const attempts = addresses.map((address) => {
@@ -190,7 +189,7 @@ export class SourceLink {
       const attempt = turn.then(async () => {
         if (winner !== null) return winner;
         const { connection } = await this.#open(address, {}, CONNECT_MS, address.learnedIn);
-        if (winner === null) this.#first = endpoints.indexOf(address) + 1;
+        if (winner === null) this.#first = known.indexOf(address) + 1;
         else connection.end();
         return (winner ??= connection);
       });
