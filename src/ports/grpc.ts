@@ -48,6 +48,8 @@ export interface GrpcService {
 
 export interface GrpcListener {
   readonly port: number;
+  /** Sends GOAWAY to these clients, or closes their HTTP/1 connections after the current response. Open calls go on. */
+  letGo(isChosen: (client: GrpcClient) => boolean): void;
   /** Accepts no more connections, and sends GOAWAY. Resolves when all calls have ended. */
   drain(): Promise<void>;
   /** Ends all connections at once. */

@@ -25,6 +25,8 @@ export interface HttpListener {
   renew(): Promise<void>;
   /** Accepts no more connections. The open ones are still served. */
   stopListening(): void;
+  /** Closes the connections that have been idle this long. uWebSockets.js does that itself after `HTTP_TIMEOUT_MS`. */
+  closeIdle?(idleMs: number): void;
   /**
    * Resolves when the answers that have begun are handed to the system, which sends them also after
    * `close`. uWebSockets.js can't tell, and hands over at once what the system takes.

@@ -188,11 +188,16 @@ export class NodeService implements LocalService {
     return leaderless;
   }
 
+  /** Whether a partition has had no leader for longer than an election takes, as of `leaderlessPartitions`. */
+  get isCutOff(): boolean {
+    return !this.#isReopening && this.#options.clock.monotonicMs() - this.#lastLedMs >= ELECTION_MS;
+  }
+
   readiness(): Readiness {
     const refusal = this.#host.proposing.trouble();
     const leaderless = this.leaderlessPartitions();
     const led = this.#groups.filter((group) => group.isServing).length;
-    const isLed = this.#isReopening || this.#options.clock.monotonicMs() - this.#lastLedMs < ELECTION_MS;
+    const isLed = !this.isCutOff;
     const { missingMembers } = this.#host;
     const accessProblem = this.#options.accessProblem();
     const leaders =

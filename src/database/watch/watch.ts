@@ -305,6 +305,11 @@ export class Watch implements Waiting {
     return this.#refusal;
   }
 
+  /** True from a `stalled` event until the watch advances. */
+  get isStalled(): boolean {
+    return this.#isStalled;
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }

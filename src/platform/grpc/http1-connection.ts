@@ -39,11 +39,15 @@ export class Http1Connection {
   }
 
   /** Closes the connection after its current response. */
-  drain(): Promise<void> {
+  close(): void {
     const [current] = this.#responses;
     this.#isDraining = true;
     if (current === undefined) this.#socket.destroySoon();
     else current.shouldKeepAlive = false;
+  }
+
+  drain(): Promise<void> {
+    this.close();
     return new Promise((resolve) => this.#socket.once('close', () => resolve()));
   }
 

@@ -78,8 +78,8 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
   readonly #acceptor: net.Server;
   /** All sockets, including those that have no session yet. */
   readonly #sockets = new Set<net.Socket>();
-  readonly #sessions = new Set<http2.Http2Session>();
-  readonly #http1Connections = new Set<Http1Connection>();
+  readonly #sessions = new Map<http2.Http2Session, GrpcClient>();
+  readonly #http1Connections = new Map<Http1Connection, GrpcClient>();
   #sweeper: NodeJS.Timeout | undefined;
   #sweeps = 0;
 
@@ -145,12 +145,13 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
 
   #serveHttp1(socket: net.Socket, first: Buffer): void {
     if (!this.#acceptor.listening || socket.destroyed) return void socket.destroy();
-    const receiverOf = this.service.connectedJson(this.#clientOf(socket));
+    const client = this.#clientOf(socket);
+    const receiverOf = this.service.connectedJson(client);
     const connection = new Http1Connection(socket, this.limits, (stream) => {
       const call = new NodeJsonCall(this, stream.on('error', ignore), stream.headers, null);
       call.start(receiverOf(call));
     });
-    this.#http1Connections.add(connection);
+    this.#http1Connections.set(connection, client);
     socket.once('close', () => this.#http1Connections.delete(connection));
     connection.start(first);
   }
@@ -169,7 +170,7 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
       socket instanceof TLSSocket ? setInterval(checkReset, this.limits.resetCheckMs).unref() : undefined;
     const countCancellation = limitCancellations(session, this.limits);
     const windows = new CallWindows(this, session);
-    this.#sessions.add(session);
+    this.#sessions.set(session, client);
     socket.once('close', () => {
       clearInterval(pings);
       clearInterval(resetChecks);
@@ -207,19 +208,24 @@ class NodeGrpcListener implements GrpcListener, CallHost, WindowHost {
     for (const call of this.calls) call.sweep(nowMs, servedMs);
   }
 
+  letGo(isChosen: (client: GrpcClient) => boolean): void {
+    for (const [connection, client] of [...this.#sessions, ...this.#http1Connections])
+      if (isChosen(client)) connection.close();
+  }
+
   async drain(): Promise<void> {
     if (this.#acceptor.listening) this.#acceptor.close();
-    const closing = [...this.#sessions].filter(({ destroyed }) => !destroyed);
+    const closing = [...this.#sessions.keys()].filter(({ destroyed }) => !destroyed);
     await Promise.all([
       ...closing.map((session) => new Promise((resolve) => session.once('close', resolve).close())),
-      ...Array.from(this.#http1Connections, (connection) => connection.drain()),
+      ...Array.from(this.#http1Connections.keys(), (connection) => connection.drain()),
     ]);
   }
 
   close(): void {
     if (this.#acceptor.listening) this.#acceptor.close();
     clearInterval(this.#sweeper);
-    for (const session of this.#sessions) session.destroy();
+    for (const session of this.#sessions.keys()) session.destroy();
     for (const socket of this.#sockets) socket.destroy();
   }
 }

@@ -102,6 +102,10 @@ export class NodeHttpConnection implements ResponseConnection {
     if (this.#stalledMs > timeoutMs) this.destroy();
   }
 
+  closeIfIdle(idleMs: number): void {
+    if (this.#timeoutMs() === IDLE_TIMEOUT_MS && this.#stalledMs >= idleMs) this.destroy();
+  }
+
   restartTimeout(): void {
     this.#stalledMs = 0;
   }

@@ -82,6 +82,10 @@ class NodeHttpListener implements HttpListener {
     if (this.#acceptor.listening) this.#acceptor.close();
   }
 
+  closeIdle(idleMs: number): void {
+    for (const connection of this.#connections) connection.closeIfIdle(idleMs);
+  }
+
   async flushed(): Promise<void> {
     await Promise.all([...this.#connections].map((connection) => connection.flushed()));
   }

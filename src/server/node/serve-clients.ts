@@ -8,6 +8,7 @@ import type { DirectoryToken, RecordedChange } from '../api/operations/managemen
 import type { EtcdServer, EtcdServerOptions } from '../api/etcd/etcd-server.js';
 import { startHttpServer, type HttpServerOptions, type SwitchedServer } from '../api/http/http-server.js';
 import { HISTORY, type MetricsHistory } from '../observability/metrics-history.js';
+import { CutOff } from '../api/cut-off.js';
 import type { RequestGate } from '../api/request-gate.js';
 import { startManagementServer, type ManagementServerOptions } from '../api/management/management-server.js';
 import { LoadProfiler } from '../observability/load-profiler.js';
@@ -193,6 +194,7 @@ function lastingParts(served: Served, options: ClientOptions) {
   const ports: PortNumbers = {};
   return {
     ports,
+    cutOff: new CutOff(),
     logins: new Logins(access, options.passwords, clock, options.queuePool),
     // All ports share the limits, so that a client gains nothing by using several ports.
     rateLimits: new RateLimits(options.rateLimit),
@@ -211,14 +213,14 @@ function serveHistory({ peers, identity: { nodeId } }: Node, history: MetricsHis
 function observe(served: Served, shared: SharedOptions, options: ClientOptions): void {
   const { metrics, adminPassword } = options;
   metrics.replaceNodeMetrics(() => registerMetrics(served.node, shared.logins, options));
-  served.jobs = startMonitors(served.node, options);
+  served.jobs = startMonitors(served.node, shared.cutOff, options);
   served.jobs.push(monitorTokens(shared.access.tokensInUse, options.clock, options.logger));
   if (adminPassword !== undefined) served.jobs.push(startFirstAdministrator(shared, adminPassword));
 }
 
 /** The options that all ports share. */
 function sharedOptions(node: Node, parts: LastingParts, options: ClientOptions) {
-  const { ports, logins, rateLimits, slowRequests, profiler } = parts;
+  const { ports, cutOff, logins, rateLimits, slowRequests, profiler } = parts;
   const { host, gate, clock, random, logger, metrics, maxValueBytes, corsOrigins, audit, plugins = null } = options;
   const onChanged = (change: RecordedChange): void => recordChange(change, options);
   return {
@@ -226,6 +228,7 @@ function sharedOptions(node: Node, parts: LastingParts, options: ClientOptions) 
     service: node.service,
     memory: node.memory,
     gate,
+    cutOff,
     storeBegin: () => node.historyBegin.revision,
     dataOrigin: () => `${node.identity.clusterId} ${node.mirror.source.promotionCount}`,
     clockSteps: () => node.engine.clockSteps,
@@ -412,11 +415,15 @@ function recordChange(change: RecordedChange, { audit, logger }: ClientOptions):
 }
 
 /** Logs when partitions lose their leaders, or writes are refused. Both are expected while requests are held. */
-function startMonitors(node: Node, { gate, clock, logger }: ClientOptions): Monitor[] {
+function startMonitors(node: Node, cutOff: CutOff, { gate, clock, logger }: ClientOptions): Monitor[] {
   const { host, localService, peers } = node;
   const leaders = monitorLeaders({
     partitions: host.groups.length,
-    leaderless: () => (gate.isHolding ? 0 : localService.leaderlessPartitions()),
+    leaderless: () => {
+      const leaderless = gate.isHolding ? 0 : localService.leaderlessPartitions();
+      cutOff.observe(leaderless > 0 && localService.isCutOff, clock.monotonicMs());
+      return leaderless;
+    },
     silentNodes: () => peers.stats().peers.flatMap(({ nodeId, up }) => (up ? [] : [nodeId])),
     clock,
     logger,

@@ -24,6 +24,7 @@ import {
   errorToWire,
   MAX_HELLO_BYTES,
   maxWatchFrameBytes,
+  wire,
   type Request,
   type ResponseFields,
 } from '../../../encoding/codec/client-protocol.js';
@@ -39,6 +40,7 @@ import { FOR_KEYS, type AuditedCall } from '../admission.js';
 import { BodyShare } from '../body-share.js';
 import { withinBudget } from '../budgeted-reads.js';
 import { networkOf } from '../client-address.js';
+import { ConnectionUse } from '../cut-off.js';
 import { clippedKey } from '../../observability/audited-writes.js';
 import type { Session } from '../operations/binary-request.js';
 import { operationOf } from '../operations/table.js';
@@ -82,6 +84,9 @@ type State =
   | 'closing'
   | 'closed';
 
+/** These requests do not show whether a client needs leaders. */
+const AUXILIARY: ReadonlySet<Body> = new Set(['ping', 'clusterMap', 'rights', 'rangeMore', 'rangeStop']);
+
 export class ClientConnection implements Session {
   readonly host: ConnectionHost;
   readonly #stream: Connection;
@@ -108,6 +113,9 @@ export class ClientConnection implements Session {
   #framesRead = 0;
   #helloId = 0;
   #wantsKeepalive = false;
+  readonly #use = new ConnectionUse();
+  /** The client was asked to connect again, so the connection closes as soon as it is idle. */
+  #isLetGo = false;
 
   constructor(stream: Connection, host: ConnectionHost, nowMs: number) {
     this.#stream = stream;
@@ -315,6 +323,7 @@ export class ClientConnection implements Session {
   #plain(series: RequestSeries): void {
     const { reader, putSeries } = this.host;
     const { bytes } = this.#splitter;
+    this.#use.note(series !== putSeries && reader.isStale);
     if (series === putSeries) return this.requests.plainPut(this, bytes, reader);
     const options = reader.isStale ? staleRead(0, reader.minRevision) : LATEST_READ;
     this.#get(reader.id, bytes, reader.keyStart, reader.keyLength, options);
@@ -351,7 +360,10 @@ export class ClientConnection implements Session {
       if (body === undefined) {
         throw new CairnError('not_implemented', 'this node does not support this kind of request; upgrade the node');
       }
-      operationOf(body).request.handle(this, request, request[body]!);
+      const fields = request[body]!;
+      if (!AUXILIARY.has(body))
+        this.#use.note('consistency' in fields && fields.consistency === wire.Consistency.STALE);
+      operationOf(body).request.handle(this, request, fields);
     } catch (error) {
       this.answerError(id, errorOrThrow(error));
     }
@@ -657,6 +669,17 @@ export class ClientConnection implements Session {
     this.answer({ id: CONNECTION_ID, error: errorToWire(shuttingDown()) });
   }
 
+  /** The node is cut off. Clients of all releases connect again after the notice of a shutdown, and resume their streams. */
+  letGo(): void {
+    if (this.#state !== 'open' || this.#use.isOnlyStale) return;
+    const reason = new CairnError('shutting_down', 'the node is cut off from its cluster; connect again');
+    if (!this.#isLetGo) this.answer({ id: CONNECTION_ID, error: errorToWire(reason) });
+    this.#isLetGo = true;
+    // The client gets a whole sweep to leave by itself.
+    this.#active = true;
+    for (const stream of this.#streams.values()) if (stream.isStalled) stream.interrupt(reason);
+  }
+
   /**
    * Closes the connection when every request that was read has been answered. Its last message
    * tells the client that requests without an answer were not executed.
@@ -706,6 +729,7 @@ export class ClientConnection implements Session {
       const timeoutMs = timeouts.streamTimeoutMs(bufferedBytes);
       for (const range of this.#streams.values()) if (range.isAbandoned(nowMs, timeoutMs)) this.#abandon(range);
       if (timeouts.isIdleTooLong(nowMs, !this.#active && this.#isIdle)) this.#close();
+      else if (this.#isLetGo && !this.#active) this.endDrain();
       this.#active = false;
     }
   }

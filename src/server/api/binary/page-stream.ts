@@ -70,6 +70,11 @@ export abstract class ServerPageStream<Owner extends StreamOwner = StreamOwner> 
     return this.#hasSentPage;
   }
 
+  /** True if the stream waits for a leader without a time limit. */
+  get isStalled(): boolean {
+    return false;
+  }
+
   /** Ends the stream with an error after which its client requests the rest. */
   interrupt(reason: CairnError): void {
     this.end(reason);

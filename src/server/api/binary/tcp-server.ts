@@ -12,6 +12,7 @@ import type { EtcdKeyspace } from '../../../database/etcd/keyspace.js';
 import type { Source } from '../../../streams/mirror/source.js';
 import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
+import type { CutOff } from '../cut-off.js';
 import type { CatalogCalls } from '../operations/data-calls.js';
 import { operationOf } from '../operations/table.js';
 import { statusOfOutcome } from '../problem.js';
@@ -29,6 +30,8 @@ export interface TcpServerOptions extends AdmissionOptions {
   readonly memory?: MemoryBudget;
   /** Default: no request is ever held. */
   readonly gate?: RequestGate;
+  /** Default: the node is never cut off. */
+  readonly cutOff?: CutOff;
   readonly network: Network;
   readonly clock: Clock;
   readonly random: Pick<Random, 'uint32'>;
@@ -100,6 +103,9 @@ export class TcpServer implements ConnectionHost, GatedPort {
     this.putSeries = this.seriesOf('put');
     this.gate = options.gate ?? new RequestGate(options.clock);
     this.gate.add(this);
+    options.cutOff?.onRound(() => {
+      for (const connection of this.#connections) connection.letGo();
+    });
     this.switchTo(options);
   }
 

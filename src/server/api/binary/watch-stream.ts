@@ -67,6 +67,10 @@ export class WatchStream extends ServerPageStream<WatchOwner> {
     return this.#isLive ? null : 'scan';
   }
 
+  override get isStalled(): boolean {
+    return this.#watch?.isStalled === true;
+  }
+
   start(service: Service, fields: WatchFields): void {
     const { ranges: given, since, previous, filter, stateFrom, timeline, lastChange } = fields;
     this.begin(async () => {

@@ -13,6 +13,7 @@ import type { MemoryBudget } from '../../../ports/memory-budget.js';
 import type { RequestDetails } from '../../observability/request-details.js';
 import type { RequestOutcome, RequestSeries } from '../../observability/request-metrics.js';
 import type { Admission, AdmittedRequest, AuditedCall } from '../admission.js';
+import type { ConnectionUse } from '../cut-off.js';
 import { asCairnError } from '../problem.js';
 import type { RequestGate } from '../request-gate.js';
 import { noteRequest } from './call-details.js';
@@ -38,6 +39,7 @@ export interface EtcdConnection<Host extends CallHost = CallHost> {
   readonly address: string;
   /** Anonymous clients share a rate limit with their network. */
   readonly network: string;
+  readonly use: ConnectionUse;
 }
 
 /** `encoded` has further fields of the response, such as the keys of a list or the events of a watch. */
@@ -156,6 +158,10 @@ export abstract class AdmittedCall<Kind extends Method, Host extends CallHost = 
   get #credential(): Credential {
     if (this.#token !== '') return 'token';
     return this.#connection.client.certifiedNodes === undefined ? 'none' : 'certificate';
+  }
+
+  protected noteUse(isStaleRead: boolean): void {
+    if (!this.isPublic) this.#connection.use.note(isStaleRead);
   }
 
   /** Checks the user again, because credentials expire and authentication can be turned on. */

@@ -1,3 +1,4 @@
+import { cached } from '../../../base/cached.js';
 import { CairnError } from '../../../base/errors.js';
 import { MAX_ETCD_REQUEST_BYTES } from '../../../database/commands/etcd/spec.js';
 import { succeedsWithin } from '../../../ports/backoff.js';
@@ -10,6 +11,7 @@ import type { Metrics } from '../../observability/metrics.js';
 import { UNKNOWN_KIND, type RequestSeries } from '../../observability/request-metrics.js';
 import { Admission, MAX_AUDITED_ID_LENGTH, type AdmissionOptions } from '../admission.js';
 import { addressOfPeer, networkOf } from '../client-address.js';
+import { ConnectionUse, type CutOff } from '../cut-off.js';
 import type { BrowserGuardOptions } from '../http/browser-guard.js';
 import { OpenRequests } from '../open-requests.js';
 import { statusOfOutcome } from '../problem.js';
@@ -31,6 +33,7 @@ export type EtcdServerOptions = AdmissionOptions &
     'etcd' | 'service' | 'access' | 'accessCalls' | 'feeds' | 'features' | 'clock' | 'logger' | 'gate'
   > & {
     readonly grpc: Grpc;
+    readonly cutOff?: CutOff;
     /** 0 picks a free port. */
     readonly port: number;
     /** '' stands for the host by which other nodes reach this node. */
@@ -49,6 +52,7 @@ export class EtcdServer implements GatedPort {
   readonly #host: StreamHost & UnaryHost;
   readonly #routes = new Map<string, { readonly method: Method; readonly series: RequestSeries }>();
   readonly #unknownSeries: RequestSeries;
+  readonly #uses = new WeakMap<GrpcClient, ConnectionUse>();
   #listener!: GrpcListener;
   #timer: Timer | null = null;
   #leaderlessTicks = 0;
@@ -87,6 +91,7 @@ export class EtcdServer implements GatedPort {
     members.start({ scheme: grpc.scheme, host, port: server.port });
     server.#tick();
     options.gate.add(server);
+    options.cutOff?.onRound(() => server.#letGo());
     return server;
   }
 
@@ -137,7 +142,8 @@ export class EtcdServer implements GatedPort {
   #connected(client: GrpcClient): (call: GrpcCall) => GrpcReceiver {
     const address = addressOfPeer(client.peer);
     const network = networkOf(address);
-    const connection = { host: this.#host, client, address, network };
+    const use = cached(this.#uses, client, () => new ConnectionUse());
+    const connection = { host: this.#host, client, address, network, use };
     return (call) => {
       const path = call.header(':path');
       const { method, series } = this.#routes.get(path) ?? { method: unknownMethod(path), series: this.#unknownSeries };
@@ -154,6 +160,12 @@ export class EtcdServer implements GatedPort {
     this.#leaderlessTicks = etcd.keyspace.leader === null ? this.#leaderlessTicks + 1 : 0;
     if (this.#leaderlessTicks < MAX_LEADERLESS_TICKS) return;
     for (const stream of streams) if (stream.requiresLeader) stream.end(NO_LEADER);
+  }
+
+  /** Without GOAWAY, a client behind a load balancer would repeat its calls on the same connection forever. */
+  #letGo(): void {
+    if (this.#host.etcd.keyspace.leader !== null) return;
+    this.#listener.letGo((client) => this.#uses.get(client)?.isOnlyStale !== true);
   }
 
   /** Ends all streams, and resolves when the other calls have their responses or the time is over. */

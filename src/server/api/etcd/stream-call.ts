@@ -39,6 +39,7 @@ export class StreamCall extends AdmittedCall<StreamMethod, StreamHost> implement
 
   override begin(): void {
     super.begin();
+    this.noteUse(false);
     if (this.host.gate.isHolding) this.#openAfterHold().catch((error: unknown) => this.endWithThrown(error));
     else this.#open();
   }

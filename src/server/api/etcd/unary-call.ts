@@ -77,6 +77,7 @@ export class EtcdUnaryCall extends AdmittedCall<UnaryMethod, UnaryHost> {
       host.executing.add(this);
       this.identity = host.admission.current(this.identity);
       const request = (this.request = decodeEtcd(method.request, message));
+      this.noteUse('serializable' in request && request.serializable === true);
       this.details.bytes += message.length;
       if (host.admission.isAudited) this.names = method.audited?.(request) ?? null;
       throwIf(this.refusal() ?? this.rateRefusal(request));

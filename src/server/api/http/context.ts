@@ -12,11 +12,13 @@ import type { Random } from '../../../ports/random.js';
 import { DEFAULT_MEMORY_BUDGET_BYTES, MemoryBudget } from '../../../ports/memory-budget.js';
 import type { Service } from '../../../database/service/service.js';
 import { Admission, type AdmissionOptions } from '../admission.js';
+import { CutOff } from '../cut-off.js';
 import { OpenRequests, type ListedRequest } from '../open-requests.js';
 import { RequestGate, type GatedPort } from '../request-gate.js';
 import { TrustedProxies } from '../trusted-proxies.js';
 import { WriterPool } from '../writer-pool.js';
 import { BrowserGuard, type BrowserGuardOptions } from './browser-guard.js';
+import { FailureCloser } from './failover.js';
 import { PipeliningDetector } from './pipelining-detector.js';
 import { KeyDecoder } from './request/key.js';
 import { Mistakes } from './request/mistakes.js';
@@ -59,6 +61,8 @@ export interface HttpContextOptions extends AdmissionOptions, BrowserGuardOption
   readonly memory?: MemoryBudget;
   /** Default: no request is ever held. */
   readonly gate?: RequestGate;
+  /** Default: the node is never cut off. */
+  readonly cutOff?: CutOff;
   /** The first revision of this store (`HistoryBegin.revision`). Default: 0. */
   readonly storeBegin?: () => number;
   /** Names the cluster and its last promotion, for run ids. Default: ''. */
@@ -95,6 +99,8 @@ export class HttpContext implements GatedPort {
   clockSteps!: () => ClockSteps;
   hasStalledWrites!: () => boolean;
   readonly gate: RequestGate;
+  readonly cutOff: CutOff;
+  readonly failureCloser = new FailureCloser();
   readonly exchanges = new OpenRequests<OpenExchange>();
   readonly admission: Admission;
   readonly metrics: Metrics;
@@ -153,6 +159,7 @@ export class HttpContext implements GatedPort {
     this.proxies = new TrustedProxies(options.trustedProxies ?? []);
     this.gate = options.gate ?? new RequestGate(options.clock);
     this.gate.add(this);
+    this.cutOff = options.cutOff ?? new CutOff();
     this.switchTo(options);
   }
 

@@ -42,6 +42,8 @@ export interface SwitchedServer<Options> extends HttpServer {
 
 /** How long `drain` waits for the first request of a connection that was just accepted. */
 const FIRST_REQUEST_MS = 100;
+/** A node that is cut off has served only stale reads for at least this long, so a connection in use is left open. */
+const MIN_IDLE_MS = 3000;
 
 /** Opens a port. Rejects with `configuration` when it is taken. */
 export async function openServer(
@@ -50,6 +52,7 @@ export async function openServer(
   routes: readonly HttpRoute[],
 ): Promise<HttpServer> {
   const served = await http.listen(host, port, routes);
+  context.cutOff.onRound(() => served.closeIdle?.(MIN_IDLE_MS));
   return {
     port: served.port,
     renew: () => served.renew(),

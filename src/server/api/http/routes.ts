@@ -20,6 +20,7 @@ import { tokenOf } from './authentication.js';
 import { allowedHeaders } from './browser-guard.js';
 import type { HttpContext } from './context.js';
 import { Exchange } from './exchange.js';
+import { prefersAnotherNode, TRY_ELSEWHERE } from './failover.js';
 import { CopiedRequest } from './request/copied-request.js';
 import type { BodyState } from './request/discard-body.js';
 import { EMPTY_QUERY, parseUrlQuery, type Query } from './request/query.js';
@@ -197,6 +198,8 @@ export class Routes<Calls extends DataCalls> {
         refusal = error;
       }
     }
+    if (context.cutOff.isActive && prefersAnotherNode(request, checks.series, refusal === null))
+      refusal = TRY_ELSEWHERE;
     const { identity } = target;
     if (!proxies.isEmpty) target.address = proxies.clientOf(ipAddressText(response.getRemoteAddress()), request);
     else if (checks.isAboutAccess || admission.needsAddress(identity) || target.details.isProfiled)

@@ -137,6 +137,11 @@ async function answerOf(
 class MirrorStream extends ServerPageStream<Session> {
   pages: PageSource | null = null;
 
+  /** A mirror's heartbeats need the leaders of all partitions. */
+  override get isStalled(): boolean {
+    return true;
+  }
+
   start(opening: Promise<PageSource>): void {
     this.begin(async () => {
       this.pages = await opening;

@@ -139,14 +139,18 @@ class EventStream {
   readonly #watch: Watch;
   readonly #keysOnly: boolean;
   readonly #stream: BodyStream;
+  readonly #roundsAtStart: number;
 
   constructor(exchange: Exchange, watch: Watch, keysOnly: boolean) {
     this.#exchange = exchange;
     this.#watch = watch;
     this.#keysOnly = keysOnly;
+    this.#roundsAtStart = exchange.context.cutOff.rounds;
     this.#stream = new BodyStream(exchange, {
       begin: () => this.#begin(),
       filler: RETRY,
+      // On the same connection, a browser would resume at the same node.
+      isLast: true,
       onAborted: () => watch.close(),
       onProgress: () => watch.memory.progressed(),
     });
@@ -165,6 +169,9 @@ class EventStream {
       while (this.#exchange.isOpen && !this.#mustEnd) {
         let event = await this.#watch.next();
         if (event === null) break;
+        // With the id of this event, a browser can resume on any node, even without a leader.
+        if (event.kind === 'progress' && this.#isLetGo)
+          return await this.#stream.end(this.#framed(progressBytes(event.revision)));
         // The last progress event before a shutdown gives the client a recent id to resume from.
         if (event.kind === 'progress' && !this.#mustEnd && !this.#watch.takeReport()) continue;
         const bytes = this.#bytesOf(event);
@@ -183,6 +190,12 @@ class EventStream {
   /** The node stops or reopens. */
   get #mustEnd(): boolean {
     return this.#exchange.context.draining || this.#exchange.interruption !== null;
+  }
+
+  /** The node is cut off from a partition of this watch. */
+  get #isLetGo(): boolean {
+    const { isActive, rounds } = this.#exchange.context.cutOff;
+    return isActive && rounds > this.#roundsAtStart && this.#watch.isStalled;
   }
 
   async #sendState(): Promise<void> {

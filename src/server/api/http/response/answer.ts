@@ -8,6 +8,7 @@ import type { MemoryShare } from '../../../../ports/memory-budget.js';
 import type { Service } from '../../../../database/service/service.js';
 import type { AdmittedRequest, Right } from '../../admission.js';
 import { asCairnError, PLUGIN_LABEL, problemObject, RETRY_AFTER_SECONDS, statusLine, statusOf } from '../../problem.js';
+import { TRY_ELSEWHERE, TRY_ELSEWHERE_HEADERS } from '../failover.js';
 import { discardBody, type IncomingBody } from '../request/discard-body.js';
 import { stalenessHeader } from '../request/query.js';
 import { cachingHeader, type Caching } from './caching.js';
@@ -59,18 +60,26 @@ export function writeAnswer(
     writeLastAnswer(target, status, 'Content-Type', head, target.headOnly ? '' : body);
     return;
   }
+  const closes = context.draining || (context.cutOff.isActive && letsGo(target, status, headers));
   if (status !== 200) response.writeStatus(statusLine(status));
   if (target.headOnly || status === 304) {
     // The length would have to be that of the 200, or of the endless stream.
     if (status !== 304 && caching !== 'stream') head += `\r\nContent-Length: ${Buffer.byteLength(body)}`;
-    if (context.draining) head += '\r\nConnection: close';
+    if (closes) head += '\r\nConnection: close';
     response.writeHeader('Content-Type', head).endWithoutBody();
   } else {
     response.writeHeader('Content-Type', head);
-    if (context.draining) response.end(body, true);
+    if (closes) response.end(body, true);
     else sendBody(target, response, body);
   }
   requestEnded(target, status);
+}
+
+/** A node that is cut off closes a connection on which it has failed, so that a load balancer can choose again. */
+function letsGo({ context, series, startedMs }: AnswerTarget, status: number, headers: string): boolean {
+  if (status !== 207 && status !== 503 && status !== 504) return false;
+  if (series.traffic === 'management' || headers.endsWith(TRY_ELSEWHERE_HEADERS)) return false;
+  return context.failureCloser.closes(startedMs, context.clock.monotonicMs());
 }
 
 /**
@@ -199,6 +208,8 @@ export function writeProblem(target: AnswerTarget, error: unknown): void {
     discardBody(target, respond, () => requestEnded(target, 'aborted'));
     return;
   }
+  if (error === TRY_ELSEWHERE)
+    return writeAnswer(target, 503, `text/plain${target.context.dataHeaders(-1)}${TRY_ELSEWHERE_HEADERS}`, '');
   reportUnexpected(target, error);
   const known = asCairnError(error);
   const repeated = target.series.label === PLUGIN_LABEL ? `,"error":${JSON.stringify(known.message)}` : '';

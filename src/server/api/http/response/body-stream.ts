@@ -34,6 +34,8 @@ export interface BodyStreamOptions {
    * them to push its last bytes out.
    */
   readonly filler?: Uint8Array;
+  /** Asks the client not to use the connection again. uWebSockets.js cannot decide that at the end of a stream. */
+  readonly isLast?: true;
   readonly onAborted?: () => void;
   /** Called when a full socket has room again. */
   readonly onProgress?: () => void;
@@ -103,7 +105,8 @@ export class BodyStream {
   #begin(): void {
     const { context, response, isLast } = this.#exchange;
     this.hasBegun = true;
-    this.#headers = this.#options.begin() + (context.draining || isLast ? '\r\nConnection: close' : '');
+    const closes = context.draining || isLast || this.#options.isLast === true;
+    this.#headers = this.#options.begin() + (closes ? '\r\nConnection: close' : '');
     response.onWritable(() => {
       this.#options.onProgress?.();
       if (this.#rest.length > 0) this.#nextBytes = 1;

@@ -1,0 +1,35 @@
+// How the HTTP ports of a node that is cut off let go of requests and of kept-alive connections (../cut-off.ts).
+
+import { CairnError } from '../../../base/errors.js';
+import type { HttpRequest } from '../../../ports/http.js';
+import type { RequestSeries } from '../../observability/request-metrics.js';
+
+/** The refusal of a request whose caller has another node. */
+export const TRY_ELSEWHERE = new CairnError('unavailable', 'this node is cut off from its cluster; use another node');
+/**
+ * The refusal has these headers and no body, so nginx keeps its connection. nginx cannot tell from a status that
+ * nothing was executed, because a plugin may respond with any status.
+ */
+export const TRY_ELSEWHERE_HEADERS = '\r\nX-Cairn-Cut-Off: true\r\nX-Accel-Redirect: @cairn_cut_off';
+
+const STALE_READ = /(?:^|&)consistency=stale(?:&|$)/;
+const SLOW_FAILURE_MS = 1000;
+const FAST_FAILURE_INTERVAL_MS = 100;
+
+/** `isAdmitted` is false if this node would not even serve a stale read, for example because its rights are too old. */
+export function prefersAnotherNode(request: HttpRequest, { traffic }: RequestSeries, isAdmitted: boolean): boolean {
+  if (traffic === 'management' || request.getHeader('x-cairn-failover') !== 'true') return false;
+  return !isAdmitted || !STALE_READ.test(request.getQuery() ?? '');
+}
+
+/** Decides which failures close their connection. A caller that fails at once must not reconnect for every request. */
+export class FailureCloser {
+  #nextFastMs = 0;
+
+  closes(startedMs: number, nowMs: number): boolean {
+    if (nowMs - startedMs >= SLOW_FAILURE_MS) return true;
+    if (nowMs < this.#nextFastMs) return false;
+    this.#nextFastMs = nowMs + FAST_FAILURE_INTERVAL_MS;
+    return true;
+  }
+}

@@ -1,0 +1,151 @@
+// Rule cut-off-nodes-let-go. A node cannot tell dead peers from lost links, so these tests end the peers.
+
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { Agent, request, type IncomingMessage } from 'node:http';
+import { connect, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
+import test, { type TestContext } from 'node:test';
+import {
+  decodeResponse,
+  encodeRequestFrame,
+  PROTOCOL_MAGIC,
+  PROTOCOL_MAJOR,
+  wire,
+  type RequestFields,
+  type ResponseFields,
+} from '../../src/encoding/codec/client-protocol.js';
+import { FrameSplitter } from '../../src/encoding/codec/frame.js';
+import { connect as connectEtcd, enableKeyspace } from '../server/api/etcd/etcd-node.js';
+import { Cluster } from './cluster-processes.js';
+import { afterwards, temporaryDirectory, until } from './data-directory.js';
+
+const key = Buffer.from('a');
+const STALE_GET = '/api/v1/kv/a?consistency=stale';
+const FAILOVER = { 'X-Cairn-Failover': 'true' };
+
+/** A client of the binary port that ignores the notice of a shutdown. */
+class RawClient {
+  readonly socket: Socket;
+  readonly #responses: ResponseFields[] = [];
+
+  constructor(t: TestContext, host: string, port: number) {
+    const splitter = new FrameSplitter(1 << 20);
+    this.socket = connect(port, host).on('data', (chunk: Buffer) => {
+      splitter.push(chunk);
+      while (splitter.next()) this.#responses.push(decodeResponse(splitter.bytes, splitter.start, splitter.end));
+    });
+    afterwards(t, () => this.socket.destroy());
+    this.send({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: PROTOCOL_MAJOR } });
+  }
+
+  send(fields: RequestFields): void {
+    this.socket.write(encodeRequestFrame(fields));
+  }
+
+  responsesTo(id: number): ResponseFields[] {
+    return this.#responses.filter((response) => response.id === id);
+  }
+
+  async call(fields: RequestFields & { id: number }): Promise<ResponseFields> {
+    this.send(fields);
+    await until(`request ${fields.id} has a response`, () => this.responsesTo(fields.id).length > 0);
+    return this.responsesTo(fields.id)[0]!;
+  }
+}
+
+for (const server of ['auto', 'node']) {
+  test(`cut-off-nodes-let-go: on all ports, with --http-server ${server}`, async (t) => {
+    const cluster = await Cluster.start(temporaryDirectory(t), { started: [], partitions: 1 });
+    afterwards(t, () => cluster.stopAll());
+    const own = { CAIRN_HTTP_SERVER: server, CAIRN_ETCD_PORT: '0' };
+    await Promise.all(cluster.names.map((name) => cluster.startNode(name, name === 'n1' ? own : {})));
+    await cluster.whole();
+    const { host, httpPort, clientPort, managementPort, lines } = cluster.servers.get('n1')!;
+    await enableKeyspace(`http://${host}:${managementPort}`);
+    const send = async (
+      method: string,
+      path: string,
+      headers = {},
+      agent = cluster.agent,
+    ): Promise<IncomingMessage> => {
+      const all = { 'Content-Type': 'application/json', ...headers };
+      const sent = request({ host, port: httpPort, method, path, agent, headers: all });
+      return ((await once(sent.end(method === 'PUT' ? '{"value":1}' : undefined), 'response')) as [IncomingMessage])[0];
+    };
+    const idle = await send('PUT', '/api/v1/kv/a', FAILOVER, new Agent({ keepAlive: true }));
+    const idleSocket = idle.socket;
+    assert.equal(idle.resume().statusCode, 200);
+    const events = await send('GET', '/api/v1/watch?key=a');
+    const eventText = text(events);
+    const [watcher, writer, staleReader] = [0, 1, 2].map(() => new RawClient(t, host, clientPort));
+    const staleGet = { key, consistency: wire.Consistency.STALE };
+    await watcher!.call({ id: 2, watch: { ranges: [{ startKey: key }], credits: 1000 } });
+    await staleReader!.call({ id: 2, get: staleGet });
+    const etcdUrl = /"etcd":"(.+?)"/.exec(lines.join())![1]!;
+    const [etcd, staleEtcd] = [await connectEtcd(t, etcdUrl), await connectEtcd(t, etcdUrl)];
+    const etcdWatch = etcd.stream('Watch');
+    etcdWatch.send({ createRequest: { key } });
+    await etcdWatch.next();
+    await staleEtcd.call('Range', { key, serializable: true });
+
+    await Promise.all(['n2', 'n3'].map((name) => cluster.stopNode(name, 'SIGKILL')));
+    await until('n1 is not ready', async () => (await cluster.manage('n1', '/readyz')).status === 503);
+    writer!.send({ id: 2, put: { key: Buffer.from('b'), value: Buffer.from('1') } });
+    const waiting = send('PUT', '/api/v1/kv/c');
+
+    await t.test('an event stream ends with an id, after which it can resume without a leader', async () => {
+      assert.equal(events.headers.connection, 'close');
+      const id = /id: (\d+)\nevent: progress\n.*\n\n$/.exec(await eventText)![1]!;
+      assert.equal((await send('GET', '/api/v1/watch?key=a', { 'Last-Event-ID': id })).destroy().statusCode, 200);
+    });
+    await t.test('a request with another node is refused, unless it is a stale read', async () => {
+      const refused = await send('PUT', '/api/v1/kv/refused', FAILOVER);
+      assert.deepEqual(
+        [refused.statusCode, refused.headers['x-cairn-cut-off'], await text(refused)],
+        [503, 'true', ''],
+      );
+      const stale = (await send('GET', STALE_GET, FAILOVER)).resume();
+      assert.equal(stale.statusCode, 200);
+      for (const { headers } of [refused, stale]) assert.notEqual(headers.connection, 'close');
+    });
+    await t.test('a connection of the binary port gets a notice, and closes when it is idle', async () => {
+      await until('the connection has closed', () => watcher!.socket.destroyed);
+      assert.equal(watcher!.responsesTo(2).at(-1)!.error?.code, 'shutting_down');
+      assert.deepEqual(
+        watcher!.responsesTo(0).map(({ error }) => error?.code),
+        ['shutting_down', 'shutting_down'],
+      );
+      assert.equal(writer!.responsesTo(0).length, 1);
+    });
+    await t.test('a client of etcd gets GOAWAY, and keeps a stream that requires no leader', async () => {
+      await assert.rejects(async () => etcd.call('Status', {}));
+      assert.ok(!etcdWatch.raw.closed);
+    });
+    await t.test('connections that only make stale reads stay', async () => {
+      assert.ok((await staleReader!.call({ id: 3, get: staleGet })).get);
+      assert.deepEqual(staleReader!.responsesTo(0), []);
+      await staleEtcd.call('Range', { key, serializable: true });
+    });
+    await t.test('an idle HTTP connection closes', () => until('it has closed', () => idleSocket.destroyed));
+    await t.test('the requests that wait for a leader succeed', async () => {
+      await cluster.startNode('n2');
+      assert.equal((await waiting).resume().statusCode, 200);
+      await until('the put has a response', () => writer!.responsesTo(2).length > 0);
+      assert.ok(writer!.responsesTo(2)[0]!.put);
+      assert.equal((await cluster.read('n1', '/api/v1/kv/refused')).status, 404);
+    });
+  });
+
+  test(`a node that is cut off closes a connection on which it fails, with --http-server ${server}`, async (t) => {
+    const options = { partitions: 1, requestTimeout: '1s', environment: { CAIRN_HTTP_SERVER: server } };
+    const cluster = await Cluster.start(temporaryDirectory(t), options);
+    afterwards(t, () => cluster.stopAll());
+    await cluster.whole();
+    await Promise.all(['n2', 'n3'].map((name) => cluster.stopNode(name, 'SIGKILL')));
+    await until('a failure closes its connection', async () => {
+      const { status, headers } = await cluster.call('n1', 'GET', '/api/v1/kv/a');
+      return status === 503 && headers.connection === 'close';
+    });
+  });
+}
