@@ -17,6 +17,7 @@ import test, { type TestContext } from 'node:test';
 import { afterwards, temporaryDirectory, until } from '../integration/data-directory.js';
 import { call } from '../integration/http-call.js';
 import { startServer } from '../integration/server-process.js';
+import { TRY_ELSEWHERE_HEADERS } from '../../src/server/api/http/failover.js';
 import { NODES } from './deployed-cluster.js';
 import { LOAD_BALANCERS, startLoadBalancer, type NodeAddress } from './load-balancer.js';
 import { missing } from './tool.js';
@@ -107,6 +108,71 @@ for (const kind of LOAD_BALANCERS) {
     assert.ok(status === 503 || status === 504, `with all nodes gone: ${status}`);
   });
 }
+
+test('deploy/: nginx passes a refused request on, and lets it wait only if two more nodes refuse it', async (t) => {
+  const obstacle = missing('nginx');
+  if (obstacle !== false) return t.skip(obstacle);
+  const refusal = TRY_ELSEWHERE_HEADERS.trim().split(/\r\n|: /);
+  let cutOff: readonly string[] = [];
+  let executed: string[] = [];
+  const sockets = new Set<unknown>();
+  const nodes = new Map<string, NodeAddress>();
+  for (const name of NODES) {
+    const http = await listen(t, (incoming, response) => {
+      sockets.add(incoming.socket);
+      void text(incoming).then((body) => {
+        if (incoming.url === NONE) return response.writeHead(404).end();
+        if (cutOff.includes(name) && incoming.headers['x-cairn-failover'] === 'true')
+          return response.writeHead(503, [...refusal, 'Content-Length', '0']).end();
+        executed.push(`${incoming.method} ${incoming.url} ${body}${cutOff.includes(name) ? ' after a wait' : ''}`);
+        if (incoming.url === '/lost') return incoming.socket.destroy();
+        return response.writeHead(incoming.url === '/failed' ? 503 : 200).end('its own body');
+      });
+    });
+    nodes.set(name, { host: '127.0.0.1', http: portOf(http), management: 0 });
+  }
+  const port = await startLoadBalancer(t, 'nginx', nodes, temporaryDirectory(t));
+  const agent = new Agent();
+  const paths = ['/api/v1/kv/a%2Fb', '/api/v1/query', '/api/v1/watch?progressSeconds=60', '/failed'];
+  for (cutOff of [...NODES.map((name) => [name]), NODES]) {
+    executed = [];
+    sockets.clear();
+    const sent = Array.from({ length: 60 }, (_, i) => paths[i % paths.length]!);
+    await Promise.all(
+      [0, 1, 2, 3].map(async (lane) => {
+        for (const path of sent.slice(15 * lane, 15 * (lane + 1))) {
+          const { status, body } = await call(agent, port, 'POST', path, '{}');
+          assert.deepEqual([status, body], [path === '/failed' ? 503 : 200, 'its own body']);
+        }
+      }),
+    );
+    const wait = cutOff === NODES ? ' after a wait' : '';
+    assert.deepEqual(executed.sort(), sent.map((path) => `POST ${path} {}${wait}`).sort());
+    assert.ok(sockets.size < sent.length, 'a refusal keeps its connection');
+  }
+
+  executed = [];
+  assert.equal((await call(agent, port, 'PUT', '/lost', '{}')).status, 504);
+  assert.deepEqual(executed, ['PUT /lost {} after a wait']);
+});
+
+test('deploy/: while no node is ready, haproxy sends requests only to nodes that are alive', async (t) => {
+  const obstacle = missing('haproxy');
+  if (obstacle !== false) return t.skip(obstacle);
+  const nodes = new Map<string, NodeAddress>();
+  const failedChecks = new Map(NODES.map((name) => [name, 0]));
+  for (const name of NODES) {
+    const http = await listen(t, (_, response) => response.writeHead(404).end(name));
+    const management = await listen(t, ({ url }, response) => {
+      if (url === '/livez' && name !== 'n3') failedChecks.set(name, failedChecks.get(name)! + 1);
+      response.writeHead(url === '/livez' && name === 'n3' ? 200 : 503).end();
+    });
+    nodes.set(name, { host: '127.0.0.1', http: portOf(http), management: portOf(management) });
+  }
+  const port = await startLoadBalancer(t, 'haproxy', nodes, temporaryDirectory(t));
+  await until('haproxy has judged two checks', () => failedChecks.get('n1')! > 2 && failedChecks.get('n2')! > 2);
+  for (let i = 0; i < 20; i++) assert.equal((await call(new Agent(), port, 'GET', NONE)).body, 'n3');
+});
 
 test('deploy/: haproxy tells a node that a client has closed its half only during a query', async (t) => {
   const obstacle = missing('haproxy');

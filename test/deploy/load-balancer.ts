@@ -31,12 +31,12 @@ export async function startLoadBalancer(
   const port = await localPort();
   const source = certificates !== null ? 'haproxy-tls.cfg' : kind === 'haproxy' ? 'haproxy.cfg' : 'nginx.conf';
   let config = readFileSync(join(projectRoot(), 'deploy', source), 'utf8');
-  if (certificates !== null) config = config.replace('/tls/ca.crt', certificates.file('ca.crt'));
+  if (certificates !== null) config = config.replaceAll('/tls/ca.crt', certificates.file('ca.crt'));
   config = config.replace('bind :8080', `bind 127.0.0.1:${port}`).replace('listen 8080', `listen 127.0.0.1:${port}`);
   for (const [name, { host, http, management }] of nodes) {
-    // The first one is in the list that is checked.
+    // A server that tracks no other server is checked.
     config = config
-      .replace(`server ${name} ${name}:8080`, `server ${name} ${host}:${http} port ${management}`)
+      .replaceAll(`server ${name} ${name}:8080\n`, `server ${name} ${host}:${http} port ${management}\n`)
       .replaceAll(`${name}:8080`, `${host}:${http}`);
   }
   const file = join(directory, `${kind}.conf`);
