@@ -55,7 +55,7 @@ class RawClient {
 }
 
 for (const server of ['auto', 'node']) {
-  test(`cut-off-nodes-let-go: on all ports, with --http-server ${server}`, async (t) => {
+  test(`Rule cut-off-nodes-let-go: on all ports, with --http-server ${server}`, async (t) => {
     const cluster = await Cluster.start(temporaryDirectory(t), { started: [], partitions: 1 });
     afterwards(t, () => cluster.stopAll());
     const own = { CAIRN_HTTP_SERVER: server, CAIRN_ETCD_PORT: '0' };
