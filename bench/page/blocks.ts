@@ -69,6 +69,8 @@ function linesOf(block: string, find: Find): string[] {
   if (block === 'tenths') return tenthsLines(find);
   const table = TABLES[block];
   if (table === undefined) throw new Error(`expected a block of bench/page/contents.ts, found "${block}"`);
+  // The head of this table names the version of etcd that was measured.
+  if (block === 'failover') return tableLines({ ...table, peers: [find('failover-kill')?.against ?? 'etcd'] }, find);
   return tableLines(table, find);
 }
 

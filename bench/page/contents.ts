@@ -17,6 +17,7 @@ const PAGE_ROWS = [
   'three-nodes-http-put',
   'three-nodes-http-get',
   'three-nodes-single-put',
+  'failover',
   'transactions-three-nodes',
   'etcd-calls-1',
   'etcd-calls-3',
@@ -128,6 +129,15 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
       ['one node: HTTP batch of 100 puts, 8 in flight', 'batch'],
       ['one node: HTTP range of 100, 8 in flight', 'range-http-tables'],
       ['the same, each key written four times', 'range-http-versions'],
+    ],
+  },
+  failover: {
+    heading: 'the slowest put',
+    peers: ['etcd'],
+    omits: 'ratios',
+    lines: [
+      ['the leader is killed', 'failover-kill'],
+      ['the leader freezes', 'failover-freeze'],
     ],
   },
   'etcd-api': {

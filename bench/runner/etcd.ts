@@ -43,6 +43,14 @@ export class Etcd {
     return { protocol: 'grpc', port: this.#leaderPort, cpuMs };
   }
 
+  get leaderProcess(): Child {
+    return this.#children[this.#members.findIndex(({ client }) => client.endsWith(`:${this.#leaderPort}`))]!;
+  }
+
+  static async version(): Promise<string> {
+    return /etcd Version: (\S+)/.exec(await runTool('etcd', ['--version']))![1]!;
+  }
+
   /** Throws Unavailable when a tool is not installed. */
   static async start(folder: string, nodes = 3): Promise<Etcd> {
     for (const tool of ['etcd', 'etcdctl']) {

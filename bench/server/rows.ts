@@ -16,6 +16,7 @@ import { etcdGrowth } from './etcd/growth.js';
 import { kubernetes } from './etcd/kubernetes.js';
 import { everydayCalls } from './everyday-calls.js';
 import { valueSizes } from './value-sizes.js';
+import { failover } from './failover.js';
 import { feeds } from './feeds.js';
 import { growingCluster } from './growing-cluster/growing-cluster.js';
 import { importExport } from './import-export.js';
@@ -74,6 +75,7 @@ export const rows: readonly Row[] = [
   engine,
   ...besideWork,
   ...threeNodes,
+  failover,
   clusterCost,
   clientBalance,
   ...transactions,

@@ -89,6 +89,11 @@ test('the table of HTTP servers names both runtimes', () => {
   assert.ok(page.includes('| CPU time of a GET, with TLS | 40.0 µs | 20.0 µs | **2.00** |'), page);
 });
 
+test('the table of failovers names the version of etcd', () => {
+  const figure = { ...cost('failover-kill', [40], [20]), against: 'etcd 3.4.23' };
+  assert.match(published(block('failover'), [figure]), /^\| the slowest put \| Cairn \| etcd 3\.4\.23 \|$/m);
+});
+
 test('a headline has the median rate and its ratio to the other store', () => {
   const cairn = { name: 'Cairn', unit: '/s', rounds: [2000, 3000, 7000] };
   const etcd = { name: 'etcd', unit: '/s', rounds: [2000, 2000, 2000] };
