@@ -65,6 +65,14 @@ test('Rule answered-is-durable: real nodes in three zones go on while their lead
   assert.match(output, /no answer was wrong, and no write was lost/);
 });
 
+test('Rule clients-leave-failed-nodes: calls, watches and locks go on while a real leader is killed, frozen or cut off', async (t) => {
+  const short = '--faults kill,freeze,cut --roles leader --partitions 4 --seconds 2 --ignore-times';
+  const { code, output } = await chaos(t, '--one-down', ...short.split(' '));
+  for (const line of output.trimEnd().split('\n')) t.diagnostic(line);
+  assert.equal(code, 0, output);
+  assert.equal(output.match(/partitions: ok; slowest get \d+/g)?.length, 3, output);
+});
+
 test('a wrong option names the right ones, and --help lists the faults', async (t) => {
   const wrong = await chaos(t, '--faults', 'kill,flood');
   assert.equal(wrong.code, 2);
@@ -75,6 +83,9 @@ test('a wrong option names the right ones, and --help lists the faults', async (
   const standby = await chaos(t, '--standby', '--round-trip', '0');
   assert.equal(standby.code, 2);
   assert.match(standby.output, /--round-trip: expected a whole number from 1 to 1000, found "0"/);
+  const oneDown = await chaos(t, '--one-down', '--roles', 'learner');
+  assert.equal(oneDown.code, 2);
+  assert.match(oneDown.output, /--roles: expected some of leader, follower, found "learner"/);
   const help = await chaos(t, '--help');
   assert.equal(help.code, 0);
   assert.match(help.output, /flip-log +the same with a byte of its log/);

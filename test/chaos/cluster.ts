@@ -194,6 +194,10 @@ export class Cluster {
     );
   }
 
+  async isCaughtUp(name: string): Promise<boolean> {
+    return (await this.#manage(name, 'GET', '/readyz?caughtUp', STATUS_LIMIT_MS)) !== null;
+  }
+
   /** False if the node does not take it now. */
   async setLeaderZone(zone: string, through: string): Promise<boolean> {
     return (await this.#manage(through, 'PUT', '/api/v1/cluster/leader-zone', STATUS_LIMIT_MS, { zone })) !== null;

@@ -11,6 +11,7 @@ import { measureFailovers } from './failovers.js';
 import { FAULTS, FAULT_NAMES, type FaultName, type World } from './faults.js';
 import { Growth, GROWING_NODES } from './growth.js';
 import { Load } from './load.js';
+import { oneDownMain } from './one-down/main.js';
 import { partitionCountOf } from './partition-count.js';
 import { PartitionProbes } from './partition-probes.js';
 import { brokenReport, withSeconds, type Say } from './reporting.js';
@@ -26,6 +27,7 @@ npm run chaos -- --failovers 50
 npm run chaos -- --grow
 npm run chaos -- --busy
 npm run chaos -- --degraded
+npm run chaos -- --one-down
 npm run chaos -- --zones
 npm run chaos -- --standby
 
@@ -50,6 +52,7 @@ partitions, the cluster must recover after each fault, and no node may end by it
                   Without --partitions, the cluster splits twice by itself, with a kill during each split
   --busy          instead: load each data route through 1,000 connections; --busy --help has its options
   --degraded      instead: slow down one node, and flip bits on all nodes; --degraded --help has its options
+  --one-down      instead: clients must go on while one node is down or cut off; --one-down --help has its options
   --zones         instead: lose whole zones that are 30 to 150 ms apart; --zones --help has its options
   --standby       instead: switch between a source and its standby cluster; --standby --help has its options
 
@@ -80,6 +83,7 @@ const NEEDS_SMALL_DISK: FaultName = 'disk-full';
 export async function main(parameters: readonly string[], out: Say): Promise<number> {
   if (parameters.includes('--busy')) return busyMain(parameters, out);
   if (parameters.includes('--degraded')) return degradedMain(parameters, out);
+  if (parameters.includes('--one-down')) return oneDownMain(parameters, out);
   if (parameters.includes('--zones')) return zonesMain(parameters, out);
   if (parameters.includes('--standby')) return standbyMain(parameters, out);
   let options;

@@ -31,7 +31,7 @@ export async function buildWorld({
 }: WorldOptions): Promise<World> {
   mkdirSync(directory, { recursive: true });
   const names = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
-  const { links, places } = isInside() ? await inNamespaces(names) : await behindRelay(names);
+  const { links, places } = await buildNetwork(names);
   const cluster = new Cluster({ directory, places, partitions, first: null });
   const last = names.at(-1)!;
   const smallDisk = isInside() && hasSmallDisk ? await SmallDisk.mount(last, cluster.dataDirectory(last)) : null;
@@ -41,6 +41,10 @@ export async function buildWorld({
 interface Network {
   readonly links: Links;
   readonly places: readonly NodePlace[];
+}
+
+export function buildNetwork(names: readonly string[]): Promise<Network> {
+  return isInside() ? inNamespaces(names) : behindRelay(names);
 }
 
 async function inNamespaces(names: readonly string[]): Promise<Network> {

@@ -3,6 +3,8 @@ import { sleep } from '../../../src/ports/backoff.js';
 import type { Clock } from '../../../src/ports/clock.js';
 
 const ROUND_MS = 100;
+/** How long a stopped application waits for the last change of its watch. */
+const MAX_WATCH_ROUNDS = 150;
 
 /** A program that calls at a fixed rate, watches its own counter, and holds a lock. It records what goes wrong. */
 export class Application {
@@ -47,8 +49,11 @@ export class Application {
     await this.#running;
     await Promise.all(this.#pending);
     const count = (await this.#client.get<number>(`${this.name}:count`))?.value;
-    await sleep(this.#clock, 2000);
     const { length } = this.#incrementedMs;
+    // A late change counts as a long wait, and not as a skipped change.
+    for (let round = 0; round < MAX_WATCH_ROUNDS && this.#watchedCount < length; round++)
+      await sleep(this.#clock, ROUND_MS);
+    await sleep(this.#clock, 2000);
     if (count !== length) this.#note(`${length} increments have made ${count}`);
     if (this.#watchedCount !== length) this.#note(`the watch has seen ${this.#watchedCount} of ${length} increments`);
     this.#watchedCount = -1;
