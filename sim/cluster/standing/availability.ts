@@ -70,6 +70,12 @@ export class Availability {
     for (const [partition, probed] of this.#partitions.entries()) {
       const majority = steadyMajority(health.workingReplicas(partition + 1), health.linkSinceMs);
       if (majority === null) continue;
+      // With one replica for each partition, a node can be a majority although it cannot refresh its rights.
+      const reaches = (node: string) => (other: string) => other === node || health.linkSinceMs(node, other) < Infinity;
+      if (rights !== null && !majority.nodes.some((node) => rights.nodes.some(reaches(node)))) {
+        probed.answeredMs = nowMs() + RECONNECT_MS;
+        continue;
+      }
       const sinceMs = Math.max(majority.sinceMs, rights?.sinceMs ?? 0) + RECONNECT_MS;
       const silentMs = nowMs() - Math.max(probed.answeredMs, sinceMs, cluster.loggedInMs, this.#switchedMs);
       if (silentMs > 0) reached.count('looks for an answer that was due');
