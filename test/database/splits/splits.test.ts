@@ -27,8 +27,10 @@ for (const [nodes, from, to] of [
     await requestSplit(world, to);
     const expected = new Map(KEYS.map((key) => [key, `${key} old`]));
     const host = world.cluster.hosts[0]!;
+    // The writing node may be the last to hear of the switch.
+    const isSwitching = () => nodesOf(world).some(({ splits }) => splits.status.split?.stage === 'switching');
     const writeUntilSealed = async (): Promise<void> => {
-      for (let i = 0; host.running?.node.splits.status.split?.stage !== 'switching'; i++) {
+      for (let i = 0; !isSwitching(); i++) {
         const key = KEYS[i % KEYS.length]!;
         assert.equal(await world.put(host, key, `${key} ${i}`), 'ok');
         expected.set(key, `${key} ${i}`);
