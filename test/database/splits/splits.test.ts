@@ -27,16 +27,18 @@ for (const [nodes, from, to] of [
     await requestSplit(world, to);
     const expected = new Map(KEYS.map((key) => [key, `${key} old`]));
     const host = world.cluster.hosts[0]!;
-    // The writing node may be the last to hear of the switch.
-    const isSwitching = () => nodesOf(world).some(({ splits }) => splits.status.split?.stage === 'switching');
+    const splitting = untilSplit(world, to);
     const writeUntilSealed = async (): Promise<void> => {
-      for (let i = 0; !isSwitching(); i++) {
+      for (let i = 0; host.running?.node.splits.status.split?.stage !== 'switching'; i++) {
         const key = KEYS[i % KEYS.length]!;
-        assert.equal(await world.put(host, key, `${key} ${i}`), 'ok');
+        // A write that meets the seal is not executed, and its simulated node closes without a response.
+        const code = await Promise.race([world.put(host, key, `${key} ${i}`), splitting]);
+        if (code === undefined) return;
+        assert.equal(code, 'ok');
         expected.set(key, `${key} ${i}`);
       }
     };
-    await Promise.all([writeUntilSealed(), untilSplit(world, to)]);
+    await Promise.all([writeUntilSealed(), splitting]);
     assert.deepEqual(await valuesAt(world, nodes - 1), [...expected.values()]);
     await fill(world, 'new');
     assert.deepEqual(
