@@ -13,6 +13,8 @@ import { ratioFigure } from '../runner/statistics.js';
 
 const SIGNALS = { kill: 'SIGKILL', freeze: 'SIGSTOP' } as const;
 const PAUSE_MS = 5;
+/** A new cluster moves its first leader to the node that should lead. */
+const BALANCING_MS = 2000;
 const WARM_UP_MS = 1000;
 /** A round ends after this many further puts, so that a put that the leader had already committed does not end it. */
 const PUTS_AFTER_SIGNAL = 20;
@@ -28,6 +30,7 @@ interface Writer {
 
 async function cairnWriter(bench: Bench): Promise<Writer> {
   const cluster = await startCairnCluster({ ...bench, say: () => undefined }, 1);
+  await sleep(BALANCING_MS);
   const leader = cluster.nodes[(await cluster.leaders())[0]!]!;
   const endpoints = [...new Set([leader, ...cluster.nodes])].map(({ clientPort }) => `127.0.0.1:${clientPort}`);
   const client = new CairnClient({ endpoints });
