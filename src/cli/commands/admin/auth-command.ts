@@ -149,17 +149,17 @@ function saveToken(terminal: Terminal, name: string, token: string): void {
 
 async function canI(terminal: Terminal, right: string, key: string | undefined, options: CanIOptions): Promise<void> {
   const { as: user, prefix, output } = options;
-  const answer = await callManagement(options, calls.checkRight({ right, key, prefix, user }));
-  const { allowed, reason = '' } = answer;
-  const word = allowed ? 'yes' : 'no';
-  if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
-  else await write(terminal, output === 'raw' || allowed ? `${word}\n` : `${word}: ${reason}\n`);
-  // The answer stands even if this second call fails.
+  // This comes first, because the check itself fails without a token.
   const session = await callManagement(options, calls.getSession).catch(() => null);
   if (session?.required === false) {
     const remedy = `\`${commandName(terminal.environment)} auth enable\` turns it on`;
     say(terminal, `authentication is off, so anyone may read and write all keys; ${remedy}`);
   }
+  const answer = await callManagement(options, calls.checkRight({ right, key, prefix, user }));
+  const { allowed, reason = '' } = answer;
+  const word = allowed ? 'yes' : 'no';
+  if (output === 'json') await write(terminal, `${JSON.stringify(answer)}\n`);
+  else await write(terminal, output === 'raw' || allowed ? `${word}\n` : `${word}: ${reason}\n`);
   if (!allowed) throw new ReportedError(EXIT_CODES.auth);
 }
 

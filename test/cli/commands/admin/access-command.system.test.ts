@@ -104,6 +104,7 @@ test('users, roles and tokens from the first administrator to a lost password, a
   const unprotected = await admin.run(['auth', 'can-i', 'write', 'orders/1']);
   assert.deepEqual([unprotected.code, unprotected.out], [0, 'yes\n']);
   assert.match(unprotected.err, /authentication is off, so anyone may read and write.*auth enable/);
+  assert.match((await stranger.run(['auth', 'can-i', 'write', 'orders/1'])).err, /authentication is off/);
   await admin.done('auth enable');
   assert.equal((await admin.run(['auth', 'can-i', 'write', 'orders/1'])).err, '');
   assert.match(await admin.done('auth status'), /on +yes +admin\n/);
