@@ -26,6 +26,8 @@ export interface Receiver {
   readonly isQueuedWrite?: boolean;
   /** A watch is pending for as long as it runs, so its age means nothing. */
   readonly isWatch?: boolean;
+  /** True for a stream whose reader is not waiting for a page, so that its age means nothing either. */
+  readonly isPaused?: boolean;
   /** False if the call would fail instead of going to another connection. */
   readonly isRepeatable?: boolean;
   /**
@@ -131,6 +133,10 @@ export class Channel {
     this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this.roundTripMs);
     this.#stalls = new StallWatch(options.clock, this.roundTripMs, {
       nextId: () => this.#nextId,
+      isWaitingBelow: (markId) => {
+        for (const [id, call] of this.#calls) if (id < markId && !call.isWatch && !call.isPaused) return true;
+        return false;
+      },
       watchesSilentSinceMs: () => {
         const hasBusyWatch = this.#calls.size - this.#stalls.callCount > this.#quietCalls.size;
         return hasBusyWatch ? this.lastWatchPartMs : null;

@@ -13,6 +13,8 @@ const SILENT_WATCH_MS = 1100;
 export interface Stalling {
   /** The id of the next call. */
   nextId(): number;
+  /** Whether somebody waits for the response to a call with a lower id. */
+  isWaitingBelow(id: number): boolean;
   /** Since when the watches have received nothing. Null unless a watch expects a part every second. */
   watchesSilentSinceMs(): number | null;
   stalled(): void;
@@ -64,8 +66,9 @@ export class StallWatch {
   #check(): void {
     const nowMs = this.#clock.monotonicMs();
     const silentSinceMs = this.#watched.watchesSilentSinceMs();
-    const hasStalledCall = this.#markedCount > 0 && nowMs - this.#markMs >= this.#stalledCallMs;
-    if (this.#markedCount <= 0 || hasStalledCall) {
+    const hasOldCall = this.#markedCount > 0 && nowMs - this.#markMs >= this.#stalledCallMs;
+    const hasStalledCall = hasOldCall && this.#watched.isWaitingBelow(this.#markId);
+    if (this.#markedCount <= 0 || hasOldCall) {
       this.#markedCount = this.#callCount;
       this.#markId = this.#watched.nextId();
       this.#markMs = nowMs;

@@ -103,6 +103,10 @@ export class PageStream<Page> implements Call {
     this.#request = request;
   }
 
+  get isPaused(): boolean {
+    return this.#wake === null;
+  }
+
   start(channel: Channel): void {
     this.#id = channel.send(this);
     this.#channel = channel;
