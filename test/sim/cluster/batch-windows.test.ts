@@ -23,8 +23,8 @@ class WrittenCluster extends StagedCluster {
     const world = new WrittenCluster(1, { nodes: 3, groups: 1 });
     t.after(() => world.cluster.stopAll());
     await world.start();
-    // By then the partition has its preferred leader.
-    await world.scheduler.runFor(1000);
+    // By then the partition has its preferred leader, and the followers' checks of their lag no longer count as reads.
+    await world.scheduler.runFor(1000 + READERS_STAY_MS);
     return world;
   }
 
