@@ -6,7 +6,7 @@ import { Prng } from '../../../sim/prng.js';
 import { FEATURE_VERSIONS, HIGHEST_VERSION } from '../../../src/base/versions.js';
 import type { Outcome, Txn } from '../../../src/database/commands/command.js';
 import { hashKey } from '../../../src/database/commands/key.js';
-import { BATCH_WINDOW_MS } from '../../../src/replication/groups/host/batch-windows.js';
+import { BATCH_WINDOW_MS, READERS_STAY_MS } from '../../../src/replication/groups/host/batch-windows.js';
 import { withRetry } from '../../../src/database/writes/idempotency/idempotency-keys.js';
 import { HotKeys } from '../../../sim/cluster/hot-keys.js';
 import { Reached } from '../../../sim/cluster/reached.js';
@@ -102,6 +102,8 @@ function bySession(txn: Txn, slot: number): Txn {
 test('a transaction does not wait for the messages that leaders defer', async () => {
   const world = await HotWorld.begun(3);
   const { scheduler, nodes } = world;
+  // By then the followers' first checks of their lag no longer count as reads.
+  await scheduler.runFor(READERS_STAY_MS);
   const cold = world.cold.slice(0, 12);
   let wasDeferred = false;
   const meanMs = async (others: readonly string[]): Promise<number> => {
