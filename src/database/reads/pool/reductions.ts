@@ -32,6 +32,8 @@ export interface Reducer {
    * every key that it needs, and produce a single summary.
    */
   readonly needsOrder: boolean;
+  /** If true, the cursor's values may still be compressed, and must not be read. */
+  readonly isKeysOnly?: boolean;
   /** Takes keys from the cursor's position on, until none is left or the output is full. */
   take(cursor: Cursor): void;
   finish(): Summary[];
@@ -48,6 +50,7 @@ export function reducerOf(reduction: Reduction, output: Uint8Array, clockSteps: 
 
 class Counter implements Reducer {
   readonly needsOrder = false;
+  readonly isKeysOnly = true;
   #count = 0;
   #lastKey: Uint8Array = new Uint8Array(0);
 
@@ -67,7 +70,7 @@ class Counter implements Reducer {
 
 class LineFormatter implements Reducer {
   readonly needsOrder = true;
-  readonly #keysOnly: boolean;
+  readonly isKeysOnly: boolean;
   readonly #summaryBytes: number;
   readonly #output: Uint8Array;
   readonly #clockSteps: ClockSteps;
@@ -79,7 +82,7 @@ class LineFormatter implements Reducer {
   #start = 0;
 
   constructor(keysOnly: boolean, summaryBytes: number, output: Uint8Array, clockSteps: ClockSteps) {
-    this.#keysOnly = keysOnly;
+    this.isKeysOnly = keysOnly;
     this.#summaryBytes = summaryBytes;
     this.#output = output;
     this.#clockSteps = clockSteps;
@@ -91,10 +94,10 @@ class LineFormatter implements Reducer {
     const lines = this.#lines;
     for (; cursor.valid; cursor.next()) {
       const before = lines.length;
-      item.show(cursor, this.#keysOnly, this.#clockSteps);
+      item.show(cursor, this.isKeysOnly, this.#clockSteps);
       // The main thread continues at this item.
       if (mayExceedPortableSize(item)) return;
-      writeItemLines(lines, item, this.#keysOnly);
+      writeItemLines(lines, item, this.isKeysOnly);
       if (this.#start + lines.length > this.#output.length) {
         lines.length = before;
         return;

@@ -30,7 +30,7 @@ export function reduceScan(disk: SyncDisk, { scan, reduction, output }: ReduceSc
 
 export function reduceMorsel(disk: SyncDisk, scan: SharedScan, reducer: Reducer, readsAhead = true): ReduceScanOutput {
   const ahead = readsAhead ? (room ??= new Uint8Array(READ_AHEAD_BYTES)) : NO_BYTES;
-  const source = new SyncBlockSource(disk, scan.keys, ahead);
+  const source = new SyncBlockSource(disk, scan.keys, ahead, reducer.isKeysOnly !== true);
   try {
     const open = attachSharedScan(source, scan);
     const { spaces } = scan.range;

@@ -6,6 +6,7 @@ import { Block } from '../../lsm/table/block.js';
 import { decodeBlockUpTo, tableIdentity, type TableIdentity } from '../../lsm/table/block-codec.js';
 import { addDirectory } from '../../lsm/table/block-directory.js';
 import { BlockSearch } from '../../lsm/table/block-search.js';
+import { expandRecord, isCompressedRecord } from '../../lsm/table/compressed-values.js';
 import type { BlockReaderJob } from '../../../ports/block-reader-thread.js';
 import type { SyncDisk, SyncFile } from '../../../ports/disk.js';
 import { readExactlySync } from '../../../ports/file-io.js';
@@ -128,12 +129,11 @@ export class ReadLoop {
       const stored = this.#buffer.subarray(0, size);
       const table = this.#open(fileNumber, words[at + AT_KEY_ID]! >>> 0);
       this.#read(table.file, stored, offset);
-      const contents = decodeBlockUpTo(SLOT_BYTES, table, offset, stored, this.#decoder);
+      const isSearch = words[at + AT_OPERATION] === OPERATION_SEARCH;
+      const contents = decodeBlockUpTo(SLOT_BYTES, table, offset, stored, this.#decoder, !isSearch);
       if (contents === null) return ANSWER_FAILED;
       const block = new Block(contents, table.file.path);
-      return words[at + AT_OPERATION] === OPERATION_SEARCH
-        ? this.#searchBlock(block, slot)
-        : this.#storeBlock(block, slot);
+      return isSearch ? this.#searchBlock(block, slot) : this.#storeBlock(block, slot);
     } catch (error) {
       // No descriptor is left, and the log and flushes need descriptors more urgently.
       if (isTransient(error)) this.close();
@@ -179,10 +179,13 @@ export class ReadLoop {
     if (!this.#search.sameRow) return ANSWER_ABSENT;
     const { entry } = this.#search;
     const start = entry.keyAt + entry.unshared;
-    copyShared(room, 0, block.bytes.subarray(start, start + entry.valueLength));
+    const stored = block.bytes.subarray(start, start + entry.valueLength);
+    const record = isCompressedRecord(stored, 0) ? expandRecord(stored, this.#decoder) : stored;
+    if (record === null) return ANSWER_FAILED;
+    copyShared(room, 0, record);
     words[at + AT_REVISION_LOW] = entry.revision;
     words[at + AT_REVISION_HIGH] = Math.floor(entry.revision / 0x1_0000_0000);
-    return entry.valueLength;
+    return record.length;
   }
 
   #open(fileNumber: number, keyId: KeyId): TableHandle {

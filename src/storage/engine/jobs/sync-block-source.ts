@@ -63,6 +63,7 @@ function read(file: SyncFile, target: Uint8Array, offset: number): void {
 export class SyncBlockSource implements BlockSource {
   readonly #disk: SyncDisk;
   readonly #keyring: Keyring;
+  readonly #expandsValues: boolean;
   readonly #files = new Map<number, SyncFile>();
   /** The files of these tables are opened when they are needed. */
   readonly #attached = new Map<number, SharedTable>();
@@ -75,8 +76,9 @@ export class SyncBlockSource implements BlockSource {
   /** The stored blocks that were read ahead, as views of `#room`, by table and index. */
   readonly #ahead = new Map<number, Map<number, Uint8Array>>();
 
-  /** `room` is memory for `readAhead`. */
-  constructor(disk: SyncDisk, keys: DirectoryKeys, room: Uint8Array = new Uint8Array(0)) {
+  /** `room` is memory for `readAhead`. See `decodeBlock` for `expandsValues`. */
+  constructor(disk: SyncDisk, keys: DirectoryKeys, room: Uint8Array = new Uint8Array(0), expandsValues = true) {
+    this.#expandsValues = expandsValues;
     this.#disk = disk;
     this.#keyring = new Keyring(keys);
     this.#room = room;
@@ -176,7 +178,8 @@ export class SyncBlockSource implements BlockSource {
       stored = sizeBytes <= SCRATCH_BYTES ? this.#scratch.subarray(0, sizeBytes) : new Uint8Array(sizeBytes);
       read(file, stored, offset);
     }
-    const contents = decodeBlock(meta, offset, stored, (decoder ??= new Lz4Decoder(MAX_DECODED_BYTES)));
+    decoder ??= new Lz4Decoder(MAX_DECODED_BYTES);
+    const contents = decodeBlock(meta, offset, stored, decoder, this.#expandsValues);
     // Cursors keep views of blocks, but the next read overwrites `#scratch` and the decoder's output.
     const isScratch =
       contents.length <= MAX_DECODED_BYTES || (contents.buffer === stored.buffer && sizeBytes <= SCRATCH_BYTES);

@@ -114,8 +114,8 @@ export class BlockEncoder {
 /**
  * The contents of the stored block `bytes`, trailer included. It verifies the checksum first (rule
  * checksum-before-decompressing). Contents that were stored plain and uncompressed are a view of
- * `bytes`. With a `decoder`, compressed contents may be a view of the decoder's output. Only a merge
- * passes `expandsValues` as false.
+ * `bytes`. With a `decoder`, compressed contents may be a view of the decoder's output. Without
+ * `expandsValues`, the contents may have compressed records (compressed-values.ts).
  */
 export function decodeBlock(
   table: TableIdentity,
@@ -160,7 +160,8 @@ export function decodeBlockUpTo(
   } else if (isEncrypted) {
     throw new CorruptionError(where(), 'an unencrypted block, because the footer names no key', 'an encrypted block');
   }
-  const compression = encoding & ~BLOCK_ENCRYPTED;
+  const stored = encoding & ~BLOCK_ENCRYPTED;
+  const compression = stored === COMPRESSION_VALUES && !expandsValues ? COMPRESSION_NONE : stored;
   if (maxBytes < Infinity && decodedBytes(payload, compression, where) > maxBytes) return null;
   switch (compression) {
     case COMPRESSION_NONE:
@@ -168,7 +169,7 @@ export function decodeBlockUpTo(
     case COMPRESSION_LZ4:
       return decoder?.decompress(payload) ?? lz4Decompress(payload, MAX_BLOCK_BYTES, where());
     case COMPRESSION_VALUES:
-      return expandsValues ? expandValues(payload, where(), decoder) : payload;
+      return expandValues(payload, where(), decoder);
     default:
       throw new CorruptionError(where(), 'a known compression (0, 1 or 2)', `${compression}`);
   }

@@ -1,6 +1,7 @@
 // Compactions rewrite each value five times or more, and compressing its block each time would take most of their time.
-// So a block can instead have its large values compressed one by one, and a merge copies those bytes. All other readers
-// get such a block with its values expanded, and never see this form (FORMAT.md "Compressed values").
+// So a block can instead have its large values compressed one by one, and a merge copies those bytes. A search for one
+// record expands only that record, and a scan for keys expands none. All other readers get such a block with its values
+// expanded, and never see this form (FORMAT.md "Compressed values").
 
 import { allocateUnfilled } from '../../../base/allocate-unfilled.js';
 import { readUint32, writeUint32 } from '../../../base/bytes.js';
@@ -66,6 +67,16 @@ export function expandValues(contents: Uint8Array, where: string, decoder?: Lz4D
   }
   const expanded = rewriteBlock(block, used.output, expandEntry, used);
   return used === decoder ? expanded : expanded.slice();
+}
+
+/** Returns a compressed record as an ordinary record in the decoder's output. Null if it is too large, or malformed. */
+export function expandRecord(stored: Uint8Array, decoder: Lz4Decoder): Uint8Array | null {
+  const head = headBytes(stored, 0);
+  if (!decoder.decompressAt(stored.subarray(head), head)) return null;
+  const { output } = decoder;
+  for (let i = 0; i < head; i++) output[i] = stored[i]!;
+  output[0]! ^= FLAG_COMPRESSED;
+  return output.subarray(0, expandedLength(stored, 0));
 }
 
 /** A large value has a block of its own, which is built in the memory of the expanded value. Null for other blocks. */
