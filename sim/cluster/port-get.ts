@@ -1,5 +1,7 @@
 import type { Key } from '../../src/database/commands/key.js';
-import type { ReadOptions } from '../../src/database/reads/scan.js';
+import { DiskRead } from '../../src/database/reads/disk-read.js';
+import { ReadConfirmation } from '../../src/database/reads/read-confirmation.js';
+import type { ReadOptions, TriedGet } from '../../src/database/reads/scan.js';
 import type { Service } from '../../src/database/service/service.js';
 import type { StoredVersion } from '../../src/encoding/codec/versions.js';
 import { sleep } from '../../src/ports/backoff.js';
@@ -9,7 +11,10 @@ import type { Running } from './host.js';
 const SLOW_SHARE = 0.05;
 const MAX_SLOW_MS = 200;
 
-/** Reads a key as the HTTP and binary ports do: with `tryGet`, again after a confirmation, and only then with `get`. */
+/**
+ * Reads a key as the HTTP and binary ports do: with `tryGet`, again after a confirmation and after a disk read, and only
+ * then with `get`.
+ */
 export async function portGet(
   { machine }: Running,
   service: Service,
@@ -19,15 +24,34 @@ export async function portGet(
   if (options.at !== 0) return service.get(key, options);
   let tried = options;
   let outcome = service.tryGet(key.bytes, 0, key.bytes.length, tried);
-  if (typeof outcome === 'object') {
+  if (outcome instanceof ReadConfirmation) {
     await outcome.ended();
     if (machine.prng.chance(SLOW_SHARE)) await sleep(machine.clock, machine.prng.between(1, MAX_SLOW_MS));
     tried = { ...options, confirmation: outcome };
     outcome = service.tryGet(key.bytes, 0, key.bytes.length, tried);
   }
-  if (outcome !== 'found' && outcome !== 'absent') return service.get(key, tried);
+  return getAfter(outcome, service, key, tried);
+}
+
+/** Completes a get for which `tryGet` has just returned `outcome`. */
+export function getAfter(
+  outcome: TriedGet,
+  service: Pick<Service, 'tryGet' | 'get' | 'found' | 'stalenessMs'>,
+  key: Key,
+  options: ReadOptions,
+): Promise<StoredVersion | null> {
+  if (outcome instanceof DiskRead) {
+    const tried = { ...options, diskRead: outcome };
+    return new Promise((resolve) => {
+      outcome.begin(() =>
+        resolve(getAfter(service.tryGet(key.bytes, 0, key.bytes.length, tried), service, key, tried)),
+      );
+    });
+  }
+  if (outcome !== 'found' && outcome !== 'absent') return service.get(key, options);
   options.onStaleness?.(service.stalenessMs ?? 0);
-  if (outcome === 'absent') return null;
+  if (outcome === 'absent') return Promise.resolve(null);
   const { bytes, start, length, revision, expiresAtMs, contentType } = service.found;
-  return { value: Uint8Array.from(bytes.subarray(start, start + length)), revision, expiresAtMs, contentType };
+  const value = Uint8Array.from(bytes.subarray(start, start + length));
+  return Promise.resolve({ value, revision, expiresAtMs, contentType });
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CairnError } from '../../src/base/errors.js';
+import { getAfter } from '../../sim/cluster/port-get.js';
 import { Prng } from '../../sim/prng.js';
 import type { StoredVersion } from '../../src/encoding/codec/versions.js';
 import type { Condition } from '../../src/database/commands/condition.js';
@@ -132,18 +133,13 @@ class Clients {
     const key = Buffer.from(name);
     const invoked = this.#history.now();
     const { service } = this.#node;
-    const outcome = service.tryGet(key, 0, key.length);
-    let version: StoredVersion | null = null;
-    if (outcome === 'found') {
-      const { bytes, start, length, revision, expiresAtMs, contentType } = service.found;
-      version = { value: bytes.slice(start, start + length), revision, expiresAtMs, contentType };
-    } else if (outcome === 'blocked') {
-      try {
-        version = await service.get(hashKey(key, service.partitionCount), { at: 0 });
-      } catch (error) {
-        this.#failed(error);
-        return undefined;
-      }
+    let version: StoredVersion | null;
+    try {
+      const outcome = service.tryGet(key, 0, key.length);
+      version = await getAfter(outcome, service, hashKey(key, service.partitionCount), { at: 0 });
+    } catch (error) {
+      this.#failed(error);
+      return undefined;
     }
     this.#history.look(name, invoked, version?.revision ?? 0, textOf(version));
     return version?.revision ?? 0;

@@ -1,5 +1,6 @@
 import { gzipSync } from 'node:zlib';
 import assert from 'node:assert/strict';
+import { getAfter } from '../../sim/cluster/port-get.js';
 import { createNodeJobs } from '../../sim/node-jobs.js';
 import { CairnError } from '../../src/base/errors.js';
 import type { Prng } from '../../sim/prng.js';
@@ -362,13 +363,10 @@ class NodeWorld {
     }
   }
 
-  async #get(name: string): Promise<StoredVersion | null> {
-    const key = Buffer.from(name);
-    const outcome = this.#service.tryGet(key, 0, key.length);
-    if (outcome === 'blocked') return this.#service.get(hashKey(key, this.#service.partitionCount), { at: 0 });
-    if (outcome === 'absent') return null;
-    const { bytes, start, length, revision, expiresAtMs, contentType } = this.#service.found;
-    return { value: bytes.slice(start, start + length), revision, expiresAtMs, contentType };
+  #get(name: string): Promise<StoredVersion | null> {
+    const service = this.#service;
+    const key = hashKey(Buffer.from(name), service.partitionCount);
+    return getAfter(service.tryGet(key.bytes, 0, key.bytes.length), service, key, { at: 0 });
   }
 
   /** The revision, or null when the write was refused or its condition did not hold. */

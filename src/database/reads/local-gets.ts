@@ -4,12 +4,13 @@
 // - A single node is always current.
 // - A stale get relies on the last ReadIndex round.
 // - A linearizable get in a cluster first waits for a confirmation, which it shares with the other gets of its round.
-// This is the *common case*. `tryGet` serves it without a promise or a copy, and `get` continues after a cache miss.
+// This is the *common case*. `tryGet` serves it without a promise or a copy, also after a cache miss (disk-read.ts).
+// `get` serves it for callers that need a copy.
 //
 // The *general path*, `readNewest`, runs a ReadIndex round of its own. It serves a locked key, a key that has only just
 // expired, and each attempt of the router after an error.
 
-import { compareBytes } from '../../base/bytes.js';
+import { compareBytes, copyBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { failpoint } from '../../base/failpoints.js';
 import { xxHash32 } from '../../base/hash.js';
@@ -30,6 +31,7 @@ import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
 import type { Key } from '../commands/key.js';
 import type { OpenIntent } from '../transactions/open-record.js';
 import type { Transactions } from '../transactions/transactions.js';
+import { DiskRead, type Basis } from './disk-read.js';
 import type { Confirmed, Freshness } from './freshness.js';
 import type { MirrorView } from './mirror-view.js';
 import type { Confirmations } from './quorum-reads/confirmations.js';
@@ -50,7 +52,6 @@ export interface LocalGetsOptions extends Pick<ClusterContext, 'host' | 'engine'
 /** Reads a key that the common case cannot serve. It is given the confirmation that the get has waited for. */
 export type RoutedGet = (confirmation?: ReadConfirmation) => Promise<StoredVersion | null>;
 
-type Basis = 'alone' | Confirmed | ReadConfirmation;
 type Verdict = 'found' | 'absent' | 'expired' | 'blocked';
 
 /** Most writes and transactions end much sooner. It takes three round trips more to ask, resolve and commit. */
@@ -96,6 +97,7 @@ export class LocalGets {
 
   /** See `Service.tryGet`. */
   tryGet(key: Uint8Array, start: number, length: number, options: TryOptions = {}, nowMs?: number): TriedGet {
+    if (options.diskRead !== undefined) return this.#afterDisk(options.diskRead);
     const hash = xxHash32(key, start, length);
     const partition = partitionOf(key, start, length, hash, this.#groups.length);
     this.triedPartition = partition;
@@ -107,7 +109,10 @@ export class LocalGets {
     const engine = this.#engine;
     try {
       const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, LATEST);
-      if (code === BLOCKED) return 'blocked';
+      if (code === BLOCKED) {
+        const copy = { bytes: copyBytes(key, start, length), hash, partition };
+        return new DiskRead(engine, group, copy, basis, options.consistency);
+      }
       const { hit } = engine;
       const verdict = this.#judge(basis, code === ABSENT ? null : hit.bytes, hit.start, hit.revision);
       if (verdict === 'found') this.found.set(hit.bytes, hit.start, hit.length, hit.revision, engine.clockSteps);
@@ -120,11 +125,30 @@ export class LocalGets {
     }
   }
 
+  #afterDisk(read: DiskRead): TriedGet {
+    const { basis, bytes, start, length, revision } = read;
+    this.triedPartition = read.key.partition;
+    if (!read.hasResult) return 'blocked';
+    this.stalenessMs = this.#stalenessOf(basis);
+    try {
+      const verdict = this.#judge(basis, bytes, start, revision);
+      if (verdict === 'found') this.found.set(bytes!, start, length, revision, this.#engine.clockSteps);
+      if (verdict === 'found' || verdict === 'absent') return verdict;
+    } catch (error) {
+      if (!isCorruption(error)) throw error;
+    }
+    // An expired key is read again, because a write may have renewed it during the wait for the disk.
+    read.isUndecided = true;
+    return 'blocked';
+  }
+
   /** Does the same as `tryGet`, but waits for the confirmation and the disk. */
   get(key: Key, options: ReadOptions, routed: RoutedGet): Promise<StoredVersion | null> {
     const group = this.#groups[key.partition]!;
-    const isLocked = this.#mayBeLocked(key.partition, key.bytes, 0, key.bytes.length);
-    const basis = isLocked ? null : this.#basisOf(group, options);
+    const { isUndecided = false, error = null } = options.diskRead ?? {};
+    if (error !== null && !isCorruption(error)) return Promise.reject(error);
+    const needsRouter = isUndecided || this.#mayBeLocked(key.partition, key.bytes, 0, key.bytes.length);
+    const basis = needsRouter ? null : this.#basisOf(group, options);
     if (basis instanceof ReadConfirmation && basis.isPending) {
       return basis.ended().then(() => this.get(key, { ...options, confirmation: basis }, routed));
     }
@@ -137,7 +161,7 @@ export class LocalGets {
     try {
       const newest = await this.#engine.read(space, key.bytes, key.hash, LATEST);
       const verdict = this.#judge(basis, newest?.record ?? null, 0, newest?.revision ?? 0);
-      options.onStaleness?.(basis !== 'alone' && 'asOfMs' in basis ? this.#freshness.stalenessMs(basis) : 0);
+      options.onStaleness?.(this.#stalenessOf(basis));
       if (verdict === 'found') return storedVersion(newest!.record, newest!.revision, this.#engine.clockSteps);
       if (verdict === 'absent') return null;
       // An expired key is read again, because a write may have renewed it during the wait for the disk.
@@ -145,6 +169,10 @@ export class LocalGets {
       if (!isCorruption(error)) throw error;
     }
     return routed(basis instanceof ReadConfirmation ? basis : undefined);
+  }
+
+  #stalenessOf(basis: Basis): number {
+    return basis !== 'alone' && 'asOfMs' in basis ? this.#freshness.stalenessMs(basis) : 0;
   }
 
   /** Returns null if the common case does not apply. Sets `stalenessMs`. */

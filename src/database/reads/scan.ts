@@ -4,6 +4,7 @@ import type { PartRange } from '../../encoding/codec/part-protocol.js';
 import type { ItemView, PastVersion, StoredVersion } from '../../encoding/codec/versions.js';
 import type { Caller } from '../../ports/admission-queue.js';
 import type { ResponseMemory } from '../../ports/response-memory.js';
+import type { DiskRead } from './disk-read.js';
 import type { ReadConfirmation } from './read-confirmation.js';
 
 export type { Caller };
@@ -15,7 +16,7 @@ export interface ReadOptions {
    */
   readonly at: Revision;
   /** `stale`: any replica may answer, and says by how much it may lag. Linearizable without it. */
-  readonly consistency?: 'stale';
+  readonly consistency?: 'stale' | undefined;
   /** A stale read waits until it can show this revision or a later one. */
   readonly minRevision?: Revision;
   /**
@@ -32,12 +33,13 @@ export interface ReadOptions {
   readonly onStaleness?: (stalenessMs: number) => void;
   /** For a read of one key: what `tryGet` has returned for this same request. */
   readonly confirmation?: ReadConfirmation | undefined;
+  readonly diskRead?: DiskRead | undefined;
 }
 
-export type TryOptions = Pick<ReadOptions, 'consistency' | 'minRevision' | 'confirmation'>;
+export type TryOptions = Pick<ReadOptions, 'consistency' | 'minRevision' | 'confirmation' | 'diskRead'>;
 
 /** See `Service.tryGet`. */
-export type TriedGet = 'found' | 'absent' | 'blocked' | ReadConfirmation;
+export type TriedGet = 'found' | 'absent' | 'blocked' | ReadConfirmation | DiskRead;
 
 export interface VersionsOptions extends Pick<ReadOptions, 'caller' | 'user'> {
   /** 0 for the first page, then the revision of the last version of the previous page. */

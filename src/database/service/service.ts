@@ -48,6 +48,7 @@ export interface Service {
    * Point read that never waits. `nowMs`, a monotonic time of this loop turn, saves a reading of the clock.
    * - 'found' leaves the version in `found`, until the caller returns to the event loop or calls the service again.
    * - A pending confirmation means: wait until it has ended, and then try again with its `options`.
+   * - A disk read means: begin it at once, and try again with its `options` in its callback. Or treat it as 'blocked'.
    * - 'blocked' means: call `get` with the same options.
    */
   tryGet(key: Uint8Array, start: number, length: number, options?: TryOptions, nowMs?: number): TriedGet;

@@ -5,7 +5,7 @@
 // version at or below it.
 
 import { NO_STEPS, type ClockSteps } from '../../base/clock-steps.js';
-import { AssertionFailure } from '../../base/assert.js';
+import { assert, AssertionFailure } from '../../base/assert.js';
 import { equalRanges } from '../../base/bytes.js';
 import { bugPlanted } from '../../base/mutations.js';
 import type { Revision } from '../../base/times.js';
@@ -36,7 +36,16 @@ import { KeyOrders } from './key-order/key-orders.js';
 import type { MemtableSet } from './memtables/memtable-set.js';
 import { ShortLivedRows } from './memtables/short-lived-rows.js';
 import { openTree, type OpenedTree } from './open-tree.js';
-import { Hit, lookupTables, PointRead, TableWalk, type FoundRecord, type PointReads } from './point-read.js';
+import {
+  CopyingReceiver,
+  Hit,
+  lookupTables,
+  PointRead,
+  TableWalk,
+  type FoundRecord,
+  type PointReads,
+  type RecordReceiver,
+} from './point-read.js';
 import { RecordCopies } from './record-copies.js';
 import { isUserScan, type RowBounds, type ScanRange } from './range-cursors.js';
 import { seekLimits, SeekMemory } from './seek-memory.js';
@@ -113,6 +122,7 @@ export class Engine {
   readonly #row = new Uint8Array(MAX_ROW_KEY_BYTES);
   readonly #walk: TableWalk;
   readonly #reads: PointReads;
+  readonly #copies: RecordCopies;
   /** The revision of the last look-up if it was BLOCKED and nothing was written since; else -1. */
   #blockedAt: Revision = -1;
   #blockedLength = 0;
@@ -145,7 +155,8 @@ export class Engine {
     this.seekMemory = new SeekMemory(versions, options.seeks ?? seekLimits(cache.capacityBytes), clock);
 
     this.#walk = new TableWalk(versions.current);
-    this.#reads = { store, versions, copies: new RecordCopies(clock) };
+    this.#reads = { store, versions };
+    this.#copies = new RecordCopies(clock);
     this.#tombstoneRuns = new TombstoneRuns(clock);
     this.#scanSources = { memtables, versions, orders: new KeyOrders(cache, parts.pages) };
     this.#runScans = {
@@ -267,7 +278,8 @@ export class Engine {
 
   /**
    * Finds the newest version of a key at or below `at`, from memory alone. FOUND: `hit` has the
-   * version, which may be a tombstone or expired. BLOCKED: a block must be read, so call `read`.
+   * version, which may be a tombstone or expired. BLOCKED: a block must be read, so call `read`, or
+   * `continueLookup`.
    * Allocates nothing.
    */
   lookup(space: number, key: Uint8Array, keyStart: number, keyLength: number, hash: number, at: Revision): FindResult {
@@ -311,16 +323,24 @@ export class Engine {
       if (found === ABSENT) return Promise.resolve(null);
       if (found === FOUND) {
         const { bytes, start, length, revision } = this.hit;
-        return Promise.resolve({ record: this.#reads.copies.copy(hash, bytes, start, length), revision });
+        return Promise.resolve({ record: this.#copies.copy(hash, bytes, start, length), revision });
       }
     }
+    return new Promise((resolve, reject) => {
+      this.continueLookup(space, key, hash, at, new CopyingReceiver(this.#copies, hash, resolve, reject));
+    });
+  }
+
+  /**
+   * Reads the blocks for the look-up that has just returned BLOCKED, and shows the record without a copy. A failure may
+   * reach `receiver` before this returns.
+   */
+  continueLookup(space: number, key: Uint8Array, hash: number, at: Revision, receiver: RecordReceiver): void {
+    assert(this.#wasBlockedOn(space, key, at), 'a look-up is continued after another call on the engine');
     this.#blockedAt = -1;
-    const walk = this.#walk.copy();
     const { blockedTable, blockedOn } = this.hit;
     const row = makeRowKey(space, key);
-    return new Promise((resolve, reject) => {
-      new PointRead(this.#reads, walk, blockedTable!, blockedOn, row, hash, at, resolve, reject).start();
-    });
+    new PointRead(this.#reads, this.#walk.copy(), blockedTable!, blockedOn, row, hash, at, receiver).start();
   }
 
   /** The number of the memtable that takes inserts now. Later ones have higher numbers. */

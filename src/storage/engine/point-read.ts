@@ -3,7 +3,14 @@ import { compareRanges } from '../../base/bytes.js';
 import type { Revision } from '../../base/times.js';
 import { retainRecord } from '../lsm/record-copy.js';
 import { MAX_REUSED_BLOCK_BYTES, type Block } from '../lsm/table/block.js';
-import { ABSENT, FOUND, type BlockReceiver, type FindResult, type TableReader } from '../lsm/table/table-reader.js';
+import {
+  ABSENT,
+  BLOCKED,
+  FOUND,
+  type BlockReceiver,
+  type FindResult,
+  type TableReader,
+} from '../lsm/table/table-reader.js';
 import { findTable } from '../lsm/version/version.js';
 import { ANSWER_ABSENT, ANSWER_BEFORE, type SearchWaiter } from './block-reader/block-reader.js';
 import type { RecordCopies } from './record-copies.js';
@@ -114,17 +121,58 @@ export interface FoundRecord {
   readonly revision: Revision;
 }
 
+/** Gets the result of a point read. One method is called, once, and must not throw. */
+export interface RecordReceiver {
+  /** The record may be a tombstone or expired. Its bytes are valid only during this call. */
+  recordFound(bytes: Uint8Array, start: number, length: number, revision: Revision): void;
+  recordAbsent(): void;
+  /** The error is usually a CorruptionError or a DiskError. */
+  readFailed(error: unknown): void;
+}
+
+/** Settles a promise with a copy of the record. */
+export class CopyingReceiver implements RecordReceiver {
+  readonly readFailed: (error: unknown) => void;
+  readonly #resolve: (found: FoundRecord | null) => void;
+  readonly #copies: RecordCopies;
+  readonly #hash: number;
+
+  constructor(
+    copies: RecordCopies,
+    hash: number,
+    resolve: (found: FoundRecord | null) => void,
+    reject: (error: unknown) => void,
+  ) {
+    this.#copies = copies;
+    this.#hash = hash;
+    this.#resolve = resolve;
+    this.readFailed = reject;
+  }
+
+  recordFound(bytes: Uint8Array, start: number, length: number, revision: Revision): void {
+    // A large record stays in its block, which all its reads share.
+    const record =
+      length > MAX_REUSED_BLOCK_BYTES
+        ? retainRecord(bytes, start, length)
+        : this.#copies.copy(this.#hash, bytes, start, length);
+    this.#resolve({ record, revision });
+  }
+
+  recordAbsent(): void {
+    this.#resolve(null);
+  }
+}
+
 /** What all point reads of an engine share. */
 export interface PointReads {
   readonly store: TableStore;
   readonly versions: VersionSet;
-  readonly copies: RecordCopies;
 }
 
 /**
- * Continues a BLOCKED look-up. If the block reader's thread can search the block, only the record
- * is copied; otherwise the whole block is loaded. This is an object and not an async function, so
- * that a read needs only one promise.
+ * Continues a BLOCKED look-up. If the block reader's thread can search the block, it returns only the
+ * record; otherwise the whole block is loaded. This is an object and not an async function, so
+ * that a read needs no promise.
  */
 export class PointRead implements SearchWaiter, BlockReceiver {
   readonly #shared: PointReads;
@@ -132,8 +180,7 @@ export class PointRead implements SearchWaiter, BlockReceiver {
   readonly #row: Uint8Array;
   readonly #hash: number;
   readonly #at: Revision;
-  readonly #resolve: (found: FoundRecord | null) => void;
-  readonly #reject: (error: unknown) => void;
+  readonly #receiver: RecordReceiver;
   #table: TableReader;
   #block: number;
 
@@ -149,8 +196,7 @@ export class PointRead implements SearchWaiter, BlockReceiver {
     row: Uint8Array,
     hash: number,
     at: Revision,
-    resolve: (found: FoundRecord | null) => void,
-    reject: (error: unknown) => void,
+    receiver: RecordReceiver,
   ) {
     assert(shared.versions.pin() === walk.view, 'a read goes on in an old view');
     this.#shared = shared;
@@ -160,8 +206,7 @@ export class PointRead implements SearchWaiter, BlockReceiver {
     this.#row = row;
     this.#hash = hash;
     this.#at = at;
-    this.#resolve = resolve;
-    this.#reject = reject;
+    this.#receiver = receiver;
   }
 
   start(): void {
@@ -169,13 +214,10 @@ export class PointRead implements SearchWaiter, BlockReceiver {
   }
 
   searchAnswered(answer: number, room: Uint8Array, revision: Revision): void {
-    if (answer >= 0) {
-      this.#done(room, 0, answer, revision);
-      return;
-    }
+    if (answer >= 0) this.#end().recordFound(room, 0, answer, revision);
+    else if (answer === ANSWER_ABSENT || answer === ANSWER_BEFORE) this.#proceed(() => this.#findAfterBlock(answer));
     // After a failure `#load` reads the block again and reports what goes wrong.
-    if (answer !== ANSWER_ABSENT && answer !== ANSWER_BEFORE) this.#load();
-    else this.#proceed(answer === ANSWER_BEFORE);
+    else this.#load();
   }
 
   #load(): void {
@@ -187,59 +229,52 @@ export class PointRead implements SearchWaiter, BlockReceiver {
   }
 
   blockLoaded(index: number, block: Block): void {
-    try {
-      this.#take(this.#table.findFrom(index, this.#row, 0, this.#row.length, this.#at, block));
-    } catch (error) {
-      this.loadFailed(error);
-    }
+    this.#proceed(() => this.#table.findFrom(index, this.#row, 0, this.#row.length, this.#at, block));
   }
 
-  /** Continues after a block that lacks the version. `before` is true if all its entries sort before the target. */
-  #proceed(before: boolean): void {
-    try {
-      const { length } = this.#row;
-      const goesOn = before && this.#table.rowGoesOn(this.#block, this.#row, 0, length);
-      this.#take(goesOn ? this.#table.findFrom(this.#block + 1, this.#row, 0, length, this.#at) : ABSENT);
-    } catch (error) {
-      this.loadFailed(error);
-    }
+  /** Searches the rest of the current table, after a block that lacks the version. */
+  #findAfterBlock(answer: typeof ANSWER_ABSENT | typeof ANSWER_BEFORE): FindResult {
+    const { length } = this.#row;
+    const goesOn = answer === ANSWER_BEFORE && this.#table.rowGoesOn(this.#block, this.#row, 0, length);
+    return goesOn ? this.#table.findFrom(this.#block + 1, this.#row, 0, length, this.#at) : ABSENT;
   }
 
-  /** `found`: the result of the current table. */
-  #take(found: FindResult): void {
-    let result = found;
-    while (result === ABSENT) {
-      const table = this.#walk.next(this.#row, this.#row.length, this.#at);
-      if (table === null) {
-        this.#shared.versions.unpin(this.#walk.view);
-        this.#resolve(null);
-        return;
+  /** `find` searches the current table. */
+  #proceed(find: () => FindResult): void {
+    let result: FindResult;
+    try {
+      result = find();
+      if (result === ABSENT) result = this.#findInOlderTables();
+      if (result === BLOCKED) {
+        this.#block = this.#table.blockedOn;
+        return this.start();
       }
-      this.#table = table;
-      result = table.find(this.#row, 0, this.#row.length, this.#hash, this.#at);
+    } catch (error) {
+      return this.loadFailed(error);
     }
-    const { foundStart, foundLength, foundRevision, blockedOn } = this.#table;
-    if (result === FOUND) {
-      this.#done(this.#table.takeFoundBytes(), foundStart, foundLength, foundRevision);
-      return;
-    }
-    this.#block = blockedOn;
-    this.start();
+    if (result === ABSENT) return this.#end().recordAbsent();
+    const table = this.#table;
+    const bytes = table.takeFoundBytes();
+    this.#end().recordFound(bytes, table.foundStart, table.foundLength, table.foundRevision);
   }
 
-  #done(bytes: Uint8Array, start: number, length: number, revision: Revision): void {
-    this.#shared.versions.unpin(this.#walk.view);
-    // A large record stays in its block, which all its reads share.
-    const record =
-      length > MAX_REUSED_BLOCK_BYTES
-        ? retainRecord(bytes, start, length)
-        : this.#shared.copies.copy(this.#hash, bytes, start, length);
-    this.#resolve({ record, revision });
+  #findInOlderTables(): FindResult {
+    for (;;) {
+      const table = this.#walk.next(this.#row, this.#row.length, this.#at);
+      if (table === null) return ABSENT;
+      this.#table = table;
+      const result = table.find(this.#row, 0, this.#row.length, this.#hash, this.#at);
+      if (result !== ABSENT) return result;
+    }
   }
 
   loadFailed(error: unknown): void {
+    this.#end().readFailed(error);
+  }
+
+  #end(): RecordReceiver {
     this.#shared.versions.unpin(this.#walk.view);
-    this.#reject(error);
+    return this.#receiver;
   }
 }
 

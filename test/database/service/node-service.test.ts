@@ -5,6 +5,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { Prng } from '../../../sim/prng.js';
 import { NodeService } from '../../../src/database/service/node-service.js';
 import type { NodeStatus } from '../../../src/database/service/service.js';
+import { DiskRead } from '../../../src/database/reads/disk-read.js';
 import { hashKey } from '../../../src/database/commands/key.js';
 import { SimNode } from '../../server/node/sim-node.js';
 import { SimMachine } from '../../../sim/sim-machine.js';
@@ -129,7 +130,7 @@ test('a read that waits for the disk judges expiry at its start: the key was nev
   const next = machine.restart(new Prng(2));
   const node = await SimNode.start(next);
   const key = Buffer.from('timed');
-  assert.equal(node.service.tryGet(key, 0, key.length), 'blocked', 'its block is not in memory');
+  assert.ok(node.service.tryGet(key, 0, key.length) instanceof DiskRead, 'its block is not in memory');
   const read = node.get('timed');
   const written = node.put('timed', '2');
   next.clock.jumpWall(HOUR_MS);
@@ -235,7 +236,7 @@ test('Rule reads-are-linearizable: a single node reads from disk without the rou
     });
     return version && Buffer.from(version.value).toString();
   };
-  assert.equal(node.service.tryGet(Buffer.from('plain'), 0, 5), 'blocked');
+  assert.ok(node.service.tryGet(Buffer.from('plain'), 0, 5) instanceof DiskRead);
   assert.deepEqual(await node.run(Promise.all(['plain', 'timed', 'deleted', 'never'].map(get))), [
     '1',
     '1',

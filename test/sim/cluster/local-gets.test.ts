@@ -24,6 +24,7 @@ async function tried(world: StagedCluster, { running }: Host, name: string, opti
   const key = Buffer.from(name);
   const first = service.tryGet(key, 0, key.length, options);
   if (typeof first === 'string') return first;
+  assert.ok(first instanceof ReadConfirmation);
   const second = await world.run(first.ended().then(() => service.tryGet(key, 0, key.length, first.options)));
   assert.equal(typeof second, 'string');
   return `${second as string} when confirmed`;

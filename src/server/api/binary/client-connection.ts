@@ -2,7 +2,8 @@
 // must serve them with few system calls, and with bounded memory even if the client never reads a response.
 //
 // A connection therefore reads all complete frames in one loop. A Get whose key is in memory is answered within that
-// loop, or in a cluster after its confirmation (held-gets.ts). Other requests are *in flight* until the service calls
+// loop, or in a cluster after its confirmation (held-gets.ts). After a cache miss, the disk read's callback answers the
+// Get. Other requests are *in flight* until the service calls
 // back, so responses may leave in any order. A range, a query or a watch is a *stream*, which sends many responses under
 // one request id. The responses of one loop turn are written together (connection-output.ts).
 //
@@ -34,6 +35,8 @@ import type { RequestDetails } from '../../observability/request-details.js';
 import { OK, type RequestSeries } from '../../observability/request-metrics.js';
 import type { Connection } from '../../../ports/network.js';
 import { SMALL_MESSAGE_BYTES, type MemoryShare } from '../../../ports/memory-budget.js';
+import { DiskRead } from '../../../database/reads/disk-read.js';
+import { ReadConfirmation } from '../../../database/reads/read-confirmation.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import type { Service } from '../../../database/service/service.js';
 import { FOR_KEYS, type AuditedCall } from '../admission.js';
@@ -385,7 +388,8 @@ export class ClientConnection implements Session {
     const tried = service.tryGet(bytes, keyStart, keyLength, options, underWay.readMs);
     const outcome = withinBudget(tried, service, host.memory);
     if (typeof outcome === 'object') {
-      this.#heldGets.add(underWay.hold(outcome.group.partition), bytes, keyStart, keyLength, outcome);
+      if (outcome instanceof DiskRead) this.#readFromDisk(id, outcome);
+      else this.#heldGets.add(underWay.hold(outcome.group.partition), bytes, keyStart, keyLength, outcome);
     } else if (outcome !== 'blocked') {
       underWay.memoryGet(bytes, keyStart, keyLength, outcome === 'found' ? service.found.length : 0);
       const stalenessMs = options.consistency === 'stale' ? stalenessField(service.stalenessMs) : 0;
@@ -402,11 +406,11 @@ export class ClientConnection implements Session {
     const { keys } = this.#heldGets;
     const { service, host } = this;
     const outcome = withinBudget(service.tryGet(keys, keyStart, keyLength, options), service, host.memory);
-    if (typeof outcome === 'object') {
+    if (outcome instanceof ReadConfirmation) {
       get.confirmation = outcome;
       return false;
     }
-    if (outcome !== 'blocked') {
+    if (outcome === 'found' || outcome === 'absent') {
       const { isProfiling, slowMs } = host.admission;
       if (isProfiling || this.#underWay.readMs - call.startedMs >= slowMs) this.#heldGets.noteKey(get);
       this.#underWay.confirmedGet(call, outcome === 'found' ? service.found.length : 0);
@@ -417,9 +421,27 @@ export class ClientConnection implements Session {
     get.isBlocked = true;
     if (!mayBlock) return false;
     this.#underWay.resume(call);
-    this.requests.get(this, call.id, keys.subarray(keyStart, keyStart + keyLength), options);
+    if (outcome === 'blocked') this.requests.get(this, call.id, keys.subarray(keyStart, keyStart + keyLength), options);
+    else this.#readFromDisk(call.id, outcome);
     return true;
   };
+
+  #readFromDisk(id: number, read: DiskRead): void {
+    const details = this.detailsOf(id);
+    if (details !== undefined) details.key = read.key.bytes;
+    this.began('read', read.key.partition);
+    read.begin(() => this.#answerFromDisk(id, read));
+  }
+
+  #answerFromDisk(id: number, { key: { bytes }, options }: DiskRead): void {
+    this.ended('read');
+    if (this.#state !== 'open') return;
+    const { service, host } = this;
+    const outcome = withinBudget(service.tryGet(bytes, 0, bytes.length, options), service, host.memory);
+    if (outcome !== 'found' && outcome !== 'absent') return this.requests.get(this, id, bytes, options);
+    const stalenessMs = options.consistency === 'stale' ? stalenessField(service.stalenessMs) : 0;
+    this.#output.addDiskGet(id, outcome === 'found' ? service.found : null, stalenessMs);
+  }
 
   addStream(stream: ServerPageStream): boolean {
     const { id } = stream;

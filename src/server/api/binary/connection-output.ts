@@ -62,6 +62,8 @@ export class ConnectionOutput {
   /** The progress notices of watches, in the same form. */
   #progress: number[] = [];
   #frames: Uint8Array[] = [];
+  /** The disk answers the gets of all connections in any order, so these responses cannot use the shared writer. */
+  readonly #diskAnswers = new PooledBuffer();
   /** Changes of watches that are encoded only when the output has room. */
   readonly #deferred = new Fifo<Deferred>();
   /** Is held from the encoding of deferred changes until the socket has taken them, if it has the overdraft. */
@@ -85,16 +87,19 @@ export class ConnectionOutput {
 
   /** `found` is null for an absent key. The response goes into the shared writer, so `flush` must follow. */
   addGet(id: number, found: VersionView | null, stalenessMs: number): void {
-    const { writer } = this.#host;
-    if (found === null) {
-      writer.reserve(maxGetAnswerFrameBytes(0, 0));
-      writer.at = writeAbsentAnswerFrame(writer.bytes, writer.at, id, stalenessMs);
-      return;
-    }
-    const { bytes, start, length, revision, expiresAtMs, contentType } = found;
-    writer.reserve(maxGetAnswerFrameBytes(length, contentType.length));
-    const { bytes: out, at } = writer;
-    writer.at = writeGetAnswerFrame(out, at, id, bytes, start, length, revision, expiresAtMs, contentType, stalenessMs);
+    writeGet(this.#host.writer, id, found, stalenessMs);
+  }
+
+  /** Like `addGet`, but other connections may run before the `flush`. Counts the request. */
+  addDiskGet(id: number, found: VersionView | null, stalenessMs: number): void {
+    // A large response leaves at once. It would also make the connection's next buffer as large.
+    const answers = found !== null && found.length > SMALL_MESSAGE_BYTES ? this.#host.writer : this.#diskAnswers;
+    const { at } = answers;
+    writeGet(answers, id, found, stalenessMs);
+    this.#underWay.sent(id, answers.at - at - FRAME_HEADER_BYTES);
+    this.#underWay.answered(id, OK);
+    // The memory budget counts only bytes that were written.
+    if (answers.at > SMALL_MESSAGE_BYTES) this.flush();
   }
 
   addPut(id: number, revision: number): void {
@@ -155,10 +160,11 @@ export class ConnectionOutput {
     if (this.#putAnswers.length > 0) this.#writePutAnswers();
     if (this.#progress.length > 0) this.#writeProgress();
     if (this.#frames.length > 0) for (const frame of this.#frames.splice(0)) writer.append(frame);
-    if (writer.at === 0) return;
     // The writer must be empty first, because a write can free memory for which another connection waits.
-    const responses = writer.detach();
-    this.#write(responses.view(), isComplete, responses);
+    const responses = writer.at === 0 ? null : writer.detach();
+    const fromDisk = this.#diskAnswers.at === 0 ? null : this.#diskAnswers.detach();
+    if (fromDisk !== null) this.#write(fromDisk.view(), isComplete && responses === null, fromDisk);
+    if (responses !== null) this.#write(responses.view(), isComplete, responses);
   }
 
   #write(bytes: Uint8Array, isComplete: boolean, owner?: PooledBuffer): void {
@@ -250,9 +256,22 @@ export class ConnectionOutput {
     this.#delivery.release();
     this.sendDeferred();
     this.#frames = [];
+    this.#diskAnswers.release();
     this.#putAnswers = [];
     this.#progress = [];
   }
+}
+
+function writeGet(writer: PooledBuffer, id: number, found: VersionView | null, stalenessMs: number): void {
+  if (found === null) {
+    writer.reserve(maxGetAnswerFrameBytes(0, 0));
+    writer.at = writeAbsentAnswerFrame(writer.bytes, writer.at, id, stalenessMs);
+    return;
+  }
+  const { bytes, start, length, revision, expiresAtMs, contentType } = found;
+  writer.reserve(maxGetAnswerFrameBytes(length, contentType.length));
+  const { bytes: out, at } = writer;
+  writer.at = writeGetAnswerFrame(out, at, id, bytes, start, length, revision, expiresAtMs, contentType, stalenessMs);
 }
 
 /** Null for all responses but those to a get of a long value. */

@@ -1,6 +1,7 @@
 import { CairnError } from '../../../base/errors.js';
 import { viewOf, type StoredVersion } from '../../../encoding/codec/versions.js';
 import type { HttpRequest } from '../../../ports/http.js';
+import { DiskRead } from '../../../database/reads/disk-read.js';
 import type { ConfirmationWaiter, ReadConfirmation } from '../../../database/reads/read-confirmation.js';
 import type { ReadOptions } from '../../../database/reads/scan.js';
 import { NO_BYTES, readOptionsOf } from '../binary/requests.js';
@@ -181,7 +182,7 @@ function handleGet(target: AnswerTarget, request: HttpRequest, query: Query): vo
     target.partition = service.triedPartition;
     if (outcome === 'found' || outcome === 'absent') writeOutcome(target, outcome, parameters);
     else if (outcome === 'blocked') readLater(new Exchange(target), parameters, { at });
-    else outcome.wait(new HeldGet(new Exchange(target), path, parameters, outcome));
+    else new HeldGet(new Exchange(target), path, parameters).waitFor(outcome);
   } catch (error) {
     writeProblem(target, error);
   }
@@ -195,29 +196,39 @@ function writeOutcome(target: AnswerTarget, outcome: 'found' | 'absent', paramet
   else writeVersion(target, context.key, service.found, parameters.ifNoneMatch, stalenessMs, parameters.isRaw);
 }
 
-/** A GET that waits for a confirmation. Decoding the path again costs less than a copy of the key. */
+/** A GET that waits for a confirmation, for the disk, or for both. Decoding the path again costs less than a copy. */
 class HeldGet implements ConfirmationWaiter {
   readonly #exchange: Exchange;
   readonly #path: string;
   readonly #parameters: GetParameters;
-  readonly #confirmation: ReadConfirmation;
+  #awaited: ReadConfirmation | DiskRead | null = null;
 
-  constructor(exchange: Exchange, path: string, parameters: GetParameters, confirmation: ReadConfirmation) {
+  constructor(exchange: Exchange, path: string, parameters: GetParameters) {
     this.#exchange = exchange;
     this.#path = path;
     this.#parameters = parameters;
-    this.#confirmation = confirmation;
+  }
+
+  waitFor(awaited: ReadConfirmation | DiskRead): void {
+    this.#awaited = awaited;
+    if (awaited instanceof DiskRead) awaited.begin(() => this.#retry());
+    else awaited.wait(this);
   }
 
   confirmationEnded(): void {
+    this.#retry();
+  }
+
+  #retry(): void {
     const exchange = this.#exchange;
     if (!exchange.isOpen) return;
     const { service } = exchange;
     const { key, memory } = exchange.context;
-    const { options } = this.#confirmation;
+    const { options } = this.#awaited!;
     try {
       key.decode(this.#path, KEY_OFFSET);
       const outcome = withinBudget(service.tryGet(key.bytes, 0, key.length, options), service, memory);
+      if (outcome instanceof DiskRead) return this.waitFor(outcome);
       if (outcome !== 'found' && outcome !== 'absent') return readLater(exchange, this.#parameters, options);
       exchange.answerWith((target) => writeOutcome(target, outcome, this.#parameters));
     } catch (error) {
@@ -227,7 +238,7 @@ class HeldGet implements ConfirmationWaiter {
 }
 
 /** Reads the key in the context's decoder. The read may wait for the disk, for another node, or for memory. */
-function readLater(exchange: Exchange, parameters: GetParameters, { at, confirmation }: ReadOptions): void {
+function readLater(exchange: Exchange, parameters: GetParameters, { at, confirmation, diskRead }: ReadOptions): void {
   const { ifNoneMatch, consistency, isRaw } = parameters;
   const { context, service } = exchange;
   const key = context.key.hashed(context.partitionCount);
@@ -244,8 +255,8 @@ function readLater(exchange: Exchange, parameters: GetParameters, { at, confirma
     exchange.answerWith((target) => writeVersion(target, keyBytes, viewOf(version), ifNoneMatch, stalenessMs, isRaw));
   };
   const options: ReadOptions = isStale
-    ? { at, confirmation, caller: exchange, onStaleness: (ms) => (stalenessMs = ms), ...consistency }
-    : { at, confirmation, caller: exchange };
+    ? { at, confirmation, diskRead, caller: exchange, onStaleness: (ms) => (stalenessMs = ms), ...consistency }
+    : { at, confirmation, diskRead, caller: exchange };
   const answerWithinBudget = (version: StoredVersion | null): void => {
     if (isLarge(version)) exchange.failOn(sendLargeVersion(exchange, version, () => service.get(key, options), answer));
     else answer(version);

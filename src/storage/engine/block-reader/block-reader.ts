@@ -1,4 +1,5 @@
 import { PLAIN, type KeyId } from '../../../base/key-id.js';
+import { bufferPool, POISON } from '../../../base/pooled-buffer.js';
 import type { Revision } from '../../../base/times.js';
 import type { BlockHandle } from '../../lsm/table/format.js';
 import type { BlockReaderThread } from '../../../ports/block-reader-thread.js';
@@ -240,6 +241,7 @@ export class BlockReader {
     if (typeof waiter !== 'function') {
       const revision = words[at + AT_REVISION_HIGH]! * 0x1_0000_0000 + (words[at + AT_REVISION_LOW]! >>> 0);
       waiter.searchAnswered(answer, rooms[slot]!, revision);
+      if (bufferPool.poisonsBuffers && answer > 0) rooms[slot]!.fill(POISON, 0, answer);
     } else if (answer === ANSWER_FAILED) {
       waiter(null, false);
     } else {

@@ -73,8 +73,9 @@ export async function startServer(
   clock: Clock = new NodeClock(),
   more: Pick<
     TcpServerOptions,
-    'logger' | 'slowRequests' | 'access' | 'audit' | 'rateLimits' | 'memory' | 'catalog'
-  > = {},
+    'logger' | 'slowRequests' | 'access' | 'audit' | 'rateLimits' | 'memory' | 'catalog' | 'gate'
+  > &
+    Partial<Pick<TcpServerOptions, 'service'>> = {},
 ): Promise<Running> {
   const service = new MemoryService();
   const metrics = new Metrics();
