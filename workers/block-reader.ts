@@ -1,3 +1,4 @@
+import { performance } from 'node:perf_hooks';
 import { parentPort } from 'node:worker_threads';
 import { assert } from '../src/base/assert.js';
 import { ReadLoop, type ReadLoopJob } from '../src/storage/engine/block-reader/read-loop.js';

@@ -1,3 +1,5 @@
+// The global `Buffer` is a getter, which each copy would call.
+import { Buffer } from 'node:buffer';
 import { copyInto } from './bytes.js';
 
 /** From this length on, the native call is faster. */

@@ -179,8 +179,9 @@ export class ReadLoop {
     if (!this.#search.sameRow) return ANSWER_ABSENT;
     const { entry } = this.#search;
     const start = entry.keyAt + entry.unshared;
-    const stored = block.bytes.subarray(start, start + entry.valueLength);
-    const record = isCompressedRecord(stored, 0) ? expandRecord(stored, this.#decoder) : stored;
+    const record = isCompressedRecord(block.bytes, start)
+      ? expandRecord(block.bytes, start, entry.end, this.#decoder)
+      : block.bytes.subarray(start, entry.end);
     if (record === null) return ANSWER_FAILED;
     copyShared(room, 0, record);
     words[at + AT_REVISION_LOW] = entry.revision;

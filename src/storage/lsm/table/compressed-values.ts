@@ -70,13 +70,13 @@ export function expandValues(contents: Uint8Array, where: string, decoder?: Lz4D
 }
 
 /** Returns a compressed record as an ordinary record in the decoder's output. Null if it is too large, or malformed. */
-export function expandRecord(stored: Uint8Array, decoder: Lz4Decoder): Uint8Array | null {
-  const head = headBytes(stored, 0);
-  if (!decoder.decompressAt(stored.subarray(head), head)) return null;
+export function expandRecord(bytes: Uint8Array, start: number, end: number, decoder: Lz4Decoder): Uint8Array | null {
+  const head = headBytes(bytes, start);
+  if (!decoder.decompressAt(bytes.subarray(start + head, end), head)) return null;
   const { output } = decoder;
-  for (let i = 0; i < head; i++) output[i] = stored[i]!;
+  for (let i = 0; i < head; i++) output[i] = bytes[start + i]!;
   output[0]! ^= FLAG_COMPRESSED;
-  return output.subarray(0, expandedLength(stored, 0));
+  return output.subarray(0, expandedLength(bytes, start));
 }
 
 /** A large value has a block of its own, which is built in the memory of the expanded value. Null for other blocks. */

@@ -5,7 +5,9 @@
 
 import type { Revision } from '../../../base/times.js';
 import { keyHead } from '../key-head.js';
+import { LATEST } from '../row-key.js';
 
+const HEAD_BYTES = 4;
 /** The heads of a group take two cache lines. */
 const GROUP_SIZE = 32;
 /** Fewer separators are searched faster without their groups. */
@@ -46,8 +48,14 @@ export function groupSeparators({ keys, keyEnds, revisions }: Separators): Separ
     if (group + 1 < count) common[group] = sharedLength(key, firstKeys[group + 1]!);
   }
   const heads = new Int32Array(new SharedArrayBuffer(4 * keyEnds.length));
-  for (let i = 0; i < heads.length; i++)
-    heads[i] = keyHead(keys, startOf(i) + common[Math.floor(i / GROUP_SIZE)]!, keyEnds[i]!);
+  for (let i = 0; i < heads.length; i++) {
+    const from = startOf(i) + common[Math.floor(i / GROUP_SIZE)]!;
+    const to = keyEnds[i]!;
+    // If the head holds the whole separator, no key with that head is before the separator. Lowering the head avoids
+    // the tie, which counting keys such as `order:1234` would cause in every other search.
+    const isWhole = to > from && to <= from + HEAD_BYTES && keys[to - 1] !== 0 && revisions[i] === LATEST;
+    heads[i] = keyHead(keys, from, to) - (isWhole ? 1 : 0);
+  }
   return { firsts, common, heads };
 }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LATEST } from '../../../../src/storage/lsm/row-key.js';
 import { TableIndex, TableIndexBuilder } from '../../../../src/storage/lsm/table/table-index.js';
 import { SimRandom } from '../../../../sim/ports/sim-random.js';
 
@@ -14,15 +15,21 @@ test('the index finds the last separator that is not after the target, in any gr
   const random = new SimRandom(1);
   const stems = ['', '\0\0\0\0\0', 'order:', 'order:\xff\xff\xff\xff\xff'];
   const place = (): Place => {
-    const end = Array.from({ length: random.below(7) }, () => '\0a\xff'[random.below(3)]).join('');
-    return { key: Buffer.from(stems[random.below(stems.length)] + end, 'latin1'), revision: 1 + random.below(40) };
+    const end = Array.from({ length: random.below(7) }, () => '\0\x01`a\xff'[random.below(5)]).join('');
+    const revision = random.below(2) === 0 ? LATEST : 1 + random.below(40);
+    return { key: Buffer.from(stems[random.below(stems.length)] + end, 'latin1'), revision };
   };
   for (const count of [1, 255, 256, 257, 1500]) {
-    const separators = Array.from({ length: count }, place).sort(compare);
+    const drawn = new Map<string, Place>();
+    while (drawn.size < count) {
+      const next = place();
+      drawn.set(`${next.revision} ${next.key.toString('hex')}`, next);
+    }
+    const separators = [...drawn.values()].sort(compare);
     const builder = new TableIndexBuilder();
     for (const { key, revision } of separators) builder.add(key, revision, 100);
     const index = TableIndex.decode(builder.finish(), count, 'a test');
-    for (const target of [...separators.filter((_, i) => i % 32 < 2), ...Array.from({ length: 200 }, place)]) {
+    for (const target of [...separators, ...Array.from({ length: 1000 }, place)]) {
       const padded = Buffer.concat([Buffer.of(7), target.key, Buffer.of(7)]);
       const expected = separators.findLastIndex((separator) => compare(separator, target) <= 0);
       assert.equal(index.find(padded, 1, target.key.length, target.revision), expected);
