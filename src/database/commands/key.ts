@@ -17,7 +17,7 @@ export interface Key {
  * This is a class because V8 kept creating object literals with a hidden class that it had deprecated at
  * the first hash above 2^31. It then migrated each object at its first use.
  */
-class HashedKey implements Key {
+export class HashedKey implements Key {
   declare readonly bytes: Uint8Array;
   declare readonly hash: number;
   declare readonly partition: number;

@@ -15,11 +15,21 @@ import { ReadConfirmation } from './read-confirmation.js';
 /** The evidence that a replica is current enough for a get (local-gets.ts). */
 export type Basis = 'alone' | Confirmed | ReadConfirmation;
 
-interface RetryOptions {
-  readonly at: 0;
+/**
+ * This is a class because V8 may decide to allocate an object literal in the old generation, if such objects survive a
+ * collection while they wait. Each one would then keep its whole request alive until a full collection.
+ */
+class RetryOptions {
+  readonly at = 0;
   readonly consistency: 'stale' | undefined;
   readonly confirmation: ReadConfirmation | undefined;
   readonly diskRead: DiskRead;
+
+  constructor(diskRead: DiskRead, consistency: 'stale' | undefined) {
+    this.consistency = consistency;
+    this.confirmation = diskRead.basis instanceof ReadConfirmation ? diskRead.basis : undefined;
+    this.diskRead = diskRead;
+  }
 }
 
 /** The rest of one get's look-up, which needs a block that is not in memory. */
@@ -49,8 +59,7 @@ export class DiskRead implements RecordReceiver {
     this.group = group;
     this.key = key;
     this.basis = basis;
-    const confirmation = basis instanceof ReadConfirmation ? basis : undefined;
-    this.options = { at: 0, consistency, confirmation, diskRead: this };
+    this.options = new RetryOptions(this, consistency);
   }
 
   /** Call it before any other call on the service. After a failure, `onEnd` may be called before this returns. */

@@ -28,7 +28,7 @@ import { ABSENT, BLOCKED, type Engine } from '../../storage/engine/engine.js';
 import type { FoundRecord } from '../../storage/engine/point-read.js';
 import { isAbsentAt, isTombstone, recordExpiresAt } from '../../storage/lsm/record.js';
 import { LATEST, spaceOf, USER_DATA } from '../../storage/lsm/row-key.js';
-import type { Key } from '../commands/key.js';
+import { HashedKey, type Key } from '../commands/key.js';
 import type { OpenIntent } from '../transactions/open-record.js';
 import type { Transactions } from '../transactions/transactions.js';
 import { DiskRead, type Basis } from './disk-read.js';
@@ -110,7 +110,7 @@ export class LocalGets {
     try {
       const code = engine.lookup(spaceOf(group.replicaId, USER_DATA), key, start, length, hash, LATEST);
       if (code === BLOCKED) {
-        const copy = { bytes: copyBytes(key, start, length), hash, partition };
+        const copy = new HashedKey(copyBytes(key, start, length), hash, partition);
         return new DiskRead(engine, group, copy, basis, options.consistency);
       }
       const { hit } = engine;
