@@ -49,6 +49,7 @@ import { collectClosedNode } from './platform/process/closed-node-collection.js'
 import { collectUnderPressure } from './platform/process/pressure-collection.js';
 import { concurrentDiskReads } from './platform/process/machine-limits.js';
 import { JwtKeys } from './platform/secrets/jwt-keys.js';
+import { keepFieldsFast } from './platform/process/fast-fields.js';
 import { keepTicksFast } from './platform/process/fast-ticks.js';
 import { markStart } from './ports/clock.js';
 import { NodeClock } from './platform/node-clock.js';
@@ -319,6 +320,7 @@ async function openClientPorts(
   open.push(() => loopDelay.close());
   options.directoryToken.open(node.current.access.known.hasUsers, ports.logger);
   descriptors.start();
+  keepFieldsFast();
   if (isEdge(config)) open.push(collectWhenIdle());
   open.push(collectUnderPressure(machine.memoryBytes, memory), paceCollections(machine.memoryBytes));
   const httpOptions = { certificate: tls?.forClients ?? null, descriptors };

@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setFlagsFromString } from 'node:v8';
+import { runInThisContext } from 'node:vm';
+import { CAN_KEEP_FIELDS_FAST, keepFieldsFast } from '../../../src/platform/process/fast-fields.js';
+import { garbageCollector } from '../../../src/platform/process/garbage-collector.js';
+import { MergingCursor } from '../../../src/storage/lsm/cursors/merging-cursor.js';
+
+const skip = !CAN_KEEP_FIELDS_FAST && 'this Node.js lacks the flag';
+
+test('a cursor keeps fast fields although collections free all earlier cursors', { skip }, () => {
+  setFlagsFromString('--allow-natives-syntax');
+  const isFast = runInThisContext('(object) => %HasFastProperties(object)') as (object: object) => boolean;
+  const collect = garbageCollector();
+  const isNewCursorFast = (): boolean => isFast(new MergingCursor([]));
+  keepFieldsFast();
+  for (let job = 0; job < 12; job++) {
+    assert.ok(isNewCursorFast(), `job ${job}`);
+    collect();
+  }
+});
