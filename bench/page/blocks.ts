@@ -9,7 +9,7 @@ import { captionOf } from './caption.js';
 import { HEADLINES, HTTP_SERVERS, TABLES, type PageTable } from './contents.js';
 import { growthLines } from './growth-table.js';
 import { markdownTable, NOT_MEASURED, ratioText, type Find } from './markdown.js';
-import { burstLines, computedRateLines, lastingLoadLines, resultLines } from './target-tables.js';
+import { beyondCacheLines, burstLines, computedRateLines, lastingLoadLines, resultLines } from './target-tables.js';
 
 const BLOCK = /(<!-- figures: (\S+) -->\n)(.*?)(<!-- end -->)/gs;
 /** The first cell of a table's row, or the text before the colon of a list item. */
@@ -62,6 +62,7 @@ function linesOf(block: string, find: Find): string[] {
   if (block === 'growing-cluster') return growthLines(find);
   if (block === 'results') return resultLines(find);
   if (block === 'bursts') return burstLines(find);
+  if (block === 'beyond-cache') return beyondCacheLines(find);
   if (block === 'lasting-load') return lastingLoadLines(find);
   if (block === 'computed-rates') return computedRateLines(find);
   if (block === 'everyday-calls') return everydayLines(find);

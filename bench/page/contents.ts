@@ -4,6 +4,7 @@ import type { Row } from '../runner/row.js';
 /** The long rows `capacity`, `growing-cluster` and `lasting-load` have commands of their own. */
 const PAGE_ROWS = [
   'targets',
+  'beyond-cache',
   'cluster-cost',
   'everyday-calls',
   'value-sizes',

@@ -3,6 +3,7 @@ import { numberText } from '../runner/report.js';
 import type { Figure } from '../runner/row.js';
 import { spread, verdict } from '../runner/statistics.js';
 import { everydayFigureName } from '../server/everyday-calls.js';
+import { BEYOND_CACHE_PROTOCOLS, beyondCacheFigureName } from '../server/targets/beyond-cache.js';
 import {
   isGeneratorLimit,
   OPERATIONS,
@@ -29,6 +30,7 @@ export function resultLines(find: Find): string[] {
       row(`${write.title} in a burst`, write.target, (size) => targetFigureName('write', 'binary', size)),
       row(`${write.title} under lasting load`, write.target, (size) => `lasting-load-${size}`),
       row(`${read.title} in a burst`, read.target, (size) => targetFigureName('read', 'binary', size)),
+      row(`${read.title} beyond the cache`, read.target, (size) => beyondCacheFigureName('binary', size)),
       row('HTTP writes in a burst', write.target, (size) => targetFigureName('write', 'http-lean', size)),
       row('HTTP reads in a burst', read.target, (size) => targetFigureName('read', 'http-lean', size)),
     ],
@@ -44,6 +46,14 @@ export function burstLines(find: Find): string[] {
     }),
   );
   return markdownTable(['one node', ...SIZE_NAMES.flatMap((size) => [SIZES[size].title, 'p99'])], body);
+}
+
+export function beyondCacheLines(find: Find): string[] {
+  const body = BEYOND_CACHE_PROTOCOLS.map((protocol) => [
+    SENDERS[protocol],
+    ...SIZE_NAMES.flatMap((size) => burstCells(find(beyondCacheFigureName(protocol, size)))),
+  ]);
+  return markdownTable(['reads on one node', ...SIZE_NAMES.flatMap((size) => [SIZES[size].title, 'p99'])], body);
 }
 
 function burstCells(figure: Figure | undefined): string[] {

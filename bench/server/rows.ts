@@ -43,6 +43,7 @@ import { busyTransactions } from './busy-transactions.js';
 import { rangeTransactions } from './range-transactions.js';
 import { range } from './range.js';
 import { retries } from './retries.js';
+import { beyondCache } from './targets/beyond-cache.js';
 import { leanGenerator } from './targets/lean-generator.js';
 import { secureNodes } from './targets/secure-nodes.js';
 import { targets } from './targets/targets.js';
@@ -53,6 +54,7 @@ import { watch } from './watch.js';
 /** In the order in which they run. */
 export const rows: readonly Row[] = [
   targets,
+  beyondCache,
   secureNodes,
   leanGenerator,
   ...largeStore,
