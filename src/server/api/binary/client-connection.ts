@@ -3,9 +3,9 @@
 //
 // A connection therefore reads all complete frames in one loop. A Get whose key is in memory is answered within that
 // loop, or in a cluster after its confirmation (held-gets.ts). After a cache miss, the disk read's callback answers the
-// Get. Other requests are *in flight* until the service calls
-// back, so responses may leave in any order. A range, a query or a watch is a *stream*, which sends many responses under
-// one request id. The responses of one loop turn are written together (connection-output.ts).
+// Get. Other requests are *in flight* until the service calls back, so responses may leave in any order. A range, a
+// query or a watch is a *stream*, which sends many responses under one request id. The responses of one loop turn are
+// written together (connection-output.ts).
 //
 // - The first request is the hello. Every request passes `#admit`, which checks the token and the rate limit.
 // - `#mustWait` lists the limits at which the connection reads no further request. read-flow.ts has the states.
