@@ -16,13 +16,12 @@ import { wire } from '../../../src/encoding/codec/client-protocol.js';
 import { chooseServer } from '../../../src/platform/http/choose-server.js';
 import { MemoryBudget } from '../../../src/ports/memory-budget.js';
 import { RequestGate } from '../../../src/server/api/request-gate.js';
-import { SlowRequests } from '../../../src/server/observability/slow-requests.js';
+import type { SlowRequest } from '../../../src/server/observability/slow-requests.js';
 import { WITHDRAWALS, type Withdrawal } from '../../database/access/withdrawals.js';
 import { aloneOn } from '../node/alone.js';
 import { SimNode } from '../node/sim-node.js';
 import { bytes, ManualClock, RawClient, startServer } from './binary/harness.js';
 import { startFixture } from './http/http-fixture.js';
-import { LogLines } from './log-lines.js';
 
 bufferPool.poisonsBuffers = true;
 
@@ -55,6 +54,7 @@ async function coldNode(hasThread: boolean) {
     ...(hasThread && { blockReaderThread: new SimBlockReader(disk.blocking, clock, () => disk.readDelayMs) }),
   });
   for (const key of KEYS) await sim.run(sim.put(key, documentOf(key)));
+  await sim.run(sim.put('medium', documentOf('medium', 100_000)));
   await sim.run(sim.put('large', documentOf('large', 500_000)));
   await sim.run(sim.put('deleted', '1').then(() => sim.delete('deleted')));
   await sim.run(sim.put('timed', '"first"', { ttlSeconds: 60 }));
@@ -115,7 +115,7 @@ async function binaryPort(t: TestContext, clock: ManualClock, options: PortOptio
     },
     disconnect: () => client.socket.resetAndDestroy(),
   };
-  return { port, client };
+  return { port, client, connect: () => RawClient.open(t, server.port, token) };
 }
 
 function httpPort(library: 'auto' | 'node') {
@@ -137,7 +137,7 @@ function httpPort(library: 'auto' | 'node') {
       get: (key, isStale) => get(key, isStale).catch(() => ({ code: 'closed', value: null })),
       disconnect: () => leaving.abort(),
     };
-    return { port, client: null };
+    return { port, client: null, connect: null };
   };
 }
 
@@ -150,17 +150,19 @@ const PORTS = {
 async function stage(t: TestContext, name: keyof typeof PORTS, hasThread: boolean, withdrawal?: Withdrawal) {
   const { sim, machine, counts } = await coldNode(hasThread);
   const clock = new ManualClock();
-  const logger = new LogLines();
+  const slow: unknown[] = [];
+  const report = ({ durationMs, partition, details }: SlowRequest): void =>
+    void slow.push({ durationMs, partition, key: Buffer.from(details.key ?? '').toString() });
   const audited: unknown[] = [];
   const options = {
     service: sim.node.service,
     memory: new MemoryBudget(1 << 20, clock),
     gate: new RequestGate(clock),
-    slowRequests: new SlowRequests({ thresholdMs: 500, clock, logger }),
+    slowRequests: { thresholdMs: 500, report },
     audit: { record: ({ key }: Record<string, unknown>) => key === undefined || audited.push(key) > 0 },
     ...(withdrawal && { access: withdrawal.access.known }),
   };
-  const { port, client } = await PORTS[name](t, clock, options, withdrawal?.token ?? '');
+  const { port, client, connect } = await PORTS[name](t, clock, options, withdrawal?.token ?? '');
   /** Resolves as soon as the gets wait for the disk. */
   const begin = async (keys: readonly string[], isStale = false): Promise<() => Promise<Result[]>> => {
     const expected = counts.diskReads + keys.length;
@@ -173,7 +175,7 @@ async function stage(t: TestContext, name: keyof typeof PORTS, hasThread: boolea
     };
   };
   const sample = async (pattern: RegExp): Promise<number> => Number(pattern.exec(await port.metrics.text())?.[1] ?? 0);
-  return { ...options, sim, machine, counts, clock, logger, audited, port, client, begin, sample };
+  return { ...options, sim, machine, counts, clock, slow, audited, port, client, connect, begin, sample };
 }
 
 for (const name of Object.keys(PORTS) as (keyof typeof PORTS)[]) {
@@ -227,14 +229,13 @@ for (const name of Object.keys(PORTS) as (keyof typeof PORTS)[]) {
   }
 
   test(`${name}: metrics, the audit log and the log of slow requests have a get from the disk once`, async (t) => {
-    const { begin, clock, logger, audited, port, sample } = await stage(t, name, true);
+    const { begin, clock, slow, audited, port, sample } = await stage(t, name, true);
     const finish = await begin(['key1']);
     clock.advance(600);
     await finish();
     assert.equal(await sample(port.samples[0]), 1);
     assert.deepEqual(audited, ['key1']);
-    const slow = logger.of('slow request').map(({ durationMs, partition }) => ({ durationMs, partition }));
-    assert.deepEqual(slow, [{ durationMs: 600, partition: 0 }]);
+    assert.deepEqual(slow, [{ durationMs: 600, partition: 0, key: 'key1' }]);
   });
 
   for (const [way, create] of Object.entries(WITHDRAWALS)) {
@@ -326,4 +327,16 @@ test('a client that reads no response stops the disk reads of its gets, and late
   await until(async () => (await runBriefly(), results !== null));
   const documents = new Map(KEYS.map((key) => [key, documentOf(key)]));
   assert.ok(results!.every(({ value }, i) => value === documents.get(keys[i]!)));
+});
+
+test('large values that arrive from the disk together go to their own connections', async (t) => {
+  const { connect, machine, counts } = await stage(t, 'binary port', true);
+  const clients = [await connect!(), await connect!()];
+  for (const [i, client] of clients.entries()) client.send({ id: 10 + i, get: { key: bytes('medium') } });
+  await until(() => counts.diskReads === 2);
+  await machine.scheduler.runFor(5 * READ_MS);
+  for (const [i, client] of clients.entries()) {
+    const { id, get } = (await client.next())!;
+    assert.deepEqual([id, Buffer.from(get!.value!).toString()], [10 + i, documentOf('medium', 100_000)]);
+  }
 });
