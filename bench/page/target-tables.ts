@@ -33,6 +33,7 @@ export function resultLines(find: Find): string[] {
       row(`${read.title} beyond the cache`, read.target, (size) => beyondCacheFigureName('binary', size)),
       row('HTTP writes in a burst', write.target, (size) => targetFigureName('write', 'http-lean', size)),
       row('HTTP reads in a burst', read.target, (size) => targetFigureName('read', 'http-lean', size)),
+      row('HTTP reads beyond the cache', read.target, (size) => beyondCacheFigureName('http-lean', size)),
     ],
   );
 }

@@ -67,7 +67,7 @@ test('the headline figures of the README are those of the benchmarks page', () =
 test("the README's table of results has the rates of the benchmarks page, with each missed target", () => {
   const table = /figures: results -->(.*?)<!-- end/s.exec(README)![1]!;
   const rates = Array.from(table.matchAll(/^\|.*\/s \| (.+) \| (.+) \|$/gm), (row) => row.slice(1)).flat();
-  assert.equal(rates.length, 10);
+  assert.equal(rates.length, 14);
   for (const rate of rates) assert.ok(read('docs/benchmarks.md').includes(`| ${rate} `), rate);
 });
 
