@@ -18,16 +18,21 @@ test('the error alerts in a real Prometheus', { skip: missing('prometheus') }, a
   const urlOf = (port: number): string => `http://${host}:${port}`;
   await enableKeyspace(urlOf(ports.management));
   const select = await startPrometheus(t, cluster);
-  const etcd = await connect(t, urlOf(etcdPort));
-  const client = await RawClient.open(t, ports.client, '', host);
 
   /** Each request but the lock counts as a success. Each has a mistake of the client: an empty key, or an unknown lease. */
   const sendRequests = async (): Promise<void> => {
+    // A node without a majority asks its connections to leave, with notices under the id 0.
+    const etcd = await connect(t, urlOf(etcdPort));
+    const client = await RawClient.open(t, ports.client, '', host);
+    const nextResponse = async (): ReturnType<RawClient['next']> => {
+      const response = await client.next();
+      return response?.id === 0 ? nextResponse() : response;
+    };
     client.send({ id: 2, batch: { operations: ['', 'a'].map((key) => ({ delete: { key: bytes(key) } })) } });
     const headers = { 'content-type': 'application/json' };
     const [overHttp, binary] = await Promise.all([
       callJson(`${urlOf(ports.http)}/api/v1/kv/batch`, { '': 1, b: 2 }, { headers }),
-      client.next(),
+      nextResponse(),
       callJson(`${urlOf(etcdPort)}/v3/lease/keepalive`, { ID: 1 }),
       assert.rejects(etcd.call('Lock', { name: bytes('lock'), lease: 1n })),
     ]);

@@ -73,6 +73,8 @@ for (const server of ['auto', 'node']) {
       const sent = request({ host, port: httpPort, method, path, agent, headers: all });
       return ((await once(sent.end(method === 'PUT' ? '{"value":1}' : undefined), 'response')) as [IncomingMessage])[0];
     };
+    // The ports notice the first leader only at their next check.
+    await until('n1 serves', async () => (await send('PUT', '/api/v1/kv/a', FAILOVER)).resume().statusCode === 200);
     const idle = await send('PUT', '/api/v1/kv/a', FAILOVER, new Agent({ keepAlive: true }));
     const idleSocket = idle.socket;
     assert.equal(idle.resume().statusCode, 200);
