@@ -13,7 +13,7 @@ const CHECKS_PER_SILENCE = 6;
 export interface SilenceOptions {
   readonly clock: Clock;
   readonly silenceMs: number;
-  /** Called when a node gets a ping because it is silent. */
+  /** Called when a silent node gets a ping, and when it is given up, since other connections may lead to that node. */
   readonly onSilence: () => void;
 }
 
@@ -76,9 +76,9 @@ export class SilenceWatch {
     if (this.#hasHeard) {
       if (this.#watched.hasCalls()) this.sent();
     } else if (++this.#silentChecks < CHECKS_PER_SILENCE) this.#checkLater();
-    else if (this.#isPinged) this.#watched.giveUp();
     else {
-      this.suspect();
+      if (this.#isPinged) this.#watched.giveUp();
+      else this.suspect();
       this.#options.onSilence();
     }
   }
