@@ -13,6 +13,7 @@ const KEY = randomBytes(32);
 const KEY_ID = createHmac('sha256', KEY).update('cairn key id').digest().subarray(0, 4);
 const USER_KEY = 'patient:4711';
 const VALUE = '"has a diagnosis"';
+const DOCUMENT = JSON.stringify(Array.from({ length: 400 }, (_, visit) => ({ visit, finding: 'none' })));
 
 interface StoredFile {
   readonly number: number;
@@ -46,23 +47,53 @@ function uint64(value: number): Buffer {
 
 function blockOf({ bytes, decrypt }: StoredFile, offset: number, size: number): Buffer {
   const compression = bytes[offset + size - 5]!;
-  assert.ok(compression === 0x80 || compression === 0x81);
+  assert.ok([0x80, 0x81, 0x82].includes(compression));
   const payload = decrypt(bytes.subarray(offset, offset + size - 5), Buffer.of(...uint64(offset), compression));
   return compression === 0x81 ? uncompressSync(payload) : payload;
+}
+
+class Reader {
+  readonly bytes: Buffer;
+  at = 0;
+
+  constructor(bytes: Buffer) {
+    this.bytes = bytes;
+  }
+
+  varint(): number {
+    const byte = this.bytes[this.at++]!;
+    return byte < 0x80 ? byte : byte - 0x80 + 0x80 * this.varint();
+  }
+
+  take(length: number): Buffer {
+    return this.bytes.subarray(this.at, (this.at += length));
+  }
+}
+
+/** The expanded payloads of the compressed records of a data block. */
+function compressedValuesOf(block: Buffer): string[] {
+  const entries = new Reader(block);
+  const values: string[] = [];
+  while (entries.at < block.length - 4 - 4 * block.readUInt32LE(block.length - 4)) {
+    const [, unshared, length] = [entries.varint(), entries.varint(), entries.varint()];
+    entries.take(7 + unshared);
+    const record = entries.take(length);
+    const hasExpiry = (record[0]! & 2) !== 0;
+    if (record[0]! & 16) values.push(uncompressSync(record.subarray(hasExpiry ? 9 : 1)).toString());
+  }
+  return values;
 }
 
 /** The contents of all data blocks, which the index lists. */
 function dataBlocksOf(table: StoredFile): Buffer[] {
   const footer = table.bytes.subarray(-64);
   assert.deepEqual([footer.subarray(44, 48), footer.readUInt32LE(48)], [KEY_ID, 2]);
-  const index = blockOf(table, Number(footer.readBigUInt64LE(12)), footer.readUInt32LE(20));
-  let at = 0;
-  const varint = (): number => (index[at]! < 0x80 ? index[at++]! : index[at++]! - 0x80 + 0x80 * varint());
+  const index = new Reader(blockOf(table, Number(footer.readBigUInt64LE(12)), footer.readUInt32LE(20)));
   const blocks: Buffer[] = [];
-  for (let offset = 0; at < index.length;) {
-    const [, unshared] = [varint(), varint()];
-    at += unshared;
-    const [, size] = [varint(), varint()];
+  for (let offset = 0; index.at < index.bytes.length;) {
+    const [, unshared] = [index.varint(), index.varint()];
+    index.take(unshared);
+    const [, size] = [index.varint(), index.varint()];
     blocks.push(blockOf(table, offset, size));
     offset += size;
   }
@@ -106,6 +137,8 @@ test('the format pages are enough to decrypt a data directory', async (t) => {
     assert.equal(answer.status, 200, await answer.text());
   };
   await send('PUT', `${node.url}/api/v1/kv/${USER_KEY}`, `{"value":${VALUE}}`);
+  await send('PUT', `${node.url}/api/v1/kv/patient:1`, `{"value":${DOCUMENT}}`);
+  await send('PUT', `${node.url}/api/v1/kv/patient:2`, `{"value":${DOCUMENT},"ttl":3600}`);
   await send('POST', `http://${node.host}:${node.managementPort}/api/v1/compact`, null);
   await send('PUT', `${node.url}/api/v1/kv/only-in-the-log`, `{"value":${VALUE}}`);
   assert.equal(await node.stop('SIGTERM'), 0);
@@ -114,6 +147,10 @@ test('the format pages are enough to decrypt a data directory', async (t) => {
     texts.some((text) => parts.every((part) => text.includes(part)));
   await t.test('the blocks of tables', () => {
     assert.ok(has(filesOf(dataDir, 'table', 'tables', /\.sst$/).flatMap(dataBlocksOf), USER_KEY, VALUE));
+  });
+  await t.test('the compressed values of tables', () => {
+    const blocks = filesOf(dataDir, 'table', 'tables', /\.sst$/).flatMap(dataBlocksOf);
+    assert.deepEqual(blocks.flatMap(compressedValuesOf), [DOCUMENT, DOCUMENT]);
   });
   await t.test('the records of the log', () => {
     assert.ok(has(filesOf(dataDir, 'log', 'log', /\.log$/).flatMap(recordsOf), 'only-in-the-log', VALUE));

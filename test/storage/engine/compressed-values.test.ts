@@ -5,9 +5,11 @@ import type { SimDisk } from '../../../sim/ports/sim-disk.js';
 import { featuresOf, type Feature } from '../../../src/base/versions.js';
 import { NO_DIRECTORY_KEYS } from '../../../src/encoding/codec/keyring.js';
 import { SyncBlockSource } from '../../../src/storage/engine/jobs/sync-block-source.js';
+import { isCompressedRecord } from '../../../src/storage/lsm/table/compressed-values.js';
 import { COMPRESSION_LZ4, COMPRESSION_VALUES } from '../../../src/storage/lsm/table/format.js';
+import { DataBlockEncoder } from '../../../src/storage/lsm/table/data-block-encoder.js';
 import { documentRecord, lines } from '../lsm/table/documents.js';
-import { bytesOf, newDisk, openHarness, readAt, write } from './engine-harness.js';
+import { bytesOf, newDisk, openHarness, readAt, write, type Harness } from './engine-harness.js';
 
 const OPTIONS = { memtableSizeBytes: 1 << 20, targetTableSizeBytes: 200_000, automaticCompaction: false };
 
@@ -82,5 +84,45 @@ test('a merge compresses whole blocks again when similar versions of a document 
   assert.deepEqual(encodingsOn(disk), [COMPRESSION_LZ4]);
   const found = await readAt(engine, 1, bytesOf('doc:7'), 2);
   assert.deepEqual(new Uint8Array(found!.record), documentRecord([2, documents[7]]));
+  await engine.close();
+});
+
+/** Two tables of 100 documents each, whose keys alternate, so that a compaction must merge them. */
+async function twoTablesOfDocuments(): Promise<Harness> {
+  const harness = await openHarness(newDisk(), { ...OPTIONS, targetTableSizeBytes: 1 << 20 });
+  const { engine } = harness;
+  await engine.replicas.createAll([1]);
+  const prng = new Prng(3);
+  for (const table of [0, 1]) {
+    for (let i = 0; i < 100; i++)
+      write(engine, 1, bytesOf(`doc:${i}:${table}`), ++harness.now, documentRecord(lines(prng, 5000)));
+    await engine.flush();
+  }
+  return harness;
+}
+
+test('a merge copies compressed values without expanding them', async (t) => {
+  const { engine } = await twoTablesOfDocuments();
+  const counts = { compressed: 0, expanded: 0 };
+  const added = Reflect.get(DataBlockEncoder.prototype, 'added');
+  t.mock.method(
+    DataBlockEncoder.prototype,
+    'added',
+    function (this: DataBlockEncoder, ...args: Parameters<typeof added>) {
+      counts[isCompressedRecord(args[0], args[1]) ? 'compressed' : 'expanded']++;
+      added.apply(this, args);
+    },
+  );
+  await engine.compact();
+  assert.deepEqual(counts, { compressed: 200, expanded: 0 });
+  await engine.close();
+});
+
+test('a merge reads many blocks with one system call', async (t) => {
+  const { engine } = await twoTablesOfDocuments();
+  const { mock } = t.mock.method(SyncBlockSource.prototype, 'readAt');
+  await engine.compact();
+  // Each of the 200 documents has a block of its own.
+  assert.ok(mock.callCount() > 0 && mock.callCount() < 40, `${mock.callCount()} reads`);
   await engine.close();
 });

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { DEFAULT_LEVEL0_LIMITS } from '../../../../src/storage/engine/engine-options.js';
 import { CompactionPace } from '../../../../src/storage/engine/tree/compaction-pace.js';
 import { ManualClock } from '../../../server/api/binary/harness.js';
+import { bytesOf, HastyClock, newDisk, openHarness, putRecord, write } from '../engine-harness.js';
 
 /** Returns the rates of writes, in tables a second, during 40 cycles. A cycle compacts level 0, and then the deeper levels. */
 function fillRates(demandPerSecond: number, secondsPerTable: number): { rates: number[]; mostTables: number } {
@@ -71,4 +72,23 @@ test('a pause does not lower the rate, but a compaction that is stuck does', () 
   assert.equal(pace.memtablesPerMs(14, 12), 1 / 1000);
   clock.advance(4000);
   assert.equal(pace.memtablesPerMs(14, 12), 1 / 2000);
+});
+
+test('the pace of an engine follows the speed of its compactions', async () => {
+  const paceAfter = async (sliceMs: number): Promise<number> => {
+    const clock = new HastyClock();
+    const harness = await openHarness(newDisk(), { clock });
+    const { engine, executor } = harness;
+    executor.beforeJob = (name) => void (clock.nowMs += name === 'compactionSlice' ? sliceMs : 0);
+    const replicaId = await engine.replicas.create(1);
+    for (let table = 0; table < 8; table++) {
+      for (const key of ['a', 'z']) write(engine, replicaId, bytesOf(key), ++harness.now, putRecord('1'));
+      await engine.flush();
+      await engine.settled();
+    }
+    const { pacedBytesPerMs } = engine;
+    await engine.close();
+    return pacedBytesPerMs;
+  };
+  assert.equal((await paceAfter(100)) / (await paceAfter(400)), 4);
 });

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { CairnClient } from '../../src/client/index.js';
+import { NodeRandom } from '../../src/platform/node-random.js';
+import { startServer } from '../integration/server-process.js';
+
+test('clients whose generators give the same bytes, as on cloned machines, lose no write', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'cairn-clones-'));
+  const node = await startServer(folder, []);
+  t.mock.method(NodeRandom.prototype, 'fill', (target: Uint8Array) => void target.fill(7));
+  const clones = [0, 1].map(() => new CairnClient({ endpoints: [`${node.host}:${node.clientPort}`] }));
+  t.after(async () => {
+    await Promise.all(clones.map((clone) => clone.close()));
+    await node.stop('SIGKILL');
+    rmSync(folder, { recursive: true });
+  });
+  for (const [i, clone] of clones.entries()) await clone.put(`from:${i}`, i);
+  assert.deepEqual(
+    (await clones[0]!.getMany(['from:0', 'from:1'])).map((found) => found?.value),
+    [0, 1],
+  );
+});
