@@ -248,7 +248,10 @@ export interface ElectionOptions {
 }
 
 export interface LockOptions extends ElectionOptions {
-  /** How long to wait for the lock before throwing a LockHeldError. 0 does not wait. Default: no limit. */
+  /**
+   * How long to wait for the lock before throwing a LockHeldError. Default: no limit. 0 does not wait, with one
+   * exception: if the holder has been silent for two ttls plus 5 seconds, the call waits for one ttl, and takes the lock.
+   */
   readonly waitSeconds?: number;
   /** Called once if the caller has to wait. `holder` is null if the lock is free, but other callers are ahead. */
   readonly onWait?: (holder: string | null) => void;
