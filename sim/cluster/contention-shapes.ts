@@ -47,8 +47,8 @@ export interface ContentionShape {
   readonly name: string;
   readonly roleOf: (client: number) => Role;
   readonly progress: Progress;
-  /** Replaces `progress` if the ranges have a hash tag. */
-  readonly taggedProgress?: Progress;
+  /** Replaces `progress` if the ranges have a hash tag. Null if the shape makes no certain progress then. */
+  readonly taggedProgress?: Progress | null;
 }
 
 export interface ShapeVariant {
@@ -86,6 +86,12 @@ export const CONTENTION_SHAPES: readonly ContentionShape[] = [
     roleOf: (i) => ({ ...RIVAL, counter: `done:${i}` }),
     progress: IN_TURNS,
     taggedProgress: AT_INTENTS,
+  },
+  {
+    name: 'rivals with one of three counters',
+    roleOf: (i) => ({ ...RIVAL, counter: `desk:${Math.floor(i / 6)}` }),
+    progress: IN_TURNS,
+    taggedProgress: null,
   },
 ];
 

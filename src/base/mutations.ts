@@ -160,7 +160,6 @@ export const MUTATIONS = {
   'txn-rival-ignores-record': 'a retry whose range has changed does not look for its record in other partitions',
   'txn-commit-beside-twin': 'a primary without keys commits although another attempt of the request has prepared there',
   'txn-inherited-intent-is-no-twin': 'an intent that an earlier leader has appended counts as that of another request',
-  'txn-rival-ignores-rivals-partition': "a retry at a hot key does not look for its record in the rivals' partition",
   'txn-range-not-locked': 'a participant checks a range, and its intent does not lock the range',
   'txn-range-ignores-intents': 'a range is checked although an intent has locked one of its keys',
   'txn-range-lock-not-stored': 'only the leader that has appended an intent knows its ranges',

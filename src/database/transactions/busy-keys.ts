@@ -1,8 +1,5 @@
 import type { Key } from '../commands/key.js';
 
-/** A key, or something else that transactions compete for. With the partition `Infinity`, it only outweighs keys. */
-export type Counted = Pick<Key, 'hash' | 'partition'>;
-
 /** A power of two. */
 const SLOTS = 4096;
 const HALF_LIFE_MS = 1000;
@@ -32,13 +29,19 @@ export class BusyKeys {
   readonly #credits = new Uint8Array(SLOTS);
   /** The last call that has counted the slot's key. A transaction may name a key several times. */
   readonly #countedBy = new Float64Array(SLOTS);
+  readonly #busyCount: number;
   #calls = 0;
+
+  /** With the `busyCount` Infinity, only transactions that are in progress together make a key busy. */
+  constructor(busyCount = BUSY_COUNT) {
+    this.#busyCount = busyCount;
+  }
 
   /**
    * Counts the keys of a transaction that begins. Returns the partition of the busiest one, or null
    * if none is busy.
    */
-  began(keys: readonly Counted[], nowMs: number): number | null {
+  began(keys: readonly Key[], nowMs: number): number | null {
     this.#calls++;
     let highest = 0;
     for (const key of keys) {
@@ -54,7 +57,7 @@ export class BusyKeys {
   }
 
   /** Takes the keys that `began` got. */
-  ended(keys: readonly Counted[]): void {
+  ended(keys: readonly Key[]): void {
     this.#calls++;
     for (const { hash } of keys) {
       const slot = hash & (SLOTS - 1);
@@ -65,7 +68,7 @@ export class BusyKeys {
     }
   }
 
-  #add({ hash }: Counted, nowMs: number): void {
+  #add({ hash }: Key, nowMs: number): void {
     const slot = hash & (SLOTS - 1);
     const hasSlot = this.#hashes[slot] === hash >>> 0;
     if (hasSlot && this.#countedBy[slot] === this.#calls) return;
@@ -88,10 +91,10 @@ export class BusyKeys {
   }
 
   /** A busy key has at least 1. */
-  #weightOf({ hash }: Counted): number {
+  #weightOf({ hash }: Key): number {
     const slot = hash & (SLOTS - 1);
     if (this.#hashes[slot] !== hash >>> 0) return 0;
     const least = this.#credits[slot]! > 0 ? 1 : 0;
-    return Math.max(least, this.#counts[slot]! / BUSY_COUNT, this.#inProgress[slot]! / BUSY_IN_PROGRESS);
+    return Math.max(least, this.#counts[slot]! / this.#busyCount, this.#inProgress[slot]! / BUSY_IN_PROGRESS);
   }
 }

@@ -41,7 +41,7 @@ import { isSameAttempt, LiveAttempt, type Attempt } from './attempt.js';
 import type { Age } from '../writes/step.js';
 import { BusyKeys } from './busy-keys.js';
 import { CommitStep, type PreparedTxnPart } from './commit-step.js';
-import { contendedRanges, countedOf, KnownChanges, rivalsPartition } from './contended-ranges.js';
+import { contendedRanges, KnownChanges, rivalsPartition } from './contended-ranges.js';
 import type { Participants, ParticipantsOptions } from './participants.js';
 import { isUnknown, notAnswered, prepareAll, type NotPrepared } from './prepare-all.js';
 import { recordKey } from './records.js';
@@ -80,7 +80,7 @@ interface Parts {
 interface CoordinatedTxn {
   readonly group: Group;
   readonly txn: Txn;
-  /** The ranges for which it may have rivals. */
+  /** The ranges for which it has rivals at this coordinator. */
   readonly ranges: readonly KeyRange[];
   parts: Parts;
   readonly age: Age;
@@ -93,6 +93,8 @@ interface CoordinatedTxn {
   memory: ResponseMemory;
 }
 
+/** Rivals cost least if they all commit here, so no transaction is passed on for this time after a rival has arrived. */
+const RIVALRY_MS = 3000;
 const NO_PARTS: readonly PreparedTxnPart[] = [];
 
 /** Runs two-phase commit on the leader of the primary partition. */
@@ -103,6 +105,9 @@ export class Coordinator {
   readonly #live = new Map<number, LiveAttempt>();
   readonly #busyKeys = new BusyKeys();
   readonly #knownChanges = new KnownChanges();
+  /** The keys that transactions without a rival want at the same time, in the rivals' partition. */
+  readonly #sharedKeys = new BusyKeys(Infinity);
+  #lastRivalMs = -Infinity;
   /** Counts the transactions that run or wait. They stay in memory until they are answered. */
   readonly #quota: QueueQuota;
   #lastNumber = 0;
@@ -131,15 +136,15 @@ export class Coordinator {
     const { clock, features, host, requestTimeoutMs } = this.#options;
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + requestTimeoutMs * TIME_SHARE;
-    const ranges = features.has('range-rivals') ? contendedRanges(txn) : NO_RANGES;
-    const counted = features.has('busiest-key-decides') ? countedOf(txn, ranges) : [];
-    const busiest = this.#busyKeys.began(counted, startedMs);
-    const usual = ranges.length > 0 ? rivalsPartition(host.groups.length) : group.partition;
-    const primary = this.#requiredPrimary(txn) ?? busiest ?? usual;
+    const counted = features.has('busiest-key-decides') ? keysOf(txn) : [];
+    const busiest = this.#busyKeys.began(counted, startedMs) ?? group.partition;
+    const hasRivals = contendedRanges(txn).length > 0 && features.has('range-rivals');
+    const preferred = hasRivals ? rivalsPartition(host.groups.length) : busiest;
+    const primary = this.#requiredPrimary(txn) ?? preferred;
     const running =
       primary === group.partition
-        ? this.#run(group, txn, deadlineMs, false)
-        : this.#handOver(group, primary, txn, deadlineMs);
+        ? this.#runOrPassOn(group, txn, deadlineMs, false)
+        : this.#handOver(primary, txn, deadlineMs, () => this.#run(group, txn, deadlineMs, false));
     void running.then((outcome) => {
       this.#quota.remove(bytes);
       this.#busyKeys.ended(counted);
@@ -150,7 +155,7 @@ export class Coordinator {
     return null;
   }
 
-  /** Runs a transaction that another node has handed over. It is never handed on. */
+  /** Runs a transaction that another node has handed over. Only the rivals' partition may pass it on. */
   async takeOver(request: CoordinateRequest, timeoutMs: number): Promise<TxnAnswerFields> {
     const { host, writer, clock } = this.#options;
     const { partition, retry } = request;
@@ -240,8 +245,13 @@ export class Coordinator {
     return keysOf(txn).find(({ bytes }) => etcdKindOf(bytes) !== null)?.partition ?? null;
   }
 
-  /** Has the leader of `partition` coordinate the transaction in place of that of `group`. */
-  async #handOver(group: Group, partition: number, txn: Txn, deadlineMs: number): Promise<Outcome> {
+  /** Has the leader of `partition` coordinate the transaction. `runInstead` runs it if it does not fit there. */
+  async #handOver(
+    partition: number,
+    txn: Txn,
+    deadlineMs: number,
+    runInstead: () => Promise<Outcome>,
+  ): Promise<Outcome> {
     this.handovers++;
     const request = { partition, txn: txnFields(txn), retry: txn.retry };
     const runHere = (): Promise<TxnAnswerFields> => this.#runHandedOver(partition, txn, deadlineMs);
@@ -254,14 +264,45 @@ export class Coordinator {
       // The keys here may be too much for an intent, or the busy partition may have as many
       // idempotency records as it can keep.
       const mayFitHere = (error.code === 'too_large' || error.code === 'overloaded') && !isUnknown(error);
-      return mayFitHere && !isQueueRefusal(error) ? this.#run(group, txn, deadlineMs, false) : error;
+      return mayFitHere && !isQueueRefusal(error) ? runInstead() : error;
     }
   }
 
   async #runHandedOver(partition: number, txn: Txn, deadlineMs: number): Promise<TxnAnswerFields> {
-    const outcome = await this.#run(this.#options.host.groups[partition]!, txn, deadlineMs, true);
+    const outcome = await this.#runOrPassOn(this.#options.host.groups[partition]!, txn, deadlineMs, true);
     if (outcome instanceof CairnError) throw outcome;
     return txnAnswerFields(outcome);
+  }
+
+  #rivalRanges({ partition }: Group, txn: Txn): readonly KeyRange[] {
+    return partition === rivalsPartition(this.#options.host.groups.length) ? contendedRanges(txn) : NO_RANGES;
+  }
+
+  /**
+   * Transactions with separate ranges may share a hot key, whose lock would make them run one at a time. Only the
+   * rivals' partition sees all ranges, so it passes such a transaction on to that key, and holds back its rivals.
+   */
+  #runOrPassOn(group: Group, txn: Txn, deadlineMs: number, isHandedOver: boolean): Promise<Outcome> {
+    const { clock, features } = this.#options;
+    const ranges = this.#rivalRanges(group, txn);
+    const run = (): Promise<Outcome> => this.#run(group, txn, deadlineMs, isHandedOver);
+    const mayPassOn = ranges.length > 0 && features.has('range-rivals') && this.#requiredPrimary(txn) === null;
+    if (!mayPassOn) return run();
+    const nowMs = clock.monotonicMs();
+    if (this.queue.hasRivalFor(ranges) || this.#knownChanges.failedCompare(txn) !== -1) this.#lastRivalMs = nowMs;
+    if (nowMs - this.#lastRivalMs < RIVALRY_MS) return run();
+    const keys = keysOf(txn);
+    const uncount = (): void => this.#sharedKeys.ended(keys);
+    const busiest = this.#sharedKeys.began(keys, nowMs) ?? group.partition;
+    // With a second shared key, the transactions run one at a time anyway, and best at one coordinator.
+    const needsWantedKey = keys.some((key) => key.partition !== busiest && this.queue.isWanted(key));
+    if (busiest === group.partition || needsWantedKey) return run().finally(uncount);
+    const release = this.queue.reserve(ranges);
+    const runInstead = (): Promise<Outcome> => {
+      release();
+      return run();
+    };
+    return this.#handOver(busiest, txn, deadlineMs, runInstead).finally(uncount).finally(release);
   }
 
   async #run(group: Group, txn: Txn, deadlineMs: number, isHandedOver: boolean): Promise<Outcome> {
@@ -271,7 +312,7 @@ export class Coordinator {
       if (before !== NOT_ANSWERED) return before;
     }
     const keys = keysOf(txn).filter(({ partition }) => partition !== group.partition);
-    const ranges = contendedRanges(txn);
+    const ranges = this.#rivalRanges(group, txn);
     const parts = this.#partsOf(group, txn, ranges);
     const { others } = parts;
     const age = { timestamp: host.now(), primary: group.partition, number: ++this.#lastNumber };
@@ -302,17 +343,19 @@ export class Coordinator {
 
   #partsOf({ partition }: Group, txn: Txn, ranges: readonly KeyRange[]): Parts {
     const partitionCount = this.#options.host.groups.length;
-    const knownFailure = ranges.length === 0 ? -1 : this.#knownChanges.failedCompare(partition, txn);
-    if (knownFailure !== -1) {
-      const [primary, ...others] = txnPartsOf(txn, partition, partitionCount, { skipsRanges: true });
-      if (!needsKeys(txn, knownFailure)) return { primary: primary!, others: [], knownFailure };
-      // Another attempt of the request may commit in the rivals' partition, even if that has no key (rule decided-once).
-      if (partition === rivalsPartition(partitionCount) || bugPlanted('txn-rival-ignores-rivals-partition'))
-        return { primary: primary!, others, knownFailure };
+    const knownFailure = ranges.length === 0 ? -1 : this.#knownChanges.failedCompare(txn);
+    if (knownFailure === -1) {
+      const [primary, ...others] = txnPartsOf(txn, partition, partitionCount);
+      assert(others.length > 0, 'a coordinated transaction has a part outside of its primary partition');
+      return { primary: primary!, others, knownFailure };
     }
-    const [primary, ...others] = txnPartsOf(txn, partition, partitionCount);
-    assert(others.length > 0, 'a coordinated transaction has a part outside of its primary partition');
-    return { primary: primary!, others, knownFailure: -1 };
+    const [primary, ...others] = txnPartsOf(txn, partition, partitionCount, { skipsRanges: true });
+    // The change may be that of an earlier request, whose record is in the partition of any key.
+    const mayHaveRecord = mayBeRepeated(txn.retry) && !bugPlanted('txn-rival-ignores-record');
+    // The response names the first false comparison of a key.
+    const comparesKeyFirst = txn.compares.slice(0, knownFailure).some(({ target }) => target !== 'range');
+    const needsKeys = txn.failure.length > 0 || mayHaveRecord || comparesKeyFirst;
+    return { primary: primary!, others: needsKeys ? others : [], knownFailure };
   }
 
   #leaderlessPart(parts: readonly TxnPart[]): TxnPart | undefined {
@@ -411,7 +454,7 @@ export class Coordinator {
       // key.
       if (!(outcome instanceof CairnError) && live.commitRecord !== null) {
         failpoint('txn-committed');
-        if (run.ranges.length > 0) this.#knownChanges.note(group.partition, run.txn, run.ranges, outcome);
+        if (run.ranges.length > 0) this.#knownChanges.note(run.txn, run.ranges, outcome);
         const { revision, succeeded = false } = outcome;
         participants.resolveAll(attempt, { revision, succeeded }, others);
       } else if (!(outcome instanceof CairnError && isUnknown(outcome))) {
@@ -497,15 +540,6 @@ export class Coordinator {
 function partitionsOf(txn: Txn, partitionCount: number): ReadonlySet<number> {
   const named = new Set([...keysOf(txn), ...comparedRanges(txn)].map(({ partition }) => partition));
   return named.has(-1) ? new Set(Array(partitionCount).keys()) : named;
-}
-
-/** Whether a rival that has lost must still ask the partitions of its keys. */
-function needsKeys({ compares, failure, retry }: Txn, knownFailure: number): boolean {
-  // The change may be that of an earlier request, whose record is in the partition of any key.
-  const mayHaveRecord = mayBeRepeated(retry) && !bugPlanted('txn-rival-ignores-record');
-  // The response names the first false comparison of a key.
-  const comparesKeyFirst = compares.slice(0, knownFailure).some(({ target }) => target !== 'range');
-  return failure.length > 0 || mayHaveRecord || comparesKeyFirst;
 }
 
 function mayBeRepeated(retry: Retry | undefined): boolean {

@@ -34,6 +34,13 @@ export class RangeLatchNames {
     return { names, leave };
   }
 
+  /** Whether a transaction that runs or waits has an overlapping range. */
+  isUsed(ranges: readonly KeyRange[]): boolean {
+    const latched = ranges.slice(0, MAX_RANGES_OF_TXN);
+    for (const used of this.#used.values()) if (latched.some((range) => overlap(range, used))) return true;
+    return false;
+  }
+
   #use({ startKey, endKey }: KeyRange): string | null {
     const name = JSON.stringify([startKey, endKey].map((bound) => bound && Buffer.from(bound).toString('latin1')));
     if (!this.#used.has(name) && this.#used.size === MAX_RANGES) return null;

@@ -134,6 +134,25 @@ export class TxnQueue implements QueueStats {
     return this.#enter(txn, names, leave);
   }
 
+  /** Whether a transaction that runs or waits will lock the key. */
+  isWanted({ bytes }: Key): boolean {
+    return this.#latches.countOf(keyName(bytes)) > 0;
+  }
+
+  hasRivalFor(ranges: readonly KeyRange[]): boolean {
+    return this.#rangeNames.isUsed(ranges);
+  }
+
+  /** Makes later rivals wait for a transaction that has no rival yet, and runs at another coordinator. */
+  reserve(ranges: readonly KeyRange[]): Release {
+    const { names, leave } = this.#rangeNames.enter(ranges);
+    const wanted = new Map([...names.keys()].map((name) => [name, true]));
+    return this.#run(
+      this.#latches.acquire(wanted, () => undefined),
+      leave,
+    );
+  }
+
   #enter(txn: QueuedTxn, ranges: ReadonlyMap<string, KeyRange>, onEnd: OnEnd): Promise<Release | CairnError> {
     const names = new Map<string, boolean>();
     let busiest: Busiest | null = null;
@@ -176,7 +195,11 @@ export class TxnQueue implements QueueStats {
       const admit = (): void => {
         isAdmitted = true;
         leave?.('admitted');
-        resolve(this.#run(latches, onEnd));
+        resolve(this.#run(latches, onReleased));
+      };
+      const onReleased = (): void => {
+        this.#permits.release();
+        onEnd?.();
       };
       let permitRequest: PermitRequest = null;
       const onLatched = (): void => {
@@ -212,15 +235,14 @@ export class TxnQueue implements QueueStats {
     };
   }
 
-  #run(latches: LatchRequest, onEnd: OnEnd): Release {
+  #run(latches: LatchRequest, onReleased: () => void): Release {
     let isReleased = false;
     const release = (): void => {
       if (isReleased) return;
       isReleased = true;
       timer.cancel();
       this.#latches.release(latches);
-      this.#permits.release();
-      onEnd?.();
+      onReleased();
     };
     const timer = this.#clock.setTimer(MAX_BLOCKING_MS, release);
     return release;

@@ -7,6 +7,7 @@ const LAYOUT = { zones: 'abc', roundTripsMs: { ab: 30, ac: 30, bc: 30 } };
 
 for (const shape of CONTENTION_SHAPES) {
   for (const variant of SHAPE_VARIANTS) {
+    if (variant.hasHashTag && shape.taggedProgress === null) continue;
     const details = `${variant.hasHotKey ? 'a' : 'no'} hot key and ${variant.hasHashTag ? 'a' : 'no'} hash tag`;
     test(`Rule only-rivals-wait: progress of ${shape.name}, with ${details}`, async (t) => {
       const staged = await new TimedCluster(LAYOUT).settle(null);

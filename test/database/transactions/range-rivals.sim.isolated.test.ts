@@ -158,17 +158,16 @@ test('Rule decided-once: a retry that seems to have lost finds its record in the
     assert.deepEqual([repeated.succeeded, repeated.revision], [true, revision]);
   }));
 
-test("Rule decided-once: a retry at a hot key that seems to have lost finds its record in the rivals' partition", () =>
-  holdsUnlike('txn-rival-ignores-rivals-partition', async () => {
-    const world = await RivalWorld.begun();
-    const [key, next] = world.keysOf(OTHER, 2) as [string, string];
-    const txn = withRetry(await world.afterReading('k', { put: { [key]: 1 } }), 'booking');
-    const { revision } = await world.commit(txn);
-    await world.run(world.coordinateAt(OTHER, await world.afterReading('k', { put: { [next]: 1 } })));
-    const repeated = await world.run(world.coordinateAt(OTHER, txn));
-    await world.end();
-    assert.equal(repeated.revision, revision);
-  }));
+test("Rule decided-once: a retry at a hot key that seems to have lost finds its record in the rivals' partition", async () => {
+  const world = await RivalWorld.begun();
+  const [key, next] = world.keysOf(OTHER, 2) as [string, string];
+  const txn = withRetry(await world.afterReading('k', { put: { [key]: 1 } }), 'booking');
+  const { revision } = await world.commit(txn);
+  await world.run(world.coordinateAt(OTHER, await world.afterReading('k', { put: { [next]: 1 } })));
+  const repeated = await world.run(world.coordinateAt(OTHER, txn));
+  await world.end();
+  assert.equal(repeated.revision, revision);
+});
 
 /** One attempt of the request has prepared, when a second attempt is ready to commit in the rivals' partition. */
 async function commitBesideTwin(
@@ -217,6 +216,33 @@ test('Rule decided-once: copies of a request that writes into a range take place
   for (let burst = 0; burst < 6; burst++) await world.run(clients.burst(burst < 3));
   await clients.check();
   await world.end();
+});
+
+/** Eight transactions with separate ranges begin together. Each also writes the shared keys. */
+async function checkOutCarts(world: RivalWorld, shared: readonly string[]): Promise<void> {
+  const txns = [];
+  for (let i = 0; i < 8; i++) {
+    const put = Object.fromEntries([`cart-${i}:1`, ...shared].map((key) => [key, 1]));
+    txns.push(await world.afterReading(`cart-${i}:`, { put }));
+  }
+  await world.run(Promise.all(txns.map((txn) => write(world.service, txn))));
+}
+
+test("Rule only-rivals-wait: the rivals' partition passes transactions on only to a single shared key, and not beside rivals", async (t) => {
+  const [total, revenue] = [OTHER, (OTHER + 1) % PARTITIONS].map((each) => keyIn(each, PARTITIONS, 'sum:'));
+  const hasPassedOn = async (shared: readonly string[], rivalCount: number): Promise<boolean> => {
+    const world = await RivalWorld.begun();
+    const { queue } = world.cluster.leaderOf(RIVALS)!.running!.node.transactions.coordinator;
+    const { mock } = t.mock.method(queue, 'reserve');
+    const rival = await world.afterReading('k', { put: { [world.keysOf(OTHER, 1)[0]!]: 1 } });
+    await world.run(Promise.all(Array.from({ length: rivalCount }, () => write(world.service, rival))));
+    await checkOutCarts(world, shared);
+    await world.end();
+    return mock.callCount() > 0;
+  };
+  assert.equal(await hasPassedOn([total!], 0), true);
+  assert.equal(await hasPassedOn([total!, revenue!], 0), false);
+  assert.equal(await hasPassedOn([total!], 2), false);
 });
 
 test('Rule only-rivals-wait: the writer of a range commits beside the attempt of another request that reads it', async () => {

@@ -213,3 +213,14 @@ test('Rule rivals-take-turns: only transactions whose ranges overlap wait for ea
   await after('seat:', 'job:2');
   assert.ok(queue.isIdle);
 });
+
+test('Rule rivals-take-turns: a rival waits for a transaction that was passed on to another coordinator', async () => {
+  const { queue } = setUp();
+  const release = queue.reserve([prefixRange('job:')]);
+  assert.deepEqual([queue.hasRivalFor([prefixRange('job:1')]), queue.hasRivalFor([prefixRange('k')])], [true, false]);
+  const entering = queue.enter({ keys: [], ranges: [prefixRange('job:1')], timeoutMs: 1000, isPipelined: false });
+  assert.equal(queue.length, 1);
+  release();
+  ((await entering) as Release)();
+  assert.ok(queue.isIdle);
+});
