@@ -156,6 +156,27 @@ test('deploy/: nginx passes a refused request on, and lets it wait only if two m
   assert.deepEqual(executed, ['PUT /lost {} after a wait']);
 });
 
+test('deploy/: after a refusal, nginx waits long only for a query or a quiet watch', async (t) => {
+  const obstacle = missing('nginx');
+  if (obstacle !== false) return t.skip(obstacle);
+  const refusal = TRY_ELSEWHERE_HEADERS.trim().split(/\r\n|: /);
+  const held: ServerResponse[] = [];
+  const http = await listen(t, ({ url, headers }, response) => {
+    if (url === NONE) response.writeHead(404).end();
+    else if (headers['x-cairn-failover'] === 'true') response.writeHead(503, [...refusal, 'Content-Length', '0']).end();
+    else held.push(response);
+  });
+  const nodes = new Map(NODES.map((name) => [name, { host: '127.0.0.1', http: portOf(http), management: 0 }]));
+  const shorten = (config: string) => config.replace('proxy_read_timeout 15s', 'proxy_read_timeout 2s');
+  const port = await startLoadBalancer(t, 'nginx', nodes, temporaryDirectory(t), null, shorten);
+  const statusOf = async (method: string, path: string) => (await call(new Agent(), port, method, path)).status;
+  const long = [statusOf('POST', '/api/v1/query'), statusOf('GET', '/api/v1/watch?progressSeconds=60')];
+  await until('both wait at a node', () => held.length === 2);
+  assert.equal(await statusOf('DELETE', '/api/v1/kv/a'), 504);
+  for (const response of held) response.end();
+  assert.deepEqual(await Promise.all(long), [200, 200]);
+});
+
 test('deploy/: while no node is ready, haproxy sends requests only to nodes that are alive', async (t) => {
   const obstacle = missing('haproxy');
   if (obstacle !== false) return t.skip(obstacle);

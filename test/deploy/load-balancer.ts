@@ -27,10 +27,11 @@ export async function startLoadBalancer(
   nodes: ReadonlyMap<string, NodeAddress>,
   directory: string,
   certificates: CertificateFolder | null = null,
+  edit = (config: string) => config,
 ): Promise<number> {
   const port = await localPort();
   const source = certificates !== null ? 'haproxy-tls.cfg' : kind === 'haproxy' ? 'haproxy.cfg' : 'nginx.conf';
-  let config = readFileSync(join(projectRoot(), 'deploy', source), 'utf8');
+  let config = edit(readFileSync(join(projectRoot(), 'deploy', source), 'utf8'));
   if (certificates !== null) config = config.replaceAll('/tls/ca.crt', certificates.file('ca.crt'));
   config = config.replace('bind :8080', `bind 127.0.0.1:${port}`).replace('listen 8080', `listen 127.0.0.1:${port}`);
   for (const [name, { host, http, management }] of nodes) {

@@ -151,3 +151,17 @@ for (const server of ['auto', 'node']) {
     });
   });
 }
+
+test('a node keeps its callers while only some partitions lack a leader, although it is not ready', async (t) => {
+  const options = { members: ['n1', 'n2', 'n3', 'n4', 'n5'], requestTimeout: '1s' };
+  const cluster = await Cluster.start(temporaryDirectory(t), options);
+  afterwards(t, () => cluster.stopAll());
+  await cluster.whole();
+  await Promise.all(['n4', 'n5'].map((name) => cluster.stopNode(name, 'SIGKILL')));
+  await until('n1 is not ready', async () => (await cluster.manage('n1', '/readyz')).status === 503);
+  const getKeys = () => Promise.all(Array.from({ length: 60 }, (_, i) => cluster.call('n1', 'GET', `/api/v1/kv/${i}`)));
+  await until('the other partitions serve', async () => (await getKeys()).some(({ status }) => status === 404));
+  const responses = await getKeys();
+  assert.ok(responses.some(({ status }) => status === 503));
+  assert.ok(responses.every(({ headers }) => headers.connection !== 'close'));
+});

@@ -11,7 +11,7 @@ const FIRST_PAUSE_MS = 2000;
 /** The pause doubles up to this limit, so that a long outage of the whole cluster causes few connections. */
 const MAX_PAUSE_MS = 60_000;
 
-/** Tells all ports whether the node is cut off, which means that it fails the check `leaders` of `/readyz`. */
+/** Tells all ports whether the node is cut off, which means that it knows no leader at all, and fails `/readyz`. */
 export class CutOff {
   /** A plain field, because every HTTP request reads it. */
   isActive = false;

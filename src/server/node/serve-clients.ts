@@ -421,7 +421,8 @@ function startMonitors(node: Node, cutOff: CutOff, { gate, clock, logger }: Clie
     partitions: host.groups.length,
     leaderless: () => {
       const leaderless = gate.isHolding ? 0 : localService.leaderlessPartitions();
-      cutOff.observe(leaderless > 0 && localService.isCutOff, clock.monotonicMs());
+      // If only some partitions lack a leader, no node may be ready, and a caller that leaves could not come back.
+      cutOff.observe(leaderless === host.groups.length && localService.isCutOff, clock.monotonicMs());
       return leaderless;
     },
     silentNodes: () => peers.stats().peers.flatMap(({ nodeId, up }) => (up ? [] : [nodeId])),
