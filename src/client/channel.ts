@@ -18,7 +18,7 @@ import type { Connection, Network } from '../ports/network.js';
 import { AuthError, invalid } from './errors.js';
 import { SilenceWatch, type SilenceOptions } from './silence-watch.js';
 import { StallWatch } from './stall-watch.js';
-import { WriteWindow } from './write-window.js';
+import { measureIdleTime, WriteWindow } from './write-window.js';
 
 /** Gets the responses to one request. */
 export interface Receiver {
@@ -126,11 +126,12 @@ export class Channel {
     server: ServerHello,
     options: ChannelOptions,
     greetedMs: number,
+    idleMs: number,
   ) {
     this.openedMs = options.clock.monotonicMs();
     this.roundTripMs = this.openedMs - greetedMs;
     this.reportStall = () => options.onStall?.(this);
-    this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this.roundTripMs);
+    this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this.roundTripMs, idleMs);
     this.#stalls = new StallWatch(options.clock, this.roundTripMs, {
       nextId: () => this.#nextId,
       isWaitingBelow: (markId) => {
@@ -186,10 +187,12 @@ export class Channel {
     const endpoint = `${host}:${port}`;
     let stream: Connection | null = null;
     let hasFailed = false;
+    let endIdleTime = (): number => 0;
     let cancel: Connecting['cancel'] = () => undefined;
     const channel = new Promise<Channel>((resolve, reject) => {
       const fail = (error: Error): void => {
         hasFailed = true;
+        endIdleTime();
         timer.cancel();
         stream?.destroy();
         reject(error);
@@ -207,6 +210,7 @@ export class Channel {
         }
         stream = connected;
         const greetedMs = clock.monotonicMs();
+        endIdleTime = measureIdleTime(clock);
         const splitter = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
         const closed = (): CairnError =>
           new CairnError('unavailable', `the connection closed during the handshake; ${ASK_FOR_PORT}`);
@@ -219,7 +223,7 @@ export class Channel {
             const maxFrameBytes = Math.max(DEFAULT_MAX_FRAME_BYTES, server.maxFrameBytes ?? 0);
             splitter.maxFrameBytes = maxWatchFrameBytes(maxFrameBytes, server.maxValueBytes ?? 0);
             timer.cancel();
-            resolve(new Channel(connected, splitter, endpoint, server, options, greetedMs));
+            resolve(new Channel(connected, splitter, endpoint, server, options, greetedMs, endIdleTime()));
           } catch (error) {
             fail(error as Error);
           }
@@ -366,7 +370,7 @@ export class Channel {
   evacuate(cause: Error): void {
     this.usable = false;
     // Each write that ends here would make room for a waiting write.
-    const unsentIds = this.#writes.waitingIds;
+    const unsentIds = this.#writes.waitingIds.filter((id) => this.#calls.get(id)!.isRepeatable !== false);
     const unsent = unsentIds.map((id) => this.#calls.get(id)!);
     for (const id of unsentIds) this.forget(id);
     this.end();

@@ -10,6 +10,7 @@ import { encodeRequestFrame, type ResponseFields } from '../encoding/codec/clien
 import { sleep } from '../ports/backoff.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Channel, ServerHello } from './channel.js';
+import type { Endpoint } from './first-channel.js';
 import { isPeerOf } from './known-cluster.js';
 import type { EndpointPool, Opened } from './pool.js';
 
@@ -21,8 +22,13 @@ const POLL_MS = { shortest: 50, longest: 1000 };
 const POLLS_PER_WITNESS = 16;
 /** An unused witness stays connected for this time, so that an overload causes no storm of connections. */
 const SPARE_IDLE_MS = 30_000;
+/** The pause after a search that has found no witness doubles within these bounds, since an outage may last long. */
+const SEARCH_PAUSE_MS = { shortest: 100, longest: 30_000 };
+/** The endpoint that the client has left may be the nearest one, and may only have stalled. It gets one try after this time. */
+const RETURN_MS = 5000;
 /** Nodes before protocol version 1.2 have no map. */
 const MINOR_WITH_MAP = 2;
+const NOT_NEEDED = new Error('the connection is no longer needed');
 
 export class Failover {
   readonly #pool: EndpointPool;
@@ -36,6 +42,9 @@ export class Failover {
   #spare: Opened | null = null;
   #spareExpiry: Timer | null = null;
   #isConnecting = false;
+  #searchPauseMs = 0;
+  #nextSearchMs = 0;
+  #return: Timer | null = null;
 
   constructor(pool: EndpointPool, clock: Clock, onLeft: (node: ServerHello, map: MapAnswer) => void) {
     this.#pool = pool;
@@ -51,13 +60,18 @@ export class Failover {
   }
 
   close(): void {
+    this.#return?.cancel();
+    this.#closeSpare();
+  }
+
+  #closeSpare(): void {
     this.#spareExpiry?.cancel();
-    this.#spare?.channel.destroy(new Error('the connection is no longer needed'));
+    this.#spare?.channel.destroy(NOT_NEEDED);
   }
 
   #keepSpare(): void {
     this.#spareExpiry?.cancel();
-    this.#spareExpiry = this.#clock.setTimer(SPARE_IDLE_MS, () => this.close());
+    this.#spareExpiry = this.#clock.setTimer(SPARE_IDLE_MS, () => this.#closeSpare());
   }
 
   async #untilVerdict(suspect: Channel): Promise<void> {
@@ -71,6 +85,7 @@ export class Failover {
       const pauseMs = Math.max(POLL_MS.shortest, (this.#clock.monotonicMs() - beganMs) / 10);
       await sleep(this.#clock, Math.min(POLL_MS.longest, pauseMs));
       if (own.map !== null && knowsAllLeaders(own.map)) {
+        this.#searchPauseMs = this.#nextSearchMs = 0;
         this.#repeatForwarded(suspect, own.map, hasLackedLeader);
         break;
       }
@@ -100,15 +115,34 @@ export class Failover {
   }
 
   #connect(suspect: Channel): void {
-    if (this.#isConnecting) return;
+    if (this.#isConnecting || this.#clock.monotonicMs() < this.#nextSearchMs || this.#pool.isClosed) return;
     this.#isConnecting = true;
     void this.#pool.connectElsewhere(suspect.server).then((opened) => {
       this.#isConnecting = false;
+      const { shortest, longest } = SEARCH_PAUSE_MS;
+      this.#searchPauseMs = opened !== null ? 0 : Math.min(longest, Math.max(shortest, 2 * this.#searchPauseMs));
+      this.#nextSearchMs = this.#clock.monotonicMs() + this.#searchPauseMs;
       if (opened === null) return;
-      this.close();
+      this.#closeSpare();
       this.#spare = opened;
-      if (this.#pool.isClosed) this.close();
+      if (this.#pool.isClosed) this.#closeSpare();
       else this.#keepSpare();
+    });
+  }
+
+  async #returnTo(endpoint: Endpoint): Promise<void> {
+    const { ready } = this.#pool;
+    if (ready === null || this.#isConnecting) return;
+    this.#isConnecting = true;
+    const opened = await this.#pool.connectElsewhere(ready.server, endpoint);
+    this.#isConnecting = false;
+    if (opened === null) return;
+    if (!hasMap(opened.channel)) return opened.channel.destroy(NOT_NEEDED);
+    askForMap(opened.channel, (map) => {
+      if (map === null || !knowsAllLeaders(map) || this.#pool.ready !== ready)
+        return opened.channel.destroy(NOT_NEEDED);
+      this.#pool.adopt(opened);
+      ready.end();
     });
   }
 
@@ -117,6 +151,9 @@ export class Failover {
     const leavesPool =
       this.#spare?.channel === witness && (current?.usable !== true || current.server.nodeId === suspect.server.nodeId);
     if (leavesPool) {
+      const left = this.#pool.addresses.current;
+      this.#return?.cancel();
+      if (left !== null) this.#return = this.#clock.setTimer(RETURN_MS, () => void this.#returnTo(left));
       this.#pool.adopt(this.#spare!);
       this.#spare = null;
     }
@@ -148,14 +185,18 @@ class MapRequest {
     if (this.#isPending) return;
     this.#isPending = true;
     this.channel = channel;
-    channel.probe(
-      (id) => encodeRequestFrame({ id, clusterMap: {} }),
-      (response) => {
-        this.#isPending = false;
-        this.map = response?.clusterMap ?? null;
-      },
-    );
+    askForMap(channel, (map) => {
+      this.#isPending = false;
+      this.map = map;
+    });
   }
+}
+
+function askForMap(channel: Channel, done: (map: MapAnswer | null) => void): void {
+  channel.probe(
+    (id) => encodeRequestFrame({ id, clusterMap: {} }),
+    (response) => done(response?.clusterMap ?? null),
+  );
 }
 
 /** `map` is that of the witness. */

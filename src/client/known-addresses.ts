@@ -16,6 +16,8 @@ export interface Member extends Endpoint {
 export class KnownAddresses {
   /** True if the client knows no alternative to its connection. */
   isOnly: boolean;
+  /** The address of the pool's last connection. */
+  current: Endpoint | null = null;
   readonly #endpoints: readonly Endpoint[];
   /** Omits the members whose address is an endpoint. */
   #members: readonly Member[] = [];
@@ -60,6 +62,7 @@ export class KnownAddresses {
   }
 
   connected(address: Endpoint, nodeId: string): void {
+    this.current = address;
     this.#nodeId = nodeId;
     this.#isAtMember = address.learnedIn !== undefined;
     if (!this.#isAtMember) this.#next = (this.#endpoints.indexOf(address) + 1) % this.#endpoints.length;

@@ -3,6 +3,8 @@
 // directions. The client therefore lists its pending writes. A deletion asks for the versions that the earlier and the
 // later writes to its range have stored. No write waits for a deletion.
 
+import { binarySearch } from '../base/binary-search.js';
+import { compareBytes } from '../base/bytes.js';
 import { contains, type KeyRange } from '../base/key-ranges.js';
 import { LinkedList, type ListEntry } from '../base/linked-list.js';
 
@@ -17,6 +19,8 @@ export type VersionsOf<T> = (result?: T) => readonly KeyVersion[];
 export interface PendingWrite<T = unknown> {
   readonly promise: Promise<T>;
   versionsOf(result?: T): readonly KeyVersion[];
+  /** The keys that the write may store, in order. Many deletions may search them, and the first deletion sorts them. */
+  sortedKeys: readonly Uint8Array[] | null;
 }
 
 /** The versions in a range that the client's acknowledged writes have stored. */
@@ -63,7 +67,12 @@ export function versionOfKey(key: Uint8Array): VersionsOf<{ readonly revision: n
 }
 
 function mayWriteIn(range: KeyRange, write: PendingWrite): boolean {
-  return write.versionsOf().some(({ key }) => contains(range, key));
+  const keys = (write.sortedKeys ??= write
+    .versionsOf()
+    .map(({ key }) => key)
+    .sort(compareBytes));
+  const first = keys[binarySearch(keys.length, (index) => compareBytes(keys[index]!, range.startKey) < 0)];
+  return first !== undefined && contains(range, first);
 }
 
 async function versionsIn(range: KeyRange, writes: readonly PendingWrite[]): Promise<KeyVersion[]> {

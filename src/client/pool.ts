@@ -74,9 +74,8 @@ export class EndpointPool implements Channels {
   #connecting: Promise<Channel> | null = null;
   #attempt: FirstChannel | Connecting | TokenRequest | null = null;
   #failedRounds = 0;
-  /** The attempt of `connectElsewhere`, and its failures in a row. */
+  /** The attempt of `connectElsewhere`. */
   #search: FirstChannel | TokenRequest | null = null;
-  #failedSearches = 0;
   #headStartMs = HEAD_START_MS.first;
   isClosed = false;
 
@@ -122,20 +121,17 @@ export class EndpointPool implements Channels {
   }
 
   /** Opens a further connection, to another node of the cluster than `avoided`. Resolves with null if that fails. */
-  async connectElsewhere(avoided: ServerHello): Promise<Opened | null> {
+  async connectElsewhere(avoided: ServerHello, only?: Endpoint): Promise<Opened | null> {
     const { clock, random } = this.#ports;
     try {
-      if (this.#failedSearches++ > 0) await this.pause(this.#failedSearches - 1);
-      if (this.isClosed) return null;
       const token = await (this.#search = requestToken(this.#options.token, clock, this.#options.connectTimeoutMs))
         .token;
       if (this.isClosed) return null;
-      const endpoints = this.addresses.nextSearch(random);
+      const endpoints = only === undefined ? this.addresses.nextSearch(random) : [only];
       const connect = (endpoint: Endpoint): Connecting => onlyToPeerOf(avoided, this.#open(endpoint, token));
       const options = { endpoints, connect, clock, headStartMs: HEAD_START_MS.later, cluster: this.cluster };
       const { channel, index } = await (this.#search = new FirstChannel({ ...options, mayChangeCluster: false }))
         .opened;
-      this.#failedSearches = 0;
       return { channel, endpoint: endpoints[index]! };
     } catch {
       return null;

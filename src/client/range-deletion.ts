@@ -85,8 +85,19 @@ class RangeDeletion {
     return page;
   }
 
+  /** The keys of a batch share a revision in each partition, so they need only one request. */
   async deleteMissedWrites(): Promise<void> {
-    while (this.#missed.length > 0) await this.#deleteEach(this.#missed.splice(0, PAGE_KEYS));
+    const byRevision = new Map<number, KeyVersion[]>();
+    for (const version of this.#missed) {
+      const { revision } = version;
+      if (byRevision.get(revision)?.push(version) === undefined) byRevision.set(revision, [version]);
+    }
+    const single: KeyVersion[] = [];
+    for (const [revision, versions] of byRevision) {
+      if (versions.length === 1) single.push(versions[0]!);
+      else while (versions.length > 0) await this.#deleteUpTo(revision, versions.splice(0, PAGE_KEYS));
+    }
+    while (single.length > 0) await this.#deleteEach(single.splice(0, PAGE_KEYS));
   }
 
   async readPage(range: KeyRange): Promise<WireItem[]> {
@@ -116,9 +127,12 @@ class RangeDeletion {
     }
   }
 
-  async deletePage(page: readonly WireItem[]): Promise<void> {
-    const items = this.#unchanged(page);
-    if (items.length === 0 || (this.#takesPages && (await this.#deleteTogether(items)))) return;
+  deletePage(page: readonly WireItem[]): Promise<void> {
+    return this.#deleteUpTo(this.upTo, this.#unchanged(page));
+  }
+
+  async #deleteUpTo(upTo: number, items: readonly WireItem[]): Promise<void> {
+    if (items.length === 0 || (this.#takesPages && (await this.#deleteTogether(upTo, items)))) return;
     this.#takesPages = false;
     await this.#deleteEach(items);
   }
@@ -130,8 +144,8 @@ class RangeDeletion {
   }
 
   /** Resolves with false if the node does not take the request. */
-  async #deleteTogether(items: readonly WireItem[]): Promise<boolean> {
-    const deleteUnchanged = { keys: items.map(keyOf), upTo: this.upTo };
+  async #deleteTogether(upTo: number, items: readonly WireItem[]): Promise<boolean> {
+    const deleteUnchanged = { keys: items.map(keyOf), upTo };
     try {
       const deleted = await this.#calls.unary(this.#call, this.#calls.pool, {
         isRead: false,

@@ -27,6 +27,23 @@ interface RateSample {
   firstResponseMs: number;
 }
 
+/**
+ * A program that computes while it connects seems to be far from its node. So this counts the timers that fire until the
+ * returned function is called, which gives the time without such stalls. A near node gives 0.
+ */
+export function measureIdleTime(clock: Clock): () => number {
+  let idleMs = 0;
+  const tick = (): void => {
+    idleMs += NEAR_ROUND_TRIP_MS;
+    timer = clock.setTimer(NEAR_ROUND_TRIP_MS, tick);
+  };
+  let timer = clock.setTimer(NEAR_ROUND_TRIP_MS, tick);
+  return () => {
+    timer.cancel();
+    return idleMs;
+  };
+}
+
 /** Limits the writes that one connection has sent, and that are not answered yet. */
 export class WriteWindow {
   readonly #stream: Pick<Connection, 'write'>;
@@ -41,13 +58,19 @@ export class WriteWindow {
   #linkWrites = 0;
   #sample: RateSample | null = null;
 
-  /** `maxInFlight` is 0 if the node has named no limit. */
-  constructor(stream: Pick<Connection, 'write'>, clock: Clock, maxInFlight: number, roundTripMs: number) {
+  /** `maxInFlight` is 0 if the node has named no limit. `idleMs` is the part of the round trip in which the client waited. */
+  constructor(
+    stream: Pick<Connection, 'write'>,
+    clock: Clock,
+    maxInFlight: number,
+    roundTripMs: number,
+    idleMs: number,
+  ) {
     this.#stream = stream;
     this.#clock = clock;
     this.#roundTripMs = roundTripMs;
     this.#maxWrites = maxInFlight < MIN_WRITES ? Infinity : maxInFlight - SPARE_WRITES;
-    if (roundTripMs >= NEAR_ROUND_TRIP_MS) this.#linkWrites = INITIAL_WRITES_PER_MS * roundTripMs;
+    this.#linkWrites = INITIAL_WRITES_PER_MS * idleMs;
   }
 
   get waitingIds(): number[] {

@@ -17,9 +17,6 @@ test('clients whose generators give the same bytes, as on cloned machines, lose 
     await node.stop('SIGKILL');
     rmSync(folder, { recursive: true });
   });
-  for (const [i, clone] of clones.entries()) await clone.put(`from:${i}`, i);
-  assert.deepEqual(
-    (await clones[0]!.getMany(['from:0', 'from:1'])).map((found) => found?.value),
-    [0, 1],
-  );
+  for (const write of [0, 1, 2]) for (const [i, clone] of clones.entries()) await clone.put(`from:${i}:${write}`, 1);
+  assert.equal((await clones[0]!.count({ prefix: 'from:' })).count, 6);
 });

@@ -52,6 +52,8 @@ export class ScriptedCluster {
   /** What a node reports differently in its map. */
   readonly maps = new Map<string, NonNullable<ResponseFields['clusterMap']>>();
   helloCount = 0;
+  /** The node that has received the last of `requests`. */
+  lastNode = '';
   /** The leader of each partition, as a position from 1. */
   leaders = [1];
   /** Replaces the response to a request of a call, unless it returns undefined. */
@@ -107,6 +109,7 @@ export class ScriptedCluster {
       };
     }
     this.requests.push(request);
+    this.lastNode = nodeId;
     return this.respond(request) ?? usualResponse(request);
   }
 }

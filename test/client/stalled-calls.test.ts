@@ -82,3 +82,73 @@ test('stale reads stay at a cut-off node', async () => {
   }
   assert.equal(cluster.helloCount, 0);
 });
+
+test('writes with one attempt that wait in the client do not fail when it leaves their node', async () => {
+  const cluster = await stalledAtN1({ maxAttempts: 1 });
+  cluster.maps.set('n1', { leaders: [0] });
+  let failures = 0;
+  for (let i = 0; i < 1500; i++) cluster.client.put('a', i).catch(() => failures++);
+  await cluster.scheduler.runFor(2000);
+  assert.deepEqual([cluster.helloCount, failures], [1, 0]);
+});
+
+test('the client returns to its first endpoint after a short stall, but not to a node that is still cut off', async () => {
+  for (const hasRecovered of [true, false]) {
+    const cluster = await stalledAtN1();
+    cluster.maps.set('n1', { leaders: [0] });
+    await cluster.scheduler.run(cluster.client.put('a', 1));
+    assert.equal(cluster.lastNode, 'n2');
+    cluster.holding.clear();
+    if (hasRecovered) cluster.maps.clear();
+    await cluster.scheduler.runFor(6000);
+    await cluster.scheduler.run(cluster.client.get('a'));
+    assert.equal(cluster.lastNode, hasRecovered ? 'n1' : 'n2');
+  }
+});
+
+test('a long outage causes few searches for another node', async () => {
+  let searches = -1;
+  const token = (): string => {
+    if (++searches > 0) throw new Error('no token');
+    return 'token';
+  };
+  const cluster = await stalledAtN1({ token: token as never });
+  const before = searches;
+  cluster.maps.set('n1', { leaders: [0] });
+  await assert.rejects(cluster.scheduler.run(cluster.client.get('a', { deadlineMs: 120_000 })));
+  assert.ok(searches - before > 5 && searches - before < 15, `${searches - before} searches`);
+});
+
+test('with routing, calls avoid a node that the client has left, although a map still names it as a leader', async () => {
+  const cluster = new ScriptedCluster({ endpoints: ['n2:9090'] });
+  await cluster.warmUp();
+  cluster.holding.add('n1');
+  cluster.maps.set('n1', { leaders: [0] }).set('n2', { leaders: [2] });
+  await cluster.scheduler.run(cluster.client.put('a', 1));
+  cluster.maps.delete('n2');
+  for (let i = 0; i < 20; i++) {
+    await cluster.scheduler.runFor(500);
+    await cluster.scheduler.run(cluster.client.put('a', 1, { deadlineMs: 100 }));
+  }
+});
+
+test('a range whose reader pauses does not count as a stalled call', async () => {
+  const cluster = await stalledAtN1({ consistency: 'stale' });
+  cluster.holding.clear();
+  cluster.maps.set('n1', { leaders: [0] });
+  cluster.respond = () => ({ rangePage: { revision: 1, items: [{ key: Buffer.from('a'), value: Buffer.from('1') }] } });
+  await cluster.scheduler.run(cluster.client.range({ prefix: '' }).next());
+  await cluster.scheduler.runFor(2500);
+  assert.equal(cluster.helloCount, 0);
+});
+
+test('repeated writes give their room in the window to the next writes', async () => {
+  const cluster = await stalledAtN1();
+  const first = Promise.allSettled(Array.from({ length: 1000 }, () => cluster.client.put('a', 1)));
+  await cluster.scheduler.runFor(1000);
+  cluster.leaders = [3];
+  cluster.maps.set('n1', { unreachable: [2] });
+  await cluster.scheduler.runFor(1000);
+  assert.equal(cluster.requests.length, 2000);
+  await cluster.scheduler.run(first);
+});

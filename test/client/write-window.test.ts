@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BinaryClient } from '../../src/client/client.js';
-import { WriteWindow } from '../../src/client/write-window.js';
+import { measureIdleTime, WriteWindow } from '../../src/client/write-window.js';
 import { NodeNetwork } from '../../src/platform/network/node-network.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
 import { ManualClock, startServer } from '../server/api/binary/harness.js';
@@ -11,8 +11,11 @@ const WINDOW = MAX_IN_FLIGHT - 16;
 
 function windowOf(writes: number, roundTripMs = 0) {
   const clock = new ManualClock();
+  const endIdleTime = measureIdleTime(clock);
+  for (let ms = 0; ms < roundTripMs; ms++) clock.advance(1);
+  const idleMs = endIdleTime();
   const sent: number[] = [];
-  const window = new WriteWindow({ write: ([id]) => void sent.push(id!) }, clock, MAX_IN_FLIGHT, roundTripMs);
+  const window = new WriteWindow({ write: ([id]) => void sent.push(id!) }, clock, MAX_IN_FLIGHT, roundTripMs, idleMs);
   for (let id = 0; id < writes; id++) window.send(id, Uint8Array.of(id));
   return { window, clock, sent };
 }
@@ -31,6 +34,27 @@ test('writes beyond the window leave in their order, except those whose calls ha
 test('a burst to a distant node leaves at once', () => {
   assert.equal(windowOf(8000, 300).sent.length, 8000);
   assert.equal(windowOf(8000, 5).sent.length, WINDOW);
+});
+
+test('a program that computes while it connects does not seem to be far from its node', () => {
+  const timers: (() => void)[] = [];
+  const clock = new ManualClock();
+  clock.setTimer = (_delayMs, callback) => ({ cancel: () => undefined, id: timers.push(callback) });
+  const endIdleTime = measureIdleTime(clock);
+  clock.advance(400);
+  timers[0]!();
+  let sent = 0;
+  const window = new WriteWindow({ write: () => void sent++ }, clock, MAX_IN_FLIGHT, 400, endIdleTime());
+  for (const id of upTo(8000)) window.send(id, Uint8Array.of(0));
+  assert.equal(sent, WINDOW + 320);
+});
+
+test('a near node gets no room for the link in a new burst, however fast the last burst was', () => {
+  const { window, clock, sent } = windowOf(WINDOW, 5);
+  clock.advance(6);
+  for (const id of upTo(WINDOW)) window.ended(id);
+  for (const id of upTo(1000)) window.send(WINDOW + id, Uint8Array.of(0));
+  assert.equal(sent.length, 2 * WINDOW);
 });
 
 /** How many writes of a second burst leave at once, after the first burst has ended within the given time. */
