@@ -150,8 +150,8 @@ function saveToken(terminal: Terminal, name: string, token: string): void {
 async function canI(terminal: Terminal, right: string, key: string | undefined, options: CanIOptions): Promise<void> {
   const { as: user, prefix, output } = options;
   // This comes first, because the check itself fails without a token.
-  const session = await callManagement(options, calls.getSession).catch(() => null);
-  if (session?.required === false) {
+  const session = await callManagement(options, calls.getSession);
+  if (session.required === false) {
     const remedy = `\`${commandName(terminal.environment)} auth enable\` turns it on`;
     say(terminal, `authentication is off, so anyone may read and write all keys; ${remedy}`);
   }

@@ -332,3 +332,16 @@ test('an address may lack its port, as behind a proxy', () => {
   const url = nodeUrl({ address: 'https://db.example', port: 'a management port' }, '/livez');
   assert.equal(url.href, 'https://db.example/livez');
 });
+
+test('`auth can-i` asks a node that rejects it only once', async (t) => {
+  let requests = 0;
+  const server = createServer((_, response) => {
+    requests++;
+    response.writeHead(401, { 'content-type': 'application/problem+json' }).end('{"code":"unauthenticated"}');
+  }).listen(0, '127.0.0.1');
+  afterwards(t, () => server.close());
+  await once(server, 'listening');
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const { code } = await runCli(['auth', 'can-i', 'admin', '--management', address]);
+  assert.deepEqual([code, requests], [5, 1]);
+});
