@@ -10,6 +10,7 @@ import {
 } from '../../../src/cli/commands/admin/make-certificate.js';
 import { NodeNetwork } from '../../../src/platform/network/node-network.js';
 import type { Connection } from '../../../src/ports/network.js';
+import { until } from '../../integration/data-directory.js';
 
 const MODES = ['off', 'optional', 'required'] as const;
 type Mode = (typeof MODES)[number];
@@ -82,6 +83,17 @@ for (const mode of MODES) {
     assert.equal(found, mode === 'off' ? 'hello stranger' : 'hello n1');
   });
 }
+
+test('a connection counts as accepted before its handshake, so a stalled peer does not seem to be gone', async (t) => {
+  const accepted: Connection[] = [];
+  const listener = await new NodeNetwork().listen('127.0.0.1', 0, (connection) => void accepted.push(connection));
+  t.after(() => listener.close());
+  let isAccepted = false;
+  const connecting = network('required', certificate).connect('127.0.0.1', listener.port, () => (isAccepted = true));
+  await until('the listener has the connection', () => accepted.length > 0 && isAccepted);
+  accepted[0]!.destroy();
+  await assert.rejects(connecting);
+});
 
 test('a certificate of another authority is refused at both ends, and never leads to a connection without TLS', async () => {
   const foreign = await makeNodeCertificate(await makeAuthority(1), 'n1', ['localhost'], 1);

@@ -117,3 +117,24 @@ test('rule caught-up-means-applied: a returning node lags until it has the entri
   }
   world.cluster.stopAll();
 });
+
+test('a follower that loses all its peers does not take its leader for crashed', async (t) => {
+  const world = await World.start(1, 1);
+  const [alone] = world.followers as [Host];
+  const { mock } = t.mock.method(alone.running!.node.host, 'peerGone');
+  world.cutOff(alone);
+  await world.scheduler.runFor(3000);
+  assert.equal(mock.callCount(), 0);
+  world.cluster.stopAll();
+});
+
+test('rule caught-up-means-applied: a follower lags after it has lost its connection to the leader', async () => {
+  const world = await World.start(1, 1);
+  const [follower] = world.followers as [Host];
+  const lagging = (): number | undefined => follower.running!.node.service.readiness().laggingReplicas;
+  assert.equal(lagging(), 0);
+  world.cluster.network.streams.breakConnections(follower.name, world.leader.name);
+  await world.until('the follower lags', () => lagging() !== 0, 100);
+  await world.until('the follower has caught up', () => lagging() === 0);
+  world.cluster.stopAll();
+});

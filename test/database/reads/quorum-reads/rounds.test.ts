@@ -11,7 +11,7 @@ function newPeerRanks(clock = { monotonicMs: (): number => 0 }): PeerRanks {
   return new PeerRanks({
     clock,
     roundTrips: { toMs: () => 0, longestMs: 0, fastestMs: (nodeId) => (nodeId === 'far' ? 2 : 0.1) },
-    host: { health: { isResponding: () => true, isHealthy: (nodeId) => nodeId !== 'slow' } },
+    host: { health: { isResponding: (nodeId) => nodeId !== 'frozen', isHealthy: (nodeId) => nodeId !== 'slow' } },
   });
 }
 
@@ -28,6 +28,13 @@ test('one partition asks its fastest follower, and several partitions ask the fo
   peers.responded(peers.of('shared'), 1);
   assert.equal(choose(peers, ['shared', 'a']), 'a');
   assert.equal(choose(peers, ['shared', 'a'], ['b', 'shared'], ['c', 'd']), 'shared,shared,c');
+});
+
+test('a follower that does not respond is not asked, although it has never failed a read', () => {
+  const peers = newPeerRanks();
+  peers.responded(peers.of('a'), 1);
+  assert.equal(choose(peers, ['frozen', 'a']), 'a');
+  assert.equal(choose(peers, ['frozen', 'a'], ['frozen', 'b']), 'a,b');
 });
 
 test('a shared follower is avoided while it is distant, slow, late or has failed', () => {
