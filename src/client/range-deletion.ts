@@ -1,3 +1,4 @@
+import { compareBytes } from '../base/bytes.js';
 import { immediateSuccessor, successorOfPrefix, without, type KeyRange } from '../base/key-ranges.js';
 import { encodeRequestFrame } from '../encoding/codec/client-protocol.js';
 import type { Calls } from './calls.js';
@@ -87,17 +88,15 @@ class RangeDeletion {
 
   /** The keys of a batch share a revision in each partition, so they need only one request. */
   async deleteMissedWrites(): Promise<void> {
-    const byRevision = new Map<number, KeyVersion[]>();
-    for (const version of this.#missed) {
-      const { revision } = version;
-      if (byRevision.get(revision)?.push(version) === undefined) byRevision.set(revision, [version]);
+    const pages: KeyVersion[][] = [];
+    // A request needs its keys in ascending order, and a batch may name a key twice.
+    for (const version of this.#missed.sort((a, b) => a.revision - b.revision || compareBytes(a.key, b.key))) {
+      const page = pages.at(-1);
+      if (page?.[0]!.revision !== version.revision || page.length === PAGE_KEYS) pages.push([version]);
+      else if (compareBytes(page.at(-1)!.key, version.key) < 0) page.push(version);
     }
-    const single: KeyVersion[] = [];
-    for (const [revision, versions] of byRevision) {
-      if (versions.length === 1) single.push(versions[0]!);
-      else while (versions.length > 0) await this.#deleteUpTo(revision, versions.splice(0, PAGE_KEYS));
-    }
-    while (single.length > 0) await this.#deleteEach(single.splice(0, PAGE_KEYS));
+    while (pages.length > 0)
+      await allEnded(pages.splice(0, PAGE_KEYS).map((page) => this.#deleteUpTo(page[0]!.revision, page)));
   }
 
   async readPage(range: KeyRange): Promise<WireItem[]> {
@@ -134,13 +133,7 @@ class RangeDeletion {
   async #deleteUpTo(upTo: number, items: readonly WireItem[]): Promise<void> {
     if (items.length === 0 || (this.#takesPages && (await this.#deleteTogether(upTo, items)))) return;
     this.#takesPages = false;
-    await this.#deleteEach(items);
-  }
-
-  async #deleteEach(items: readonly WireItem[]): Promise<void> {
-    const outcomes = await Promise.allSettled(items.map((item) => this.#deleteOne(item)));
-    const failure = outcomes.find((outcome) => outcome.status === 'rejected');
-    if (failure !== undefined) throw failure.reason;
+    await allEnded(items.map((item) => this.#deleteOne(item)));
   }
 
   /** Resolves with false if the node does not take the request. */
@@ -193,6 +186,12 @@ class RangeDeletion {
       { keysOnly: true, everywhere: this.#everywhere },
     );
   }
+}
+
+/** Rejects only after all deletions have ended, so that the error has their count. */
+async function allEnded(deletions: readonly Promise<void>[]): Promise<void> {
+  const failure = (await Promise.allSettled(deletions)).find((outcome) => outcome.status === 'rejected');
+  if (failure !== undefined) throw failure.reason;
 }
 
 function keyOf({ key }: WireItem): Uint8Array {

@@ -49,8 +49,8 @@ function writeAll(client: CairnClient, prefix: string): Promise<unknown>[] {
     client.increment(`${prefix}increment${i}`, { path: 'n' }),
     client.txn({ success: [{ put: `${prefix}txn${i}`, value }] }),
     client.batch([
-      { put: `${prefix}batch${i}`, value },
       { put: `${prefix}other${i}`, value },
+      { put: `${prefix}batch${i}`, value },
     ]),
   ]).flat();
 }

@@ -334,14 +334,7 @@ test('an address may lack its port, as behind a proxy', () => {
 });
 
 test('`auth can-i` asks a node that rejects it only once', async (t) => {
-  let requests = 0;
-  const server = createServer((_, response) => {
-    requests++;
-    response.writeHead(401, { 'content-type': 'application/problem+json' }).end('{"code":"unauthenticated"}');
-  }).listen(0, '127.0.0.1');
-  afterwards(t, () => server.close());
-  await once(server, 'listening');
-  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const { address, tokens } = await fakeNode(t, () => [401, {}, { code: 'unauthenticated' }]);
   const { code } = await runCli(['auth', 'can-i', 'admin', '--management', address]);
-  assert.deepEqual([code, requests], [5, 1]);
+  assert.deepEqual([code, tokens.length], [5, 1]);
 });
