@@ -37,6 +37,7 @@ import type { MirrorView } from './mirror-view.js';
 import type { Confirmations } from './quorum-reads/confirmations.js';
 import { ReadConfirmation } from './read-confirmation.js';
 import { RecordView, storedVersion } from './record-view.js';
+import { replicaRemoved } from './replica-checks.js';
 import type { ReadOptions, TriedGet, TryOptions } from './scan.js';
 import type { ReadTimestamps } from './timestamps/read-timestamps.js';
 
@@ -238,9 +239,12 @@ export class LocalGets {
   async readNewest<T>(key: Key, options: ReadOptions, show: ShowNewest<T>): Promise<T> {
     const group = this.#groups[key.partition]!;
     const alone = this.#host.readsAlone(group);
+    const { generation } = group;
     const { version, timestamp } = await (options.consistency === 'stale'
       ? this.#readStale(key, group, alone, options)
       : this.#readLinearizable(key, group, alone));
+    // The read may have waited for a transaction, and a replica that has left meanwhile seems to have no keys.
+    if (group.generation !== generation) throw replicaRemoved();
     if (version === null) return show(null, timestamp);
     const at = Math.max(timestamp, version.revision);
     // With several voters, the round itself has bound their clocks to its timestamp.

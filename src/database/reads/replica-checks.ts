@@ -33,9 +33,11 @@ export function passIntents({ gate, groups, revision }: ReadReplicas, range: Key
 /** The spaces of the replicas that the groups have now. Throws `not_leader` or `history_gone`. */
 export function readableSpaces({ engine, groups, indexes, revision }: ReadReplicas): number[] {
   // A replica that has left can be read until its data are dropped.
-  if (!groups.every((group, i) => group.appliedIndex >= indexes[i]!)) {
-    throw new CairnError('not_leader', 'a replica was removed from this node during the read; retry');
-  }
+  if (!groups.every((group, i) => group.appliedIndex >= indexes[i]!)) throw replicaRemoved();
   mustBeKept(engine, revision);
   return groups.map(({ replicaId }) => spaceOf(replicaId, USER_DATA));
+}
+
+export function replicaRemoved(): CairnError {
+  return new CairnError('not_leader', 'a replica was removed from this node during the read; retry');
 }
