@@ -195,10 +195,16 @@ export class Segments {
     for (const segment of this.#all) if (segment.number < segmentNumber) segment.forget(replicaId);
   }
 
-  /** The replicas that pin the oldest segment. Empty if only the newest segment is left. */
+  /**
+   * The replicas that pin the oldest segment. Empty if only the newest segment is left. A segment that begins damaged
+   * needs its predecessor, so its replicas pin that segment too.
+   */
   pinning(flushedIndexOf: FlushedIndexOf): ReplicaRange[] {
-    const oldest = this.#all[this.#releasingCount]!;
-    return oldest === this.current ? [] : pinning(oldest, flushedIndexOf);
+    for (let i = this.#releasingCount; i < this.#all.length - 1; i++) {
+      const ranges = pinning(this.#all[i]!, flushedIndexOf);
+      if (ranges.length > 0 || !this.#all[i + 1]!.beginsDamaged) return ranges;
+    }
+    return [];
   }
 
   /** Like `pinning`, for all segments before the current one. A replica may be there several times. */

@@ -300,6 +300,11 @@ test('the segment before one that begins damaged stays with it, also when starts
   for (let start = 1; start <= 2; start++) {
     const { log } = world.start({ isRepairable: true });
     assert.equal(await world.scheduler.run(log.releaseBefore(flushed)), 0);
+    // The node can only free the log if it learns which replica holds the oldest segment.
+    assert.deepEqual(
+      log.pinning(flushed).map(({ replicaId }) => replicaId),
+      [2],
+    );
     world.crash();
   }
 });
