@@ -84,6 +84,9 @@ for (const server of ['auto', 'node']) {
     const staleGet = { key, consistency: wire.Consistency.STALE };
     await watcher!.call({ id: 2, watch: { ranges: [{ startKey: key }], credits: 1000 } });
     await staleReader!.call({ id: 2, get: staleGet });
+    const mirror = new RawClient(t, host, clientPort);
+    const historyId = (await mirror.call({ id: 2, mirror: { prefixes: [''], beat: {} } })).mirror!.pulse!.historyId!;
+    await mirror.call({ id: 3, mirror: { prefixes: [''], historyId, follow: { isCopy: true, credits: 1000 } } });
     const etcdUrl = /"etcd":"(.+?)"/.exec(lines.join())![1]!;
     const [etcd, staleEtcd] = [await connectEtcd(t, etcdUrl), await connectEtcd(t, etcdUrl)];
     const etcdWatch = etcd.stream('Watch');
@@ -120,6 +123,9 @@ for (const server of ['auto', 'node']) {
       );
       assert.equal(writer!.responsesTo(0).length, 1);
     });
+    await t.test('the stream of a mirror ends', () =>
+      until('it has ended', () => mirror.responsesTo(3).at(-1)!.error?.code === 'shutting_down'),
+    );
     await t.test('a client of etcd gets GOAWAY, and keeps a stream that requires no leader', async () => {
       await assert.rejects(async () => etcd.call('Status', {}));
       assert.ok(!etcdWatch.raw.closed);

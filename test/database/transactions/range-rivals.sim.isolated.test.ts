@@ -100,6 +100,22 @@ test('Rule rivals-take-turns: of rivals whose ranges only overlap, one prepares 
   await world.end();
 });
 
+test('rivals that have lost while they waited fail together', async (t) => {
+  const world = await RivalWorld.begun();
+  const { writer } = world.cluster.leaderOf(RIVALS)!.running!.node;
+  const execute = writer.execute.bind(writer);
+  let [running, mostRunning] = [0, 0];
+  t.mock.method(writer, 'execute', (...given: Parameters<typeof execute>) => {
+    if (given[0] !== RIVALS) return execute(...given);
+    mostRunning = Math.max(mostRunning, ++running);
+    return execute(...given).finally(() => running--);
+  });
+  const txn = await world.afterReading('k', { put: { k1: 1 } });
+  await world.run(Promise.all(Array.from({ length: 12 }, () => write(world.service, txn))));
+  assert.ok(mostRunning >= 11, `${mostRunning} at once`);
+  await world.end();
+});
+
 test('rivals that have lost to a plain put need one attempt together', async () => {
   const world = await RivalWorld.begun();
   const txn = await world.afterReading('k', { put: { k1: 1 } });

@@ -103,3 +103,28 @@ test('Rule compaction-erases-the-log: the manifest forgets an erased key that wa
   await engine.close();
   await (await openHarness(harness.disk)).engine.close();
 });
+
+test('Rule long-work-paces-writes: level 0 is compacted between the steps of a manual compaction', async () => {
+  const options = { table: { compress: false }, level0: { compactionTables: 2 }, targetTableSizeBytes: 500 };
+  const harness = await openHarness(newDisk(), options);
+  const { engine, executor } = harness;
+  const replicaId = await engine.replicas.create(1);
+  const flush = (keys: readonly string[]): Promise<void> => {
+    for (const key of keys) write(engine, replicaId, bytesOf(key), ++harness.now, putRecord('x'.repeat(100)));
+    return engine.flush();
+  };
+  await flush(Array.from({ length: 100 }, (_, i) => `old:${i}`));
+  await engine.compact();
+  const run = executor.run.bind(executor);
+  const level0Counts: number[] = [];
+  executor.run = async (name, input, priority) => {
+    if (name === 'compactionSlice') {
+      if (level0Counts.length === 0) for (let i = 0; i < 3; i++) await flush(['new']);
+      level0Counts.push(engine.stats().levels[0]!.files);
+    }
+    return run(name, input, priority);
+  };
+  await engine.compact();
+  assert.deepEqual([level0Counts[0], level0Counts[10]], [3, 0]);
+  await engine.close();
+});

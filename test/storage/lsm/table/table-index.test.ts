@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LATEST } from '../../../../src/storage/lsm/row-key.js';
+import { countNotAfter, groupSeparators } from '../../../../src/storage/lsm/table/separator-groups.js';
 import { TableIndex, TableIndexBuilder } from '../../../../src/storage/lsm/table/table-index.js';
 import { SimRandom } from '../../../../sim/ports/sim-random.js';
 
@@ -35,4 +36,14 @@ test('the index finds the last separator that is not after the target, in any gr
       assert.equal(index.find(padded, 1, target.key.length, target.revision), expected);
     }
   }
+});
+
+test('the heads alone place a key among separators that count up', () => {
+  const names = Array.from({ length: 500 }, (_, i) => Buffer.from(`order:${1001 + 2 * i}`));
+  const keyEnds = Uint32Array.from(names, (_, i) => 10 * (i + 1));
+  const separators = { keys: Buffer.concat(names), keyEnds, revisions: Float64Array.from(names, () => LATEST) };
+  const groups = groupSeparators(separators);
+  // The last group has no upper bound, and so no common prefix.
+  for (const [i, name] of names.slice(0, 480).entries())
+    assert.equal(countNotAfter(null!, groups, name, 0, name.length, 5), i + 1);
 });
