@@ -6,7 +6,8 @@ import { median, spread } from '../runner/statistics.js';
 import { EVERYDAY_CALLS, EVERYDAY_STORES, everydayFigureName } from '../server/everyday-calls.js';
 import { SIZED_CALLS, SIZED_STORES, sizedFigureName, VALUE_KILOBYTES, type SizedStore } from '../server/value-sizes.js';
 import { captionOf } from './caption.js';
-import { HEADLINES, HTTP_SERVERS, TABLES, type PageTable } from './contents.js';
+import { comparisonLines } from './comparisons.js';
+import { HTTP_SERVERS, TABLES, type PageTable } from './contents.js';
 import { growthLines } from './growth-table.js';
 import { markdownTable, NOT_MEASURED, ratioText, type Find } from './markdown.js';
 import { beyondCacheLines, burstLines, computedRateLines, lastingLoadLines, resultLines } from './target-tables.js';
@@ -55,12 +56,11 @@ function measuredLine(line: string, oldLine: string): string {
 }
 
 function linesOf(block: string, find: Find): string[] {
-  if (block === 'headlines') return headlines(find);
   const nodeVersion = /^http-servers-(\d+)$/.exec(block)?.[1];
   if (nodeVersion !== undefined) return httpServerLines((name) => find(`${name}-${nodeVersion}`));
   if (block === 'generator') return generatorLines(find);
   if (block === 'growing-cluster') return growthLines(find);
-  if (block === 'results') return resultLines(find);
+  if (block === 'results') return [...resultLines(find), '', ...comparisonLines(find)];
   if (block === 'bursts') return burstLines(find);
   if (block === 'beyond-cache') return beyondCacheLines(find);
   if (block === 'lasting-load') return lastingLoadLines(find);
@@ -73,14 +73,6 @@ function linesOf(block: string, find: Find): string[] {
   // The head of this table names the version of etcd that was measured.
   if (block === 'failover') return tableLines({ ...table, peers: [find('failover-kill')?.against ?? 'etcd'] }, find);
   return tableLines(table, find);
-}
-
-function headlines(find: Find): string[] {
-  return HEADLINES.map(([label, name, peer]) => {
-    const figure = find(name);
-    if (figure === undefined || figure.reference === null) return `- ${label}: ${NOT_MEASURED}`;
-    return `- ${label}: **${seriesText(figure.ours)}**, ${numberText(figure.value)} times the rate of ${peer}`;
-  });
 }
 
 function generatorLines(find: Find): string[] {

@@ -36,13 +36,6 @@ const PAGE_ROWS = [
   'encryption',
 ];
 
-/** The comparisons in the README. Each is a rate that a table below also has. */
-export const HEADLINES: readonly (readonly [label: string, figure: string, peer: string])[] = [
-  ['Linearizable reads on three nodes', 'three-nodes-http-get', 'etcd'],
-  ['Durable writes on three nodes', 'three-nodes-http-put', 'etcd'],
-  ['Half reads and half updates (YCSB A) on one node with 3 million keys', 'large-ycsb-a-mongodb', 'MongoDB'],
-];
-
 /** The figures of the row `node-http-get`. Their full names end with the major version of Node.js. */
 export const HTTP_SERVERS: readonly (readonly [label: string, figure: string])[] = [
   ['CPU time of a GET', 'node-http-get-uws'],

@@ -19,17 +19,16 @@ const KEYS = 1_000_000;
 const DOCUMENTS = 20_000;
 const IN_FLIGHT = 1000;
 const PERIOD_MS = 30_000;
-/** As many periods of warm-up come first. */
+/** The store reaches its final size when the default history of ten minutes is full. */
+const WARM_UP_PERIODS = 22;
 const MEASURED_PERIODS = 6;
-/** A short history lets the store reach its final size within the warm-up. */
-const FLAGS = ['--history-window=2m'];
 
 const below = (count: number): number => Math.floor(Math.random() * count);
 
 async function measure(bench: Bench, { name, title, bytes }: (typeof SIZES)[number]): Promise<void> {
   const folder = fs.mkdtempSync(path.join(bench.folder, `${name}-`));
   const documents = Array.from({ length: bench.quick ? 10 : DOCUMENTS }, () => documentOf(bytes).bytes);
-  const { child, clientPort } = await startCairn(folder, FLAGS);
+  const { child, clientPort } = await startCairn(folder);
   const client = new CairnClient({ endpoints: [`127.0.0.1:${clientPort}`] });
   const state = { puts: 0, hasEnded: false };
   const putUntilEnd = async (): Promise<void> => {
@@ -41,7 +40,7 @@ async function measure(bench: Bench, { name, title, bytes }: (typeof SIZES)[numb
   };
   const rates: number[] = [];
   const takeRates = async (): Promise<void> => {
-    while (rates.length < 2 * MEASURED_PERIODS && !state.hasEnded) {
+    while (rates.length < WARM_UP_PERIODS + MEASURED_PERIODS && !state.hasEnded) {
       const [putsBefore, startMs] = [state.puts, performance.now()];
       await sleep(bench.quick ? 50 : PERIOD_MS);
       rates.push((1000 * (state.puts - putsBefore)) / (performance.now() - startMs));
@@ -58,7 +57,7 @@ async function measure(bench: Bench, { name, title, bytes }: (typeof SIZES)[numb
   }
   const { target } = OPERATIONS.write;
   bench.report({
-    ...plainFigure(`lasting-load-${name}`, `puts of ${title}`, '/s', rates.slice(MEASURED_PERIODS)),
+    ...plainFigure(`lasting-load-${name}`, `puts of ${title}`, '/s', rates.slice(WARM_UP_PERIODS)),
     bar: { reach: target, aim: target, better: 'higher' },
   });
   bench.report(plainFigure(`lasting-load-${name}-disk`, `disk space with ${title}`, 'GB', [diskBytes(folder) / 1e9]));

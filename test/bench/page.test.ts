@@ -98,7 +98,9 @@ test('a headline has the median rate and its ratio to the other store', () => {
   const cairn = { name: 'Cairn', unit: '/s', rounds: [2000, 3000, 7000] };
   const etcd = { name: 'etcd', unit: '/s', rounds: [2000, 2000, 2000] };
   const figure = ratioFigure('three-nodes-http-get', '', { reach: 1, aim: 2, better: 'higher' }, cairn, etcd);
-  const lines = published(block('headlines'), [figure]).split('\n');
-  assert.equal(lines[1], '- Linearizable reads on three nodes: **3,000 /s**, 1.50 times the rate of etcd');
-  assert.equal(lines[2], '- Durable writes on three nodes: not measured');
+  const lines = published(block('results'), [figure])
+    .split('\n')
+    .filter((line) => line.startsWith('- '));
+  assert.equal(lines[0], '- Linearizable HTTP reads on three nodes: **3,000 /s**, 1.50 times the rate of etcd');
+  assert.equal(lines[1], '- Durable HTTP writes on three nodes: not measured');
 });

@@ -64,6 +64,12 @@ test('the headline figures of the README are those of the benchmarks page', () =
   }
 });
 
+test('the README has one caption, which names one release and one machine', () => {
+  const captions = README.match(/^\*Cairn .*\*$/gm)!;
+  assert.equal(captions.length, 1);
+  assert.doesNotMatch(captions[0], / and /);
+});
+
 test("the README's table of results has the rates of the benchmarks page, with each missed target", () => {
   const table = /figures: results -->(.*?)<!-- end/s.exec(README)![1]!;
   const rates = Array.from(table.matchAll(/^\|.*\/s \| (.+) \| (.+) \|$/gm), (row) => row.slice(1)).flat();
