@@ -82,7 +82,7 @@ export const TABLES: Readonly<Record<string, PageTable>> = {
     ],
   },
   'large-costs': {
-    heading: 'the same node',
+    heading: 'the same store',
     peers: ['a store of 100,000 keys'],
     omits: 'references',
     lines: [

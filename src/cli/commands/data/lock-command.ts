@@ -48,8 +48,8 @@ export function defineLock(lock: Command, terminal: Terminal): void {
       `
 At most one command runs at a time for each name, in the whole cluster. The others wait, and run in
 their order. The lock ends with the command, whose exit code is that of cairn lock.
-After the holder has died, --no-wait is refused for two ttls plus 5 seconds. The next call then
-waits for one ttl, and takes the lock.
+After the holder has died, --no-wait is refused for up to two ttls plus 5 seconds. The next call
+then waits for one ttl, and takes the lock.
 Processes that the command leaves in the background continue without the lock. They are stopped before
 the lock is free if a signal has ended the command, or with --stop-leftovers.
 
