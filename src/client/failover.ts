@@ -23,7 +23,7 @@ const POLLS_PER_WITNESS = 16;
 const SPARE_IDLE_MS = 30_000;
 /** The pause after a search that has found no witness doubles within these bounds, since an outage may last long. */
 const SEARCH_PAUSE_MS = { shortest: 100, longest: 30_000 };
-/** The endpoint that the client has left may be the nearest one, and may only have stalled. It gets one try after this time. */
+/** The endpoint that was left may be the nearest, and may only have stalled. It gets one try after this time. */
 const RETURN_MS = 5000;
 /** Nodes before protocol version 1.2 have no map. */
 const MINOR_WITH_MAP = 2;
@@ -128,6 +128,8 @@ export class Failover {
 
   #connect(suspect: Channel): void {
     if (this.#isConnecting || this.#clock.monotonicMs() < this.#nextSearchMs || this.#pool.isClosed) return;
+    // An outage repeats its search soon after each pause, so a later search belongs to a new failure.
+    if (this.#clock.monotonicMs() - this.#nextSearchMs > 3 * POLL_MS.longest) this.#searchPauseMs = 0;
     this.#isConnecting = true;
     void this.#pool.connectElsewhere(suspect.server).then((opened) => {
       this.#isConnecting = false;

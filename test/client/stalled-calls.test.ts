@@ -117,6 +117,11 @@ test('a long outage causes few searches for another node', async () => {
   cluster.maps.set('n1', { leaders: [0] });
   await assert.rejects(cluster.scheduler.run(cluster.client.get('a', { deadlineMs: 120_000 })));
   assert.ok(searches - before > 5 && searches - before < 15, `${searches - before} searches`);
+
+  await cluster.scheduler.runFor(60_000);
+  const afterOutage = searches;
+  await assert.rejects(cluster.scheduler.run(cluster.client.get('a', { deadlineMs: 3000 })));
+  assert.ok(searches - afterOutage >= 3, 'a later failure begins with short pauses again');
 });
 
 test('with routing, calls avoid a node that the client has left, although a map still names it as a leader', async () => {
