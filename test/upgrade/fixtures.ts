@@ -26,8 +26,8 @@ const SPLIT_SUFFIX = '-split';
 const AGE_MS = 3_600_000;
 
 /** The archives that a build writes. A build with splits has a second archive, from a node that has split. */
-export function fixturesOf(build: Pick<Release, 'version'>): string[] {
-  const name = build.version === null ? 'format-1' : `version-${build.version}`;
+export function fixturesOf(build: Pick<Release, 'version' | 'fixture'>): string[] {
+  const name = build.fixture ?? (build.version === null ? 'format-1' : `version-${build.version}`);
   return hasFeature(build, 'splits') ? [name, name + SPLIT_SUFFIX] : [name];
 }
 

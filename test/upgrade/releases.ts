@@ -3,6 +3,8 @@ export interface Release {
   readonly commit: string;
   /** The highest cluster version that it can run. Null for data format 1, which has none. */
   readonly version: number | null;
+  /** The name of its archives in test/fixtures/, if an earlier release has the same cluster version. */
+  readonly fixture?: string;
 }
 
 /** Every release, the oldest first. All tests of upgrades follow from this list. */
@@ -17,4 +19,5 @@ export const RELEASES: readonly Release[] = [
   { name: '0.7.0', commit: '7ce55da7d42a2899a2282055e01cf224c4fce4c7', version: 18 },
   { name: '0.8.0', commit: '9809f77606eefbb6e4b3ccad5aace4e3900aa79b', version: 19 },
   { name: '0.9.0', commit: '1a347a150ac5a100182b768ae389f5e6ca6557b7', version: 20 },
+  { name: '0.10.0', commit: 'b18d6476d7e47a203582fef71208a9693c81356a', version: 20, fixture: 'release-0.10.0' },
 ];
