@@ -350,6 +350,7 @@ export class Channel {
     this.#stalls.stop();
     const calls = [...this.#calls.values()];
     this.#calls.clear();
+    this.#writes.clear();
     for (const call of calls) call.lost(this.#drained ? 'no' : 'unknown', cause);
     this.#stream.destroy();
   }

@@ -97,6 +97,12 @@ export class WriteWindow {
     while (this.#waitingFrames.size > 0) this.#sendNext();
   }
 
+  /** Drops the waiting writes of a connection that is lost. */
+  clear(): void {
+    this.#waitingFrames.clear();
+    this.#skipEnded();
+  }
+
   get #hasRoom(): boolean {
     return this.#sentCount < this.#maxWrites + this.#linkWrites;
   }

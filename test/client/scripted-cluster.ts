@@ -51,6 +51,8 @@ export class ScriptedCluster {
   readonly holding = new Set<string>();
   /** What a node reports differently in its map. */
   readonly maps = new Map<string, NonNullable<ResponseFields['clusterMap']>>();
+  /** The open connections, with the node of each. */
+  readonly connections = new Map<Connection, string>();
   helloCount = 0;
   /** The node that has received the last of `requests`. */
   lastNode = '';
@@ -78,7 +80,13 @@ export class ScriptedCluster {
     this.requests.length = 0;
   }
 
+  disconnect(node: string): void {
+    for (const [connection, nodeId] of this.connections) if (nodeId === node) connection.destroy();
+  }
+
   #serve(nodeId: string, connection: Connection): void {
+    this.connections.set(connection, nodeId);
+    connection.onClose = () => this.connections.delete(connection);
     const frames = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
     connection.onData = (chunk) => {
       if (this.hanging.has(nodeId)) return;

@@ -172,3 +172,18 @@ test('a client that closes during an outage leaves no timer that would keep its 
   await cluster.scheduler.runFor(60_000);
   assert.equal(fired, 0);
 });
+
+test('a connection may break with waiting writes at any moment before the client leaves its node', async () => {
+  for (let breakMs = 300; breakMs < 800; breakMs += 40) {
+    const cluster = new ScriptedCluster({ endpoints: ['n2:9090'] });
+    await cluster.warmUp();
+    cluster.holding.add('n1');
+    cluster.maps.set('n1', { leaders: [0] }).set('n2', { leaders: [2] });
+    const puts = Promise.all(Array.from({ length: 1100 }, () => cluster.client.put('a', 1)));
+    await cluster.scheduler.runFor(breakMs);
+    cluster.hanging.add('n1');
+    cluster.disconnect('n1');
+    await cluster.scheduler.run(puts);
+    await cluster.scheduler.runFor(1000);
+  }
+});
