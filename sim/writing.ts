@@ -29,6 +29,8 @@ export interface PutOptions {
 
 type Bytes = string | Uint8Array;
 
+const POISON = 0x21;
+
 export function putOf(partitionCount: number, key: Bytes, value: Bytes, options: PutOptions = {}): Put {
   const { ttlSeconds = 0, expiresAtMs = 0, contentType = '', condition = null } = options;
   const expiry = { ttlSeconds, expiresAtMs };
@@ -79,6 +81,21 @@ export function placed(command: Command, partitionCount: number): Command {
 
 export function write(target: WriteTarget, command: Command): Promise<Outcome> {
   return new Promise((resolve) => target.write(command, resolve));
+}
+
+/** Overwrites the command's bytes as soon as the target may no longer read them, as a port reuses its buffers. */
+export function writePoisoned(target: WriteTarget, command: Command): Promise<Outcome> {
+  const writing = write(target, command);
+  if (command.kind === 'etcd' || (command.kind === 'batch' && command.mayShare === true)) return writing;
+  poison(command);
+  return writing;
+}
+
+function poison(part: object): void {
+  for (const member of Object.values(part) as unknown[]) {
+    if (member instanceof Uint8Array) member.fill(POISON);
+    else if (typeof member === 'object' && member !== null) poison(member);
+  }
 }
 
 /** Gives everything that is written to the target this name, as the client does (client/session-slots.ts). */

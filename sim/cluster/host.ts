@@ -43,6 +43,8 @@ export class Host {
   endOfLife: () => void = () => {};
   /** The longest that a write to the log takes. */
   logWriteMs = DEFAULT_LOG_WRITE_MS;
+  /** No write to the log returns before this time of the scheduler. */
+  logHangsUntilMs = 0;
   /** Its process runs only for a tenth of the time. */
   isStarved = false;
   /** Something is wrong with the disk, so that the process may end by itself. */

@@ -843,11 +843,11 @@ export class SimCluster {
 }
 
 function logWriterOf(host: Host): SimLogWriter {
-  const { disk, clock, prng, nonces } = host.machine;
+  const { disk, clock, events, prng, nonces } = host.machine;
   return new SimLogWriter({
     disk: disk.blocking,
     clock,
-    latencyMs: () => prng.unit() * host.logWriteMs,
+    latencyMs: () => Math.max(prng.unit() * host.logWriteMs, host.logHangsUntilMs - events.nowMs),
     random: nonces,
   });
 }

@@ -69,6 +69,8 @@ export class SimNetwork implements ConnectionWorld {
   readonly #stalled = new Set<SimPipe>();
   /** Switched off: nothing gets there. */
   readonly #offHosts = new Set<string>();
+  /** Hosts between which connections are refused, as "from > to". */
+  readonly #refused = new Set<string>();
   readonly #paused = new Map<string, PausedProcess>();
   /** Identifies the current process of each host. The views of earlier ones are dead. */
   readonly #lives = new Map<string, number>();
@@ -151,6 +153,14 @@ export class SimNetwork implements ConnectionWorld {
     this.#trace('break', a, b);
     for (const connection of this.#between(a, b)) connection.breakOff('ECONNRESET');
     for (const connection of this.#between(b, a)) connection.breakOff('ECONNRESET');
+  }
+
+  /** A proxy between the two hosts ends: their connections break, and new ones are refused. Returns its restart. */
+  stopProxy(a: string, b: string): () => void {
+    const directions = [`${a} > ${b}`, `${b} > ${a}`];
+    for (const direction of directions) this.#refused.add(direction);
+    this.breakConnections(a, b);
+    return () => directions.forEach((direction) => this.#refused.delete(direction));
   }
 
   /** The host forgets its connections to the other, which notices that only when it sends. */
@@ -272,7 +282,7 @@ export class SimNetwork implements ConnectionWorld {
   /** Both ends of a new connection, or undefined when nobody listens. */
   #open(from: string, host: string, port: number): SimConnection | undefined {
     const listener = this.#listeners.get(`${host}:${port}`);
-    if (listener === undefined) return undefined;
+    if (listener === undefined || this.#refused.has(`${from} > ${host}`)) return undefined;
     const id = this.#nextConnection++;
     const client = new SimConnection(this, id, from, host, `${host}:${port}`);
     const server = new SimConnection(this, id, host, from, `${from}:${this.#nextPort++}`);

@@ -30,13 +30,14 @@ export class Application {
     this.#clock = clock;
   }
 
-  /** The lock is lost if a renewal waits for about half of its ttl. */
-  async start(ttlSeconds: number): Promise<void> {
+  /** The lock is lost if a renewal waits for about half of its ttl. `onRound` may make further calls. */
+  async start(ttlSeconds: number, onRound?: (round: number) => void): Promise<void> {
     const { revision } = await this.#client.put(`${this.name}:count`, 0);
     void this.#watch(revision).catch((error: Error) => this.#note(`the watch has ended: ${error.message}`));
     const working = this.#client.lock(this.name, { ttlSeconds }, async ({ signal }) => {
       for (let round = 0; !this.#stopped.signal.aborted; round++) {
         this.#round(round);
+        onRound?.(round);
         await sleep(this.#clock, ROUND_MS);
       }
       if (signal.aborted) this.#note('the lock was lost');
@@ -64,19 +65,20 @@ export class Application {
     const client = this.#client;
     const key = `${this.name}:${round}`;
     this.#incrementedMs.push(this.#clock.monotonicMs());
-    this.#call('increment', client.increment(`${this.name}:count`));
-    this.#call('put', client.put(key, round));
-    this.#call('get', client.get(key));
+    this.call('increment', client.increment(`${this.name}:count`));
+    this.call('put', client.put(key, round));
+    this.call('get', client.get(key));
     if (round % 5 !== 0) return;
-    this.#call('range', client.rangePage({ prefix: `${key}:` }));
+    this.call('range', client.rangePage({ prefix: `${key}:` }));
     const writing = client.transaction(async (tx) => {
       await tx.get(`${key}:a`);
       for (const name of 'abc') tx.put(`${key}:${name}`, round);
     });
-    this.#call('transaction', writing);
+    this.call('transaction', writing);
   }
 
-  #call(kind: string, call: Promise<unknown>): void {
+  /** Records the call's duration or its failure. `stop` waits for the call. */
+  call(kind: string, call: Promise<unknown>): void {
     const beganMs = this.#clock.monotonicMs();
     this.#pending.push(
       call.then(

@@ -1,23 +1,11 @@
 // Other runs judge the history and the recovery after their faults. This run judges the service during one lasting
 // fault of one node, as programs with the real client see it. The nodes tick and time out as in production.
 
-import { BinaryClient } from '../../../src/client/client.js';
-import { jsonProblem } from '../../../src/encoding/codec/json-scan.js';
-import { TcpServer } from '../../../src/server/api/binary/tcp-server.js';
-import { clusterMapOf } from '../../../src/server/node/serve-clients.js';
-import { Metrics } from '../../../src/server/observability/metrics.js';
 import { InvariantViolation } from '../../checkers/invariant-violation.js';
-import { Prng } from '../../prng.js';
-import { SimMachine } from '../../sim-machine.js';
 import type { Host } from '../host.js';
-import { ROOMY, StagedCluster } from '../staged-cluster.js';
 import { Application } from './application.js';
-import { startBalancer } from './balancer.js';
+import { ServingCluster } from './serving-cluster.js';
 
-const PORT = 9090;
-const REQUEST_TIMEOUT_MS = 10_000;
-/** The leaders have spread after this time. */
-const SETTLE_MS = 4000;
 const FAULT_MS = 8000;
 const OUTAGE_MS = 5000;
 
@@ -53,39 +41,30 @@ export async function runFailover(run: FailoverRun): Promise<number> {
   }
 }
 
-class World extends StagedCluster {
+class World extends ServingCluster {
   readonly #run: FailoverRun;
-  readonly #prng: Prng;
-  #connectionCount = 0;
 
   constructor(run: FailoverRun) {
-    const layout = { zones: 'aaa', roundTripsMs: {}, startsUnnamed: true };
-    const limits = { ...ROOMY, memtableSizeBytes: 1 << 20, historyWindowMs: 600_000 };
-    super(run.seed, { nodes: 3, groups: run.partitions, limits }, undefined, undefined, layout);
+    super(run.seed, run.partitions, 600_000);
     this.#run = run;
-    this.#prng = new Prng(run.seed);
-    for (const host of this.cluster.hosts)
-      host.changeOptions = (options) => ({ ...options, requestTimeoutMs: REQUEST_TIMEOUT_MS });
   }
 
   async play(): Promise<number> {
     const { cluster, scheduler } = this;
-    await this.start();
-    for (const host of cluster.hosts) await this.run(this.#serve(host));
-    await scheduler.runFor(SETTLE_MS);
+    await this.startServing();
     const leader = cluster.leaderOf(0)!;
     const victim = this.#run.role === 'leader' ? leader : cluster.hosts.find((host) => host !== leader)!;
     const applications = await this.#applicationsAround(victim);
     const ttlSeconds = this.#run.fault === 'outage' ? 20 : 7;
     for (const application of applications) await this.run(application.start(ttlSeconds));
-    await scheduler.runFor(this.#prng.between(1000, 2000));
-    this.#connectionCount = 0;
+    await scheduler.runFor(this.prng.between(1000, 2000));
+    this.connectionCount = 0;
     await this.#fail(victim);
     await this.run(Promise.all(applications.map((application) => application.stop())));
     const problems = applications.flatMap((application) => this.#problemsOf(application));
     if (problems.length > 0)
       throw new InvariantViolation('clients-leave-failed-nodes', problems.slice(0, 12).join('; '));
-    return this.#connectionCount;
+    return this.connectionCount;
   }
 
   async #fail(victim: Host): Promise<void> {
@@ -117,7 +96,7 @@ class World extends StagedCluster {
   async #applicationsAround(victim: Host): Promise<Application[]> {
     const others = this.cluster.names.filter((name) => name !== victim.name);
     const nodes = [victim.name, ...others];
-    await this.run(startBalancer(this.#portsOf('balancer').network, PORT, nodes));
+    await this.startBalancer(nodes);
     // The balancer passes the first connection to the victim, and the second to another node.
     return [
       this.#application('balanced', ['balancer'], false),
@@ -129,40 +108,7 @@ class World extends StagedCluster {
   }
 
   #application(name: string, hosts: readonly string[], routing: boolean, watchesApart = false): Application {
-    const { network, clock, random } = this.#portsOf(name);
-    const counted = {
-      listen: network.listen.bind(network),
-      connect: (host: string, port: number) => {
-        this.#connectionCount++;
-        return network.connect(host, port);
-      },
-    };
-    const endpoints = hosts.map((host) => `${host}:${PORT}`);
-    const connect = (): BinaryClient => new BinaryClient({ endpoints, routing }, { network: counted, clock, random });
+    const { clock, connect } = this.program(name, hosts, routing);
     return new Application(name, connect(), clock, watchesApart ? connect() : undefined);
-  }
-
-  #portsOf(name: string) {
-    const machine = SimMachine.inWorld(this.scheduler, this.#prng.fork());
-    return { network: this.cluster.network.attach(name, machine), clock: machine.clock, random: machine.random };
-  }
-
-  #serve({ name, running }: Host): Promise<TcpServer> {
-    const { node, machine } = running!;
-    return TcpServer.listen({
-      network: this.cluster.network.streams.host(name),
-      host: name,
-      port: PORT,
-      service: node.service,
-      clock: machine.clock,
-      random: machine.random,
-      checkJson: jsonProblem,
-      metrics: new Metrics(),
-      // Simulated nodes announce no client port.
-      clusterMap: () => {
-        const map = clusterMapOf(node);
-        return { ...map, nodes: map.nodes!.map((each) => ({ ...each, port: PORT })) };
-      },
-    });
   }
 }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { DISTURBANCES } from '../../../sim/cluster/failover/disturbance.js';
 import { runFailover } from '../../../sim/cluster/failover/run-failover.js';
+import { runFalseAlarm } from '../../../sim/cluster/failover/run-false-alarm.js';
 
 const FIRST_SEED = Number(process.env['CAIRN_TEST_FIRST_SEED'] ?? 1);
 const SEEDS = Array.from({ length: Number(process.env['CAIRN_TEST_SEEDS'] ?? 1) }, (_, i) => FIRST_SEED + i);
@@ -15,6 +17,15 @@ for (const partitions of [1, 4]) {
           await assert.doesNotReject(runFailover({ seed, fault, role, partitions }), `seed ${seed}`);
       });
     }
+  }
+
+  for (const [i, kind] of DISTURBANCES.entries()) {
+    test(`rule false-alarms-cost-only-time: ${kind}, with ${partitions} partitions`, async () => {
+      for (const number of SEEDS) {
+        const seed = 100 * number + 10 * i + partitions;
+        await assert.doesNotReject(runFalseAlarm({ seed, partitions, given: { kind } }), `seed ${seed}`);
+      }
+    });
   }
 
   test(`an outage of 5 s fails no call, and causes few connections, with ${partitions} partitions`, async () => {
