@@ -188,5 +188,5 @@ export function startedWithout(feature: string, code: ErrorCode = 'not_implement
   return new CairnError(code, `${problem}; use a node that runs \`cairn serve\``);
 }
 
-/** The `unavailable` message for a write that a new leader has discarded. Imports recognize it, so it must not change. */
+/** Up to release 0.10.0, a write that a new leader has discarded fails with this message, which imports recognize. */
 export const DISCARDED_WRITE_MESSAGE = 'the leader changed and the write did not take place; retry';

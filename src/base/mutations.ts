@@ -102,6 +102,8 @@ export const MUTATIONS = {
   'store-range-misses-applied': 'a write over a range misses the rows that were applied while the range was scanned',
   'replica-overlay-kept': 'conditions are evaluated over replaced writes of an earlier term',
   'replica-overlay-ignored': "conditions are evaluated without the leader's unapplied writes",
+  'replica-truncated-discarded':
+    'a write is repeated when its log entry is truncated, before another entry has committed',
   'replica-replaced-answered': 'a write whose log entry was replaced is answered with success',
   'log-lost-vote-ignored': 'a start accepts a damaged log that may have lost a vote',
   'log-kept-size-fixed': 'the log that is retained during a snapshot has a limit that does not grow with the data',

@@ -30,6 +30,7 @@ import { comparedRanges } from '../commands/range-compare.js';
 import { isReadOnly, isWithin, TXN_SPEC } from '../commands/txn.js';
 import { hashKey, type Key } from '../commands/key.js';
 import type { Transactions } from '../transactions/transactions.js';
+import type { Repeat } from '../writes/discarded-writes.js';
 import type { Writer } from '../writes/writer.js';
 import { shownVersion } from '../reads/read-version.js';
 import type { TableReads } from '../reads/table-reads.js';
@@ -146,10 +147,10 @@ export class NodeService implements LocalService {
     return refusal ?? this.#transactions.coordinator.begin(group, TXN_SPEC.own(command), done);
   }
 
-  writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
+  writeNow(partition: number, command: Command, done: Done, repeat?: Repeat): CairnError | 'later' | null {
     if (command.kind === 'txn' && (isReadOnly(command) || !isWithin(command, partition))) return 'later';
     const foreign = command.kind === 'txn' ? this.#foreignRevision(command) : null;
-    return foreign ?? this.#writer.writeNow(partition, command, done);
+    return foreign ?? this.#writer.writeNow(partition, command, done, repeat);
   }
 
   /** A range that a lost cluster has shown would seem unchanged if it is empty in this cluster. */

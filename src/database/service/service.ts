@@ -31,6 +31,7 @@ import type { Watch } from '../watch/watch.js';
 import type { WatchOptions } from '../watch/watches.js';
 import type { IntegrityJson } from '../../base/integrity-json.js';
 import type { RecentRefusals } from './routing/recent-refusals.js';
+import type { Repeat } from '../writes/discarded-writes.js';
 
 /**
  * All that the protocols offer. HTTP and TCP adapters decode requests, call the service and encode
@@ -110,9 +111,9 @@ export interface LocalService extends Omit<Service, 'write' | 'query' | 'openWat
   /**
    * Takes a command only if it becomes an entry in this step. 'later' means that it has to wait,
    * for example for the disk, or changes nothing. Then nothing has happened, and `write` can take
-   * it.
+   * it. If a new leader discards the entry, `repeat` gets the command with valid bytes.
    */
-  writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null;
+  writeNow(partition: number, command: Command, done: Done, repeat?: Repeat): CairnError | 'later' | null;
 }
 
 export interface Readiness {

@@ -37,6 +37,7 @@ import { SliceScheduler } from '../../ports/slice-scheduler.js';
 import { SLICE_MS } from '../../ports/slice.js';
 import type { QueuePool } from '../../ports/queue-pool.js';
 import { CheckLatches, type WriteLatches } from './check-latches.js';
+import { repeating, type Repeat } from './discarded-writes.js';
 import { EvaluationState } from './evaluation-state.js';
 import { ExpiryCleanup, type ExpiryCleanupOptions } from './expiry-cleanup.js';
 import { FetchedRanges } from './fetched-ranges.js';
@@ -164,15 +165,16 @@ export class Writer {
 
   /**
    * Takes a command only if it becomes an entry in this step, so that nobody has to copy it. After
-   * 'later' nothing has happened, and `write` can take it.
+   * 'later' nothing has happened, and `write` can take it. If a new leader discards the entry,
+   * `repeat` gets the command with valid bytes.
    */
-  writeNow(partition: number, command: Command, done: Done): CairnError | 'later' | null {
+  writeNow(partition: number, command: Command, done: Done, repeat?: Repeat): CairnError | 'later' | null {
     const spec = specOf(command);
     if ((spec.isLong && !this.#patches.hasTime) || this.#checkLatches.isContended(command)) return 'later';
     const group = this.#host.groups[partition]!;
     const refusal = this.#host.refusalFor(group) ?? spec.validate(command, this.limits);
     if (refusal !== null) return refusal;
-    const outcome = this.#attempt(group, command, null, done, true);
+    const outcome = this.#attempt(group, command, null, done, true, repeat);
     return outcome === null || outcome instanceof CairnError ? outcome : 'later';
   }
 
@@ -194,7 +196,14 @@ export class Writer {
    * Evaluates the work and appends its rows. Returns null if `done` will be called. With
    * `onlyEntry`, work that changes nothing is not answered, and returns 'needs-fetch'.
    */
-  #attempt(group: Group, work: Work, fetched: Fetched | null, done: Done, onlyEntry = false): NotTaken | null {
+  #attempt(
+    group: Group,
+    work: Work,
+    fetched: Fetched | null,
+    done: Done,
+    onlyEntry = false,
+    repeat?: Repeat,
+  ): NotTaken | null {
     const revision = this.#revisionFor(group, work, fetched);
     if (typeof revision !== 'number') return revision;
     const state = this.#state.open(group, revision, fetched, checkStepsOf(work));
@@ -229,7 +238,8 @@ export class Writer {
       return null;
     }
     const unread = work.kind === 'step' ? null : state.unreadUserKeys();
-    const answer = unread === null ? done : this.#expiryCleanup.after(unread, revision, done);
+    const ended = repeat === undefined ? done : repeating(work as Command, outcome, revision, done, repeat);
+    const answer = unread === null ? ended : this.#expiryCleanup.after(unread, revision, ended);
     const { resolves } = this.#locks;
     const joined = resolves.isWaiting(group.partition)
       ? resolves.join(work, { group, state, limits: this.limits, revision, rows })

@@ -35,6 +35,23 @@ export interface PendingEntry<Answer = unknown> {
   done: EntryDone<Answer> | null;
 }
 
+/**
+ * A committed entry has taken the place of the write's entry, so the write can go to the new leader (rule
+ * discarded-writes-are-repeated). Nodes of all releases repeat a forwarded write after the code `not_leader`.
+ */
+export class DiscardedWrite extends CairnError {
+  readonly #pending: PendingEntry;
+
+  constructor(pending: PendingEntry) {
+    super('not_leader', DISCARDED_WRITE_MESSAGE);
+    this.#pending = pending;
+  }
+
+  get pending(): Pick<PendingEntry, 'entry' | 'appendedAtMs'> {
+    return this.#pending;
+  }
+}
+
 /** Half an election timeout. */
 const MAX_STALLED_TICKS = 10;
 
@@ -162,6 +179,14 @@ export class Group {
     this.#stalledTicks = isStalled ? this.#stalledTicks + 1 : 0;
     this.#tickedIndex = lastIndex;
     this.raft.tick();
+    if (bugPlanted('replica-truncated-discarded')) this.#discardTruncated();
+  }
+
+  #discardTruncated(): void {
+    const head = this.#pending.peek();
+    if (head === undefined || this.raft.termAt(head.entry.index) === head.entry.term) return;
+    this.#shift();
+    head.done?.(new DiscardedWrite(head));
   }
 
   /** Whether reads avoid this replica because it is damaged. A damaged leader is read until it has handed over. */
@@ -212,7 +237,8 @@ export class Group {
   /**
    * Responds to the write of an applied entry, and removes the pending writes that can no longer commit: writes of
    * another term up to the entry's index, and writes of an earlier term after it. Conditions must not see these writes.
-   * They can also exist when this replica applies the first entry of its own new term.
+   * They can also exist when this replica applies the first entry of its own new term. A truncation of the log proves
+   * nothing, because a later leader may have the truncated entry, and commit it.
    */
   applied(entry: Entry): void {
     const { index, term, revision } = entry;
@@ -229,7 +255,7 @@ export class Group {
     ) {
       this.#shift();
       const isOwn = head.entry.term === term || bugPlanted('replica-replaced-answered');
-      head.done?.(head.entry.index === index && isOwn ? head.answer : replaced());
+      head.done?.(head.entry.index === index && isOwn ? head.answer : new DiscardedWrite(head));
     }
     for (const listener of this.#listeners) listener.entry(entry);
   }
@@ -320,8 +346,4 @@ function lost(): CairnError {
 /** Terms never decrease along a log, so no entry of an earlier term can follow an applied entry of `term`. */
 function isReplaced(entry: Entry, term: number): boolean {
   return entry.term < term && !bugPlanted('replica-overlay-kept');
-}
-
-function replaced(): CairnError {
-  return new CairnError('unavailable', DISCARDED_WRITE_MESSAGE);
 }

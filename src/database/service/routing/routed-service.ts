@@ -7,7 +7,7 @@ import { BATCH_SPEC } from '../../commands/batch.js';
 import type { Batch, Command, Done, KeyedCall, Txn } from '../../commands/command.js';
 import { isAcrossPartitions, isWithin, TXN_SPEC } from '../../commands/txn.js';
 import type { CommandRoute } from '../../commands/command-spec.js';
-import { commandBytes, ownCommand, specOf } from '../../commands/command-table.js';
+import { commandBytes, ownCommand, primaryPartitionOf, specOf } from '../../commands/command-table.js';
 import type { Key } from '../../commands/key.js';
 import type { AnyRequest } from '../../../encoding/json/query/request.js';
 import type { Queries } from '../../queries/queries.js';
@@ -26,6 +26,7 @@ import type {
 } from '../../reads/scan.js';
 import type { Watch } from '../../watch/watch.js';
 import type { Watches, WatchOptions } from '../../watch/watches.js';
+import type { Repeat } from '../../writes/discarded-writes.js';
 import type { IdempotencyReservations } from '../../writes/idempotency/reservations.js';
 import { readTxn } from '../read-txn.js';
 import type { LocalService, NodeStatus, Readiness, Service } from '../service.js';
@@ -78,6 +79,12 @@ export class RoutedService implements Service {
       reading.then(done, (error: unknown) => done(errorOrThrow(error)));
     },
   };
+  /** The command keeps the deadline of its first attempt. */
+  readonly #repeat: Repeat = (command, done, discard) => {
+    const deadlineMs = this.#router.deadlineMs(discard.pending.appendedAtMs);
+    const call = this.#splitting.callOf(primaryPartitionOf(command), deadlineMs, command, done);
+    this.#router.refused(call, discard, this.nodeId);
+  };
 
   constructor(options: RoutedServiceOptions) {
     this.nodeId = options.local.nodeId;
@@ -98,6 +105,7 @@ export class RoutedService implements Service {
       clock: options.clock,
       append: (partition, batch, done) => this.#append(partition, batch, done),
       write: (batch, done) => this.#writeBatch(batch, done),
+      repeat: this.#repeat,
     });
   }
 
@@ -210,7 +218,7 @@ export class RoutedService implements Service {
     // The hot path: a command that is taken in this step needs no copy (2 us, a twentieth of a
     // put).
     if (isAlone || this.#map.leaderOf(partition)?.isLocal === true) {
-      const taken = this.#local.writeNow(partition, command, done);
+      const taken = this.#local.writeNow(partition, command, done, isAlone ? undefined : this.#repeat);
       if (taken === null) return;
       if (taken !== 'later') {
         if (!isRoutingRefusal(taken)) {

@@ -5,13 +5,15 @@
 //
 // No batch may notice the others (rule shared-entries-change-nothing). So an entry is shared only
 // if no key is in it twice, and only if it is appended in this step. A part that meets a lock, a
-// limit or another leader is written as if it had come alone.
+// limit or another leader is written as if it had come alone. So are the parts of a discarded entry.
 
 import { CairnError } from '../../../base/errors.js';
 import { batchAnswer, roomForResults } from '../../commands/batch.js';
 import type { Batch, BatchOperation, Done, Outcome } from '../../commands/command.js';
 import { partsOf } from '../../commands/parts.js';
 import { repeatedKeys } from '../../commands/repeated-keys.js';
+import type { Repeat } from '../../writes/discarded-writes.js';
+import { DiscardedWrite } from '../../../replication/groups/group.js';
 import type { Clock } from '../../../ports/clock.js';
 
 /** A larger batch fills its entries by itself. */
@@ -28,6 +30,7 @@ export interface SharedEntriesOptions {
   readonly append: (partition: number, batch: Batch, done: Done) => boolean;
   /** Writes a batch by itself. */
   readonly write: (batch: Batch, done: Done) => void;
+  readonly repeat: Repeat;
 }
 
 /** One batch, until all its operations have their results. */
@@ -53,6 +56,14 @@ class PendingBatch {
   settle(position: number, outcome: Outcome, index: number): void {
     this.#results[position] = outcome instanceof CairnError ? outcome : outcome.results![index]!;
     if (--this.#missing === 0) this.#done(batchAnswer(this.#results));
+  }
+
+  /** Passes the operations at these positions to `write`, as a batch of their own. */
+  writePart(positions: readonly number[], write: SharedEntriesOptions['write']): void {
+    const operations = positions.map((position) => this.batch.operations[position]!);
+    write({ ...this.batch, operations }, (outcome) => {
+      positions.forEach((position, i) => this.settle(position, outcome, i));
+    });
   }
 }
 
@@ -112,7 +123,7 @@ export class SharedEntries {
       if (repeatedKeys(items).length === 0 && this.#append(partition, items, positions, owners)) continue;
       for (const position of positions) owners[position]!.alone.push(position - owners[position]!.first);
     }
-    for (const pending of batches) if (pending.alone.length > 0) this.#writeRest(pending);
+    for (const pending of batches) if (pending.alone.length > 0) pending.writePart(pending.alone, this.#options.write);
   }
 
   #append(
@@ -122,6 +133,7 @@ export class SharedEntries {
     owners: readonly PendingBatch[],
   ): boolean {
     return this.#options.append(partition, { kind: 'batch', operations }, (outcome) => {
+      if (outcome instanceof DiscardedWrite) return this.#repeatEach(positions, owners, outcome);
       for (let i = 0; i < positions.length; i++) {
         const owner = owners[positions[i]!]!;
         owner.settle(positions[i]! - owner.first, outcome, i);
@@ -129,11 +141,12 @@ export class SharedEntries {
     });
   }
 
-  #writeRest(pending: PendingBatch): void {
-    const { batch, alone } = pending;
-    const operations = alone.map((position) => batch.operations[position]!);
-    this.#options.write({ ...batch, operations }, (outcome) => {
-      alone.forEach((position, i) => pending.settle(position, outcome, i));
-    });
+  /** Each batch has its own user, whose rights are checked again. */
+  #repeatEach(positions: readonly number[], owners: readonly PendingBatch[], discard: DiscardedWrite): void {
+    for (const { items } of partsOf(positions, (position) => owners[position]!.first)) {
+      const owner = owners[items[0]!]!;
+      const own = items.map((position) => position - owner.first);
+      owner.writePart(own, (batch, done) => this.#options.repeat(batch, done, discard));
+    }
   }
 }

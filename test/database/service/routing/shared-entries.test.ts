@@ -14,6 +14,7 @@ function entriesOf(sizes: readonly number[], hashOf = (key: number): number => k
     clock: { defer: (callback) => void deferred.push(callback) },
     append: (_partition, { operations }) => entries.push([turn, operations.length]) > 0,
     write: ({ operations }) => void entries.push([turn, operations.length]),
+    repeat: () => assert.fail('no entry is discarded'),
   });
   const put = (): BatchOperation =>
     plainPut({ bytes: Buffer.from(String(++key)), hash: hashOf(key), partition: 0 }, Buffer.from('1'));
