@@ -43,6 +43,8 @@ export interface NodeServiceOptions
   readonly transactions: Transactions;
   /** Returns why the node cannot authorize requests, or null. */
   readonly accessProblem: () => CairnError | null;
+  /** Whether any other node responds to this node's calls. */
+  readonly reachesPeer: () => boolean;
   /** Returns why the ports refuse new connections, or null. */
   readonly connectionProblem?: () => string | null;
   readonly status: () => NodeStatus;
@@ -180,11 +182,13 @@ export class NodeService implements LocalService {
   }
 
   /**
-   * How many partitions have no known leader. Call it regularly: `readiness` needs to know when all
-   * had one.
+   * How many partitions have no known leader. A node that can call no peer has no use for the leaders that it still
+   * hears. Call it regularly: `readiness` needs to know when all had one.
    */
   leaderlessPartitions(): number {
-    const leaderless = this.#groups.filter((group) => this.#host.leaderOf(group) === null).length;
+    const reachesPeer = this.#options.reachesPeer();
+    const leaders = this.#groups.map((group) => this.#host.leaderOf(group));
+    const leaderless = leaders.filter((leader) => leader === null || (leader !== this.nodeId && !reachesPeer)).length;
     if (leaderless === 0) this.#lastLedMs = this.#options.clock.monotonicMs();
     return leaderless;
   }

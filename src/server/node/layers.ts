@@ -165,6 +165,7 @@ export async function openServiceLayer(
     writer,
     transactions,
     accessProblem: () => access.problem,
+    reachesPeer: () => peers.peerIds.some((nodeId) => peers.isResponding(nodeId)),
     status: () =>
       nodeStatus({
         ...options.about(),

@@ -202,8 +202,9 @@ test('an election does not make a node unready, a partition that stays without a
   });
   const status = (): NodeStatus => service.status();
   let problem: CairnError | null = null;
+  let reachesPeer = true;
   const options = { ...node, host, clock: machine.clock, nodeId: 'n1', maxValueBytes: 1, status };
-  const watched = new NodeService({ ...options, accessProblem: () => problem });
+  const watched = new NodeService({ ...options, reachesPeer: () => reachesPeer, accessProblem: () => problem });
   const isReady = async (afterMs: number): Promise<boolean> => {
     await machine.scheduler.runFor(afterMs);
     return watched.readiness().ready;
@@ -216,6 +217,11 @@ test('an election does not make a node unready, a partition that stays without a
   assert.equal(await isReady(2000), false, 'no majority');
   leader = 'n2';
   assert.equal(await isReady(0), true);
+  reachesPeer = false;
+  assert.equal(await isReady(2000), true, 'the leader stalls');
+  assert.equal(await isReady(2000), false, 'the node hears its leader, but can call nobody');
+  leader = 'n1';
+  assert.equal(await isReady(0), true, 'a leader needs to call no other leader');
   problem = new CairnError('unavailable', 'the node does not know the rights of users');
   assert.equal(await isReady(0), false, 'requests would be refused');
 });
