@@ -18,7 +18,7 @@ import type { Connection, Network } from '../ports/network.js';
 import { AuthError, invalid } from './errors.js';
 import { SilenceWatch, type SilenceOptions } from './silence-watch.js';
 import { StallWatch } from './stall-watch.js';
-import { measureIdleTime, WriteWindow } from './write-window.js';
+import { WriteWindow } from './write-window.js';
 
 /** Gets the responses to one request. */
 export interface Receiver {
@@ -126,12 +126,11 @@ export class Channel {
     server: ServerHello,
     options: ChannelOptions,
     greetedMs: number,
-    idleMs: number,
   ) {
     this.openedMs = options.clock.monotonicMs();
     this.roundTripMs = this.openedMs - greetedMs;
     this.reportStall = () => options.onStall?.(this);
-    this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this.roundTripMs, idleMs);
+    this.#writes = new WriteWindow(stream, options.clock, server.maxInFlight ?? 0, this.roundTripMs);
     this.#stalls = new StallWatch(options.clock, this.roundTripMs, {
       nextId: () => this.#nextId,
       isWaitingBelow: (markId) => {
@@ -187,12 +186,10 @@ export class Channel {
     const endpoint = `${host}:${port}`;
     let stream: Connection | null = null;
     let hasFailed = false;
-    let endIdleTime = (): number => 0;
     let cancel: Connecting['cancel'] = () => undefined;
     const channel = new Promise<Channel>((resolve, reject) => {
       const fail = (error: Error): void => {
         hasFailed = true;
-        endIdleTime();
         timer.cancel();
         stream?.destroy();
         reject(error);
@@ -210,7 +207,6 @@ export class Channel {
         }
         stream = connected;
         const greetedMs = clock.monotonicMs();
-        endIdleTime = measureIdleTime(clock);
         const splitter = new FrameSplitter(DEFAULT_MAX_FRAME_BYTES);
         const closed = (): CairnError =>
           new CairnError('unavailable', `the connection closed during the handshake; ${ASK_FOR_PORT}`);
@@ -223,7 +219,7 @@ export class Channel {
             const maxFrameBytes = Math.max(DEFAULT_MAX_FRAME_BYTES, server.maxFrameBytes ?? 0);
             splitter.maxFrameBytes = maxWatchFrameBytes(maxFrameBytes, server.maxValueBytes ?? 0);
             timer.cancel();
-            resolve(new Channel(connected, splitter, endpoint, server, options, greetedMs, endIdleTime()));
+            resolve(new Channel(connected, splitter, endpoint, server, options, greetedMs));
           } catch (error) {
             fail(error as Error);
           }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BinaryClient } from '../../src/client/client.js';
-import { measureIdleTime, WriteWindow } from '../../src/client/write-window.js';
+import { WriteWindow } from '../../src/client/write-window.js';
 import { NodeNetwork } from '../../src/platform/network/node-network.js';
 import { NodeRandom } from '../../src/platform/node-random.js';
 import { ManualClock, startServer } from '../server/api/binary/harness.js';
@@ -11,11 +11,8 @@ const WINDOW = MAX_IN_FLIGHT - 16;
 
 function windowOf(writes: number, roundTripMs = 0) {
   const clock = new ManualClock();
-  const endIdleTime = measureIdleTime(clock);
-  for (let ms = 0; ms < roundTripMs; ms++) clock.advance(1);
-  const idleMs = endIdleTime();
   const sent: number[] = [];
-  const window = new WriteWindow({ write: ([id]) => void sent.push(id!) }, clock, MAX_IN_FLIGHT, roundTripMs, idleMs);
+  const window = new WriteWindow({ write: ([id]) => void sent.push(id!) }, clock, MAX_IN_FLIGHT, roundTripMs);
   for (let id = 0; id < writes; id++) window.send(id, Uint8Array.of(id));
   return { window, clock, sent };
 }
@@ -31,48 +28,22 @@ test('writes beyond the window leave in their order, except those whose calls ha
   assert.deepEqual(sent.slice(WINDOW), [WINDOW + 1, WINDOW + 3, WINDOW + 4]);
 });
 
-test('a burst to a distant node leaves at once', () => {
-  assert.equal(windowOf(8000, 300).sent.length, 8000);
-  assert.equal(windowOf(8000, 5).sent.length, WINDOW);
+test('a burst to a distant node sends no more writes than the node reads', () => {
+  assert.equal(windowOf(8000, 300).sent.length, WINDOW);
 });
 
-test('a program that computes while it connects does not seem to be far from its node', () => {
-  const timers: (() => void)[] = [];
-  const clock = new ManualClock();
-  clock.setTimer = (_delayMs, callback) => ({ cancel: () => undefined, id: timers.push(callback) });
-  const endIdleTime = measureIdleTime(clock);
-  clock.advance(400);
-  timers[0]!();
-  let sent = 0;
-  const window = new WriteWindow({ write: () => void sent++ }, clock, MAX_IN_FLIGHT, 400, endIdleTime());
-  for (const id of upTo(8000)) window.send(id, Uint8Array.of(0));
-  assert.equal(sent, WINDOW + 320);
-});
-
-test('a near node gets no room for the link in a new burst, however fast the last burst was', () => {
-  const { window, clock, sent } = windowOf(WINDOW, 5);
-  clock.advance(6);
-  for (const id of upTo(WINDOW)) window.ended(id);
-  for (const id of upTo(1000)) window.send(WINDOW + id, Uint8Array.of(0));
-  assert.equal(sent.length, 2 * WINDOW);
-});
-
-/** How many writes of a second burst leave at once, after the first burst has ended within the given time. */
-function secondBurst(endsAfterMs: number): number {
-  const { window, clock, sent } = windowOf(1000, 310);
-  clock.advance(endsAfterMs);
-  for (const id of upTo(1000)) window.ended(id);
-  for (const id of upTo(12_000)) window.send(1000 + id, Uint8Array.of(0));
-  return sent.length - 1000;
-}
-
-test('the window of a distant node follows the rate at which the node has answered', () => {
-  assert.equal(secondBurst(310 + 50), WINDOW + 20 * 310);
-  assert.equal(secondBurst(310 + 1000), WINDOW + 310);
-});
-
-test('aborted writes do not count as fast responses', () => {
-  assert.equal(secondBurst(1), windowOf(12_000, 310).sent.length);
+test('the window of a distant node grows by the writes that are on the link', () => {
+  for (const [roundTripMs, extra] of [
+    [0.5, 0],
+    [50, 10],
+  ] as const) {
+    const { window, clock, sent } = windowOf(200, roundTripMs);
+    for (let id = 0; id < 10; id++) {
+      clock.advance(1);
+      window.ended(id);
+    }
+    assert.equal(sent.length - 10, WINDOW + Math.max(1, extra));
+  }
 });
 
 test("reads and the renewals of locks pass a client's writes that the node delays", async (t) => {
