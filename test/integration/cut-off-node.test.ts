@@ -11,6 +11,7 @@ import {
   encodeRequestFrame,
   PROTOCOL_MAGIC,
   PROTOCOL_MAJOR,
+  PROTOCOL_MINOR,
   wire,
   type RequestFields,
   type ResponseFields,
@@ -29,14 +30,14 @@ class RawClient {
   readonly socket: Socket;
   readonly #responses: ResponseFields[] = [];
 
-  constructor(t: TestContext, host: string, port: number) {
+  constructor(t: TestContext, host: string, port: number, versionMinor = 15) {
     const splitter = new FrameSplitter(1 << 20);
     this.socket = connect(port, host).on('data', (chunk: Buffer) => {
       splitter.push(chunk);
       while (splitter.next()) this.#responses.push(decodeResponse(splitter.bytes, splitter.start, splitter.end));
     });
     afterwards(t, () => this.socket.destroy());
-    this.send({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: PROTOCOL_MAJOR } });
+    this.send({ id: 1, hello: { magic: PROTOCOL_MAGIC, versionMajor: PROTOCOL_MAJOR, versionMinor } });
   }
 
   send(fields: RequestFields): void {
@@ -84,7 +85,11 @@ for (const server of ['auto', 'node']) {
     const staleGet = { key, consistency: wire.Consistency.STALE };
     await watcher!.call({ id: 2, watch: { ranges: [{ startKey: key }], credits: 1000 } });
     await staleReader!.call({ id: 2, get: staleGet });
-    const mirror = new RawClient(t, host, clientPort);
+    const [newWatcher, mirror] = [0, 1].map(() => new RawClient(t, host, clientPort, PROTOCOL_MINOR)) as [
+      RawClient,
+      RawClient,
+    ];
+    await newWatcher.call({ id: 2, watch: { ranges: [{ startKey: key }], credits: 1000 } });
     const historyId = (await mirror.call({ id: 2, mirror: { prefixes: [''], beat: {} } })).mirror!.pulse!.historyId!;
     await mirror.call({ id: 3, mirror: { prefixes: [''], historyId, follow: { isCopy: true, credits: 1000 } } });
     const etcdUrl = /"etcd":"(.+?)"/.exec(lines.join())![1]!;
@@ -114,7 +119,7 @@ for (const server of ['auto', 'node']) {
       assert.equal(stale.statusCode, 200);
       for (const { headers } of [refused, stale]) assert.notEqual(headers.connection, 'close');
     });
-    await t.test('a connection of the binary port gets a notice, and closes when it is idle', async () => {
+    await t.test('an older client of the binary port gets a notice, and closes when it is idle', async () => {
       await until('the connection has closed', () => watcher!.socket.destroyed);
       assert.equal(watcher!.responsesTo(2).at(-1)!.error?.code, 'shutting_down');
       assert.deepEqual(
@@ -122,6 +127,10 @@ for (const server of ['auto', 'node']) {
         ['shutting_down', 'shutting_down'],
       );
       assert.equal(writer!.responsesTo(0).length, 1);
+    });
+    await t.test('a client that leaves by itself keeps its connection and its watch', () => {
+      assert.deepEqual(newWatcher.responsesTo(0), []);
+      assert.ok(newWatcher.responsesTo(2).every(({ watch }) => watch));
     });
     await t.test('the stream of a mirror ends', () =>
       until('it has ended', () => mirror.responsesTo(3).at(-1)!.error?.code === 'shutting_down'),

@@ -90,6 +90,9 @@ type State =
 /** These requests do not show whether a client needs leaders. */
 const AUXILIARY: ReadonlySet<Body> = new Set(['ping', 'clusterMap', 'rights', 'rangeMore', 'rangeStop']);
 
+/** From this protocol version on, a client leaves a node that is cut off as soon as another node can serve. */
+const MINOR_WITH_FAILOVER = 16;
+
 export class ClientConnection implements Session {
   readonly host: ConnectionHost;
   readonly #stream: Connection;
@@ -117,6 +120,8 @@ export class ClientConnection implements Session {
   #helloId = 0;
   #wantsKeepalive = false;
   readonly #use = new ConnectionUse();
+  /** False for older clients, and for mirrors of every version. */
+  #leavesByItself = false;
   /** The client was asked to connect again, so the connection closes as soon as it is idle. */
   #isLetGo = false;
 
@@ -341,6 +346,7 @@ export class ClientConnection implements Session {
       if (host.draining) throw shuttingDown();
       this.#state = 'open';
       this.#helloId = request.id;
+      this.#leavesByItself = (hello.versionMinor ?? 0) >= MINOR_WITH_FAILOVER;
       this.#underWay.isFromPlugin = hello.clientName === PLUGIN_CLIENT_NAME;
       this.#splitter.maxFrameBytes = host.limits.maxFrameBytes;
       this.answer({ id: request.id, hello: response });
@@ -364,6 +370,7 @@ export class ClientConnection implements Session {
         throw new CairnError('not_implemented', 'this node does not support this kind of request; upgrade the node');
       }
       const fields = request[body]!;
+      if (body === 'mirror') this.#leavesByItself = false;
       if (!AUXILIARY.has(body))
         this.#use.note('consistency' in fields && fields.consistency === wire.Consistency.STALE);
       operationOf(body).request.handle(this, request, fields);
@@ -693,7 +700,7 @@ export class ClientConnection implements Session {
 
   /** The node is cut off. Clients of all releases connect again after the notice of a shutdown, and resume their streams. */
   letGo(): void {
-    if (this.#state !== 'open' || this.#use.isOnlyStale) return;
+    if (this.#state !== 'open' || this.#leavesByItself || this.#use.isOnlyStale) return;
     const reason = new CairnError('shutting_down', 'the node is cut off from its cluster; connect again');
     if (!this.#isLetGo) this.answer({ id: CONNECTION_ID, error: errorToWire(reason) });
     this.#isLetGo = true;
