@@ -9,7 +9,6 @@ import {
   wire,
   type RequestFields,
 } from '../encoding/codec/client-protocol.js';
-import { sleep } from '../ports/backoff.js';
 import { closedError, type Calls } from './calls.js';
 import { checkedCopy, checkMembers, CALL_OPTIONS } from './check-options.js';
 import { ConflictError, DeadlineError } from './errors.js';
@@ -55,7 +54,7 @@ export async function waitForIndex(calls: Calls, name: string, given: CallOption
       if (deadlineMs <= 0) throw notReady(index, options.deadlineMs);
       poll = { ...options, deadlineMs };
     }
-    await sleep(clock, pauseMs);
+    await calls.pool.sleep(pauseMs);
   }
 }
 

@@ -802,7 +802,8 @@ export class BinaryClient {
    */
   async close(): Promise<void> {
     this.#disconnected ??= this.#calls.close(() => this.#locks.close(closedError()));
-    return this.#disconnected;
+    await this.#disconnected;
+    this.#locks.stopRenewals();
   }
 
   #put(key: Uint8Array, value: Uint8Array, contentType: string, options: PutOptions): Promise<{ revision: number }> {

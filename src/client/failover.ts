@@ -40,7 +40,6 @@ export class Failover {
   /** A connection that only serves as a witness. */
   #spare: Opened | null = null;
   #spareExpiry: Timer | null = null;
-  readonly #pauses = new Set<Timer>();
   #isConnecting = false;
   #searchPauseMs = 0;
   #nextSearchMs = 0;
@@ -60,20 +59,8 @@ export class Failover {
   }
 
   close(): void {
-    for (const pause of this.#pauses) pause.cancel();
     this.#return?.cancel();
     this.#closeSpare();
-  }
-
-  /** Never ends if the client closes meanwhile, because the timer must not keep the process alive. */
-  #pause(durationMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#clock.setTimer(durationMs, () => {
-        this.#pauses.delete(timer);
-        resolve();
-      });
-      this.#pauses.add(timer);
-    });
   }
 
   #closeSpare(): void {
@@ -95,7 +82,7 @@ export class Failover {
       const { receivedBytes } = suspect;
       own.send(suspect);
       const pauseMs = Math.max(POLL_MS.shortest, (this.#clock.monotonicMs() - beganMs) / 10);
-      await this.#pause(Math.min(POLL_MS.longest, pauseMs));
+      await this.#pool.sleep(Math.min(POLL_MS.longest, pauseMs));
       if (own.map !== null && knowsAllLeaders(own.map)) {
         this.#searchPauseMs = this.#nextSearchMs = 0;
         this.#repeatForwarded(suspect, own.map, hasLackedLeader);

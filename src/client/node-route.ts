@@ -46,6 +46,10 @@ export class NodeRoute implements Channels {
     return this.own ?? this.#others.ready;
   }
 
+  get isClosed(): boolean {
+    return this.#others.isClosed;
+  }
+
   /** The channel to this node itself. Without one, this begins to connect, unless the node is being avoided. */
   get own(): Channel | null {
     // Every call comes here, so the clock is read only while the node is avoided.

@@ -1,5 +1,5 @@
 import { isError } from '../base/error-message.js';
-import { backOffMs, sleep } from '../ports/backoff.js';
+import { backOffMs } from '../ports/backoff.js';
 import type { Clock } from '../ports/clock.js';
 import type { Channel, ChannelOptions, Connecting, ServerHello } from './channel.js';
 import type { ClientPorts } from './client-ports.js';
@@ -46,6 +46,8 @@ export interface Opened {
 export interface Channels {
   /** A channel that is usable now, or null. */
   readonly ready: Channel | null;
+  /** True once the client has disconnected for good. */
+  readonly isClosed: boolean;
   /** Rejects with a ClientError. */
   connect(): Promise<Channel>;
   /** Avoids this channel, because its node can't serve calls at the moment. */
@@ -77,6 +79,8 @@ export class EndpointPool implements Channels {
   /** The attempt of `connectElsewhere`. */
   #search: FirstChannel | TokenRequest | null = null;
   #headStartMs = HEAD_START_MS.first;
+  /** The functions that end the current sleeps. */
+  readonly #sleepers = new Set<() => void>();
   isClosed = false;
 
   constructor(options: PoolOptions, ports: ClientPorts) {
@@ -181,6 +185,7 @@ export class EndpointPool implements Channels {
     this.#search?.cancel(cause);
     this.#channel?.destroy(cause);
     for (const channel of this.#left) channel.destroy(cause);
+    for (const wake of this.#sleepers) wake();
   }
 
   /** A paused node answers no hello either, so a failed round does not count while calls wait on a silent channel. */
@@ -255,10 +260,24 @@ export class EndpointPool implements Channels {
 
   pause(failures: number, retryAfterMs = 0): Promise<void> {
     const { backoffMs, maxBackoffMs } = this.#options;
-    const { clock, random } = this.#ports;
+    const { random } = this.#ports;
     // Up to twice as long, so that calls that were refused together don't return together.
-    if (retryAfterMs > 0) return sleep(clock, retryAfterMs * (1 + random.uint32() / 0x1_0000_0000));
-    return sleep(clock, backOffMs(random, backoffMs, maxBackoffMs, failures));
+    if (retryAfterMs > 0) return this.sleep(retryAfterMs * (1 + random.uint32() / 0x1_0000_0000));
+    return this.sleep(backOffMs(random, backoffMs, maxBackoffMs, failures));
+  }
+
+  /** Ends early when the pool closes, because the timer would keep the process alive. */
+  sleep(delayMs: number): Promise<void> {
+    if (this.isClosed) return Promise.resolve();
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        timer.cancel();
+        this.#sleepers.delete(wake);
+        resolve();
+      };
+      const timer = this.#ports.clock.setTimer(delayMs, wake);
+      this.#sleepers.add(wake);
+    });
   }
 }
 

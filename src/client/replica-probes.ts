@@ -155,6 +155,10 @@ export class Alternative implements Channels {
     return this.trustedChannel ?? this.preferred.ready;
   }
 
+  get isClosed(): boolean {
+    return this.preferred.isClosed;
+  }
+
   connect(): Promise<Channel> {
     return this.preferred.connect();
   }

@@ -311,7 +311,7 @@ export class UnaryCall<T> implements Call, Expiring {
 
   #mayRetry(error: ClientError): boolean {
     this.#lastError = error;
-    if (this.#attempts < this.#limits.maxAttempts) return true;
+    if (this.#attempts < this.#limits.maxAttempts && !this.#pool.isClosed) return true;
     this.#fail(error);
     return false;
   }

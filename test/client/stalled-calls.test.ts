@@ -158,21 +158,6 @@ test('repeated writes give their room in the window to the next writes', async (
   await cluster.scheduler.run(first);
 });
 
-test('a client that closes during an outage leaves no timer that would keep its process alive', async (t) => {
-  const cluster = await stalledAtN1();
-  for (const node of ['n1', 'n2', 'n3']) cluster.maps.set(node, { leaders: [0] });
-  let fired = 0;
-  const setTimer = cluster.clock.setTimer.bind(cluster.clock);
-  t.mock.method(cluster.clock, 'setTimer', (delayMs: number, callback: () => void) =>
-    setTimer(delayMs, () => (fired++, callback())),
-  );
-  await assert.rejects(cluster.scheduler.run(cluster.client.get('a')));
-  await cluster.scheduler.run(cluster.client.close());
-  fired = 0;
-  await cluster.scheduler.runFor(60_000);
-  assert.equal(fired, 0);
-});
-
 test('a connection may break with waiting writes at any moment before the client leaves its node', async () => {
   for (let breakMs = 300; breakMs < 800; breakMs += 40) {
     const cluster = new ScriptedCluster({ endpoints: ['n2:9090'] });

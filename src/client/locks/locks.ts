@@ -25,6 +25,7 @@ export class Locks {
   readonly #calls: LockCalls;
   readonly #ports: ClientPorts;
   readonly #contenders = new Set<Contender>();
+  readonly #held = new Set<RenewedLock>();
   readonly #closing = new AbortController();
   /** The number of locks that are held or being acquired. */
   #open = 0;
@@ -51,6 +52,11 @@ export class Locks {
         resolve();
       };
     });
+  }
+
+  /** Call it when the client has disconnected. The timers of unreleased locks would keep the process alive. */
+  stopRenewals(): void {
+    for (const held of this.#held) held.stop();
   }
 
   async run<T>(name: string, options: LockOptions, work: (lock: HeldLock) => Promise<T> | T): Promise<T> {
@@ -89,7 +95,9 @@ export class Locks {
     this.#open++;
     try {
       const grant = await new Contender(keys, request, this.#calls, this.#ports, this.#contenders).acquire();
-      return new RenewedLock(keys, request, grant, this.#calls, this.#ports.clock);
+      const held = new RenewedLock(keys, request, grant, this.#calls, this.#ports.clock);
+      this.#held.add(held);
+      return held;
     } catch (error) {
       this.#ended();
       throw error;
@@ -97,6 +105,7 @@ export class Locks {
   }
 
   async #release(held: RenewedLock): Promise<void> {
+    this.#held.delete(held);
     await held.release();
     this.#ended();
   }

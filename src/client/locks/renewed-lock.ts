@@ -55,7 +55,7 @@ export class RenewedLock implements HeldLock {
 
   /** Releases the lock. If no node is reachable, the promise still resolves, and the lock is free after its ttl. */
   async release(): Promise<void> {
-    this.#stop();
+    this.stop();
     const { lock, renewal } = this.#keys;
     const released = this.#calls.txn(
       { compare: [{ key: lock, revision: this.token }], success: [{ delete: lock }, { delete: renewal }] },
@@ -107,12 +107,13 @@ export class RenewedLock implements HeldLock {
   #lose(reason: string): void {
     if (this.#hasEnded) return;
     this.#isLost = true;
-    this.#stop();
+    this.stop();
     const problem = `the lock ${JSON.stringify(this.#keys.name)} was lost: ${reason}`;
     this.#end.abort(new LockLostError('lock_lost', problem, 'refused'));
   }
 
-  #stop(): void {
+  /** Ends the renewals. */
+  stop(): void {
     this.#hasEnded = true;
     this.#renewal.cancel();
     this.#limit.cancel();
