@@ -33,7 +33,7 @@ export class Failover {
   readonly #pool: EndpointPool;
   readonly #clock: Clock;
   readonly #onLeft: (node: ServerHello, map: MapAnswer) => void;
-  /** The channels that are being examined, or that the client has left. */
+  /** The channels that are being examined. */
   readonly #examined = new WeakSet<Channel>();
   /** For each channel, the leaders that its node knew at the last stall. */
   readonly #leaders = new WeakMap<Channel, MapAnswer['leaders']>();
@@ -95,7 +95,10 @@ export class Failover {
       const witness = this.#witnessFor(suspect);
       if (witness === null) continue;
       if (other.channel !== witness) other = new MapRequest();
-      if (other.map !== null && isBetter(other.map, suspect, own)) return this.#leave(suspect, witness, other.map);
+      if (other.map !== null && isBetter(other.map, suspect, own)) {
+        this.#leave(suspect, witness, other.map);
+        break;
+      }
       other.send(witness);
       if (polls % POLLS_PER_WITNESS === 0 && (other.map === null || !knowsAllLeaders(other.map)))
         this.#connect(suspect);

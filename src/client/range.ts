@@ -4,7 +4,14 @@ import { type ResponseFields, encodeRequestFrame } from '../encoding/codec/clien
 import { closedError, type Calls } from './calls.js';
 import type { Channel } from './channel.js';
 import type { ConsistencyFields, GivenConsistency } from './consistency.js';
-import { DeadlineError, UnavailableError, isWorthFailover, retryAfterMs, atCaller } from './errors.js';
+import {
+  DeadlineError,
+  HistoryGoneError,
+  UnavailableError,
+  isWorthFailover,
+  retryAfterMs,
+  atCaller,
+} from './errors.js';
 import { NO_BYTES, bytesOf, rangeItem, type WireItem } from './fields.js';
 import { iterate } from './iteration.js';
 import { keyedResult } from './keyed-result.js';
@@ -152,7 +159,8 @@ async function* requestPages(
 
 /**
  * Yields the pages of a range, all at the read timestamp of the first one. After a lost connection
- * it asks for the rest at that revision, from the last key on.
+ * it asks for the rest at that revision, from the last key on. If that revision has left the history
+ * of the other nodes, the range waits for the silent node that it has left.
  */
 export async function* rangePages(
   request: RangeRequest,
@@ -166,50 +174,72 @@ export async function* rangePages(
   const limit = new PageLimit(limits, ports.clock);
   /** Aborts when the client leaves the cluster that the first page came from. */
   let left: AbortSignal | undefined;
-  for (;;) {
-    const stream = new PageStream(pagedRange(rest));
-    stream.isRepeatable = limits.maxAttempts > failures + 1;
-    stream.prefersWaiting = ({ openedMs }) => failures + 1 >= limits.maxAttempts || openedMs > limit.startedMs;
-    let channel: Channel | null = null;
-    try {
-      channel = scan.route.ready ?? (await limit.waitFor(pool.connect()));
-      left?.throwIfAborted();
-      const leftNow = pool.cluster.left;
-      stream.start(channel);
-      for (;;) {
-        limits.signal?.throwIfAborted();
-        const page = await scan.waitFor(stream.next(limit));
-        calls.refreshMap();
-        left = leftNow;
-        failures = 0;
-        const { items, revision, lines, lineCount } = page;
-        rest = remaining(rest, page);
-        yield {
-          items: items ?? [],
-          revision: revision ?? 0,
-          lines: lines ?? NO_BYTES,
-          lineCount: lineCount ?? 0,
-          stalenessMs: page.stalenessMs ?? 0,
-        };
-        if (page.done) return;
-        stream.consumed();
-        limit.startAgain();
+  /** The stream that the range has left open on a silent connection, until another stream has a page. */
+  let silent: PageStream<Page> | null = null;
+  let isOnlyAtSilentNode = false;
+  try {
+    for (;;) {
+      const stream: PageStream<Page> = isOnlyAtSilentNode ? silent! : new PageStream(pagedRange(rest));
+      let channel: Channel | null = null;
+      try {
+        if (isOnlyAtSilentNode) {
+          stream.stay();
+          silent = null;
+          isOnlyAtSilentNode = false;
+        } else {
+          stream.isRepeatable = limits.maxAttempts > failures + 1;
+          stream.prefersWaiting = ({ openedMs }) => failures + 1 >= limits.maxAttempts || openedMs > limit.startedMs;
+          channel = scan.route.ready ?? (await limit.waitFor(pool.connect()));
+          left?.throwIfAborted();
+          stream.start(channel);
+        }
+        const leftNow = pool.cluster.left;
+        for (;;) {
+          limits.signal?.throwIfAborted();
+          const page = await scan.waitFor(stream.next(limit));
+          calls.refreshMap();
+          left = leftNow;
+          failures = 0;
+          stream.isRepeatable = false;
+          silent?.stop();
+          silent = null;
+          rest = remaining(rest, page);
+          yield partOf(page);
+          if (page.done) return;
+          stream.consumed();
+          limit.startAgain();
+        }
+      } catch (error) {
+        isOnlyAtSilentNode = error instanceof HistoryGoneError && silent?.isOpen === true && left?.aborted !== true;
+        if (isOnlyAtSilentNode) continue;
+        if (channel?.isOutdated(error, limit.startedMs) === true && ++failures < limits.maxAttempts) continue;
+        if (error instanceof DeadlineError && limit.hasPassed) channel?.suspect();
+        // The node ends a range whose reader has not asked for more in a minute.
+        const wasAbandoned = error instanceof DeadlineError;
+        const wasRefused = error instanceof UnavailableError && error.outcome === 'not_executed';
+        const mayRetry = (wasAbandoned || wasRefused) && !pool.isClosed && !limit.hasPassed;
+        if (!mayRetry || ++failures >= limits.maxAttempts) throw error;
+        if (stream.isOpen) silent ??= stream;
+        if (wasRefused && channel !== null && isWorthFailover(error)) scan.route.leave(channel);
+        limit.lastError = error;
+        await limit.waitFor(pool.pause(failures, retryAfterMs(error)));
+      } finally {
+        if (stream !== silent) stream.stop(limit.hasPassed);
       }
-    } catch (error) {
-      if (channel?.isOutdated(error, limit.startedMs) === true && ++failures < limits.maxAttempts) continue;
-      if (error instanceof DeadlineError && limit.hasPassed) channel?.suspect();
-      // The node ends a range whose reader has not asked for more in a minute.
-      const wasAbandoned = error instanceof DeadlineError;
-      const wasRefused = error instanceof UnavailableError && error.outcome === 'not_executed';
-      const mayRetry = (wasAbandoned || wasRefused) && !pool.isClosed && !limit.hasPassed;
-      if (!mayRetry || ++failures >= limits.maxAttempts) throw error;
-      if (wasRefused && channel !== null && isWorthFailover(error)) scan.route.leave(channel);
-      limit.lastError = error;
-      await limit.waitFor(pool.pause(failures, retryAfterMs(error)));
-    } finally {
-      stream.stop(limit.hasPassed);
     }
+  } finally {
+    silent?.stop();
   }
+}
+
+function partOf({ items, revision, lines, lineCount, stalenessMs }: Page): RangePart {
+  return {
+    items: items ?? [],
+    revision: revision ?? 0,
+    lines: lines ?? NO_BYTES,
+    lineCount: lineCount ?? 0,
+    stalenessMs: stalenessMs ?? 0,
+  };
 }
 
 function pagedRange(request: RangeRequest): PagedRequest<Page> {

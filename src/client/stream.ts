@@ -87,8 +87,9 @@ export class PageStream<Page> implements Call {
   /** Gets a page for which the reader is waiting. If it returns true, the page is dropped and the reader sleeps on. */
   absorb: ((page: Page) => boolean) | null = null;
   isWatch = false;
+  /** See `Call`. False also while the stream reads a snapshot, which only its node is sure to have. */
   isRepeatable = true;
-  /** See `Call`. By default the stream is lost, and its reader resumes on a new connection. */
+  /** See `Call`. By default the reader resumes on a new connection. */
   prefersWaiting: (channel: Channel) => boolean = () => false;
   readonly #request: PagedRequest<Page>;
   readonly #pages: Page[] = [];
@@ -105,6 +106,11 @@ export class PageStream<Page> implements Call {
 
   get isPaused(): boolean {
     return this.#wake === null;
+  }
+
+  /** True while the node may send further pages. */
+  get isOpen(): boolean {
+    return this.#channel !== null;
   }
 
   start(channel: Channel): void {
@@ -128,14 +134,24 @@ export class PageStream<Page> implements Call {
   lost(_executed: 'no' | 'unknown', cause: Error): void {
     this.#ended = true;
     this.#channel = null;
+    this.move(cause);
+  }
+
+  /** Lets `next` fail, so that the reader tries another connection. The stream stays open until `stop`. */
+  move(cause: Error): void {
     this.#error = unavailable(`the connection was lost: ${cause.message}`, cause);
     this.#wake?.();
+  }
+
+  /** Takes back a `move` of an open stream. */
+  stay(): void {
+    this.#error = null;
   }
 
   /** Waits for the next page within `limit`. Throws the error that ended the stream. */
   async next(limit: PageLimit): Promise<Page> {
     while (this.#pages.length === 0) {
-      if (this.#ended) throw this.#error;
+      if (this.#ended || this.#error !== null) throw this.#error;
       await limit.waitFor(new Promise<void>((resolve) => (this.#wake = resolve)));
     }
     this.#wake = null;

@@ -225,6 +225,7 @@ async function* watchParts(
         failures = 0;
         since = Math.max(since, part.revision ?? 0);
         if (stateFrom !== null) stateFrom = stateBehind(part, stateFrom);
+        stream.isRepeatable = stateFrom === null;
         if (stateFrom === null && !request.progress) stream.absorb = absorbHeartbeat;
         // A node that serves other watches is busy, not silent. Resuming this watch would only add to its load.
         limit.sharedChannel = channel;

@@ -59,7 +59,7 @@ export class ScriptedCluster {
   /** The leader of each partition, as a position from 1. */
   leaders = [1];
   /** Replaces the response to a request of a call, unless it returns undefined. */
-  respond: (request: Request) => ResponseFields | undefined = () => undefined;
+  respond: (request: Request, node: string) => ResponseFields | undefined = () => undefined;
 
   constructor(options: Partial<ClientOptions> = {}) {
     const link = { latency: uniform(1, 2) };
@@ -78,6 +78,12 @@ export class ScriptedCluster {
       await this.scheduler.runFor(50);
     }
     this.requests.length = 0;
+  }
+
+  /** Sends a further response on the oldest connection of the node. */
+  send(node: string, response: ResponseFields): void {
+    const [connection] = [...this.connections].find(([, nodeId]) => nodeId === node)!;
+    connection.write(encodeResponseFrame(response));
   }
 
   disconnect(node: string): void {
@@ -118,7 +124,7 @@ export class ScriptedCluster {
     }
     this.requests.push(request);
     this.lastNode = nodeId;
-    return this.respond(request) ?? usualResponse(request);
+    return this.respond(request, nodeId) ?? usualResponse(request);
   }
 }
 

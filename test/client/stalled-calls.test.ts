@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClientOptions } from '../../src/client/options.js';
-import { ScriptedCluster } from './scripted-cluster.js';
+import { wire, type ResponseFields } from '../../src/encoding/codec/client-protocol.js';
+import { errorResponse, ScriptedCluster } from './scripted-cluster.js';
 
 /** n1 is the client's node, and holds all its calls. n2 leads. */
 async function stalledAtN1(options: Partial<ClientOptions> = {}): Promise<ScriptedCluster> {
@@ -171,4 +172,63 @@ test('a connection may break with waiting writes at any moment before the client
     await cluster.scheduler.run(puts);
     await cluster.scheduler.runFor(1000);
   }
+});
+
+const itemOf = (key: string) => ({ key: Buffer.from(key), value: Buffer.from('1'), revision: 1 });
+
+/** n1 freezes after the first page of a range. The other nodes give `elsewhere` as their response. */
+async function rangeAtFrozenN1(elsewhere: ResponseFields) {
+  const cluster = await stalledAtN1();
+  cluster.holding.clear();
+  cluster.respond = (_, node) => (node === 'n1' ? { rangePage: { revision: 1, items: [itemOf('a')] } } : elsewhere);
+  const range = cluster.client.range({ prefix: '' });
+  await cluster.scheduler.run(range.next());
+  cluster.hanging.add('n1');
+  cluster.maps.set('n2', { unreachable: [1] });
+  const second = range.next().then(({ value }) => value?.key);
+  const recover = (): void =>
+    cluster.send('n1', { id: cluster.requests[0]!.id, rangePage: { revision: 1, items: [itemOf('b')], done: true } });
+  return { cluster, second, recover };
+}
+
+test('a range stays at a stalled node after its first page', async () => {
+  const { cluster, second, recover } = await rangeAtFrozenN1(errorResponse('history_gone'));
+  await cluster.scheduler.runFor(2500);
+  recover();
+  assert.deepEqual([await cluster.scheduler.run(second), cluster.requests.length], ['b', 1]);
+});
+
+test('a range leaves a node that stays silent, and closes that connection', async () => {
+  const { cluster, second } = await rangeAtFrozenN1({ rangePage: { revision: 1, items: [itemOf('c')] } });
+  assert.equal(await cluster.scheduler.run(second), 'c');
+  await cluster.scheduler.runFor(100);
+  assert.deepEqual([...cluster.connections.values()], ['n2']);
+});
+
+test('a range waits for a silent node if no other node has its snapshot, but only until its deadline', async () => {
+  const waiting = await rangeAtFrozenN1(errorResponse('history_gone'));
+  await waiting.cluster.scheduler.runFor(10_000);
+  waiting.recover();
+  assert.equal(await waiting.cluster.scheduler.run(waiting.second), 'b');
+
+  const { cluster, second } = await rangeAtFrozenN1(errorResponse('history_gone'));
+  await assert.rejects(cluster.scheduler.run(second), { code: 'unavailable' });
+});
+
+test('a filtered watch stays at a cut-off node while it reads its initial state, and moves afterwards', async () => {
+  const cluster = await stalledAtN1();
+  cluster.holding.clear();
+  const state = { ...itemOf('a'), kind: wire.WatchKind.STATE };
+  cluster.respond = ({ watch }) => (watch ? { watch: { revision: 1, events: [state] } } : undefined);
+  const watch = cluster.client.watch({ prefix: '', initial: true, filter: { a: 1 } });
+  await cluster.scheduler.run(watch.next());
+  cluster.maps.set('n1', { leaders: [0] });
+  const live = watch.next();
+  await cluster.scheduler.runFor(2000);
+  assert.equal(cluster.requests.length, 1);
+  cluster.send('n1', { id: cluster.requests[0]!.id, watch: { revision: 1, live: true } });
+  await cluster.scheduler.run(live);
+  void watch.next();
+  await cluster.scheduler.runFor(2000);
+  assert.deepEqual([cluster.requests.length, cluster.lastNode], [2, 'n2']);
 });
